@@ -2,11 +2,10 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::net::SocketAddr;
-use std::process::Command;
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker};
+use harness::peers::{Java, JavaBroker, recorded};
 use harness::proc::{repo_root, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -164,12 +163,13 @@ fn old_offsets(addr: SocketAddr, zookeeper: SocketAddr, chroot: &str) -> Vec<Str
 
 /// Assignments and errors of group members: shares that move one by one, static members that go, come back, are put
 /// out by a twin, and die.
-fn members(java: Java, addr: SocketAddr) -> Command {
+fn members(java: Java, addr: SocketAddr) -> Vec<String> {
     create(&mut RawKafka::connect(addr).unwrap(), "shared", 4);
     let source = repo_root().join("integration-tests/scenarios/kafka/Members.java");
     let mut program = java.program("kafka-clients-3.9.2", &source);
     program.args([&addr.to_string(), "shared"]);
-    program
+    let output = run(program, b"").success();
+    output.lines().map(str::to_owned).collect()
 }
 
 #[test]
@@ -182,19 +182,17 @@ fn offsets_of_version_0_and_members_of_groups_are_treated_as_by_java() {
     let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), GROUPS);
     let _ours = ours.start();
     let actual = old_offsets(ours.addr(), config.addr(), "/ours");
-    let theirs = dir.path().join("theirs");
-    let theirs = JavaBroker::start(java, "3.9.2", &theirs, 0, &connect("/theirs"), GROUPS);
-    let wanted = old_offsets(theirs.addr(), config.addr(), "/theirs");
+    let (wanted, of_members) = recorded("groups-kafka-3.9.2", &GROUPS.join("\n"), |java| {
+        let theirs = dir.path().join("theirs");
+        let theirs = JavaBroker::start(java, "3.9.2", &theirs, 0, &connect("/theirs"), GROUPS);
+        let offsets = old_offsets(theirs.addr(), config.addr(), "/theirs");
+        (offsets, members(java, theirs.addr()))
+    });
     assert!(
         wanted
             .iter()
             .any(|line| line.contains("/consumers/g/offsets/t/0 Some(\"6\")"))
     );
     assert_eq!(actual, wanted, "{actual:#?}\n{wanted:#?}");
-    let ours = members(java, ours.addr());
-    let theirs = members(java, theirs.addr());
-    let ours = std::thread::spawn(|| run(ours, b"").success());
-    let wanted = run(theirs, b"").success();
-    let actual = ours.join().unwrap();
-    assert_eq!(actual, wanted, "ours, and Java's");
+    assert_eq!(members(java, ours.addr()), of_members, "ours, and Java's");
 }

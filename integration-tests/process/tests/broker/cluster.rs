@@ -446,6 +446,7 @@ fn our_controller_serves_brokers_of_3_9() {
 }
 
 #[test]
+#[ignore = "a further version of our_controller_serves_brokers_of_3_9"]
 fn our_broker_and_javas_of_2_7_and_3_9_are_one_cluster() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();

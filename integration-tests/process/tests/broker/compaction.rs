@@ -8,7 +8,7 @@ use std::path::Path;
 
 use harness::broker::{BrokerConfig, RawKafka, create_on, fetch};
 use harness::java_or_skip;
-use harness::peers::JavaBroker;
+use harness::peers::{JavaBroker, first_or_all};
 use harness::proc::{Port, Process, exchange, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
@@ -347,7 +347,7 @@ fn apaches_brokers_and_ours_compact_what_the_other_has_left() {
         assert_eq!(found, values, "after {by}");
         assert!(count < 2000, "{count} records are left by {by}");
     };
-    for version in ["2.7.0", "3.9.2"] {
+    for version in first_or_all(["3.9.2", "2.7.0"]).into_iter().rev() {
         let mut process = ours.start();
         let mut broker = RawKafka::connect(ours.addr()).unwrap();
         create(&mut broker, TOPIC, &[("cleanup.policy", "compact")]);
@@ -356,7 +356,7 @@ fn apaches_brokers_and_ours_compact_what_the_other_has_left() {
 
         let list = segments(&logs);
         let args = ["--deep-iteration", "--print-data-log", "--files", &list];
-        for peer in ["kafka-2.7.0", "kafka-3.9.2"] {
+        for peer in first_or_all(["kafka-3.9.2", "kafka-2.7.0"]) {
             let dump = java
                 .tool(peer, "kafka.tools.DumpLogSegments", &args, "")
                 .success();

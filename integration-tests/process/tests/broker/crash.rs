@@ -1,4 +1,4 @@
-//! `kill -9` in a loop while records are written: nothing acknowledged is lost, and Java's broker
+//! `kill -9` in a loop while records are written: nothing acknowledged is lost. In `scripts/test.sh all`, Java's broker
 //! serves the same folder afterwards.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use harness::broker::{BrokerConfig, RawKafka, produce};
 use harness::java_or_skip;
-use harness::peers::JavaBroker;
+use harness::peers::{JavaBroker, is_full_run};
 use harness::proc::wait_until;
 use harness::rng::Rng;
 use harness::zk::{ZkClient, ZkConfig};
@@ -93,7 +93,6 @@ fn write_until_killed(
 
 #[test]
 fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
-    let java = java_or_skip!();
     let seed = harness::rng::seed();
     let mut rng = Rng::new(seed);
     let dir = tempfile::tempdir().unwrap();
@@ -106,7 +105,8 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
     ];
     let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &zk.connect_string(), &small);
     let (mut acknowledged, mut sent) = (BTreeMap::new(), 0);
-    for round in 0..ROUNDS {
+    // One more start only reads. In a full run it is that of Java's broker, below.
+    for round in 0..ROUNDS + usize::from(!is_full_run()) {
         let mut process = config.start();
         let mut client = connect(&config);
         let found = read_all(&mut client);
@@ -116,6 +116,9 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
                 Some(value),
                 "seed {seed}, round {round}, offset {offset}"
             );
+        }
+        if round == ROUNDS {
+            break;
         }
         let until = Instant::now() + Duration::from_millis(200 + rng.below(600) as u64);
         let killer = std::thread::spawn(move || {
@@ -131,6 +134,10 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
         acknowledged.len()
     );
 
+    if !is_full_run() {
+        return;
+    }
+    let java = java_or_skip!();
     // Java's broker gives up while the killed one's session still holds the id.
     let mut session = ZkClient::connect(zk.addr(), 30_000).unwrap();
     let id = PathWatchRequest {

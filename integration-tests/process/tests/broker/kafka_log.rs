@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use broker_storage::log::{Disk, Isolation, LoadOptions, Log, LogConfig};
 use bytes::Bytes;
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use proto::records::{
     BatchBuilder, BatchOptions, Batches, Compression, EndTxnMarker, Header, MessageSetBuilder,
     Origin, control_batch, down_convert, up_convert,
@@ -401,7 +402,7 @@ fn java_dump_log_accepts_our_log() {
         names.sort();
         names.join(",")
     };
-    for peer in ["kafka-2.7.0", "kafka-3.9.2"] {
+    for peer in first_or_all(["kafka-3.9.2", "kafka-2.7.0"]) {
         let dump = |args: &[&str]| {
             java.tool(peer, "kafka.tools.DumpLogSegments", args, "")
                 .success()

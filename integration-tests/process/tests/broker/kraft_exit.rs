@@ -1,5 +1,5 @@
 //! The steps of "Move to KRaft" in `docs/migrate.md`: two of our brokers are replaced by Apache's 3.9 and migrated to
-//! KRaft, with our zk-server as their ZooKeeper. The first migration is reverted, the second one is finalized.
+//! KRaft, with our zk-server as their ZooKeeper. The first migration is reverted. `scripts/test.sh all` finalizes a second one.
 #![allow(
     clippy::disallowed_methods,
     clippy::print_stdout,
@@ -308,11 +308,8 @@ fn revert(cluster: &mut Cluster) {
     }
 }
 
-#[test]
-fn cluster_migrates_to_kraft_after_a_revert() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::new(dir.path(), java);
+fn migrate_and_revert(dir: &Path, java: Java) -> Cluster {
+    let mut cluster = Cluster::new(dir, java);
     let create = "kafka-topics --create --partitions 1 --replication-factor 2 --topic";
     cluster.tool(
         &format!("{create} kept --config retention.ms=987654321"),
@@ -340,7 +337,22 @@ fn cluster_migrates_to_kraft_after_a_revert() {
     cluster.check("migrated once");
     revert(&mut cluster);
     cluster.check("ours again");
+    cluster
+}
 
+#[test]
+fn cluster_migrates_to_kraft_and_reverts() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    migrate_and_revert(dir.path(), java);
+}
+
+#[test]
+#[ignore = "a further version of cluster_migrates_to_kraft_and_reverts"]
+fn cluster_migrates_to_kraft_after_a_revert() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = migrate_and_revert(dir.path(), java);
     migrate_metadata(&mut cluster);
     for id in BROKERS {
         cluster.restart(id, Mode::KRaft);

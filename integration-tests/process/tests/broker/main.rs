@@ -41,6 +41,7 @@ mod tls;
 mod tls_stores;
 mod tokens;
 mod transactions;
+mod transcript;
 mod zk;
 mod zk_away;
 mod zk_protected;

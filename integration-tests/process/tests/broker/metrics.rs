@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
 use std::time::Duration;
 
 use harness::broker::{BrokerConfig, RawKafka, produce};
-use harness::java_or_skip;
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::Until;
-use harness::peers::JavaBroker;
+use harness::peers::{Java, JavaBroker, recorded};
 use harness::proc::{Port, repo_root, wait_until};
 use harness::prometheus;
 use harness::zk::ZkConfig;
@@ -177,27 +177,40 @@ fn use_it(addr: SocketAddr) {
     broker.call(5, &nobody).unwrap();
 }
 
-#[test]
-fn names_and_labels_are_those_of_java_behind_the_jmx_exporter() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let connect = |chroot| format!("{}{chroot}", zookeeper.connect_string());
+/// Returns the names of Kafka's metrics at Apache's broker, with their labels.
+fn names_of_java(
+    java: Java,
+    dir: &Path,
+    zookeeper: &str,
+    rules: &Path,
+) -> BTreeMap<String, BTreeSet<Vec<String>>> {
     let (port, agent) = (Port::reserve(), java.class_path("jmx-exporter"));
     let jar = agent
         .split(':')
         .find(|jar| jar.contains("javaagent"))
         .unwrap();
-    let rules = repo_root().join("integration-tests/peers/jmx-exporter/kafka.yml");
     let option = format!("-javaagent:{jar}={}:{}", port.addr(), rules.display());
-    let theirs = dir.path().join("theirs");
     let options = [option.as_str()];
-    let theirs = JavaBroker::start_with(java, "3.9.2", &theirs, 0, &connect("/j"), &[], &options);
+    let theirs = JavaBroker::start_with(java, "3.9.2", dir, 0, zookeeper, &[], &options);
     use_it(theirs.addr());
     let mut wanted = BTreeMap::new();
     wait_until("Java's requests to be counted", || {
         wanted = names(&get(port.addr(), "/metrics"));
         wanted.contains_key("kafka_network_requestmetrics_errors_total")
+    });
+    wanted.retain(|name, _| name.starts_with("kafka_"));
+    wanted
+}
+
+#[test]
+fn names_and_labels_are_those_of_java_behind_the_jmx_exporter() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = |chroot| format!("{}{chroot}", zookeeper.connect_string());
+    let rules = repo_root().join("integration-tests/peers/jmx-exporter/kafka.yml");
+    let questions = std::fs::read_to_string(&rules).unwrap();
+    let wanted = recorded("metrics-kafka-3.9.2", &questions, |java| {
+        names_of_java(java, &dir.path().join("theirs"), &connect("/j"), &rules)
     });
 
     let (port, dir) = (Port::reserve(), dir.path().join("ours"));

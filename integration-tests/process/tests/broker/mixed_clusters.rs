@@ -1,8 +1,8 @@
 //! Clusters of our brokers and Apache's, on our own zk-servers: whatever happens to one of them, nothing acknowledged is
 //! lost or doubled, committed offsets are kept, clients go on, and all replicas end with the same bytes.
 //!
-//! A choice by seed (`TEST_SEED`): one cluster, one trouble for each of its brokers, its controller first. `ENSEMBLES=all`
-//! runs every mixture with every trouble.
+//! By default the cluster has one broker of Apache's, and the seed (`TEST_SEED`) chooses one trouble for each broker, the
+//! controller first. `scripts/test.sh all` runs every mixture with every trouble.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -13,7 +13,7 @@
 use std::path::Path;
 
 use harness::broker::{Cluster, Load, RawKafka};
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run};
 use harness::proc::{skipped, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::Kind;
@@ -167,7 +167,7 @@ fn brokers_of_any_kind_fail_and_come_back() {
     if let Some(why) = netns::unavailable() {
         return skipped(&why);
     }
-    if std::env::var("ENSEMBLES").as_deref() == Ok("all") {
+    if is_full_run() {
         for kinds in compositions() {
             let dir = tempfile::tempdir().unwrap();
             let mut run = Run::start(dir.path(), java, kinds).unwrap();
@@ -185,7 +185,7 @@ fn brokers_of_any_kind_fail_and_come_back() {
     let seed = seed();
     println!("TEST_SEED={seed}");
     let mut random = Rng::new(seed);
-    let kinds = *random.pick(&compositions());
+    let kinds = [OURS, OURS, JAVA39];
     let dir = tempfile::tempdir().unwrap();
     let mut run = Run::start(dir.path(), java, kinds).unwrap();
     let (mut left, mut troubles) = (run.cluster.ids(), TROUBLES.to_vec());

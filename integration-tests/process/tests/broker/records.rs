@@ -3,6 +3,7 @@
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
+use harness::peers::{MEASURED, is_full_run};
 use harness::proc::{repo_root, run};
 use harness::zk::ZkConfig;
 
@@ -17,6 +18,9 @@ const CLIENTS: [(&str, &str); 8] = [
     ("3.9.2", "kafka-clients-3.9.2"),
     ("4.4.0", "kafka-clients-4.4.0"),
 ];
+
+/// The clients of the default run: one for each format of records.
+const FEW: [&str; 3] = ["0.8.2.1", "0.10.2.2", "4.4.0"];
 
 /// Each of the codecs, with 30 records.
 #[test]
@@ -39,20 +43,25 @@ fn all_client_versions_read_each_others_records() {
         client.await_leaders(topic);
     }
     let source = repo_root().join("integration-tests/scenarios/kafka/Codecs.java");
-    let mut clients = java.program("kafka-clients-3.9.2", &source);
+    let mut chosen = CLIENTS.to_vec();
+    chosen.retain(|(version, _)| is_full_run() || FEW.contains(version));
+    // `MEASURED` keeps no classes. With those of all versions, that delays the program's end for long.
+    let options = [MEASURED, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+    let mut clients = java.program_with("kafka-clients-3.9.2", &options, &source);
     clients.args([broker.bootstrap(), zk.connect_string()]);
-    for (version, peer) in CLIENTS {
+    for (version, peer) in &chosen {
         clients.arg(format!("{version}={}", java.class_path(peer)));
     }
     let output = run(clients, b"").success();
     assert!(!output.contains("misses"), "{output}");
     // the ninth producer is Scala's
-    let all = (CLIENTS.len() + 1) * 4 * 30;
-    for (version, _) in CLIENTS {
+    let all = (chosen.len() + 1) * 4 * 30;
+    for (version, _) in &chosen {
         assert!(output.contains(&format!("{version}: {all}\n")), "{output}");
     }
-    for version in ["2.7.0", "3.9.2", "4.4.0"] {
-        let read = format!("{version} zstd: {}\n", 3 * 30);
+    chosen.retain(|(version, _)| ["2.7.0", "3.9.2", "4.4.0"].contains(version));
+    for (version, _) in &chosen {
+        let read = format!("{version} zstd: {}\n", chosen.len() * 30);
         assert!(output.contains(&read), "{output}");
     }
 }

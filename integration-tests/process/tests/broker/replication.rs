@@ -10,7 +10,7 @@ use std::path::Path;
 use bytes::Bytes;
 use harness::broker::{BrokerConfig, RawKafka, create_on, fetch, metadata, produce};
 use harness::java_or_skip;
-use harness::peers::JavaBroker;
+use harness::peers::{JavaBroker, first_or_all};
 use harness::proc::{Process, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
@@ -297,7 +297,7 @@ fn ours_follows_apaches_leaders() {
     lines.push("inter.broker.protocol.version=2.7");
     let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &lines);
     let mut running = ours.start();
-    for (id, version) in [(1, "2.7.0"), (2, "3.9.2")] {
+    for (id, version) in first_or_all([(1, "2.7.0"), (2, "3.9.2")]) {
         let their_dir = dir.path().join(version);
         let mut theirs = JavaBroker::start(java, version, &their_dir, id, &connect, &lines);
         wait_until("both brokers to be known", || {

@@ -12,7 +12,7 @@ use broker_common::security::{
     decode_acls, decode_change, encode_acls, encode_change, super_users,
 };
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run, recorded};
 use harness::proc::{repo_root, run};
 use harness::rng::{Rng, seed};
 use proto::java::jaas::{JaasFile, LoginModule, parse_value};
@@ -304,18 +304,28 @@ fn hex(text: &str) -> String {
     text.bytes().map(|b| format!("{b:02x}")).collect()
 }
 
+/// Returns the seed of recorded questions. Only a full run asks others.
+#[allow(clippy::print_stdout, reason = "a test prints its seed")]
+fn questions_seed() -> u64 {
+    let seed = if is_full_run() { seed() } else { 1 };
+    println!("TEST_SEED={seed}");
+    seed
+}
+
 /// Answers of `Security.java`, one for each question.
-fn ask(java: Java, questions: &[Vec<String>]) -> Vec<String> {
+fn ask(subject: &str, questions: &[Vec<String>]) -> Vec<String> {
     let line = |question: &Vec<String>| {
         let fields: Vec<String> = question[1..].iter().map(|field| hex(field)).collect();
         format!("{} {}\n", question[0], fields.join(" "))
     };
     let input: String = questions.iter().map(line).collect();
-    let program = java.program_with(KAFKA, &["-Duser.home=/home/x"], &source("Security.java"));
-    let output = run(program, input.as_bytes()).success();
-    let answers = output.lines().filter_map(|line| line.strip_prefix("> "));
-    let answers: Vec<String> = answers.map(str::to_owned).collect();
-    assert_eq!(answers.len(), questions.len(), "{output}");
+    let answers: Vec<String> = recorded(&format!("{subject}-{KAFKA}"), &input, |java| {
+        let program = java.program_with(KAFKA, &["-Duser.home=/home/x"], &source("Security.java"));
+        let output = run(program, input.as_bytes()).success();
+        let answers = output.lines().filter_map(|line| line.strip_prefix("> "));
+        answers.map(str::to_owned).collect()
+    });
+    assert_eq!(answers.len(), questions.len(), "{answers:?}");
     answers
 }
 
@@ -323,9 +333,9 @@ fn question(fields: &[&str]) -> Vec<String> {
     fields.iter().map(|&field| field.to_owned()).collect()
 }
 
-fn compare(java: Java, questions: &[Vec<String>], ours: &[String]) {
+fn compare(subject: &str, questions: &[Vec<String>], ours: &[String]) {
     let mut differences = Vec::new();
-    for ((question, ours), java) in questions.iter().zip(ours).zip(ask(java, questions)) {
+    for ((question, ours), java) in questions.iter().zip(ours).zip(ask(subject, questions)) {
         if *ours != java {
             differences.push(format!("{question:?}\n  Java {java}\n  ours {ours}"));
         }
@@ -355,12 +365,9 @@ fn random_acls(rng: &mut Rng) -> Vec<AclEntry> {
 
 #[test]
 fn acls_allow_and_deny_as_in_apaches_authorizer() {
-    let java = java_or_skip!();
-    let seed = seed();
-    println!("TEST_SEED={seed}");
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::new(questions_seed());
     let (mut questions, mut ours) = (Vec::new(), Vec::new());
-    for _ in 0..60 {
+    for _ in 0..if is_full_run() { 60 } else { 30 } {
         let mut all = Authorizer {
             super_users: Arc::new(super_users("User:root;User:CN=x,OU=y").unwrap()),
             allows_without_acl: rng.chance(30),
@@ -436,7 +443,7 @@ fn acls_allow_and_deny_as_in_apaches_authorizer() {
         }
     }
     // Java writes the entries of a set in the order of their hashes.
-    let javas = ask(java, &questions);
+    let javas = ask("authorizer", &questions);
     let mut differences = Vec::new();
     for ((question, ours), java) in questions.iter().zip(&ours).zip(&javas) {
         let same = if question[0] == "acls" {
@@ -532,10 +539,7 @@ fn jaas_configurations_mean_what_they_mean_to_java() {
         "word",
         ";",
     ];
-    let java = java_or_skip!();
-    let seed = seed();
-    println!("TEST_SEED={seed}");
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::new(questions_seed());
     let (mut questions, mut ours) = (Vec::new(), Vec::new());
     for n in 0..1500 {
         let is_file = n % 2 == 0;
@@ -567,7 +571,7 @@ fn jaas_configurations_mean_what_they_mean_to_java() {
         }
     }
     assert!(ours.iter().filter(|ours| *ours != "refused").count() > 200);
-    compare(java, &questions, &ours);
+    compare("jaas", &questions, &ours);
 }
 
 #[test]
@@ -598,7 +602,6 @@ fn principal_rules_give_the_names_that_java_gives() {
         "O=x",
         "",
     ];
-    let java = java_or_skip!();
     let (mut questions, mut ours) = (Vec::new(), Vec::new());
     for rules in rules {
         for name in names {
@@ -609,5 +612,5 @@ fn principal_rules_give_the_names_that_java_gives() {
             ours.push(user.unwrap_or("refused".to_owned()));
         }
     }
-    compare(java, &questions, &ours);
+    compare("principal-rules", &questions, &ours);
 }

@@ -3,13 +3,14 @@
 
 use harness::broker::Cluster;
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{Process, repo_root, wait_until};
 use harness::zk::Kind;
 
-/// The peer, and its way to count exactly once: a producer for each task, or one for each thread.
+/// The peer, and its way to count exactly once: a producer for each thread, or one for each task.
 const APPLICATIONS: [(&str, &str); 2] = [
-    ("kafka-streams-2.7.0", "exactly_once"),
     ("kafka-streams-3.9.2", "exactly_once_v2"),
+    ("kafka-streams-2.7.0", "exactly_once"),
 ];
 
 #[test]
@@ -20,7 +21,7 @@ fn streams_count_exactly_while_brokers_are_restarted() {
     cluster.start_all([Kind::Ours; 3]);
     let brokers: Vec<String> = cluster.addrs().values().map(ToString::to_string).collect();
     let source = repo_root().join("integration-tests/scenarios/kafka/Counts.java");
-    let mut applications = APPLICATIONS.map(|(peer, guarantee)| {
+    let start = |(peer, guarantee): (&str, &str)| {
         for topic in ["in", "out"] {
             let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
             cluster.create(&format!("{peer}-{topic}"), &replicas);
@@ -31,13 +32,15 @@ fn streams_count_exactly_while_brokers_are_restarted() {
         command.args([&*brokers.join(","), peer, guarantee]);
         command.arg(&folder);
         Process::spawn(peer, command, &folder.join("log"))
-    });
+    };
+    let mut applications: Vec<Process> =
+        first_or_all(APPLICATIONS).into_iter().map(start).collect();
     let mut count_on = || {
         let rounds = |one: &Process| one.log().matches("counted\n").count();
-        let before = applications.each_ref().map(rounds);
-        wait_until("both to count on", || {
+        let before: Vec<usize> = applications.iter().map(rounds).collect();
+        wait_until("each application to count on", || {
             applications.iter_mut().for_each(Process::assert_running);
-            let mut now = applications.iter().zip(before);
+            let mut now = applications.iter().zip(&before);
             now.all(|(one, before)| rounds(one) > before + 1)
         });
     };

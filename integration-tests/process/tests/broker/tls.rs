@@ -8,6 +8,7 @@ use std::process::Command;
 use harness::broker::{BrokerConfig, Cluster};
 use harness::certificates::Authority;
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{Finished, Port, Process, binary, repo_root, run, wait_until};
 use harness::zk::{Kind, ZkConfig};
 
@@ -84,13 +85,13 @@ fn apaches_clients_and_our_tools_use_a_listener_with_tls() {
         "ours\n",
     );
     produced.success();
-    for (release, consumer) in [
+    for (release, consumer) in first_or_all([
         (
             "kafka-3.9.2",
             "org.apache.kafka.tools.consumer.ConsoleConsumer",
         ),
         ("kafka-2.7.0", "kafka.tools.ConsoleConsumer"),
-    ] {
+    ]) {
         let to = ["--bootstrap-server", &server, "--topic", "t"];
         let producing = [&to[..], &["--producer.config", &client]].concat();
         let sent = java.tool(release, "kafka.tools.ConsoleProducer", &producing, release);

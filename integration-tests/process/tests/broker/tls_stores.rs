@@ -14,6 +14,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use harness::certificates::{Authority, openssl};
 use harness::java_or_skip;
+use harness::peers::recorded;
 use harness::proc::{Finished, Port, Process, binary, repo_root, run, wait_until};
 use harness::zk::ZkConfig;
 use proto::java::properties::Properties;
@@ -509,7 +510,6 @@ fn keys_and_certificates_of_different_pairs_are_refused() {
 /// Access control lists compare this text, so it must be Java's to the letter.
 #[test]
 fn names_are_those_of_java() {
-    let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let ca = Authority::new(dir.path());
     let subjects = [
@@ -581,13 +581,19 @@ fn names_are_those_of_java() {
         "CN=a,,O=b",
         "CN=a+",
     ];
-    let lines = dir.path().join("lines");
-    std::fs::write(&lines, texts.join("\n") + "\n").unwrap();
-    let source = repo_root().join("integration-tests/scenarios/Names.java");
-    let mut program = java.program("zookeeper-3.9.5", &source);
-    program.arg(&lines).args(&certificates);
-    let output = run(program, b"").success();
-    let javas: Vec<&str> = output.lines().collect();
+    let questions = format!("{texts:?} {subjects:?}");
+    let javas: Vec<String> = recorded("x500-names-zookeeper-3.9.5", &questions, |java| {
+        let lines = dir.path().join("lines");
+        std::fs::write(&lines, texts.join("\n") + "\n").unwrap();
+        let source = repo_root().join("integration-tests/scenarios/Names.java");
+        let mut program = java.program("zookeeper-3.9.5", &source);
+        program.arg(&lines).args(&certificates);
+        run(program, b"")
+            .success()
+            .lines()
+            .map(str::to_owned)
+            .collect()
+    });
     let valid = texts.map(|text| name::is_valid(text).to_string());
     let ours = certificates.iter().map(|path| {
         let store = StoreSettings::file(path, Password::None).read().unwrap();
@@ -597,7 +603,7 @@ fn names_are_those_of_java() {
     let what = texts.iter().chain(&subjects);
     let different: Vec<_> = what
         .zip(ours.iter().zip(&javas))
-        .filter(|(_, (ours, javas))| ours != *javas)
+        .filter(|(_, (ours, javas))| ours != javas)
         .collect();
     assert!(different.is_empty(), "{different:#?}");
     assert_eq!(ours.len(), javas.len());

@@ -4,9 +4,9 @@
 
 use std::path::Path;
 
-use harness::broker::{BrokerConfig, Cluster, RawKafka, produce};
+use harness::broker::{BrokerConfig, Cluster, RawKafka, create_on, fetch, produce};
 use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker};
+use harness::peers::{Java, JavaBroker, broker_count, first_or_all, is_full_run};
 use harness::proc::{Process, repo_root, run, wait_until};
 use harness::zk::{Kind, ZkConfig};
 use proto::kafka::ErrorCode;
@@ -14,6 +14,7 @@ use proto::kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
 };
 use proto::kafka::messages::end_txn::EndTxnRequest;
+use proto::kafka::messages::fetch::FetchRequest;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::list_offsets::{
@@ -45,8 +46,8 @@ fn records_are_copied_exactly_once_while_brokers_are_killed() {
     copy_while_killing([Kind::Ours; 3], &[]);
 }
 
-/// Coordinators of ours and of Apache's have each other's brokers write their markers.
 #[test]
+#[ignore = "a further version of coordinators_write_markers_to_brokers_of_the_other_kind"]
 fn brokers_of_apache_take_part_in_transactions() {
     let kinds = [Kind::Java("2.7.0"), Kind::Ours, Kind::Java("3.9.2")];
     copy_while_killing(kinds, &["inter.broker.protocol.version=2.7"]);
@@ -137,9 +138,12 @@ fn end_of(broker: &mut RawKafka, topic: &str, isolation_level: i8) -> Option<i64
 
 const TOPIC: &str = "t";
 
-/// A transactional producer of one broker.
+/// A transactional producer. Its `broker` is the coordinator.
 struct Producer {
     broker: RawKafka,
+    topic: &'static str,
+    /// the connection to the topic's leader
+    leader: RawKafka,
     id: i64,
     epoch: i16,
     sequence: i32,
@@ -172,6 +176,8 @@ impl Producer {
         broker.await_leaders(TOPIC);
         Self {
             broker,
+            topic: TOPIC,
+            leader: RawKafka::connect(addr).unwrap(),
             id,
             epoch,
             sequence: 0,
@@ -184,7 +190,7 @@ impl Producer {
             v3_and_below_producer_id: self.id,
             v3_and_below_producer_epoch: self.epoch,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
-                name: TOPIC.into(),
+                name: self.topic.into(),
                 partitions: vec![0],
                 ..Default::default()
             }],
@@ -208,10 +214,15 @@ impl Producer {
         };
         self.sequence += 1;
         let records = batch(options, std::iter::once(value.to_owned()));
-        let mut request = produce(TOPIC, -1, records);
+        let mut request = produce(self.topic, -1, records);
         request.transactional_id = Some(transactional_id.into());
-        let answer = self.broker.call(8, &request).unwrap();
-        let code = answer.responses[0].partition_responses[0].error_code;
+        let mut code = ErrorCode::NONE;
+        // A leader answers so while it cannot ask the coordinator about the transaction. Clients send again.
+        wait_until("the leader to verify the transaction", || {
+            let answer = self.leader.call(8, &request).unwrap();
+            code = answer.responses[0].partition_responses[0].error_code;
+            code != ErrorCode::NOT_ENOUGH_REPLICAS
+        });
         assert_eq!(code, ErrorCode::NONE);
     }
 
@@ -250,10 +261,9 @@ fn javas_brokers_and_ours_continue_each_others_transactions() {
     let theirs: Vec<&str> = ONE_BROKER.into_iter().chain([&*logs]).collect();
     let mut epoch = -1;
     let mut end = 0;
-    for (round, version) in [None, Some("2.7.0"), None, Some("3.9.2"), None]
-        .into_iter()
-        .enumerate()
-    {
+    let turns = [None, Some("2.7.0"), None, Some("3.9.2"), None];
+    let first = if is_full_run() { 0 } else { 2 };
+    for (round, &version) in turns[first..].iter().enumerate() {
         let (mut process, addr) = match version {
             None => (config.start(), config.addr()),
             Some(version) => {
@@ -293,11 +303,90 @@ fn javas_brokers_and_ours_continue_each_others_transactions() {
     }
 }
 
+#[test]
+fn coordinators_write_markers_to_brokers_of_the_other_kind() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    // Each broker leads one of these partitions.
+    let lines = [
+        ONE_BROKER[0],
+        ONE_BROKER[1],
+        "transaction.state.log.num.partitions=2",
+    ];
+    let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &lines);
+    let _process = ours.start();
+    let theirs = JavaBroker::start(
+        java,
+        "3.9.2",
+        &dir.path().join("theirs"),
+        1,
+        &connect,
+        &lines,
+    );
+    let addrs = [ours.addr(), theirs.addr()];
+    wait_until("both brokers to be known", || {
+        addrs.iter().all(|addr| broker_count(*addr) == Some(2))
+    });
+    let mut controller = RawKafka::connect(ours.addr()).unwrap();
+    for (coordinator, leader, topic) in [(0, 1, "at-apaches"), (1, 0, "at-ours")] {
+        let made = controller
+            .call(4, &create_on(topic, [vec![leader]]))
+            .unwrap();
+        assert_eq!(made.topics[0].error_code, ErrorCode::NONE);
+        let id = id_coordinated_by(&mut controller, coordinator);
+        let mut producer = Producer::new(addrs[coordinator as usize], &id);
+        producer.topic = topic;
+        producer.leader = RawKafka::connect(addrs[leader as usize]).unwrap();
+        producer.broker.await_leaders(topic);
+        producer.leader.await_leaders(topic);
+        wait_until("the leader to serve", || {
+            end_of(&mut producer.leader, topic, 1) == Some(0)
+        });
+        for (commit, start) in [(true, 0), (false, 2)] {
+            producer.write(&id, "value");
+            assert_eq!(end_of(&mut producer.leader, topic, 1), Some(start));
+            producer.end(&id, commit);
+            wait_until("the marker", || {
+                end_of(&mut producer.leader, topic, 1) == Some(start + 2)
+            });
+        }
+        let committed = FetchRequest {
+            isolation_level: 1,
+            ..fetch(topic, 0)
+        };
+        let answer = producer.leader.call(11, &committed).unwrap();
+        let aborted = answer.responses[0].partitions[0]
+            .aborted_transactions
+            .iter()
+            .flatten();
+        let aborted: Vec<i64> = aborted.map(|one| one.first_offset).collect();
+        assert_eq!(aborted, [2], "{topic}");
+    }
+}
+
+/// Returns a transactional id whose coordinator is broker `id`.
+fn id_coordinated_by(broker: &mut RawKafka, id: i32) -> String {
+    let mut number = 0;
+    wait_until("a transactional id of this coordinator", || {
+        number += 1;
+        let find = FindCoordinatorRequest {
+            key: number.to_string().as_str().into(),
+            key_type: 1,
+            ..Default::default()
+        };
+        let found = broker.call(3, &find).unwrap();
+        found.error_code == ErrorCode::NONE && found.node_id == id
+    });
+    number.to_string()
+}
+
 /// Apache's tool reads what ours has written.
 fn dump(java: Java, logs: &Path) {
     let file = logs.join("__transaction_state-0/00000000000000000000.log");
     let file = file.display().to_string();
-    for peer in ["kafka-2.7.0", "kafka-3.9.2"] {
+    for peer in first_or_all(["kafka-3.9.2", "kafka-2.7.0"]) {
         let args = ["--transaction-log-decoder", "--files", &file];
         let shown = java.tool(peer, "kafka.tools.DumpLogSegments", &args, "");
         let shown = shown.success();

@@ -9,8 +9,8 @@ use std::process::Command;
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker, broker_count};
-use harness::proc::{Port, Process, binary, name_port, wait_until};
+use harness::peers::{Java, JavaBroker, broker_count, recorded};
+use harness::proc::{Port, Process, binary, name_port, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig, ZkServer, Znode};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -28,7 +28,6 @@ use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 const OLD: &str = "kafka-0.8.2.1";
 const MIDDLE: &str = "kafka-2.7.0";
 const NEW: &str = "kafka-3.9.2";
-const ZOOKEEPER: &str = "zookeeper-3.9.5";
 
 /// One of our brokers.
 struct Broker {
@@ -79,28 +78,23 @@ fn topics(java: Java, peer: &str, args: &[&str]) -> String {
     java.tool(peer, main, args, "").success()
 }
 
-fn znode(java: Java, zookeeper: &str, path: &str) -> String {
-    let main = "org.apache.zookeeper.ZooKeeperMain";
-    let out = java
-        .tool(ZOOKEEPER, main, &["-server", zookeeper, "get", path], "")
-        .success();
-    out.lines()
-        .rev()
-        // events of its connection may come behind the data
-        .find(|line| {
-            let events = ["WATCHER::", "WatchedEvent "];
-            !line.trim().is_empty() && !events.iter().any(|start| line.starts_with(start))
-        })
-        .unwrap_or("")
-        .to_owned()
+fn znode(server: &ZkServer, path: &str) -> String {
+    let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
+    let data = client.synced(path).unwrap();
+    client.close();
+    String::from_utf8(data.unwrap()).unwrap()
 }
 
-fn described(java: Java, broker: &Broker) -> String {
-    topics(
-        java,
-        NEW,
-        &["--bootstrap-server", &broker.bootstrap(), "--describe"],
-    )
+/// Describes the topics with our tool, which is cheap enough for waits.
+fn described(broker: &Broker) -> String {
+    let mut tool = Command::new(binary("kafka-tools"));
+    tool.args([
+        "kafka-topics",
+        "--describe",
+        "--bootstrap-server",
+        &broker.bootstrap(),
+    ]);
+    run(tool, b"").success()
 }
 
 /// A topic's `max.message.bytes`, as the broker goes by it.
@@ -173,9 +167,9 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
     );
     assert!(made.contains("Created topic new."), "{made}");
     wait_until("leaders of all topics", || {
-        described(java, &first).matches("Leader: 0").count() == 6
+        described(&first).matches("Leader: 0").count() == 6
     });
-    let id = id_of(&znode(java, zk, "/brokers/topics/test"));
+    let id = id_of(&znode(server, "/brokers/topics/test"));
 
     let alter = ["--zookeeper", zk, "--alter", "--topic", "old"];
     let more = ["--partitions", "2", "--config", "max.message.bytes=100"];
@@ -184,7 +178,7 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
         max_message_bytes(&first, "old") == "100"
     });
     wait_until("the partition that it has added", || {
-        described(java, &first).matches("Leader: 0").count() == 7
+        described(&first).matches("Leader: 0").count() == 7
     });
     let less = ["--delete-config", "max.message.bytes"];
     topics(java, OLD, &[&alter[..], &less].concat());
@@ -207,11 +201,11 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
         ],
     );
     wait_until("four partitions, and the id as it was", || {
-        let znode = znode(java, zk, "/brokers/topics/test");
+        let znode = znode(server, "/brokers/topics/test");
         znode.contains("\"3\":[") && id_of(&znode) == id
     });
     wait_until("partitions on both brokers", || {
-        let all = described(java, &second);
+        let all = described(&second);
         all.contains("Leader: 0") && all.contains("Leader: 1") && !all.contains("Leader: none")
     });
     let all = topics(
@@ -226,20 +220,32 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
         topics(java, tool, &delete);
     }
     wait_until("two topics to be gone", || {
-        let list = topics(java, MIDDLE, &["--zookeeper", zk, "--list"]);
-        list.contains("test") && !list.contains("old") && !list.contains("new")
+        let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
+        let left = ["old", "new"].map(|topic| client.synced(&format!("/brokers/topics/{topic}")));
+        client.close();
+        left.into_iter().all(|znode| znode.unwrap().is_none())
     });
+    assert_eq!(
+        topics(java, MIDDLE, &["--zookeeper", zk, "--list"]),
+        "test\n"
+    );
 
     // its session still lives, and is closed by the next run instead of standing in its way
     let Broker { mut process, port } = first;
     process.kill();
     let first = Broker::start_on(port, &dir.join("0"), 0, zk, &[]);
-    wait_until("everything to be led again", || {
-        let all = described(java, &first);
+    let is_led = |all: &str| {
         all.matches("Leader: ").count() == 4
             && !all.contains("Leader: none")
             && !all.contains("Leader: -1")
-    });
+    };
+    wait_until("everything to be led again", || is_led(&described(&first)));
+    let all = topics(
+        java,
+        NEW,
+        &["--bootstrap-server", &first.bootstrap(), "--describe"],
+    );
+    assert!(is_led(&all), "{all}");
 }
 
 fn id_of(znode: &str) -> String {
@@ -258,6 +264,7 @@ fn tools_of_every_age_on_our_zookeeper() {
 }
 
 #[test]
+#[ignore = "a further version of tools_of_every_age_on_our_zookeeper"]
 fn tools_of_every_age_on_apaches_zookeeper() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
@@ -387,8 +394,7 @@ fn znodes_are_those_of_a_java_broker() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let lines = ["offsets.topic.num.partitions=4"];
-    let mut seen = Vec::new();
-    for ours in [false, true] {
+    let seen = |ours: bool| {
         let home = dir.path().join(if ours { "ours" } else { "java" });
         let server = ZkConfig::new(&home.join("zk")).start_java(java, "3.9.5");
         let (zk, folder) = (server.connect_string(), home.join("kafka"));
@@ -400,10 +406,11 @@ fn znodes_are_those_of_a_java_broker() {
             (broker.addr(), Box::new(broker))
         };
         leave_traces(addr);
-        seen.push(znodes(&server, addr.port()));
-    }
-    assert!(seen[0].len() > 40, "{:#?}", seen[0]);
-    let (java, ours) = (&seen[0], &seen[1]);
+        znodes(&server, addr.port())
+    };
+    let java = recorded("znodes-kafka-3.9.2", lines[0], |_| seen(false));
+    assert!(java.len() > 40, "{java:#?}");
+    let ours = seen(true);
     let missing: Vec<_> = java.iter().filter(|line| !ours.contains(line)).collect();
     let more: Vec<_> = ours.iter().filter(|line| !java.contains(line)).collect();
     assert!(

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::certificates::Authority;
-use harness::java_or_skip;
-use harness::peers::JavaBroker;
+use harness::peers::{JavaBroker, recorded};
 use harness::proc::{Port, binary, run};
 use harness::zk::{ZkConfig, ZkServer};
 use proto_client::zk_client::{ClientConfig, Login, ZkClient};
@@ -68,26 +67,30 @@ fn acls(server: &ZkServer, chroot: &str) -> BTreeMap<String, Vec<(i32, String, S
 
 #[test]
 fn znodes_have_the_acls_of_apaches_brokers() {
-    let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let (server, option) = start_zookeeper(dir.path());
     let connect = |chroot: &str| format!("{}{chroot}", server.connect_string());
     let protected = "zookeeper.set.acl=true";
     let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), &[protected]);
     let _process = ours.start_with(&[("KAFKA_OPTS", Path::new(&option))]);
-    let apaches = JavaBroker::start_with(
-        java,
-        "2.7.0",
-        &dir.path().join("apaches"),
-        0,
-        &connect("/apaches"),
-        &[protected],
-        &[&option],
-    );
-    for addr in [ours.addr(), apaches.addr()] {
+    let acls_of = |addr, chroot| {
         RawKafka::connect(addr).unwrap().await_leaders("topic");
-    }
-    let (ours, apaches) = (acls(&server, "/ours"), acls(&server, "/apaches"));
+        acls(&server, chroot)
+    };
+    let apaches = recorded("znode-acls-kafka-2.7.0", protected, |java| {
+        let (folder, connect) = (dir.path().join("apaches"), connect("/apaches"));
+        let broker = JavaBroker::start_with(
+            java,
+            "2.7.0",
+            &folder,
+            0,
+            &connect,
+            &[protected],
+            &[&option],
+        );
+        acls_of(broker.addr(), "/apaches")
+    });
+    let ours = acls_of(ours.addr(), "/ours");
     let of_all = |path: &str| ours[path].iter().any(|(_, scheme, _)| scheme == "world");
     assert!(of_all("/brokers/topics/topic") && !of_all("/config/users"));
     let common: Vec<_> = apaches

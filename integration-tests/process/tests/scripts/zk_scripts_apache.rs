@@ -13,12 +13,12 @@ use std::process::Command;
 use std::time::Instant;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run, recorded};
 use harness::proc::{Port, binary, name_port, repo_root, run, wait_until};
-use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind, masked, serves};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use serde::{Deserialize, Serialize};
 
 /// Configurations by name; `@` is the folder of the test.
 const CONFIGURATIONS: [(&str, &str); 4] = [
@@ -93,7 +93,7 @@ struct Place {
 }
 
 /// Output and files of a command line.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Left {
     code: Option<i32>,
     stdout: Vec<String>,
@@ -139,7 +139,7 @@ impl Place {
     /// Lines without the place and the time.
     fn lines(&self, text: &str) -> Vec<String> {
         let text = text.replace(&self.dir.path().display().to_string(), "@");
-        let text = name_port(&text, self.port.number(), "PORT");
+        let text = name_port(&text, self.port.number(), "PORT").replace(" PM ", " AM ");
         let lines = text.lines().filter(|line| !is_of_one(line));
         lines.map(masked).collect()
     }
@@ -172,7 +172,11 @@ impl Place {
     fn run(&self, line: &str) -> Left {
         let line = self.here(line);
         let mut words = line.split(' ').peekable();
-        let mut variables = vec![("ZK_SERVER_HEAP", "128"), ("USER", "operator")];
+        let mut variables = vec![
+            ("ZK_SERVER_HEAP", "128"),
+            ("USER", "operator"),
+            ("HOSTNAME", "host"),
+        ];
         let is_variable = |word: &&str| word.starts_with("ZOO");
         while let Some(variable) = words.next_if(is_variable) {
             variables.push(variable.split_once('=').unwrap());
@@ -183,7 +187,7 @@ impl Place {
         for name in ["ZOOCFGDIR", "JVMFLAGS", "SERVER_JVMFLAGS", "JAVA_HOME"] {
             command.env_remove(name);
         }
-        command.envs(variables);
+        command.envs(variables).env("TZ", "UTC");
         let finished = run(command, b"");
         let starts = ["zkServer.sh start", "zkServer.sh restart"].map(|part| line.contains(part));
         if starts.contains(&true) && finished.status.success() {
@@ -269,14 +273,15 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
     (!same).then(|| format!("{line}: Apache's {theirs:#?}, ours {ours:#?}"))
 }
 
-fn compare(java: Java, version: &str) {
-    let [apaches, own] = [Some((java, version)), None].map(Place::new);
-    let run_all = |place: &Place| LINES.map(|line| place.run(line));
-    let (theirs, ours) = std::thread::scope(|scope| {
-        let theirs = scope.spawn(|| run_all(&apaches));
-        let ours = run_all(&own);
-        (theirs.join().unwrap(), ours)
-    });
+fn compare(version: &str) {
+    let run_all = |place: Place| Vec::from(LINES.map(|line| place.run(line)));
+    let questions = format!("{CONFIGURATIONS:?} {CONNECT} {LINES:?}");
+    let theirs = recorded(
+        &format!("scripts-zookeeper-{version}"),
+        &questions,
+        |java| run_all(Place::new(Some((java, version)))),
+    );
+    let ours = run_all(Place::new(None));
     let all = LINES.iter().zip(theirs.iter().zip(&ours));
     let different: Vec<String> = all
         .filter_map(|(line, (theirs, ours))| difference(line, version, theirs, ours))
@@ -284,22 +289,28 @@ fn compare(java: Java, version: &str) {
     assert!(different.is_empty(), "{version}: {}", different.join("\n"));
 }
 
-/// Each line starts a Java machine or two: a run has one of the versions, by seed.
 #[test]
 fn the_scripts_do_what_apaches_do() {
-    let java = java_or_skip!();
-    let seed = seed();
-    println!("TEST_SEED={seed}");
-    let version = *Rng::new(seed).pick(&["3.6.2", "3.9.5"]);
-    compare(java, version);
+    compare("3.9.5");
+}
+
+#[test]
+#[ignore = "a further version of the_scripts_do_what_apaches_do"]
+fn the_scripts_do_what_those_of_3_6_do() {
+    compare("3.6.2");
 }
 
 /// The port for clients stands in the member's own line of the list of servers, which is in `zoo.cfg`, or in the
 /// file next to it that a server with `reconfigEnabled=true` moves it to.
 #[test]
 fn the_mode_is_shown_of_members_whose_line_has_the_port() {
-    let java = java_or_skip!();
-    let scripts = [Some((java, "3.9.5")), None].map(Place::new);
+    let scripts = Place::new(None);
+    // Apache's script starts a Java machine for each line.
+    let apaches = if is_full_run() {
+        Some(Place::new(Some((java_or_skip!(), "3.9.5"))))
+    } else {
+        None
+    };
     for moved in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble =
@@ -323,9 +334,12 @@ fn the_mode_is_shown_of_members_whose_line_has_the_port() {
             let role = if id == leader { "leader" } else { roles[id] };
             let config = ensemble.member_dir(id);
             let line = format!("zkServer.sh --config {} status", config.display());
-            let [theirs, ours] = scripts.each_ref().map(|place| place.run(&line));
+            let ours = scripts.run(&line);
             let outcome = |left: &Left| (left.code, left.stdout.clone(), left.stderr.clone());
-            assert_eq!(outcome(&ours), outcome(&theirs), "member {id}");
+            if let Some(apaches) = &apaches {
+                assert_eq!(outcome(&ours), outcome(&apaches.run(&line)), "member {id}");
+            }
+            assert_eq!(ours.code, Some(0), "{ours:?}");
             assert_eq!(ours.stdout.last(), Some(&format!("Mode: {role}")));
             let dynamic = "Looking in dynamic config file.";
             let dynamic = ours.stdout.iter().any(|line| line.ends_with(dynamic));

@@ -17,7 +17,7 @@ use std::process::Command;
 use harness::broker::{BrokerConfig, Cluster, RawKafka, asked, create_on, metadata, produce};
 use harness::certificates::Authority;
 use harness::java_or_skip;
-use harness::peers::JavaBroker;
+use harness::peers::{JavaBroker, is_full_run, recorded};
 use harness::proc::{Finished, Port, Process, binary, run, wait_until};
 use harness::zk::{Kind, ZkConfig};
 use nix::sys::signal::Signal;
@@ -31,6 +31,7 @@ use proto::kafka::messages::offset_commit::{OffsetCommitRequest, OffsetCommitReq
 use proto::kafka::{ApiKey, ErrorCode, Str, Uuid};
 use proto::records::{BatchBuilder, BatchOptions};
 
+use crate::transcript::Transcript;
 use requests::{CLIENT, GROUP, Side, TOPIC, TRANSACTION, ask_all};
 
 const WITH_ACLS: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer";
@@ -251,7 +252,6 @@ fn refusals(log: &str) -> BTreeSet<&str> {
 
 #[test]
 fn each_api_refuses_what_apaches_broker_refuses() {
-    let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let zookeepers = ["a", "b"].map(|name| ZkConfig::new(&dir.path().join(name)).start_ours());
     let connects = zookeepers.each_ref().map(|one| one.connect_string());
@@ -268,23 +268,22 @@ fn each_api_refuses_what_apaches_broker_refuses() {
     ];
     let config = BrokerConfig::new(&dir.path().join("ours"), 0, &connects[0], &lines);
     let broker = config.start();
-    let theirs = dir.path().join("theirs");
-    let theirs = JavaBroker::start(java, "3.9.2", &theirs, 0, &connects[1], &lines);
-    let ours = answers(config.addr());
-    let javas = answers(theirs.addr());
-    let mut differences = Vec::new();
-    for ((question, ours), (_, javas)) in ours.answers.iter().zip(&javas.answers) {
-        if ours != javas {
-            differences.push(format!("{question}\n  ours   {ours}\n  Java's {javas}"));
-        }
-    }
-    let refused = javas.answers.iter();
-    let refused = refused.filter(|(_, answer)| answer.contains("AUTHORIZATION_FAILED"));
-    assert!(refused.count() > 100, "{:?}", javas.answers);
-    let (log, javas_log) = (broker.log(), theirs.process.log());
-    let known = refusals(&javas_log);
+    let questions = format!("{lines:?} {:?}", phases());
+    let (javas, known) = recorded("acl-refusals-kafka-3.9.2", &questions, |java| {
+        let theirs = dir.path().join("theirs");
+        let theirs = JavaBroker::start(java, "3.9.2", &theirs, 0, &connects[1], &lines);
+        let transcript = Transcript::new(&answers(theirs.addr()).answers);
+        let log = theirs.process.log();
+        let logged: BTreeSet<String> = refusals(&log).into_iter().map(str::to_owned).collect();
+        (transcript, logged)
+    });
+    let mut differences = Transcript::new(&answers(config.addr()).answers).differences(&javas);
+    let refused = javas.answers().into_values();
+    let refused = refused.filter(|answer| answer.contains("AUTHORIZATION_FAILED"));
+    assert!(refused.count() > 100, "{:?}", javas.answers());
+    let log = broker.log();
     // Java's line names no resource
-    let is_known = |line: &&str| known.contains(line) || line.contains("= IdempotentWrite ");
+    let is_known = |line: &&str| known.contains(*line) || line.contains("= IdempotentWrite ");
     let unknown = refusals(&log).into_iter().filter(|line| !is_known(line));
     differences.extend(unknown.map(|line| format!("not in Java's log: {line}")));
     let asked: BTreeSet<i16> = asked(config.addr())
@@ -338,7 +337,8 @@ fn tools_change_acls_through_one_broker_and_all_follow() {
         let done = java.tool(release, "kafka.admin.AclCommand", &arguments, "");
         done.success()
     };
-    let (new, old) = ("kafka-3.9.2", "kafka-2.7.0");
+    let new = "kafka-3.9.2";
+    let old = if is_full_run() { "kafka-2.7.0" } else { new };
     apaches(
         new,
         "--add --allow-principal User:a --operation Read --topic t",

@@ -1,11 +1,15 @@
 //! DescribeConfigs of every key, and what AlterConfigs and IncrementalAlterConfigs take and refuse.
 
+use std::fmt::Debug;
+
 use broker_common::config::def::VersionSpan;
 use broker_common::config::keys;
 use harness::broker::metadata;
 use harness::proc::wait_until;
 use proto::kafka::Str;
-use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use proto::kafka::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+};
 use proto::kafka::messages::{alter_configs as whole, incremental_alter_configs as steps};
 
 use super::Side;
@@ -233,18 +237,30 @@ pub(crate) fn describe(side: &mut Side, version: i16, kind: i8, name: &str, keys
         side.note(&what, (result.error_code, &result.error_message));
         let mut configs = result.configs;
         configs.sort_by_key(|config| config.name.to_string());
-        for mut config in configs {
-            // which Java's brokers have not filled in since 2.6
-            config.is_default = false;
+        for config in configs {
             let known = keys::broker_key(&config.name);
             if kind == BROKER && known.is_some_and(|key| key.age == VersionSpan::Until27) {
                 continue;
             }
             if !OWN.contains(&config.name.as_str()) {
-                side.note(format!("{what} {}", config.name), config);
+                side.note(format!("{what} {}", config.name), fields(&config));
             }
         }
     }
+}
+
+/// Returns the fields without their names, which keeps the recording small. Java's brokers have not filled in `is_default`
+/// since 2.6.
+fn fields(config: &DescribeConfigsResourceResult) -> impl Debug {
+    let synonyms = config.synonyms.iter();
+    let synonyms = synonyms.map(|one| (&one.name, &one.value, one.source));
+    (
+        &config.value,
+        (config.read_only, config.is_sensitive),
+        (config.config_source, config.config_type),
+        &config.documentation,
+        synonyms.collect::<Vec<_>>(),
+    )
 }
 
 /// Sets a value, and waits until it is in force: both brokers learn of it from ZooKeeper.

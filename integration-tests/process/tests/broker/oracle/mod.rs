@@ -1,6 +1,6 @@
 //! Compares the answers of Apache's broker and ours to equal requests: offsets by time, producers with and without ids,
 //! transactions, retention, groups and their members, configurations, and every version of everything that is served.
-//! What differs by its nature (ids by first appearance, ports, folders) is masked.
+//! What differs by its nature (ids by first appearance, ports, folders) is masked. Apache's answers are recorded.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod configs;
@@ -17,13 +17,14 @@ mod texts;
 mod transactions;
 mod versions;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 
 use harness::broker::{BrokerConfig, RawKafka, asked, metadata};
-use harness::java_or_skip;
-use harness::peers::JavaBroker;
+use harness::peers::{Java, JavaBroker, recorded};
 use harness::proc::wait_until;
 use harness::zk::ZkConfig;
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest};
@@ -33,6 +34,9 @@ use proto::kafka::messages::create_topics::{
 use proto::kafka::messages::produce::ProduceRequest;
 use proto::kafka::{ApiKey, ErrorCode};
 use proto::records::{BatchBuilder, BatchOptions};
+use serde::{Deserialize, Serialize};
+
+use crate::transcript::Transcript;
 
 /// Both brokers' server.properties, beyond what the helpers write and `limits::SETTINGS`.
 const SETTINGS: &[&str] = &[
@@ -58,7 +62,7 @@ const SETTINGS: &[&str] = &[
 struct Side {
     addr: SocketAddr,
     broker: RawKafka,
-    notes: Vec<String>,
+    notes: Vec<(String, String)>,
     /// what has a name of its own here: member ids, producer ids
     names: BTreeMap<String, String>,
 }
@@ -87,11 +91,13 @@ impl Side {
 
     /// Notes an answer, or anything else.
     fn note(&mut self, what: impl Into<String>, answer: impl Debug) {
-        let mut line = format!("{} => {answer:?}", what.into());
-        for (id, name) in &self.names {
-            line = line.replace(id, name);
-        }
-        self.notes.push(line);
+        let note = [what.into(), format!("{answer:?}")].map(|mut text| {
+            for (id, name) in &self.names {
+                text = text.replace(id, name);
+            }
+            text
+        });
+        self.notes.push(note.into());
     }
 
     fn create(&mut self, topic: &str, partitions: i32, configs: &[(&str, &str)]) {
@@ -149,48 +155,71 @@ fn batch(options: BatchOptions, timestamps: &[i64]) -> Vec<u8> {
     builder.build().unwrap()
 }
 
-/// Differences between the answers, by request.
-fn differences(ours: &Side, theirs: &Side) -> Vec<String> {
-    assert!(ours.notes.len() > 5, "{:?}", ours.notes);
-    let by_question = |side: &Side| {
-        let mut answers: BTreeMap<(String, usize), String> = BTreeMap::new();
-        let mut asked: BTreeMap<&str, usize> = BTreeMap::new();
-        for (what, answer) in side.notes.iter().filter_map(|line| line.split_once(" => ")) {
-            let times = asked.entry(what).or_default();
-            *times += 1;
-            answers.insert((what.to_owned(), *times), answer.to_owned());
+type Story = fn(&mut Side);
+
+/// Each story finds the broker as the earlier ones have left it.
+const STORIES: [(&str, Story); 12] = [
+    ("limits", limits::story),
+    ("offsets", offsets::story),
+    ("producers", producers::story),
+    ("keys", keys::story),
+    ("retention", retention::story),
+    ("groups", groups::story),
+    ("transactions", transactions::story),
+    ("configs", configs::story),
+    ("versions", versions::story),
+    ("listed", listed::story),
+    ("operators", operators::story),
+    ("quotas", quotas::story),
+];
+
+fn transcript(addr: SocketAddr, story: Story) -> Transcript {
+    let mut side = Side::new(addr);
+    story(&mut side);
+    assert!(side.notes.len() > 5, "{:?}", side.notes);
+    Transcript::new(&side.notes)
+}
+
+/// The versions of each API that a broker lists, and those that it was asked in.
+#[derive(Serialize, Deserialize)]
+struct Versions {
+    listed: BTreeMap<i16, RangeInclusive<i16>>,
+    asked: BTreeMap<i16, BTreeSet<i16>>,
+}
+
+impl Versions {
+    fn of(addr: SocketAddr) -> Self {
+        let mut broker = RawKafka::connect(addr).unwrap();
+        let answer = broker.call(3, &ApiVersionsRequest::default()).unwrap();
+        let range = |api: &ApiVersion| (api.api_key, api.min_version..=api.max_version);
+        let mut versions = Self {
+            listed: answer.api_keys.iter().map(range).collect(),
+            asked: BTreeMap::new(),
+        };
+        for (key, version) in asked(addr) {
+            versions.asked.entry(key).or_default().insert(version);
         }
-        answers
-    };
-    let (ours, mut theirs) = (by_question(ours), by_question(theirs));
-    let mut wrong = Vec::new();
-    for ((what, times), answer) in ours {
-        let wanted = theirs.remove(&(what.clone(), times)).unwrap_or_default();
-        if answer != wanted {
-            wrong.push(format!(
-                "{what} ({times})\n  ours   {answer}\n  Java's {wanted}"
-            ));
-        }
+        versions
     }
-    let left = theirs.into_iter();
-    wrong.extend(left.map(|((what, times), answer)| {
-        format!("{what} ({times})\n  ours   is missing\n  Java's {answer}")
-    }));
-    wrong
+
+    fn was_asked(&self, key: i16, version: i16) -> bool {
+        self.asked
+            .get(&key)
+            .is_some_and(|all| all.contains(&version))
+    }
 }
 
 /// Requests that our broker lists and no test sent to both.
-fn never_asked(ours: SocketAddr, theirs: SocketAddr) -> Vec<String> {
-    let served = RawKafka::connect(ours).unwrap();
-    let served = { served }.call(3, &ApiVersionsRequest::default()).unwrap();
-    let of_both: BTreeSet<_> = asked(ours).intersection(&asked(theirs)).copied().collect();
+fn never_asked(ours: &Versions, theirs: &Versions) -> Vec<String> {
     let mut missing = Vec::new();
-    for api in served.api_keys {
-        let versions: Vec<i16> = (api.min_version..=api.max_version)
-            .filter(|version| !of_both.contains(&(api.api_key, *version)))
+    for (&api, listed) in &ours.listed {
+        let of_both = |version| ours.was_asked(api, version) && theirs.was_asked(api, version);
+        let versions: Vec<i16> = listed
+            .clone()
+            .filter(|version| !of_both(*version))
             .collect();
         if !versions.is_empty() {
-            let key = ApiKey::ALL.iter().find(|key| **key as i16 == api.api_key);
+            let key = ApiKey::ALL.iter().find(|key| **key as i16 == api);
             missing.push(format!(
                 "{key:?} is served and was never asked: v{versions:?}"
             ));
@@ -200,14 +229,8 @@ fn never_asked(ours: SocketAddr, theirs: SocketAddr) -> Vec<String> {
 }
 
 /// Requests that our broker lists in fewer or more versions than Java's.
-fn other_versions(ours: SocketAddr, theirs: SocketAddr) -> Vec<String> {
-    let served = |addr| {
-        let mut broker = RawKafka::connect(addr).unwrap();
-        let answer = broker.call(3, &ApiVersionsRequest::default()).unwrap();
-        let range = |api: &ApiVersion| (api.api_key, api.min_version..=api.max_version);
-        answer.api_keys.iter().map(range).collect()
-    };
-    let (ours, theirs): (BTreeMap<_, _>, BTreeMap<_, _>) = (served(ours), served(theirs));
+fn other_versions(ours: &Versions, theirs: &Versions) -> Vec<String> {
+    let (ours, theirs) = (&ours.listed, &theirs.listed);
     let all: BTreeSet<i16> = ours.keys().chain(theirs.keys()).copied().collect();
     let differ = all
         .into_iter()
@@ -222,39 +245,35 @@ fn other_versions(ours: SocketAddr, theirs: SocketAddr) -> Vec<String> {
 
 #[test]
 fn the_same_requests_get_the_same_answers() {
-    let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = |chroot| format!("{}{chroot}", zookeeper.connect_string());
     let settings = [SETTINGS, &limits::SETTINGS].concat();
     let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), &settings);
     let _ours = ours.start();
-    let theirs = dir.path().join("theirs");
-    let theirs = JavaBroker::start(java, "3.9.2", &theirs, 0, &connect("/theirs"), &settings);
+    let (broker, folder) = (OnceCell::new(), dir.path().join("theirs"));
+    let apaches = |java: Java| {
+        let start = || JavaBroker::start(java, "3.9.2", &folder, 0, &connect("/theirs"), &settings);
+        broker.get_or_init(start).addr()
+    };
+    // The transcripts name their own requests.
+    let questions = settings.join("\n");
+    let file = |subject: &str| format!("requests-{subject}-kafka-3.9.2");
     let mut wrong = Vec::new();
-    for story in [
-        limits::story,
-        offsets::story,
-        producers::story,
-        keys::story,
-        retention::story,
-        groups::story,
-        transactions::story,
-        configs::story,
-        versions::story,
-        listed::story,
-        operators::story,
-        quotas::story,
-    ] {
-        let (mut ours, mut theirs) = (Side::new(ours.addr()), Side::new(theirs.addr()));
-        story(&mut theirs);
-        story(&mut ours);
-        wrong.extend(differences(&ours, &theirs));
+    for (name, story) in STORIES {
+        let theirs = recorded(&file(name), &questions, |java| {
+            transcript(apaches(java), story)
+        });
+        wrong.extend(transcript(ours.addr(), story).differences(&theirs));
     }
-    let mut sides = (Side::new(ours.addr()), Side::new(theirs.addr()));
-    wrong.extend(texts::differences(&mut sides.0, &mut sides.1));
-    wrong.extend(never_asked(ours.addr(), theirs.addr()));
-    wrong.extend(other_versions(ours.addr(), theirs.addr()));
+    let theirs = recorded(&file("texts"), &questions, |java| texts::ask(apaches(java)));
+    wrong.extend(texts::differences(&texts::ask(ours.addr()), &theirs));
+    let theirs = recorded(&file("served"), &questions, |java| {
+        Versions::of(apaches(java))
+    });
+    let ours = Versions::of(ours.addr());
+    wrong.extend(never_asked(&ours, &theirs));
+    wrong.extend(other_versions(&ours, &theirs));
     let count = wrong.len();
     assert!(
         wrong.is_empty(),

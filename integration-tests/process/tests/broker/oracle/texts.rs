@@ -1,5 +1,7 @@
 //! Texts of errors: scripts match Apache's, so ours begin with them.
 
+use std::net::SocketAddr;
+
 use harness::broker::create_on;
 use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -21,21 +23,25 @@ use super::Side;
 const TOPIC: &str = "texts.a";
 
 /// The question, and the code and text of its answer.
-pub(crate) type Text = (String, ErrorCode, String);
+pub(crate) type Text = (String, String, String);
 
 fn text(what: impl Into<String>, code: ErrorCode, message: &Option<Str>) -> Text {
     let message = message.as_deref().unwrap_or_default();
-    (what.into(), code, message.to_owned())
+    (what.into(), format!("{code:?}"), message.to_owned())
+}
+
+pub(crate) fn ask(addr: SocketAddr) -> Vec<Text> {
+    let mut side = Side::new(addr);
+    side.create(TOPIC, 1, &[]);
+    let stories = [new_topics, new_partitions, reassignments, configs, lookups];
+    stories.map(|story| story(&mut side)).concat()
 }
 
 /// Returns the answers of ours that have another code than Apache's, or do not begin with its text.
-pub(crate) fn differences(ours: &mut Side, theirs: &mut Side) -> Vec<String> {
-    let ask = |side: &mut Side| {
-        side.create(TOPIC, 1, &[]);
-        let stories = [new_topics, new_partitions, reassignments, configs, lookups];
-        stories.map(|story| story(side)).concat()
-    };
-    let both = ask(ours).into_iter().zip(ask(theirs));
+pub(crate) fn differences(ours: &[Text], theirs: &[Text]) -> Vec<String> {
+    let questions = |texts: &[Text]| texts.iter().map(|text| text.0.clone()).collect::<Vec<_>>();
+    assert_eq!(questions(ours), questions(theirs));
+    let both = ours.iter().zip(theirs);
     both.filter(|(ours, theirs)| ours.1 != theirs.1 || !ours.2.starts_with(&theirs.2))
         .map(|(ours, theirs)| format!("ours   {ours:?}\nJava's {theirs:?}"))
         .collect()

@@ -237,6 +237,7 @@ fn running_cluster_moves_to_sasl_ssl_and_acls() {
 
 /// The seed chooses the broker that is killed. It is the controller then.
 #[test]
+#[ignore = "a further version of sasl::brokers_of_both_kinds_log_in_at_each_other"]
 fn brokers_of_three_kinds_lead_and_control_each_other() {
     let java = java_or_skip!();
     let seed = seed();

@@ -1,4 +1,4 @@
-//! Strimzi's callback handlers and principal builder, next to Apache's broker that runs them.
+//! Strimzi's callback handlers and principal builder. In `scripts/test.sh all`, Apache's broker runs them next to ours.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::process::Command;
 use broker_common::clock::now_ms;
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
-use harness::peers::broker_count;
+use harness::peers::{broker_count, is_full_run};
 use harness::proc::{Port, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
@@ -138,7 +138,11 @@ fn tokens(provider: &Provider) -> Vec<(String, String, [&'static str; 3])> {
 
 #[test]
 fn tokens_get_the_verdicts_and_users_of_strimzi() {
-    let java = java_or_skip!();
+    let java = if is_full_run() {
+        Some(java_or_skip!())
+    } else {
+        None
+    };
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
     let provider = Provider::start(&dir.join("provider"));
@@ -152,8 +156,8 @@ fn tokens_get_the_verdicts_and_users_of_strimzi() {
         let lines = format!("{},PLAINTEXT://{plain}", lines(&provider, listeners));
         let folder = dir.join(id.to_string());
         BrokerConfig::new(&folder, id as i32, &zookeeper.connect_string(), &[&lines]);
-        let mut command = match id {
-            0 => java.command("kafka-3.9.2-strimzi", &[], "kafka.Kafka"),
+        let mut command = match (id, java) {
+            (0, Some(java)) => java.command("kafka-3.9.2-strimzi", &[], "kafka.Kafka"),
             _ => Command::new(binary("broker")),
         };
         command
@@ -164,7 +168,7 @@ fn tokens_get_the_verdicts_and_users_of_strimzi() {
             format!("http://{}/keys", provider.addr),
         );
         let mut process = Process::spawn("broker", command, &folder.join("server.log"));
-        // Apache's is the controller, and reaches ours with Strimzi's login.
+        // The first is the controller, and reaches the second with Strimzi's login.
         wait_until("the broker to serve", || {
             process.assert_running();
             broker_count(plain) == Some(id as i32 + 1)
@@ -174,9 +178,9 @@ fn tokens_get_the_verdicts_and_users_of_strimzi() {
     RawKafka::connect(addrs[1][0]).unwrap().await_leaders("t");
 
     for (name, token, users) in tokens(&provider) {
-        for (broker, [_, listeners @ ..]) in ["Apache's", "ours"].into_iter().zip(addrs) {
+        for (broker, [_, listeners @ ..]) in addrs.into_iter().enumerate() {
             let found = listeners.map(|addr| user_of(addr, &token).unwrap_or_default());
-            assert_eq!(found, users, "{broker}: {name}");
+            assert_eq!(found, users, "broker {broker}: {name}");
         }
     }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use harness::java_or_skip;
-use harness::peers::{Java, python};
+use harness::peers::{Java, first_or_all, is_full_run, python};
 use harness::proc::{Process, repo_root, run, skipped, wait_until};
 use nix::sys::signal::Signal;
 
@@ -13,6 +13,8 @@ use crate::tutorials::lab::Lab;
 
 const CREATE_DATA_STREAM: &str = "cd /opt/kafka/bin && ./kafka-topics.sh --create --topic data_stream \
                                   --bootstrap-server localhost:9092";
+const PRODUCE_WITH_KEYS: &str = "kafka-console-producer.sh --broker-list localhost:9092 --topic Hello-Kafka \
+                                 --property parse.key=true";
 
 fn source(name: &str) -> PathBuf {
     repo_root()
@@ -41,7 +43,7 @@ fn java_program(lab: &Lab, java: Java, version: &str, name: &str, topic: &str) -
 }
 
 #[test]
-fn simple_producer_with_clients_of_0_8_and_3_9() {
+fn simple_producer_with_apaches_clients() {
     let java = java_or_skip!();
     let lab = start();
     lab.run(
@@ -49,14 +51,19 @@ fn simple_producer_with_clients_of_0_8_and_3_9() {
          --partitions 1 --topic Hello-Kafka",
     )
     .success();
-    for version in ["0.8.2.1", "3.9.2"] {
+    let versions = first_or_all(["0.8.2.1", "3.9.2"]);
+    for version in &versions {
         let command = java_program(&lab, java, version, "SimpleProducer", "Hello-Kafka");
         let output = run(command, b"").success();
         assert_eq!(output, "Message envoye avec succes\n", "{version}");
     }
-    read_what_both_sent(&lab);
+    read_what_was_sent(&lab, versions.len());
+    // The walkthroughs of `single_node` run Apache's tools too.
+    if !is_full_run() {
+        return;
+    }
     lab.use_tools_of_apache(java, "0.8.2.1");
-    read_what_both_sent(&lab);
+    read_what_was_sent(&lab, versions.len());
 
     lab.use_tools_of_apache(java, "2.7.0");
     let created = lab.run(CREATE_DATA_STREAM).success();
@@ -67,20 +74,21 @@ fn simple_producer_with_clients_of_0_8_and_3_9() {
 }
 
 #[track_caller]
-fn read_what_both_sent(lab: &Lab) {
+fn read_what_was_sent(lab: &Lab, producers: usize) {
     let mut consumer = lab.start(
         "kafka-console-consumer.sh --zookeeper localhost:2181 --topic Hello-Kafka --from-beginning",
     );
     let numbers = "0\n1\n2\n3\n4\n5\n6\n7\n8\n9\n";
-    let twice = numbers.repeat(2);
-    wait_until("the consumer to print what both producers sent", || {
+    let all = numbers.repeat(producers);
+    wait_until("the consumer to print what the producers sent", || {
         consumer.assert_running();
-        consumer.log().contains(&twice)
+        consumer.log().contains(&all)
     });
     consumer.signal(Signal::SIGINT);
     consumer.wait();
     let output = consumer.log();
-    assert!(output.contains("Consumed 20 messages\n"), "{output}");
+    let count = format!("Consumed {} messages\n", 10 * producers);
+    assert!(output.contains(&count), "{output}");
 }
 
 /// The offsets of the lines that a SimpleConsumer printed; keys and values must go with them.
@@ -103,7 +111,7 @@ fn received(consumer: &Process) -> Vec<u64> {
 }
 
 #[test]
-fn simple_consumer_with_clients_of_0_9_and_3_9() {
+fn simple_consumer_with_apaches_clients() {
     let java = java_or_skip!();
     let lab = start();
     lab.run(
@@ -111,17 +119,18 @@ fn simple_consumer_with_clients_of_0_9_and_3_9() {
          --partitions 1 --topic Hello-Kafka",
     )
     .success();
+    let records = (0..10).map(|digit| format!("{digit}\t{digit}\n"));
+    let records = records.collect::<Vec<_>>().concat();
     let mut seen = 0;
-    for version in ["0.9.0.1", "3.9.2"] {
+    for version in first_or_all(["0.9.0.1", "3.9.2"]) {
         let command = java_program(&lab, java, version, "SimpleConsumer", "Hello-Kafka");
         let mut consumer = lab.start_command(&format!("SimpleConsumer {version}"), command);
-        // It begins at the end of the log, wherever that is when it has joined: the producer runs
-        // again until it has seen a whole run.
+        // It begins at the end of the log, wherever that is when it has joined. So the records of SimpleProducer
+        // are sent again until it has seen ten.
         wait_until("the consumer to print ten messages", || {
             consumer.assert_running();
             if received(&consumer).len() < 10 {
-                let command = java_program(&lab, java, "3.9.2", "SimpleProducer", "Hello-Kafka");
-                run(command, b"").success();
+                lab.type_into(PRODUCE_WITH_KEYS, &records).success();
             }
             received(&consumer).len() >= 10
         });

@@ -2,6 +2,7 @@
 //! of zkCli; the lines of an ensemble's servers left out.
 
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{Finished, skipped, wait_until};
 use harness::zk::four_letter;
 
@@ -120,11 +121,11 @@ fn session_of_javas_zkcli() {
     // Kafka 2.7's shell is ZooKeeper's of 3.5; later ones know rmr by its new name only, and that of 3.4 ends a
     // znode's data at the first blank.
     let later = SESSION.replace("rmr", "deleteall");
-    for (peer, session) in [
+    for (peer, session) in first_or_all([
         ("kafka-2.7.0", SESSION),
         ("zookeeper-3.6.2", &later),
         ("zookeeper-3.9.5", &later),
-    ] {
+    ]) {
         let options = ["-Dpeer.log=OFF", "-Dorg.jline.terminal.dumb=true"];
         let main = "org.apache.zookeeper.ZooKeeperMain";
         let command = java.command(peer, &options, main);

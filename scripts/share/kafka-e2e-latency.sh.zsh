@@ -16,11 +16,11 @@ _kafka-e2e-latency.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '--version[Print the version]' \
-':broker_list -- Brokers to connect to\: host\:port, separated by commas:' \
-':topic -- Topic to send the messages through:' \
-':num_messages -- Number of messages to send:' \
-':producer_acks -- Acknowledgements to wait for\: 1 or all:' \
-':message_size_bytes -- Size of a message:' \
+':broker_list -- Brokers to connect to\: host\:port, separated by commas:_default' \
+':topic -- Topic to send the messages through:_default' \
+':num_messages -- Number of messages to send:_default' \
+':producer_acks -- Acknowledgements to wait for\: 1 or all:_default' \
+':message_size_bytes -- Size of a message:_default' \
 '::properties_file -- Property file for the producer and the consumer:_files' \
 && ret=0
 }

@@ -19,8 +19,8 @@ _kafka-run-class.sh() {
 '-daemon[Run in the background, with the output in the folder LOG_DIR]' \
 '-loggc[Accepted for Apache'\''s scripts, and has no effect]' \
 '--version[Print the version]' \
-':CLASS -- Main class, such as kafka.tools.GetOffsetShell:' \
-'*::ARGUMENT -- Arguments of the class:' \
+':CLASS -- Main class, such as kafka.tools.GetOffsetShell:_default' \
+'*::ARGUMENT -- Arguments of the class:_default' \
 && ret=0
 }
 

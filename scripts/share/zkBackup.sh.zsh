@@ -37,7 +37,7 @@ ls\:"Print the children"
 diff\:"Print the znodes of the subtree that have changed since --at"
 history\:"Print each change of the subtree since --at, with time, zxid and session"
 export\:"Print the subtree as JSON, one znode a line"))' \
-'::PATH -- Path of a znode:' \
+'::PATH -- Path of a znode:_default' \
 && ret=0
 }
 

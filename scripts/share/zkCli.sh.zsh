@@ -22,7 +22,7 @@ _zkCli.sh() {
 '-waitforconnection[Wait for a session before the first command]' \
 '-noprompt[Print no prompts between the answers to piped commands]' \
 '--version[Print the version]' \
-'*::COMMAND -- Command to run, with its arguments. Without one, commands are read from a prompt, where help lists them:' \
+'*::COMMAND -- Command to run, with its arguments. Without one, commands are read from a prompt, where help lists them:_default' \
 && ret=0
 }
 

@@ -17,8 +17,8 @@ _zkSnapshotRecursiveSummaryToolkit.sh() {
     _arguments "${_arguments_options[@]}" : \
 '--version[Print the version]' \
 ':FILE -- Snapshot to read:_files' \
-':NODE -- Path of the znode to begin with:' \
-':DEPTH -- Number of levels to print, or 0 for all. The sums always include all levels:' \
+':NODE -- Path of the znode to begin with:_default' \
+':DEPTH -- Number of levels to print, or 0 for all. The sums always include all levels:_default' \
 && ret=0
 }
 

@@ -17,8 +17,8 @@ _zookeeper-shell.sh() {
     _arguments "${_arguments_options[@]}" : \
 '-zk-tls-config-file[Property file for TLS and logins]:FILE:_files' \
 '--version[Print the version]' \
-':SERVERS -- Servers to connect to\: host\:port\[,...\]\[/chroot\]:' \
-'*::COMMAND -- Command to run, with its arguments. Without one, commands are read from a prompt, where help lists them:' \
+':SERVERS -- Servers to connect to\: host\:port\[,...\]\[/chroot\]:_default' \
+'*::COMMAND -- Command to run, with its arguments. Without one, commands are read from a prompt, where help lists them:_default' \
 && ret=0
 }
 

@@ -2,7 +2,11 @@
 //!
 //! They are committed because `install.sh` also installs programs that cannot run on its machine.
 //! `TEST_WRITE_SHARE=1` writes them again.
-#![allow(clippy::disallowed_methods, reason = "reads the repository")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::disallowed_methods,
+    reason = "a test: reads the repository"
+)]
 
 mod commands;
 
@@ -10,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use clap::Command;
+use clap::{Command, ValueHint};
 use clap_complete::Shell;
 use harness::proc::repo_root;
 
@@ -49,6 +53,13 @@ fn completion(shell: Shell, command: &Command) -> String {
     let (name, mut script) = (command.get_name(), Vec::new());
     // Both generators would offer the options of old releases.
     let shown = command.get_arguments().filter(|arg| !arg.is_hide_set());
+    // zsh offers no options in the place of an argument that has no completion.
+    let shown = shown
+        .cloned()
+        .map(|arg| match (arg.is_positional(), arg.get_value_hint()) {
+            (true, ValueHint::Other) => arg.value_hint(ValueHint::Unknown),
+            _ => arg,
+        });
     let mut command = Command::new(name.to_owned())
         .disable_help_flag(command.is_disable_help_flag_set())
         .args(shown);

@@ -15,19 +15,20 @@ _kafka-why.sh() {
 
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
-'*--session=[Why this ZooKeeper session ended]:id:' \
-'*--znode=[Why this znode is gone]:path:' \
-'*--topic=[Why leaders of this topic moved, its ISRs shrank, its segments are kept or deleted, or its deletion waits]:name:' \
-'*--partition=[Only this partition of --topic]:number:' \
-'*--group=[Why this group rebalanced]:name:' \
-'*--last=[Prints up to this number of events, the newest (default\: 20)]:count:' \
-'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:' \
-'*--ssh=[Asks these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:' \
-'*--leader[Why the leader of the ZooKeeper ensemble changed]' \
-'*--controller[Why the controller changed]' \
-'*--json[One JSON object instead of text]' \
-'*--help[Print usage information]' \
+'--session=[Why this ZooKeeper session ended]:id:_default' \
+'--znode=[Why this znode is gone]:path:_default' \
+'--topic=[Why leaders of this topic moved, its ISRs shrank, its segments are kept or deleted, or its deletion waits]:name:_default' \
+'--partition=[Only this partition of --topic]:number:_default' \
+'--group=[Why this group rebalanced]:name:_default' \
+'--last=[Prints up to this number of events, the newest (default\: 20)]:count:_default' \
+'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:_files' \
+'--ssh=[Asks these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:_default' \
+'--leader[Why the leader of the ZooKeeper ensemble changed]' \
+'--controller[Why the controller changed]' \
+'--json[One JSON object instead of text]' \
 '--version[Print the version]' \
+'-h[Print help]' \
+'--help[Print help]' \
 && ret=0
 }
 

@@ -15,18 +15,19 @@ _zkDoctor.sh() {
 
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
-'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:' \
-'*--files=[Compares these files alone (zoo.cfg, server.properties, myid of several machines). Asks no server]:file:' \
-'*--ssh=[Looks at these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:' \
-'*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
-'*--command-config=[Property file for the connection]:FILE:_files' \
-'*--restart=[Checks only whether this broker can stop now without stopping a partition]:broker id:' \
-'*--bundle=[Also writes a .tar.gz with findings, configuration and the ends of this machine'\''s logs, without passwords]:file:' \
-'*--wait[With --restart\: waits until the broker can stop]' \
-'*--json[One JSON object instead of text]' \
-'*--facts[Prints what this machine has, as --ssh asks for it, and judges nothing]' \
-'*--help[Print usage information]' \
+'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:_files' \
+'*--files=[Compares these files alone (zoo.cfg, server.properties, myid of several machines). Asks no server]:file:_files' \
+'--ssh=[Looks at these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:_default' \
+'--bootstrap-server=[Brokers to connect to, host\:port, separated by commas]:servers:_default' \
+'--command-config=[Property file for the connection to the brokers]:file:_files' \
+'--restart=[Checks only whether this broker can stop now without stopping a partition]:broker id:_default' \
+'--bundle=[Also writes a .tar.gz with findings, configuration and the ends of this machine'\''s logs, without passwords]:file:_files' \
+'--wait[With --restart\: waits until the broker can stop]' \
+'--json[One JSON object instead of text]' \
+'--facts[Prints what this machine has, as --ssh asks for it, and judges nothing]' \
 '--version[Print the version]' \
+'-h[Print help]' \
+'--help[Print help]' \
 && ret=0
 }
 

@@ -9,7 +9,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::proc::{TEST_TIMEOUT, wait_until};
 use harness::rng::{Rng, seed};
@@ -308,8 +308,23 @@ fn a_false_member_from_a_later_epoch_is_closed() {
 /// ends soon, and the leader that has been elected meanwhile waits for that.
 #[test]
 fn a_leader_waits_for_a_connection_that_goes_out_from_its_port() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+    // A follower dials its leader for half a second. A busy machine may hold the port for longer, which is another case.
+    const MAX_HELD: Duration = Duration::from_millis(200);
+    wait_until("an election with a briefly held port", || {
+        let dir = tempfile::tempdir().unwrap();
+        let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+        let is_brief = hold_port_during_election(&mut ensemble) < MAX_HELD;
+        if is_brief {
+            assert_eq!(ensemble.wait_serving(), 3);
+            assert!(!log_of(&ensemble, 3).contains("can't be bound"));
+        }
+        is_brief
+    });
+}
+
+/// Holds the quorum port of server 3 until that server is elected. Returns the time from the previous leader's end to the
+/// release of the port.
+fn hold_port_during_election(ensemble: &mut Ensemble) -> Duration {
     // An address of its own, of this run alone: this port is not held for the test.
     let [.., high, low] = std::process::id().to_be_bytes().map(|byte| byte.max(1));
     let port = SocketAddr::from(([127, 77, high, low], 2888));
@@ -334,12 +349,12 @@ fn a_leader_waits_for_a_connection_that_goes_out_from_its_port() {
             .unwrap()
     });
     assert!(TcpListener::bind(port).is_err(), "it is taken");
+    let killed = Instant::now();
     ensemble.kill(2);
     ensemble.wait_log(3, "LEADING");
     // The other side ends it, so that nothing of it is left at the port.
     drop(elsewhere.accept().unwrap());
     runtime.block_on(going.readable()).unwrap();
     drop(going);
-    assert_eq!(ensemble.wait_serving(), 3);
-    assert!(!log_of(&ensemble, 3).contains("can't be bound"));
+    killed.elapsed()
 }

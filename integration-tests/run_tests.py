@@ -24,6 +24,8 @@ LIMIT_OF_ALL_S = 4 * 3600
 POLL_S = 0.05
 # The time over which idle cores are measured.
 SAMPLE_S = 0.4
+# These tests share the images that their process builds.
+ONE_PROCESS = "containers::"
 # These mutants wait for a scenario that finds them, so their tests fail.
 NEVER_RUN = "broker_mutants::unreached::"
 
@@ -68,9 +70,13 @@ def find_jobs(options):
                 jobs.append(Job(stage, f"{folder.name}::{name}", [program, "--test-threads=2"], folder))
             continue
         left_out = [] if options.all else list_tests(program, "--ignored")
+        groups = {}
         for test in tests:
             if test not in left_out and not test.startswith(NEVER_RUN):
-                jobs.append(Job(stage, f"{name}::{test}", [program, "--include-ignored", "--exact", test], folder))
+                groups.setdefault(ONE_PROCESS if test.startswith(ONE_PROCESS) else test, []).append(test)
+        for group, members in groups.items():
+            command = [program, "--test-threads=1", "--include-ignored", "--exact", *members]
+            jobs.append(Job(stage, f"{name}::{group}", command, folder))
     jobs = [job for job in jobs if job.stage in options.stages and re.search(options.match, job.name)]
     # A long job at the end would leave the cores idle.
     long = [line for line in (HERE / "long-tests.txt").read_text().splitlines() if line and not line.startswith("#")]

@@ -14,7 +14,7 @@ case "$*" in
   --list*--ignored) echo 'further: test'; exit ;;
   --list*) echo 'usual: test'; echo 'further: test'; exit ;;
 esac
-echo "${0##*/} $3" >> "${0%/*}/started"
+echo "${0##*/} $4" >> "${0%/*}/started"
 "#;
 const PASSES: &str = "echo 'test result: ok. 1 passed; 0 failed; 0 ignored'";
 

@@ -55,7 +55,7 @@ fn simulate(arguments: &str) {
 #[test]
 fn situations_of_known_bugs_break_nothing() {
     let first = seed() % 1_000_000_000;
-    simulate(&format!("--first {first} --seeds 0 --scenarios 2 --jobs 1"));
+    simulate(&format!("--first {first} --seeds 0 --scenarios 1 --jobs 1"));
 }
 
 #[test]

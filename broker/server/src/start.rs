@@ -7,6 +7,7 @@
 )]
 
 pub mod arguments;
+mod config_file;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker_common::config::{EndPoint, KafkaConfig, Settings, TopicOverrides, jvm};
+use broker_common::config::{EndPoint, KafkaConfig, TopicOverrides, jvm};
 use broker_common::ids::BrokerId;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::protection::{certificate_warnings, client_config, open_secrets};
@@ -24,13 +25,11 @@ use broker_storage::metadata::OFFSETS_TOPIC;
 use broker_storage::metrics::BrokerState;
 use broker_storage::shard::{BootNotes, IdNotes, LogDirs, LogManager, LogManagerSettings};
 use proto::escape;
-use proto::java::properties::Properties;
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::folders::is_tmpfs;
 use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
-use proto_security::secrets;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -50,20 +49,7 @@ use crate::shutdown::shut_down;
 use crate::start_error::{StartError, to_start_error};
 use crate::txn::{ProducerIds, ZkBlocks};
 
-/// Reads and checks the file; the error names the line to change.
-pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, StartError> {
-    let name = file.display().to_string();
-    let text =
-        std::fs::read(file).map_err(|e| StartError(format!("{name} cannot be read: {e}")))?;
-    let properties = Properties::parse(&name, &text).map_err(to_start_error)?;
-    secrets::hide_in_logs(secrets::harmless_values(&properties));
-    let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
-    let settings = settings.expand_variables().map_err(to_start_error)?;
-    let settings = settings
-        .with_zookeeper_properties()
-        .map_err(to_start_error)?;
-    KafkaConfig::new(settings).map_err(to_start_error)
-}
+pub use config_file::read_config;
 
 /// Describes the result of a start with this file: every warning, then the values that count. Opens no port and
 /// writes nothing.

@@ -1,5 +1,8 @@
 //! Tests of the lines that a start logs.
 
+use broker_common::config::Settings;
+use proto::java::properties::Properties;
+
 use super::*;
 
 #[test]

@@ -20,7 +20,7 @@ const CLIENTS: [(&str, &str); 8] = [
 ];
 
 /// The clients of the default run: one for each format of records.
-const FEW: [&str; 3] = ["0.8.2.1", "0.10.2.2", "4.4.0"];
+const DEFAULT_VERSIONS: [&str; 3] = ["0.8.2.1", "0.10.2.2", "4.4.0"];
 
 /// Each of the codecs, with 30 records.
 #[test]
@@ -44,7 +44,7 @@ fn all_client_versions_read_each_others_records() {
     }
     let source = repo_root().join("integration-tests/scenarios/kafka/Codecs.java");
     let mut chosen = CLIENTS.to_vec();
-    chosen.retain(|(version, _)| is_full_run() || FEW.contains(version));
+    chosen.retain(|(version, _)| is_full_run() || DEFAULT_VERSIONS.contains(version));
     // `MEASURED` keeps no classes. With those of all versions, that delays the program's end for long.
     let options = [MEASURED, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
     let mut clients = java.program_with("kafka-clients-3.9.2", &options, &source);

@@ -36,6 +36,7 @@ const FILES: &[&str] = &[
     "rs",
     "json",
     "sh",
+    "py",
     "md",
     "cfg",
     "properties",

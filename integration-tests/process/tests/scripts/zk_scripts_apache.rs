@@ -151,7 +151,13 @@ impl Place {
             for entry in fs::read_dir(folder).unwrap() {
                 let path = entry.unwrap().path();
                 let name = path.strip_prefix(self.dir.path()).unwrap();
-                let installed = ["zookeeper/bin", "zookeeper/lib", "zookeeper/conf", "kafka"];
+                let installed = [
+                    "zookeeper/bin",
+                    "zookeeper/lib",
+                    "zookeeper/conf",
+                    "zookeeper/share",
+                    "kafka",
+                ];
                 if installed.iter().any(|folder| name == Path::new(folder)) {
                     continue;
                 }

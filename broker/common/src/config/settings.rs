@@ -607,7 +607,7 @@ mod tests {
         let settings = settings(lines, &[]);
         let warnings = settings.warnings();
         for part in [
-            "line 1: /a;/b is one folder to log.dirs: commas stand between several",
+            "line 1: /a;/b is one folder to log.dirs: separate several with commas",
             "line 2: as in Java, the quotes are part of broker.rack",
             "line 3: this line has a no-break space (U+00A0)",
             "line 4: there is no value for ${env:X}",

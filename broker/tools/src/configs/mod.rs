@@ -285,10 +285,10 @@ fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, Failure> {
         }
         let advice = match pairs.last() {
             Some((key, _)) if is_secret(key) => {
-                format!(" A value with commas or equals signs stands in brackets: {key}=[...]")
+                format!(" A value with commas or equals signs needs brackets: {key}=[...]")
             }
             Some((key, value)) if !item.contains('=') && !mentions_secret(item) => {
-                format!(" A value with commas stands in brackets: {key}=[{value},{item}]")
+                format!(" A value with commas needs brackets: {key}=[{value},{item}]")
             }
             _ => String::new(),
         };

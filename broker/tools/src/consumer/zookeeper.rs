@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use proto::kafka::Str;
 use proto::zk::client::SessionState;
-use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, Trouble};
+use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, PartitionFailure};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list_offsets};
 use proto_client::kafka_client::reports::{REPORT_AFTER, Reported};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
@@ -229,8 +229,8 @@ impl OldConsumer {
         tokio::select! {
             event = self.events.recv() => self.on_event(event).await,
             answer = timeout(RETRY_BACKOFF, self.fetcher.receive()) => {
-                for trouble in answer.unwrap_or_default() {
-                    self.handle_fetch_error(trouble).await?;
+                for failure in answer.unwrap_or_default() {
+                    self.handle_fetch_error(failure).await?;
                 }
                 Ok(())
             }
@@ -302,10 +302,10 @@ impl OldConsumer {
         Ok(offsets)
     }
 
-    async fn handle_fetch_error(&mut self, trouble: Trouble) -> Result<(), Failure> {
-        match trouble {
-            Trouble::Refused(_, error) => Err(Failure::from_code(error, None)),
-            Trouble::OutOfRange(partition, _) => {
+    async fn handle_fetch_error(&mut self, failure: PartitionFailure) -> Result<(), Failure> {
+        match failure {
+            PartitionFailure::Refused(_, error) => Err(Failure::from_code(error, None)),
+            PartitionFailure::OutOfRange(partition, _) => {
                 let times = BTreeMap::from([(partition, self.reset)]);
                 for (partition, offset) in self.offsets_at(times).await? {
                     self.fetcher.seek(partition, offset);

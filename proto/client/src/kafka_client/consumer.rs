@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::cluster::{Cluster, may_come};
 use super::connection::CallError;
 use super::fetcher::{
-    Delivered, FetchError, FetchOptions, Fetcher, LEADER_LOOKUP_BACKOFF, Trouble,
+    Delivered, FetchError, FetchOptions, Fetcher, LEADER_LOOKUP_BACKOFF, PartitionFailure,
 };
 use super::membership::{CoordinatorCall, GroupError, Membership};
 use super::offsets::{EARLIEST, LATEST, TopicPartition, fetch_committed, list_reachable_offsets};
@@ -185,9 +185,9 @@ impl Consumer {
             until = end.map_or(until, |end| until.min(end));
             let until = until.saturating_duration_since(now);
             tokio::select! {
-                troubles = self.fetcher.receive() => {
-                    for trouble in troubles {
-                        self.handle_fetch_error(trouble)?;
+                failures = self.fetcher.receive() => {
+                    for failure in failures {
+                        self.handle_fetch_error(failure)?;
                     }
                 }
                 Some(Ok(done)) = self.errands.join_next() => self.apply_coordinator_reply(done)?,
@@ -500,10 +500,12 @@ impl Consumer {
         Ok(())
     }
 
-    fn handle_fetch_error(&mut self, trouble: Trouble) -> Result<(), ConsumerError> {
-        let (partition, offset) = match trouble {
-            Trouble::Refused(partition, error) => return Err(partition_error(partition, error)),
-            Trouble::OutOfRange(partition, offset) => (partition, offset),
+    fn handle_fetch_error(&mut self, failure: PartitionFailure) -> Result<(), ConsumerError> {
+        let (partition, offset) = match failure {
+            PartitionFailure::Refused(partition, error) => {
+                return Err(partition_error(partition, error));
+            }
+            PartitionFailure::OutOfRange(partition, offset) => (partition, offset),
         };
         let time = self.reset_time(&partition)?;
         tracing::warn!(

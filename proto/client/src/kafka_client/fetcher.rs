@@ -62,7 +62,7 @@ pub struct Delivered<'a> {
 
 /// Obstacle to fetching a partition.
 #[derive(Debug)]
-pub enum Trouble {
+pub enum PartitionFailure {
     /// the position is before the log's start or behind its end
     OutOfRange(TopicPartition, i64),
     Refused(TopicPartition, ErrorCode),
@@ -228,7 +228,7 @@ impl Fetcher {
 
     /// Waits for one answer and takes its records in; forever when nothing is under way. May be
     /// dropped while it waits.
-    pub async fn receive(&mut self) -> Vec<Trouble> {
+    pub async fn receive(&mut self) -> Vec<PartitionFailure> {
         let Some(done) = self.running.join_next().await else {
             return std::future::pending().await;
         };
@@ -257,8 +257,8 @@ impl Fetcher {
         &mut self,
         asked: &BTreeMap<TopicPartition, i64>,
         response: FetchResponse,
-    ) -> Vec<Trouble> {
-        let mut troubles = Vec::new();
+    ) -> Vec<PartitionFailure> {
+        let mut failures = Vec::new();
         // a partition whose leader has changed may have been asked for at both
         let answered = self.buffered.iter().map(|f| f.partition.clone());
         let answered: BTreeSet<TopicPartition> = answered.collect();
@@ -274,7 +274,7 @@ impl Fetcher {
                 match data.error_code {
                     ErrorCode::NONE => {}
                     ErrorCode::OFFSET_OUT_OF_RANGE => {
-                        troubles.push(Trouble::OutOfRange(partition, position));
+                        failures.push(PartitionFailure::OutOfRange(partition, position));
                         continue;
                     }
                     // As Java's: this one passes, and records that are damaged do not.
@@ -289,7 +289,7 @@ impl Fetcher {
                         continue;
                     }
                     error => {
-                        troubles.push(Trouble::Refused(partition, error));
+                        failures.push(PartitionFailure::Refused(partition, error));
                         continue;
                     }
                 }
@@ -306,7 +306,7 @@ impl Fetcher {
                 }
             }
         }
-        troubles
+        failures
     }
 
     /// Hands out what was fetched, record by record, until `each` breaks; the position follows.

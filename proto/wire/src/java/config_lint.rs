@@ -67,7 +67,7 @@ fn is_in_brackets(list: &str) -> bool {
 fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
     if shape != Shape::One && is_in_brackets(value) {
         return Some(format!(
-            "the brackets are part of {key}: take them out, commas alone stand between its parts"
+            "the brackets are part of {key}: take them out, commas alone separate its parts"
         ));
     }
     let mut parts = value.split(',').map(trim);
@@ -84,12 +84,12 @@ fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
                 right += if right.is_empty() { "" } else { between };
                 right += word;
             }
-            format!("commas stand between the parts of {key}: write {right}")
+            format!("commas separate the parts of {key}: write {right}")
         }),
         Shape::Folders => parts.find_map(|part| {
             if [";", " /", ":/"].iter().any(|between| part.contains(between)) {
                 return Some(format!(
-                    "{part} is one folder to {key}: commas stand between several"
+                    "{part} is one folder to {key}: separate several with commas"
                 ));
             }
             is_for_a_shell(part).then(|| {

@@ -95,7 +95,7 @@ impl QuorumConfig {
         let outside = |s: &&QuorumServer| !self.groups.contains_key(&s.id);
         match self.servers.iter().filter(voter).find(outside) {
             Some(server) if self.hierarchical => Err(ConfigTextError(format!(
-                "{}: Server {} is not in a group: with groups or weights each voter stands in one group.",
+                "{}: Server {} is not in a group: with groups or weights each voter is in one group.",
                 server.place, server.id
             ))),
             _ => Ok(()),

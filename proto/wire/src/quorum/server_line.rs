@@ -149,7 +149,7 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
     };
     let port = |text: &str| {
         text.parse::<u16>()
-            .map_err(|_| format!("has a port that is no number: {text}"))
+            .map_err(|_| format!("has a port that is not a number: {text}"))
     };
     let (data, election) = (port(data)?, port(election)?);
     if data == election {
@@ -257,7 +257,7 @@ mod tests {
             ("a:1:2:king", "Unrecognised peertype: king"),
             ("a:1:2|b:1:2:observer|c:1:2:participant", "different roles"),
             ("a:1:2;3;4;5", "does not have the form"),
-            ("a:x:2", "no number: x"),
+            ("a:x:2", "not a number: x"),
             ("[::1:2:3", "does not have the form"),
         ] {
             let error = parse(text).unwrap_err();

@@ -214,7 +214,7 @@ pub enum UnsecuredRefusal {
     Signed,
     #[error("Required claim missing: {claim}")]
     NoClaim { claim: String },
-    #[error("The '{0}' claim is no number")]
+    #[error("The '{0}' claim is not a number")]
     NotNumber(&'static str),
     #[error("The {claim} claim is no text")]
     NotText { claim: String },

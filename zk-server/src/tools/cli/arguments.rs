@@ -88,7 +88,7 @@ fn unknown_option_message(option: &str) -> String {
         false => "",
     };
     format!(
-        "{option} is no option of zkCli.sh: there are -server host:port, -timeout ms, -r, -waitforconnection, -noprompt \
+        "{option} is not an option of zkCli.sh: there are -server host:port, -timeout ms, -r, -waitforconnection, -noprompt \
          and -client-configuration file{more}"
     )
 }
@@ -176,7 +176,7 @@ mod tests {
             let why = parsed(line).unwrap_err();
             let option = line.split(' ').next().unwrap();
             assert!(
-                why.starts_with(&format!("{option} is no option of")),
+                why.starts_with(&format!("{option} is not an option of")),
                 "{why}"
             );
         }

@@ -11,6 +11,7 @@ use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::process::Command;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use nix::sched::{CloneFlags, setns};
@@ -31,6 +32,21 @@ fn next_name() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let next = NEXT.fetch_add(1, Ordering::Relaxed);
     format!("{PREFIX}{}n{next}", std::process::id())
+}
+
+/// The machine's own namespace, once a thread has left it.
+static MACHINE: OnceLock<File> = OnceLock::new();
+
+/// Runs a download in the machine's own network, whichever namespace the caller has entered.
+pub fn outside<T: Send>(download: impl FnOnce() -> T + Send) -> T {
+    let run = || {
+        if let Some(machine) = MACHINE.get() {
+            setns(machine, CloneFlags::CLONE_NEWNET).expect("root may return to its namespace");
+        }
+        download()
+    };
+    let done = std::thread::scope(|scope| scope.spawn(run).join());
+    done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Why there are no namespaces here, for a skipped test.
@@ -122,6 +138,7 @@ impl Net {
     /// Puts the calling thread on the switch: what it connects from here on goes to the hosts.
     #[track_caller]
     pub fn enter(&self) {
+        MACHINE.get_or_init(|| File::open("/proc/thread-self/ns/net").expect("a namespace"));
         let path = Path::new("/run/netns").join(self.switch());
         let namespace = File::open(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
         setns(namespace, CloneFlags::CLONE_NEWNET).expect("root may enter its own namespaces");

@@ -54,8 +54,7 @@ pub(super) fn class_path(name: &str) -> Result<String, String> {
         maven.args(["-q", "-B", "-Dstyle.color=never", "-f"]);
         maven.arg(&pom).arg("dependency:build-classpath");
         maven.arg(format!("-Dmdep.outputFile={}", resolved.display()));
-        maven
-            .output()
+        crate::netns::outside(|| maven.output())
             .map_err(|e| format!("Maven (mvn) cannot be run: {e}"))
     };
     let mut output = resolve()?;

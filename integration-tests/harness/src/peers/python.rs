@@ -27,7 +27,7 @@ pub fn python(name: &str, packages: &[&str]) -> Result<PathBuf, String> {
         // Its source needs a library that is built first.
         .args(["--only-binary", "confluent_kafka"])
         .args(packages);
-    let pip = run(pip, b"");
+    let pip = crate::netns::outside(|| run(pip, b""));
     if !pip.status.success() {
         let why = pip.stderr.trim();
         return Err(format!("pip installs no {}: {why}", packages.join(", ")));

@@ -26,7 +26,7 @@ impl Checker {
             let mut go = Command::new("go");
             go.current_dir(repo_root().join("integration-tests/checker"));
             go.args(["build", "-buildvcs=false", "-o"]).arg(&program);
-            let built = go.output().unwrap();
+            let built = harness::netns::outside(|| go.output()).unwrap();
             let errors = String::from_utf8_lossy(&built.stderr);
             assert!(built.status.success(), "{errors}");
             Self(program)

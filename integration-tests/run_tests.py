@@ -128,6 +128,8 @@ def kill(job):
 def count_results(text):
     """Returns the passed, failed and skipped tests in a log of Rust's test harness or of a suite."""
     pattern = r"^(?:test result: \w+\. )?(\d+) passed[;,] (\d+) failed[;,] (\d+) (?:ignored|skipped)"
+    # Maven leaves escape sequences without a line end.
+    text = re.sub(r"\x1b\[[0-9;]*m", "", text)
     rows = [[int(number) for number in row] for row in re.findall(pattern, text, re.MULTILINE)]
     return tuple(sum(column) for column in zip([0, 0, 0], *rows))
 

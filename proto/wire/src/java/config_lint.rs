@@ -336,8 +336,8 @@ mod tests {
                 Words,
                 "write zk1:2181,zk2:2181",
             ),
-            ("a=/x;/y", Folders, "/x;/y is one folder to a: commas"),
-            ("a=/x /y", Folders, "/x /y is one folder to a: commas"),
+            ("a=/x;/y", Folders, "/x;/y is one folder to a: separate"),
+            ("a=/x /y", Folders, "/x /y is one folder to a: separate"),
             ("a=~/x", Folders, "no shell reads this file"),
             ("a=/y,$HOME/x", Folders, "no shell reads this file: $HOME/x"),
         ] {

@@ -193,7 +193,7 @@ fn values_of_files_are_trimmed_as_java_trims_them() {
     let found = folders.map(|folder| lines_with(folder, &[".trim()", "str::trim"]));
     let mut found = found.concat();
     // what the first release read, and tests
-    found.retain(|line| !line.contains("former") && !line.contains("tests.rs"));
+    found.retain(|line| !line.contains("former") && !line.contains("/tests"));
     none(found);
 }
 

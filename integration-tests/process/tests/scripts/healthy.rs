@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use harness::proc::Finished;
+use harness::proc::{Finished, target_dir};
 use serde_json::Value;
 
 /// Checks of the hardware and the load of the machine that runs the tests.
@@ -30,6 +30,10 @@ pub(crate) fn findings(doctor: &Finished) -> Vec<Value> {
     let report: Value = serde_json::from_str(&doctor.stdout).expect(&doctor.stderr);
     let mut findings = report["findings"].as_array().unwrap().clone();
     findings.retain(|finding| !HARDWARE_CHECKS.iter().any(|id| finding["id"] == *id));
+    // The build's folder, which has the test's data, may lie below /tmp.
+    let target = target_dir().display().to_string();
+    let names_target = |finding: &Value| finding["sentence"].as_str().unwrap().contains(&target);
+    findings.retain(|finding| !(finding["id"] == "volatile" && names_target(finding)));
     findings
 }
 

@@ -4,6 +4,7 @@
 //! from the wire is checked against the bytes that are left before anything is allocated.
 
 pub mod buf;
+pub mod checksum;
 pub mod escape;
 pub mod java;
 pub mod jute;

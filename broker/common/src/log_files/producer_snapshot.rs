@@ -56,7 +56,7 @@ impl ProducerEntry {
             out.extend_from_slice(&p.coordinator_epoch.to_be_bytes());
             out.extend_from_slice(&p.txn_first_offset.unwrap_or(-1).to_be_bytes());
         }
-        let crc = crc32c::crc32c(&out[6..]);
+        let crc = proto::checksum::crc32c(&out[6..]);
         out[2..6].copy_from_slice(&crc.to_be_bytes());
         out
     }
@@ -69,7 +69,7 @@ impl ProducerEntry {
         if version != SNAPSHOT_VERSION {
             return Err(format!("unknown version {version}"));
         }
-        let (stored, computed) = (r.u32().map_err(damaged)?, crc32c::crc32c(r.rest()));
+        let (stored, computed) = (r.u32().map_err(damaged)?, proto::checksum::crc32c(r.rest()));
         if stored != computed {
             return Err(format!(
                 "stored CRC {stored} is not the computed {computed}"

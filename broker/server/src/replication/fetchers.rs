@@ -200,7 +200,7 @@ impl Fetchers {
 impl State {
     /// Partitions of a topic are spread evenly.
     fn fetcher_for(&self, partition: &TopicPartition, following: &Following) -> Place {
-        let start = crc32c::crc32c(partition.topic.as_bytes()) as usize;
+        let start = proto::checksum::crc32c(partition.topic.as_bytes()) as usize;
         let number = start.wrapping_add(partition.partition as usize);
         (following.leader, number % self.count.max(1))
     }

@@ -52,7 +52,7 @@ async fn records_with_bytes_changed_never_stop_the_log() {
         bytes.truncate(bytes.len() - numbers.below(2) * numbers.below(40));
         if round % 2 == 0 && bytes.len() > 21 {
             // a checksum that is right for what is wrong
-            let crc = crc32c::crc32c(&bytes[21..]);
+            let crc = proto::checksum::crc32c(&bytes[21..]);
             bytes[17..21].copy_from_slice(&crc.to_be_bytes());
         }
         let version = 9 - 7 * i16::from(round % 3 == 0);

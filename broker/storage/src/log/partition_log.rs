@@ -368,8 +368,8 @@ impl Log {
         if max <= 0 {
             return 0;
         }
-        let seed = crc32c::crc32c_append(
-            crc32c::crc32c(self.name.as_bytes()),
+        let seed = proto::checksum::crc32c_append(
+            proto::checksum::crc32c(self.name.as_bytes()),
             &base_offset.to_be_bytes(),
         );
         i64::from(seed) % max

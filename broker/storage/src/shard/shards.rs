@@ -284,7 +284,7 @@ impl Shards {
 
     /// Partitions of a topic are spread evenly, from a shard that depends on the topic.
     pub(super) fn shard_index(&self, partition: &TopicPartition) -> usize {
-        let start = crc32c::crc32c(partition.topic.as_bytes()) as usize;
+        let start = proto::checksum::crc32c(partition.topic.as_bytes()) as usize;
         start.wrapping_add(partition.partition as usize) % self.senders.len()
     }
 

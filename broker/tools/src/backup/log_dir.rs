@@ -208,7 +208,7 @@ fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()
             if size == 0 {
                 break;
             }
-            checksum = Some(crc32c::crc32c_append(checksum.unwrap_or(0), bytes));
+            checksum = Some(proto::checksum::crc32c_append(checksum.unwrap_or(0), bytes));
             target.write_all(bytes)?;
             source.consume(size);
             progress::advance(size as u64);

@@ -69,7 +69,7 @@ impl Manifest {
     fn to_text(&self) -> io::Result<String> {
         let text = serde_json::to_string_pretty(self)?;
         let covered = text.strip_suffix("\n}").unwrap_or(&text);
-        let checksum = crc32c::crc32c(covered.as_bytes());
+        let checksum = proto::checksum::crc32c(covered.as_bytes());
         Ok(format!("{covered}{CHECKSUM_KEY}{checksum}\n}}\n"))
     }
 }
@@ -164,7 +164,7 @@ impl Partition {
         let (header, size) = (&batch.header, batch.bytes.len() as u64);
         let same_segment = self.tail.filter(|tail| tail.segment == segment);
         self.bytes += size;
-        self.checksum = Some(crc32c::crc32c_append(
+        self.checksum = Some(proto::checksum::crc32c_append(
             self.checksum.unwrap_or(0),
             batch.bytes,
         ));
@@ -417,7 +417,7 @@ fn read(dir: &Path) -> Result<Option<Manifest>, BackupError> {
     }
     let manifest: Manifest = serde_json::from_str(&text).map_err(|why| damaged(&path, why))?;
     let covered = text.rsplit_once(CHECKSUM_KEY).map(|(covered, _)| covered);
-    if covered.map(|text| crc32c::crc32c(text.as_bytes())) != manifest.checksum {
+    if covered.map(|text| proto::checksum::crc32c(text.as_bytes())) != manifest.checksum {
         return Err(damaged(&path, Damage::ManifestChecksum));
     }
     let mut names = manifest.topics.iter().map(|topic| &topic.name);

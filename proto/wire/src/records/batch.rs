@@ -202,7 +202,8 @@ impl BatchHeader {
     /// The fixed part of a v2 batch as bytes, with the CRC that belongs to it and these records.
     pub fn encode_v2(&self, payload: &[u8]) -> [u8; V2_OVERHEAD] {
         let mut out = self.encode_v2_as_is();
-        let crc = crc32c::crc32c_append(crc32c::crc32c(&out[ATTRIBUTES_V2..]), payload);
+        let crc =
+            crate::checksum::crc32c_append(crate::checksum::crc32c(&out[ATTRIBUTES_V2..]), payload);
         out[CRC_V2..CRC_V2 + 4].copy_from_slice(&crc.to_be_bytes());
         out
     }
@@ -281,7 +282,7 @@ impl<'a> Batch<'a> {
     /// The checksum over the bytes as they are.
     pub fn computed_crc(&self) -> u32 {
         if self.header.magic >= 2 {
-            crc32c::crc32c(&self.bytes[ATTRIBUTES_V2..])
+            crate::checksum::crc32c(&self.bytes[ATTRIBUTES_V2..])
         } else {
             crc32fast::hash(&self.bytes[MAGIC_OFFSET..])
         }
@@ -395,7 +396,7 @@ pub fn set_max_timestamp(batch: &mut [u8], kind: TimestampType, max_timestamp: i
 
 /// Writes a v2 batch's CRC.
 pub(super) fn write_v2_crc(batch: &mut [u8]) {
-    let crc = crc32c::crc32c(&batch[ATTRIBUTES_V2..]);
+    let crc = crate::checksum::crc32c(&batch[ATTRIBUTES_V2..]);
     batch[CRC_V2..CRC_V2 + 4].copy_from_slice(&crc.to_be_bytes());
 }
 

@@ -61,11 +61,25 @@ pub struct ThreadSlot {
 }
 
 impl ThreadSlot {
+    /// Starts a thread that ends with its last task.
+    pub fn on_new_thread(purpose: Purpose, number: usize) -> io::Result<Self> {
+        Ok(start(purpose, number)?.seat)
+    }
+
     /// Runs a task there to its end.
     pub fn spawn(self, task: impl Future<Output = ()> + Send + 'static) {
         let runtime = self.runtime.clone();
         runtime.spawn(async move {
             task.await;
+            drop(self);
+        });
+    }
+
+    /// Runs work that may block, next to that thread.
+    pub fn spawn_blocking(self, work: impl FnOnce() + Send + 'static) {
+        let runtime = self.runtime.clone();
+        runtime.spawn_blocking(move || {
+            work();
             drop(self);
         });
     }

@@ -14,7 +14,8 @@ use broker_storage::fetch::plan::Budget;
 use broker_storage::fetch::session::{
     Answered, BegunFetch, Context, ReadConditions, Wanted, follower_id,
 };
-use broker_storage::log::{Isolation, LogError, ReadPlan, file};
+use broker_storage::log::file::{self, MAX_COPIED_BYTES};
+use broker_storage::log::{Isolation, LogError, ReadPlan};
 use broker_storage::metadata::{ClusterImage, Node};
 use broker_storage::shard::{FollowerFetch, Found, ReadItem, ReadWait, Round, ShardGone, Slot};
 use proto::kafka::messages::fetch::{
@@ -31,10 +32,6 @@ use super::{Answer, Call, Handled};
 /// From this version on a consumer may be sent to a follower, which serves it (`FetchParams.fetchOnlyLeader`). What a
 /// follower's own `replica.selector.class` is does not count: a leader that sends consumers here has another one.
 const FROM_ANY_REPLICA: i16 = 11;
-
-/// New records of up to this many bytes in one response are copied into it. The response then leaves in one write, and
-/// sendfile would take four more calls.
-const MAX_COPIED_BYTES: usize = 32 << 10;
 
 pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     let image = call.broker.metadata.load_full();
@@ -330,7 +327,10 @@ impl Fetch {
         }
         let records = match plan.file {
             Some(file) if len > 0 => match convert::max_magic_for(self.call.api_version) {
-                None => self.stored_records(file, plan.position, len, plan.in_memory),
+                None => match plan.copy.filter(|copy| len <= copy.len()) {
+                    Some(copy) => Records::Bytes(copy.slice(..len)),
+                    None => self.stored_records(file, plan.position, len, plan.in_memory),
+                },
                 Some(_) if !plan.down_conversion => {
                     return error_partition(ErrorCode::UNSUPPORTED_VERSION);
                 }

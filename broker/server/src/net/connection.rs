@@ -34,7 +34,7 @@ use crate::handlers::Peer;
 use crate::handlers::{Answer, Handled, dispatch, may_overlap};
 use crate::service::Broker;
 use direct_send::Loan;
-use in_progress::{InProgress, LazyClock, PendingAnswer, Work};
+use in_progress::{InProgress, LazyClock, Work};
 
 /// Bytes of answers that may wait to be written, or for their turn, before no further request is begun.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -164,7 +164,9 @@ impl Connection {
         let end = loop {
             let end = poll_fn(|cx| {
                 let begun = self.broker.quotas.are_set().then(Instant::now);
-                self.reclaim_request();
+                if let Some(sent) = self.reclaim_request() {
+                    last_active = sent.into();
+                }
                 let polled = self.poll(cx, &mut last_active, idle.as_mut());
                 if polled.is_pending() {
                     self.lend_request(cx);

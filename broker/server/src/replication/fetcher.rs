@@ -1,4 +1,4 @@
-//! Fetches from one leader: a task with a connection of its own, which does what its [`Followers`] need next. Checksums
+//! Fetches from one leader: a task with a thread and a connection of its own, which does what its [`Followers`] need next. Checksums
 //! are compared here; the partitions' shards get slices of the answer's frame. Mirrors
 //! kafka.server.ReplicaFetcherThread and RemoteLeaderEndPoint.
 //!
@@ -17,7 +17,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::LeaderFeatures;
-use broker_storage::shard::{ShardGone, Shards};
+use broker_storage::shard::{RunBy, ShardGone, Shards};
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
@@ -132,6 +132,8 @@ pub(super) struct Fetcher {
     identity: Identity,
     peers: Arc<dyn Peers>,
     shards: Shards,
+    /// a fetcher with a thread of its own may write to the logs itself
+    run_by: RunBy,
     orders: mpsc::UnboundedReceiver<Vec<Order>>,
     followers: Followers,
     behind: Behind,
@@ -169,6 +171,7 @@ impl Fetcher {
         identity: Identity,
         peers: Arc<dyn Peers>,
         shards: Shards,
+        run_by: RunBy,
         orders: mpsc::UnboundedReceiver<Vec<Order>>,
     ) -> Self {
         let Identity {
@@ -184,6 +187,7 @@ impl Fetcher {
             identity,
             peers,
             shards,
+            run_by,
             orders,
             behind: Behind::default(),
             rate: Rate {
@@ -524,7 +528,7 @@ impl Fetcher {
             }
         }
         let shards = self.shards.clone();
-        let done = shards.run_on_each(items, move |partition, (epoch, work)| {
+        let done = shards.run_on_each_by(self.run_by, items, move |partition, (epoch, work)| {
             apply(partition, epoch, work, now_ms)
         });
         let mut done = done.await?;

@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_storage::shard::Shards;
-use broker_storage::threads::Threads;
+use broker_storage::shard::{RunBy, Shards};
+use broker_storage::threads::{Purpose, ThreadSlot, Threads};
 use proto::kafka::Uuid;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::fetcher::{Fetcher, Identity, Order, Peers, Report};
 
@@ -35,6 +35,13 @@ pub(crate) struct Following {
 /// All fetchers report within this time, or are left out.
 const REPORT: Duration = Duration::from_millis(500);
 
+/// The thread of a fetcher, which may wait for the disk. Its blocking threads look up names and log in.
+const THREAD: Purpose = Purpose {
+    name: "fetcher",
+    sockets: true,
+    blocking: 4,
+};
+
 /// The leader, and which of its fetchers.
 type Place = (BrokerId, usize);
 
@@ -43,7 +50,7 @@ pub(crate) struct Fetchers {
     replica: BrokerId,
     peers: Arc<dyn Peers>,
     shards: Shards,
-    /// A fetcher and its connection stay on one of them: each fetch would wake others otherwise.
+    /// for a fetcher that gets no thread of its own
     threads: Arc<Threads>,
     state: Mutex<State>,
 }
@@ -188,9 +195,19 @@ impl Fetchers {
             leader,
             fetcher,
         };
-        let fetcher = Fetcher::new(identity, self.peers.clone(), self.shards.clone(), orders);
+        let (seat, run_by) = match ThreadSlot::on_new_thread(THREAD, fetcher) {
+            Ok(seat) => (Some(seat), RunBy::ShardOrCaller),
+            Err(e) => {
+                warn!(
+                    "The fetcher from broker {leader} shares a network thread, as none can be started for it: {e}"
+                );
+                (self.threads.next_slot(), RunBy::Shard)
+            }
+        };
+        let (peers, shards) = (self.peers.clone(), self.shards.clone());
+        let fetcher = Fetcher::new(identity, peers, shards, run_by, orders);
         // a thread is missing only when the broker has ended
-        if let Some(seat) = self.threads.next_slot() {
+        if let Some(seat) = seat {
             seat.spawn(fetcher.run());
         }
         sender

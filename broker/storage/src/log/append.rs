@@ -13,6 +13,7 @@ use proto::records::{
 use super::AbortedTxn;
 use super::error::LogError;
 use super::partition_log::Log;
+use super::read::LastWrite;
 use super::segment::Content;
 
 /// Longest control record that is looked at.
@@ -155,6 +156,11 @@ impl Log {
             duplicate: false,
             converted,
         })
+    }
+
+    /// Copies the staged batches, if they are few enough to be sent from memory.
+    pub fn copy_staged(&mut self) -> Option<LastWrite> {
+        self.active_segment().copy_unwritten()
     }
 
     /// Writes what was taken, all batches with one call, and flushes if that is due. After an error

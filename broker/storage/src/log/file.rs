@@ -65,6 +65,10 @@ impl NotCached {
     }
 }
 
+/// New records of up to this many bytes are copied into a response. It then leaves in one write, and sendfile would take four
+/// more calls.
+pub const MAX_COPIED_BYTES: usize = 32 << 10;
+
 /// Batches that one call writes at most.
 const MAX_BATCHES_PER_WRITE: usize = 32;
 
@@ -192,6 +196,21 @@ impl DataFile {
         self.len += (head.len() + records.len()) as u64;
         self.unwritten.push((head, records));
         Ok(())
+    }
+
+    /// Returns the buffered batches with their file and position, up to [`MAX_COPIED_BYTES`].
+    pub(super) fn copy_unwritten(&self) -> Option<(Arc<File>, u64, Bytes)> {
+        let batches = self.unwritten.iter();
+        let len: usize = batches.map(|(head, rest)| head.len() + rest.len()).sum();
+        if !(1..=MAX_COPIED_BYTES).contains(&len) {
+            return None;
+        }
+        let (file, mut bytes) = (self.file.clone()?, Vec::with_capacity(len));
+        for (head, records) in &self.unwritten {
+            bytes.extend_from_slice(head);
+            bytes.extend_from_slice(records);
+        }
+        Some((file, self.len - len as u64, bytes.into()))
     }
 
     /// Appends a part of `bytes`, with the bytes that follow it there.

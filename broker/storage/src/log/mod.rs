@@ -76,5 +76,5 @@ pub use file::{Disk, NotCached, WriteBack};
 pub use known_producers::KnownProducers;
 pub use load::{LoadOptions, Observer};
 pub use partition_log::{FileToDelete, FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};
-pub use read::{EpochEnd, Isolation, ReadPlan, TimestampAndOffset};
+pub use read::{EpochEnd, Isolation, LastWrite, ReadPlan, TimestampAndOffset};
 pub use retention_report::RetentionReport;

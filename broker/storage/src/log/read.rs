@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
+use bytes::Bytes;
 use proto::records::{Compression, NO_TIMESTAMP};
 
 use super::AbortedTxn;
@@ -37,6 +38,8 @@ pub struct ReadPlan {
     pub len: usize,
     /// written by this process a moment ago
     pub in_memory: bool,
+    /// the same bytes, where the write that brought them has left a copy
+    pub copy: Option<Bytes>,
     /// the first batch is larger than what was asked for, and not all here
     pub first_entry_incomplete: bool,
     /// size of the first batch, for a caller with a smaller budget left
@@ -54,6 +57,24 @@ pub struct ReadPlan {
     /// no bytes, since this replica is nearer to the reader
     pub nearest: Option<BrokerId>,
     pub offsets: Offsets,
+}
+
+/// A copy of what one call wrote to a file. It is valid until the log is cut.
+#[derive(Debug)]
+pub struct LastWrite {
+    pub(super) file: Arc<File>,
+    pub(super) position: u64,
+    pub(super) bytes: Bytes,
+}
+
+impl LastWrite {
+    /// Returns the bytes of a plan, if this has all of them.
+    pub fn bytes_of(&self, plan: &ReadPlan) -> Option<Bytes> {
+        let is_same_file = Arc::ptr_eq(plan.file.as_ref()?, &self.file);
+        let start = usize::try_from(plan.position.checked_sub(self.position)?).ok()?;
+        let end = start.checked_add(plan.len)?;
+        (is_same_file && end <= self.bytes.len()).then(|| self.bytes.slice(start..end))
+    }
 }
 
 /// A leader epoch and the offset where it ends.
@@ -96,6 +117,7 @@ impl Log {
             position: 0,
             len: 0,
             in_memory: false,
+            copy: None,
             first_entry_incomplete: false,
             first_batch_len: 0,
             aborted: (isolation == Isolation::TxnCommitted).then(Vec::new),

@@ -16,6 +16,7 @@ use super::AbortedTxn;
 use super::cleaner::SealedSegment;
 use super::file::{self, DataFile, Disk, WriteBack};
 use super::index::{OffsetIndex, TimeIndex, TxnIndex};
+use super::read::LastWrite;
 use super::scan::{ScanError, Scanner};
 
 /// Positions of the newest batches are remembered, so that consumers at the tail cost no read.
@@ -273,6 +274,15 @@ impl Segment {
     /// Forgets the batches that were appended since.
     pub(super) fn drop_unwritten(&mut self) {
         self.log.drop_unwritten();
+    }
+
+    pub(super) fn copy_unwritten(&self) -> Option<LastWrite> {
+        let (file, position, bytes) = self.log.copy_unwritten()?;
+        Some(LastWrite {
+            file,
+            position,
+            bytes,
+        })
     }
 
     /// Writes the batches that were appended.

@@ -24,6 +24,12 @@ pub(super) struct StagedAppends {
     bytes: usize,
 }
 
+impl StagedAppends {
+    pub(super) fn is_empty(&self) -> bool {
+        self.appends.is_empty()
+    }
+}
+
 struct Taken {
     items: Vec<AppendItem>,
     /// for each the result of its log, and how long that took
@@ -71,7 +77,7 @@ impl Worker {
 
     /// Writes what was taken, and answers, or has it wait for other replicas.
     pub(super) fn write_staged(&mut self) {
-        if self.unwritten.appends.is_empty() {
+        if self.unwritten.is_empty() {
             return;
         }
         let now = now_ms();

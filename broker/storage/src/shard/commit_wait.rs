@@ -223,8 +223,11 @@ impl Worker {
 
     /// Answers the requests whose time is over.
     pub(super) fn expire_appends(&mut self) {
-        let now = Instant::now();
         let waiting = &mut self.waiting_appends;
+        if waiting.deadlines.is_empty() {
+            return;
+        }
+        let now = Instant::now();
         let before = waiting.requests.len();
         while waiting.next_deadline().is_some_and(|due| due <= now) {
             let id = waiting.deadlines.pop_first().map(|(_, id)| id);

@@ -8,6 +8,17 @@ use super::partition::Partition;
 use super::shards::{ShardGone, Shards};
 use crate::log::LogError;
 
+/// More partitions than this are left to the shards' threads, which work at the same time.
+const MAX_INLINE_PARTITIONS: usize = 8;
+
+/// The threads that may do the work on a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RunBy {
+    Shard,
+    /// The caller's too, while the shard is idle. For work that never blocks, or a caller that may.
+    ShardOrCaller,
+}
+
 impl Shards {
     /// Does `work` to each partition, on its shard's thread. The answers are in the order of the items.
     pub async fn run_on_each<I: Send + 'static, T: Send + 'static>(
@@ -15,6 +26,17 @@ impl Shards {
         items: Vec<(TopicPartition, I)>,
         work: impl Fn(&mut Partition, I) -> Result<T, LogError> + Clone + Send + 'static,
     ) -> Result<Vec<Result<T, LogError>>, ShardGone> {
+        self.run_on_each_by(RunBy::Shard, items, work).await
+    }
+
+    /// As [`Self::run_on_each`], on the threads that `by` allows.
+    pub async fn run_on_each_by<I: Send + 'static, T: Send + 'static>(
+        &self,
+        by: RunBy,
+        items: Vec<(TopicPartition, I)>,
+        work: impl Fn(&mut Partition, I) -> Result<T, LogError> + Clone + Send + 'static,
+    ) -> Result<Vec<Result<T, LogError>>, ShardGone> {
+        let is_inline = by == RunBy::ShardOrCaller && items.len() <= MAX_INLINE_PARTITIONS;
         let mut answers = Vec::with_capacity(items.len());
         for (partition, item) in items {
             let (reply, answer) = oneshot::channel();
@@ -26,7 +48,10 @@ impl Shards {
                     let _ = reply.send(hosted.and_then(|hosted| work(hosted, item)));
                 }),
             };
-            self.send(shard, run).await?;
+            match is_inline {
+                true => self.run_or_send(shard, run, |_, _| true).await?,
+                false => self.send(shard, run).await?,
+            }
             answers.push(answer);
         }
         let mut results = Vec::with_capacity(answers.len());

@@ -10,6 +10,9 @@ use super::subscription::{Found, PendingShard, StandingRead};
 use super::worker::{Worker, not_here_error};
 use crate::log::{Isolation, LogError, ReadPlan};
 
+/// Partitions that a fetch reads on its connection's thread. Other connections wait meanwhile.
+const MAX_INLINE_READS: usize = 64;
+
 /// The standing reads of one partition.
 #[derive(Debug, Default)]
 pub(super) struct StandingReads {
@@ -82,6 +85,18 @@ impl Partition {
 }
 
 impl Worker {
+    /// Whether a command subscribes to a few partitions at their ends, which reads no file.
+    pub(super) fn reads_only_ends(&self, command: &Command) -> bool {
+        let Command::Subscribe { reads, .. } = command else {
+            return false;
+        };
+        let is_at_end = |StandingRead { item, .. }: &StandingRead| {
+            let partition = self.partitions.get(&item.partition);
+            partition.is_some_and(|partition| item.offset >= partition.visible_end(item.isolation))
+        };
+        reads.len() <= MAX_INLINE_READS && reads.iter().all(is_at_end)
+    }
+
     /// Empties `reads`: each one delivers its result, and returns to its partition if it continues. Reads of what is not in
     /// memory come back as a command.
     pub(super) fn read_standing(
@@ -135,7 +150,14 @@ impl Worker {
                 self.waiting_appends
                     .resolve_committed(hosted, &mut self.finished_appends);
                 hosted.take_concerned_reads(&mut reads);
+                let has_copy = hosted.last_write.is_some();
                 self.repeat_reads(&mut reads);
+                if let Some(hosted) = has_copy
+                    .then(|| self.partitions.get_mut(&partition))
+                    .flatten()
+                {
+                    hosted.last_write = None;
+                }
             }
         }
         self.concerned_reads = reads;

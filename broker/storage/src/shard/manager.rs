@@ -129,15 +129,14 @@ impl LogManager {
             full.enable(broker);
         }
         let threads = Threads::start(THREADS, settings.io_threads.clamp(1, cores))?;
-        let mut senders = Vec::new();
+        let (mut senders, mut inline) = (Vec::new(), Vec::new());
         for i in 0..cores {
             let (sender, commands) = tokio::sync::mpsc::channel(MAX_QUEUED_COMMANDS);
             let (own, events) = (sender.downgrade(), events.clone());
             let (times, context) = (flush_times.clone(), context.clone());
             let worker = Worker::new(flushes.clone(), own, events, times, context);
-            if let Some(seat) = threads.slot_at(i) {
-                worker.start(commands, seat);
-            }
+            let seat = threads.slot_at(i);
+            inline.extend(seat.map(|seat| super::runner::start(worker, commands, seat)));
             senders.push(sender);
         }
         let counts = log_dirs.paths().map(|p| (p.to_owned(), 0)).collect();
@@ -150,7 +149,7 @@ impl LogManager {
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
-        let shards = Shards::new(senders, threads, flush_times, context);
+        let shards = Shards::new(senders, inline, threads, flush_times, context);
         let (later, interrupted) = load_all(&dirs, &shards, &events, &config, settings)?;
         let later = later.into_iter().map(|job| {
             let config = config(&job.partition.topic);

@@ -1,15 +1,17 @@
 //! Log shards: threads that own the partitions' logs, and the log directories around them.
 //!
-//! **A partition lives in one shard, and only that shard's thread touches its log.** Which one is a
+//! **A partition lives in one shard, and only the holder of that shard's lock touches its log.** The shard is a
 //! function of its name, so no lookup is needed.
 //!
 //! Hops. A produce is one message to the shard and one answer back. A fetch is one message to each shard that has a
 //! partition to read, and none for idle partitions. The append that completes a waiting fetch delivers its records.
+//! A fetch at the end of its logs, and a follower's append, need no hop while the shard is idle.
 //! Queues are bounded: a slow disk makes only the callers of its shard wait. Reads of what is not in
 //! memory make only their own caller wait.
 //!
-//! `shards` is what handlers call, `command` what travels, `worker` the thread, `append` what it writes
-//! together, `commit_wait` appends that wait for other replicas, `fetch_wait` standing reads, `subscription` their results,
+//! `shards` is what handlers call, `command` what travels, `runner` the thread and the lock, `worker` the state,
+//! `append` what it writes together,
+//! `commit_wait` appends that wait for other replicas, `fetch_wait` standing reads, `subscription` their results,
 //! `partition` one partition in it, `context` what all of them share, `flusher`
 //! the fsyncs, `throttle` limits on replication, `dirs` locks and `meta.properties`, `each_partition` the same for many
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
@@ -39,6 +41,7 @@ mod partition;
 mod recovery;
 mod removal;
 mod room;
+mod runner;
 mod settings;
 mod shards;
 mod sim;
@@ -59,6 +62,7 @@ pub use command::{
 };
 pub use context::{IsrEvent, RequestedIsrChange};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
+pub use each_partition::RunBy;
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use recovery::Recovery;

@@ -18,7 +18,7 @@ use super::fetch_wait::StandingReads;
 use super::room::ReplicaRoom;
 use super::subscription::StandingRead;
 use crate::log::{
-    AppendInfo, Disk, Isolation, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
+    AppendInfo, Disk, Isolation, LastWrite, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
 };
 use crate::mutants::{self, Mutant};
 use crate::partition::Assignment;
@@ -70,6 +70,8 @@ pub struct Partition {
     pub(super) lack_reported: bool,
     pub(super) room: ReplicaRoom,
     shortage_logged_ms: Option<i64>,
+    /// from a write until the waiting followers have it
+    pub(super) last_write: Option<Box<LastWrite>>,
 }
 
 impl Partition {
@@ -89,6 +91,7 @@ impl Partition {
             lack_reported: false,
             room: ReplicaRoom::default(),
             shortage_logged_ms: None,
+            last_write: None,
         }
     }
 
@@ -252,7 +255,11 @@ impl Partition {
     }
 
     pub(super) fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
+        let copy = self.reads.has_followers().then(|| self.log.copy_staged());
         self.log.write_staged(now_ms)?;
+        if let Some(copy) = copy.flatten() {
+            self.last_write = Some(Box::new(copy));
+        }
         self.grown = true;
         self.raise_high_watermark();
         Ok(())
@@ -454,13 +461,17 @@ impl Partition {
                 return Ok(self.log.empty_plan(item.isolation));
             }
         }
-        self.log.read(
+        let mut plan = self.log.read(
             item.offset,
             item.max_bytes,
             item.isolation,
             item.min_one_batch,
             disk,
-        )
+        )?;
+        if let Some(last_write) = self.last_write.as_ref().filter(|_| !is_consumer) {
+            plan.copy = last_write.bytes_of(&plan);
+        }
+        Ok(plan)
     }
 
     /// Whether a follower gets nothing for now, as replication takes more than it may. One in sync always gets what

@@ -22,9 +22,10 @@ use super::command::{
 use super::context::{IsrEvent, ShardContext};
 use super::partition::Partition;
 use super::recovery::Recovery;
+use super::runner::InlineAccess;
 use super::subscription::{Found, Round, Slot};
 use super::throttle::Throttles;
-use super::worker::not_here_error;
+use super::worker::{Worker, not_here_error};
 use crate::log::{KnownProducers, LogError, Offsets};
 use crate::metrics::WaitMeter;
 use crate::threads::Threads;
@@ -38,6 +39,7 @@ pub struct ShardGone;
 #[derive(Debug, Clone)]
 pub struct Shards {
     senders: Arc<[mpsc::Sender<Command>]>,
+    inline: Arc<[InlineAccess]>,
     threads: Arc<Threads>,
     flush_times: Arc<Latency>,
     context: Arc<ShardContext>,
@@ -46,6 +48,7 @@ pub struct Shards {
 /// The shards, if they are still in use.
 pub(super) struct WeakShards {
     senders: Weak<[mpsc::Sender<Command>]>,
+    inline: Arc<[InlineAccess]>,
     threads: Weak<Threads>,
     flush_times: Arc<Latency>,
     context: Arc<ShardContext>,
@@ -55,6 +58,7 @@ impl WeakShards {
     pub(super) fn upgrade(&self) -> Option<Shards> {
         Some(Shards {
             senders: self.senders.upgrade()?,
+            inline: self.inline.clone(),
             threads: self.threads.upgrade()?,
             flush_times: self.flush_times.clone(),
             context: self.context.clone(),
@@ -121,9 +125,13 @@ impl CoordinatorAppend {
 
 /// An append that was taken into the shards' queues.
 #[derive(Debug)]
-pub struct PendingAppend {
-    count: usize,
-    parts: Vec<(Vec<usize>, oneshot::Receiver<Vec<Appended>>)>,
+pub struct PendingAppend(AppendParts);
+
+#[derive(Debug)]
+enum AppendParts {
+    OneShard(oneshot::Receiver<Vec<Appended>>),
+    /// the number of items, and each shard's with their places among them
+    Several(usize, Vec<(Vec<usize>, oneshot::Receiver<Vec<Appended>>)>),
 }
 
 /// The result of submitting an append.
@@ -152,13 +160,10 @@ impl FullQueue {
 impl PendingAppend {
     /// The answers in the order of the items.
     pub async fn wait(self) -> Result<Vec<Appended>, ShardGone> {
-        if let [(_, _)] = self.parts[..] {
-            let Some((_, part)) = self.parts.into_iter().next() else {
-                return Err(ShardGone);
-            };
-            return part.await.map_err(|_| ShardGone);
+        match self.0 {
+            AppendParts::OneShard(answer) => answer.await.map_err(|_| ShardGone),
+            AppendParts::Several(count, parts) => collect_in_order(count, parts).await,
         }
-        collect_in_order(self.count, self.parts).await
     }
 }
 
@@ -179,12 +184,14 @@ async fn collect_in_order<T>(
 impl Shards {
     pub(super) fn new(
         senders: Vec<mpsc::Sender<Command>>,
+        inline: Vec<InlineAccess>,
         threads: Threads,
         flush_times: Arc<Latency>,
         context: Arc<ShardContext>,
     ) -> Self {
         Self {
             senders: senders.into(),
+            inline: inline.into(),
             threads: Arc::new(threads),
             flush_times,
             context,
@@ -272,6 +279,7 @@ impl Shards {
     pub(super) fn downgrade(&self) -> WeakShards {
         WeakShards {
             senders: Arc::downgrade(&self.senders),
+            inline: self.inline.clone(),
             threads: Arc::downgrade(&self.threads),
             flush_times: self.flush_times.clone(),
             context: self.context.clone(),
@@ -293,6 +301,19 @@ impl Shards {
             .send(command)
             .await
             .map_err(|_| ShardGone)
+    }
+
+    /// As [`Self::send`], but the caller's thread runs the command if the shard is idle and `is_allowed` agrees.
+    pub(super) async fn run_or_send(
+        &self,
+        shard: usize,
+        command: Command,
+        is_allowed: fn(&Worker, &Command) -> bool,
+    ) -> Result<(), ShardGone> {
+        match self.inline[shard].try_run(&self.senders[shard], command, is_allowed) {
+            Some(command) => self.send(shard, command).await,
+            None => Ok(()),
+        }
     }
 
     /// Items by shard, each with its place in the request.
@@ -328,9 +349,8 @@ impl Shards {
         origin: Origin,
         commit_within: Option<Duration>,
     ) -> Result<Submitted, ShardGone> {
-        let count = items.len();
-        let (mut parts, mut commands) = (Vec::new(), Vec::new());
-        for (shard, at, items) in self.split_by_shard(items, |i| &i.partition) {
+        let mut commands = Vec::new();
+        let mut submit = |shard: usize, items| {
             let (reply, answer) = oneshot::channel();
             let command = Command::Append {
                 items,
@@ -338,14 +358,21 @@ impl Shards {
                 commit_within,
                 reply: AppendReply::Task(reply),
             };
-            parts.push((at, answer));
             match self.senders[shard].try_send(command) {
                 Ok(()) => {}
                 Err(TrySendError::Full(command)) => commands.push((shard, command)),
                 Err(TrySendError::Closed(_)) => return Err(ShardGone),
             }
-        }
-        let pending = PendingAppend { count, parts };
+            Ok(answer)
+        };
+        let pending = PendingAppend(if let [only] = &items[..] {
+            AppendParts::OneShard(submit(self.shard_index(&only.partition), items)?)
+        } else {
+            let count = items.len();
+            let parts = self.split_by_shard(items, |i| &i.partition).into_iter();
+            let parts = parts.map(|(shard, at, items)| Ok((at, submit(shard, items)?)));
+            AppendParts::Several(count, parts.collect::<Result<_, _>>()?)
+        });
         Ok(match commands.is_empty() {
             true => Submitted::Queued(pending),
             false => Submitted::Full(FullQueue { pending, commands }),
@@ -400,7 +427,8 @@ impl Shards {
                     pending: Some(round.pending_shard()),
                     tries: Tries::default(),
                 };
-                self.send(shard, subscribe).await?;
+                self.run_or_send(shard, subscribe, Worker::reads_only_ends)
+                    .await?;
             }
         }
         round.wait((min_bytes > 0).then_some(wait.max_wait)).await

@@ -1,10 +1,8 @@
-//! A shard's thread: takes commands in the order they came, many at a time, and keeps fetches that
-//! wait. A read never waits for the disk here: what is not in memory is read elsewhere first.
+//! The state of a shard: its partitions, the requests that wait for them, and what each command does.
+//! A read never waits for the disk here: what is not in memory is read elsewhere first.
 
 use std::collections::HashMap;
-use std::future::Future;
 use std::path::Path;
-use std::pin::Pin;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::task::Waker;
 
@@ -13,7 +11,6 @@ use broker_common::names::TopicPartition;
 use proto_runtime::metrics::Latency;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
 
 use super::append::StagedAppends;
 use super::command::{
@@ -28,8 +25,6 @@ use super::subscription::StandingRead;
 use crate::log::{Disk, LoadOptions, Log, LogError, NotCached};
 use crate::threads::ThreadSlot;
 
-/// Commands taken from the queue at once.
-const DRAIN: usize = 64;
 /// A larger decompression buffer is given back after use.
 const SCRATCH_KEPT: usize = 1 << 20;
 
@@ -56,7 +51,7 @@ pub(super) struct Worker {
     /// how far the time of day was ahead of the uptime
     time_of_day_ahead_ms: i64,
     /// where it runs
-    seat: Option<ThreadSlot>,
+    pub(super) seat: Option<ThreadSlot>,
 }
 
 /// The results, unless something has to be read first.
@@ -104,58 +99,6 @@ impl Worker {
             own,
             events,
             context,
-        }
-    }
-
-    /// Runs on a thread until `Close` or until all senders are gone.
-    pub(super) fn start(mut self, inbox: mpsc::Receiver<Command>, seat: ThreadSlot) {
-        self.seat = Some(seat.clone());
-        seat.spawn(self.run_boxed(inbox));
-    }
-
-    /// A shard that moves starts itself again, which only a boxed future can do.
-    fn run_boxed(self, inbox: mpsc::Receiver<Command>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(self.run(inbox))
-    }
-
-    async fn run(mut self, mut inbox: mpsc::Receiver<Command>) {
-        let mut batch = Vec::with_capacity(DRAIN);
-        loop {
-            let wake = self.waiting_appends.next_deadline();
-            tokio::select! {
-                biased;
-                n = inbox.recv_many(&mut batch, DRAIN) => {
-                    if n == 0 {
-                        return;
-                    }
-                    let mut moves_to = None;
-                    for command in batch.drain(..) {
-                        if !matches!(command, Command::Append { .. }) {
-                            self.write_staged();
-                        }
-                        match command {
-                            Command::Move(seat) => moves_to = Some(seat),
-                            Command::Close { reply } => {
-                                let _ = reply.send(self.close());
-                                return;
-                            }
-                            other => self.handle(other),
-                        }
-                        self.wake_waiters();
-                    }
-                    // what has come meanwhile is written with it
-                    if inbox.is_empty() || moves_to.is_some() {
-                        self.write_staged();
-                    }
-                    if let Some(seat) = moves_to {
-                        return self.start(inbox, seat);
-                    }
-                }
-                () = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
-            }
-            if wake.is_some() {
-                self.expire_appends();
-            }
         }
     }
 
@@ -384,9 +327,9 @@ impl Worker {
     /// meanwhile.
     pub(super) fn load_first(&self, cold: Vec<NotCached>, again: Command) {
         let (own, seat) = (self.own.clone(), self.seat.clone());
-        tokio::task::spawn_blocking(move || {
-            // its thread is there until this is done
-            let _seat = seat;
+        // a simulator's shard has no thread, and reads by itself
+        let Some(seat) = seat else { return };
+        seat.spawn_blocking(move || {
             for piece in cold {
                 // the read that follows gets the same error again
                 let _ = piece.load();

@@ -1,17 +1,21 @@
-//! Short answers to a waiting follower leave from the thread that has the records. While a connection sleeps with one such
-//! request and nothing else to write, it lends the request and its socket to the request's waker. The connection takes both
-//! back whenever it wakes, so answers keep their order.
+//! A short answer leaves from the thread that completes it. While a connection sleeps with one such request and nothing else
+//! to write, it lends the request and its socket to the request's waker. The connection takes both back whenever it wakes, so
+//! answers keep their order.
 
 use std::io::IoSlice;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Wake, Waker};
 use std::time::Instant;
 
 use proto::kafka::{FrameOut, Segment};
 use tokio::net::TcpStream;
 
-use super::{Connection, PendingAnswer, Work};
+use super::{Connection, InProgress, LazyClock, Work};
 use crate::handlers::Answer;
+use crate::service::Broker;
+
+/// Parts of a frame that one call writes. The connection writes further ones.
+const MAX_SLICES: usize = 8;
 
 /// A request that is lent to its waker.
 pub(super) struct Loan(Arc<Shared>);
@@ -22,13 +26,10 @@ struct Shared {
 }
 
 enum State {
-    Waiting(PendingAnswer, Arc<TcpStream>),
-    Answered {
-        answer: Answer,
-        /// bytes that the socket has taken
-        written: usize,
-        at: Instant,
-    },
+    Waiting(InProgress, Arc<TcpStream>, Arc<Broker>),
+    /// with the bytes of the answer that the socket has taken
+    Answered(InProgress, usize),
+    Sent(Instant),
     Returned,
 }
 
@@ -47,38 +48,42 @@ impl Shared {
         let Ok(mut state) = self.state.try_lock() else {
             return false;
         };
-        let State::Waiting(request, stream) = &mut *state else {
+        let State::Waiting(request, stream, broker) = &mut *state else {
             return false;
         };
-        let waker = Waker::from(self.clone());
-        let Poll::Ready(answer) = request.as_mut().poll(&mut Context::from_waker(&waker)) else {
-            return true;
+        let (waker, mut clock) = (Waker::from(self.clone()), LazyClock::default());
+        let len = request.poll(&mut Context::from_waker(&waker), &mut clock);
+        let written = match &request.work {
+            Work::Answering(_) => return true,
+            Work::Answered(Answer::Frame(frame, _)) => try_write(stream, frame),
+            Work::Answered(Answer::Nothing | Answer::Close) => 0,
         };
-        let at = Instant::now();
-        let (written, is_sent) = match &answer {
-            Answer::Frame(frame, _) => {
-                let written = try_write(stream, frame);
-                (written, written == frame.len())
+        if written > 0 && written == len {
+            if let Some(timed) = &request.timed {
+                broker.metrics.requests.record_request(timed, clock.now());
             }
-            Answer::Nothing | Answer::Close => (0, false),
-        };
-        *state = State::Answered {
-            answer,
-            written,
-            at,
-        };
-        is_sent
+            *state = State::Sent(clock.now());
+            return true;
+        }
+        if let State::Waiting(request, ..) = std::mem::replace(&mut *state, State::Returned) {
+            *state = State::Answered(request, written);
+        }
+        false
     }
 }
 
 /// Returns the bytes that the socket takes at once. Frames with parts in files, and errors, are left to the connection.
 fn try_write(stream: &TcpStream, frame: &FrameOut) -> usize {
-    let slices = frame.segments().iter().map(|segment| match segment {
-        Segment::Bytes(bytes) => Some(IoSlice::new(bytes)),
-        Segment::Region(_) => None,
-    });
-    let slices: Option<Vec<_>> = slices.collect();
-    slices.map_or(0, |slices| stream.try_write_vectored(&slices).unwrap_or(0))
+    let mut slices = [IoSlice::new(&[]); MAX_SLICES];
+    let segments = frame.segments();
+    for (slice, segment) in slices.iter_mut().zip(segments) {
+        let Segment::Bytes(bytes) = segment else {
+            return 0;
+        };
+        *slice = IoSlice::new(bytes);
+    }
+    let slices = &slices[..segments.len().min(MAX_SLICES)];
+    stream.try_write_vectored(slices).unwrap_or(0)
 }
 
 impl Loan {
@@ -99,57 +104,53 @@ impl Connection {
     /// Lends the only request in progress, if it allows that and its answer is the next thing to be written.
     pub(super) fn lend_request(&mut self, cx: &Context<'_>) {
         let is_alone = self.in_progress.len() == 1 && self.entering.is_none();
+        let is_direct = |request: &InProgress| request.is_direct && !request.is_answered();
+        if !is_alone || !self.in_progress.front().is_some_and(is_direct) {
+            return;
+        }
         // after an answer from another thread, only the peer's next request wakes this task
         let is_listening = self.wants_read();
-        let is_free = self.outbox.is_empty() && self.outbox.tls().is_none();
-        let request = self.in_progress.front_mut();
-        let request = request.filter(|request| request.is_direct && request.reserved.is_none());
-        let Some(request) = request.filter(|_| is_alone && is_listening && is_free) else {
+        if !is_listening || !self.outbox.is_empty() || self.outbox.tls().is_some() {
+            return;
+        }
+        let Some(request) = self.in_progress.pop_front() else {
             return;
         };
-        match std::mem::replace(&mut request.work, Work::Answered(Answer::Nothing)) {
-            Work::Answering(answering) => {
-                let shared = Arc::new(Shared {
-                    state: Mutex::new(State::Waiting(answering, self.stream.clone())),
-                    connection: cx.waker().clone(),
-                });
-                self.loan = Some(Loan(shared.clone()));
-                // gives the request its new waker
-                shared.wake();
-            }
-            answered => request.work = answered,
-        }
+        let waiting = State::Waiting(request, self.stream.clone(), self.broker.clone());
+        let shared = Arc::new(Shared {
+            state: Mutex::new(waiting),
+            connection: cx.waker().clone(),
+        });
+        self.loan = Some(Loan(shared.clone()));
+        // gives the request its new waker
+        shared.wake();
     }
 
-    /// Takes a lent request back, or what has become of it.
-    pub(super) fn reclaim_request(&mut self) {
-        let Some(loan) = self.loan.take() else { return };
-        let Some(mut request) = self.in_progress.pop_front() else {
-            return;
-        };
-        request.work = match loan.take_back() {
-            State::Answered {
-                answer: Answer::Frame(frame, account),
-                written,
-                at,
-            } => {
+    /// Takes a lent request back, or what has become of it. Returns when its answer was sent, if it was.
+    pub(super) fn reclaim_request(&mut self) -> Option<Instant> {
+        let mut request = match self.loan.take()?.take_back() {
+            State::Sent(at) => {
                 self.oldest += 1;
-                if let Some(timed) = &mut request.timed {
-                    timed.mark_ready(at, account);
-                }
-                if written < frame.len() {
-                    self.send(frame, request.timed);
-                    self.outbox.skip_written(written);
-                } else if let Some(timed) = &request.timed {
-                    self.broker.metrics.requests.record_request(timed, at);
-                }
-                return;
+                return Some(at);
             }
-            State::Answered { answer, .. } => Work::Answered(answer),
-            State::Waiting(answering, _) => Work::Answering(answering),
-            State::Returned => Work::Answered(Answer::Close),
+            State::Answered(
+                InProgress {
+                    work: Work::Answered(Answer::Frame(frame, _)),
+                    timed,
+                    ..
+                },
+                written,
+            ) => {
+                self.oldest += 1;
+                self.send(frame, timed);
+                self.outbox.skip_written(written);
+                return None;
+            }
+            State::Answered(request, _) | State::Waiting(request, ..) => request,
+            State::Returned => InProgress::new(Work::Answered(Answer::Close), None, None),
         };
         request.is_fresh = false;
         self.in_progress.push_front(request);
+        None
     }
 }

@@ -10,7 +10,7 @@ use crate::handlers::Answer;
 use crate::net::memory::Reservation;
 use crate::net::signals::Signal;
 
-pub(super) type PendingAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
+type PendingAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
 /// A request whose answer has not left yet.
 pub(super) struct InProgress {

@@ -103,6 +103,7 @@ prerequisites() {
   command -v curl > /dev/null || packages+=(curl)
   command -v ip > /dev/null || packages+=(iproute2)
   command -v nft > /dev/null || [ -e /usr/sbin/nft ] || packages+=(nftables)
+  command -v strace > /dev/null || packages+=(strace)
   command -v xz > /dev/null || packages+=(xz-utils)
   command -v openssl > /dev/null || packages+=(openssl)
   [ -e /usr/sbin/krb5kdc ] && [ -e /usr/sbin/kadmin.local ] || packages+=(krb5-kdc krb5-admin-server krb5-user)

@@ -2,6 +2,7 @@
 
 mod binaries;
 mod child;
+mod cost;
 mod firewall;
 mod hostile_client;
 mod port;
@@ -13,6 +14,7 @@ mod wait;
 
 pub use binaries::{binary, install, repo_root, target_dir};
 pub use child::{Finished, Process, behind, run, with_open_files, with_small_disk};
+pub use cost::{Budget, CostMeter};
 pub use firewall::Firewall;
 pub use hostile_client::{Strangers, exchange};
 pub use port::{Port, name_port};

@@ -8,6 +8,7 @@ mod bad_input;
 mod cluster;
 mod compaction;
 mod controller;
+mod cost;
 mod crash;
 mod dark;
 mod diagnostics;

@@ -1,20 +1,26 @@
 //! A stalled disk blocks only reads of uncached data. Appends and cached reads continue, on the same partition and the same
-//! thread. Nor does a start wait for a large log that is to be checked.
+//! thread. Nor does a start wait for a large log that is to be checked, nor a heartbeat for a stalled write.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs::File;
 use std::path::Path;
 use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
-use harness::broker::{BrokerConfig, RawKafka, fetch};
-use harness::proc::{shim, skipped, target_dir, wait_until};
+use harness::broker::{BrokerConfig, RawKafka, create_on, fetch, metadata, produce};
+use harness::proc::{BadDisk, shim, skipped, target_dir, wait_until};
 use harness::zk::ZkConfig;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::fetch::FetchRequest;
+use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
+use proto::kafka::messages::heartbeat::HeartbeatRequest;
+use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use proto::kafka::messages::produce::{ProduceRequest, ProduceResponse};
+use proto::kafka::messages::sync_group::SyncGroupRequest;
 use proto::records::{BatchBuilder, BatchOptions, Batches};
 
 const TOPIC: &str = "cold";
@@ -246,4 +252,125 @@ fn read_without_waiting_that_returns_0_is_not_the_end() {
     }
     // the places of only the last batches are in memory
     assert_eq!(client.read_to_end(TOPIC, 50).len(), 150);
+}
+
+/// A member of a new group, which has its assignment.
+fn join_group(coordinator: &mut RawKafka, group: &str) -> HeartbeatRequest {
+    let join = JoinGroupRequest {
+        group_id: group.into(),
+        session_timeout_ms: 300_000,
+        rebalance_timeout_ms: 300_000,
+        protocol_type: "consumer".into(),
+        protocols: vec![JoinGroupRequestProtocol {
+            name: "range".into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let joined = coordinator.call(3, &join).unwrap();
+    assert_eq!(joined.error_code, ErrorCode::NONE);
+    let sync = SyncGroupRequest {
+        group_id: group.into(),
+        generation_id: joined.generation_id,
+        member_id: joined.member_id.clone(),
+        ..Default::default()
+    };
+    assert_eq!(
+        coordinator.call(2, &sync).unwrap().error_code,
+        ErrorCode::NONE
+    );
+    HeartbeatRequest {
+        group_id: group.into(),
+        generation_id: joined.generation_id,
+        member_id: joined.member_id,
+        ..Default::default()
+    }
+}
+
+/// Broker 1 coordinates the group and has the slow disk. It leads one topic and follows another.
+#[test]
+fn stalled_write_delays_neither_metadata_nor_heartbeats() {
+    /// More than a broker has threads for connections.
+    const CONNECTIONS: usize = 8;
+    const MAX_MEDIAN: Duration = Duration::from_millis(100);
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        "log.retention.ms=-1",
+        "offsets.topic.num.partitions=1",
+        "offsets.topic.replication.factor=1",
+        "group.initial.rebalance.delay.ms=0",
+        "replica.lag.time.max.ms=600000",
+    ];
+    let connect = zookeeper.connect_string();
+    let [slow, other] = [1, 2]
+        .map(|id: i32| BrokerConfig::new(&dir.path().join(id.to_string()), id, &connect, &lines));
+    let disk = BadDisk::new(dir.path());
+    let _slow = slow.start_with(&disk.variables());
+    let connect_to = |config: &BrokerConfig| RawKafka::connect(config.addr()).unwrap();
+    let mut client = connect_to(&slow);
+    let find = FindCoordinatorRequest {
+        key: "group".into(),
+        ..Default::default()
+    };
+    let probe = HeartbeatRequest {
+        group_id: "group".into(),
+        ..Default::default()
+    };
+    wait_until("a coordinator", || {
+        client.call(2, &find).unwrap().error_code == ErrorCode::NONE
+            && client.call(2, &probe).unwrap().error_code == ErrorCode::UNKNOWN_MEMBER_ID
+    });
+    let heartbeat = join_group(&mut client, "group");
+    let _other = other.start();
+
+    for (topic, leader, replicas) in [("led", &slow, [1, 2]), ("followed", &other, [2, 1])] {
+        let create = create_on(topic, [replicas.to_vec()]);
+        wait_until("both brokers to be known", || {
+            client.call(5, &create).unwrap().topics[0].error_code == ErrorCode::NONE
+        });
+        let request = produce(topic, -1, batch(0));
+        let is_taken = |answer: ProduceResponse| {
+            answer.responses[0].partition_responses[0].error_code == ErrorCode::NONE
+        };
+        let mut producer = connect_to(leader);
+        wait_until("a first record", || {
+            is_taken(producer.call(9, &request).unwrap())
+        });
+        let mut clients = [(); CONNECTIONS].map(|()| connect_to(&slow));
+        let mut readers = [(); CONNECTIONS].map(|()| connect_to(&slow));
+
+        disk.fail(&[&format!("write 600000 /{topic}-0/")]);
+        producer.send(9, &request).unwrap();
+        wait_until("the write to stall", || {
+            std::fs::read_to_string(dir.path().join("rules.hits"))
+                .is_ok_and(|hits| hits.contains(topic))
+        });
+        // Fetches that wait for the stalled shard must not hold their threads.
+        readers
+            .iter_mut()
+            .for_each(|reader| reader.send(11, &fetch(topic, 1)).unwrap());
+        for client in &mut clients {
+            let mut times = [(); 5].map(|()| {
+                let begun = Instant::now();
+                assert_eq!(
+                    client
+                        .call(9, &metadata(topic, false))
+                        .unwrap()
+                        .brokers
+                        .len(),
+                    2
+                );
+                assert_eq!(
+                    client.call(2, &heartbeat).unwrap().error_code,
+                    ErrorCode::NONE
+                );
+                begun.elapsed()
+            });
+            times.sort();
+            assert!(times[2] < MAX_MEDIAN, "{topic}: {times:?}");
+        }
+        disk.fail(&[]);
+        assert!(is_taken(producer.receive::<ProduceRequest>(9).unwrap()));
+    }
 }

@@ -5,6 +5,7 @@ mod admin;
 mod bad_input;
 mod client;
 mod config;
+mod cost;
 mod crash;
 mod damaged_member;
 mod diagnostics;

@@ -1,0 +1,112 @@
+//! Counts the allocations and system calls that a request costs its servers. Unlike times, these counts need no quiet machine.
+#![allow(clippy::disallowed_methods, reason = "runs strace, reads a counter")]
+
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::{shim, skipped};
+
+/// Requests over which a count is averaged.
+const REQUESTS: u32 = 200;
+/// Timers add calls while a busy machine holds the requests up, so the cheapest of these batches counts.
+const BATCHES: usize = 5;
+
+/// Upper limits for one request, in all servers together.
+#[derive(Debug, Clone, Copy)]
+pub struct Budget {
+    pub allocations: f64,
+    pub system_calls: f64,
+}
+
+#[derive(Debug)]
+pub struct CostMeter {
+    library: PathBuf,
+    counter: PathBuf,
+}
+
+impl CostMeter {
+    /// Everything of it lies in `dir`.
+    #[track_caller]
+    pub fn new(dir: &Path) -> Self {
+        let counter = dir.join("allocations");
+        std::fs::write(&counter, [0; 8]).expect("a file for the counter");
+        Self {
+            library: shim("allocations", dir),
+            counter,
+        }
+    }
+
+    /// The variables of a server whose allocations count.
+    pub fn variables(&self) -> [(&str, &Path); 2] {
+        [
+            ("LD_PRELOAD", &self.library),
+            ("ALLOCATIONS", &self.counter),
+        ]
+    }
+
+    /// Asserts that `request`, sent one at a time, costs the servers `pids` no more than `budget`.
+    #[track_caller]
+    #[allow(clippy::print_stdout, reason = "the test's log has the counts")]
+    pub fn check(&self, what: &str, pids: &[u32], budget: Budget, mut request: impl FnMut()) {
+        let mut batch = || (0..REQUESTS).for_each(|_| request());
+        let per_request = |count: u64| count as f64 / f64::from(REQUESTS);
+        let allocations = (0..BATCHES).map(|_| {
+            let before = self.allocations();
+            batch();
+            self.allocations() - before
+        });
+        let allocations = allocations.min().unwrap_or_default();
+        assert!(
+            allocations > 0 || self.allocations() > 0,
+            "nothing is counted"
+        );
+        let calls = (0..BATCHES).map(|_| count_system_calls(pids, &mut batch));
+        let Some(calls) = calls.min().flatten() else {
+            return skipped("no strace here (apt-get install strace), or it may not attach");
+        };
+        let (allocations, calls) = (per_request(allocations), per_request(calls));
+        let cost = format!("{what}: {allocations} allocations and {calls} system calls");
+        println!("{cost}");
+        assert!(
+            calls >= 2.0,
+            "{cost}: a request is at least read and answered"
+        );
+        assert!(
+            allocations <= budget.allocations && calls <= budget.system_calls,
+            "{cost}, above {budget:?}"
+        );
+    }
+
+    fn allocations(&self) -> u64 {
+        let bytes = std::fs::read(&self.counter).expect("the counter");
+        u64::from_ne_bytes(bytes.try_into().expect("8 bytes"))
+    }
+}
+
+/// Returns `None` where `strace` is missing or cannot attach.
+fn count_system_calls(pids: &[u32], run: impl FnOnce()) -> Option<u64> {
+    let mut strace = Command::new("strace");
+    strace.args([
+        "--follow-forks",
+        "--summary-only",
+        "--summary-columns=calls,name",
+    ]);
+    strace.args(pids.iter().map(|pid| format!("--attach={pid}")));
+    let mut strace = strace.stderr(Stdio::piped()).spawn().ok()?;
+    let mut lines = BufReader::new(strace.stderr.take()?)
+        .lines()
+        .map_while(Result::ok);
+    let mut first = lines.by_ref().take(pids.len());
+    let is_attached = first.all(|line| line.contains(" attached"));
+    if is_attached {
+        run();
+    }
+    let _ = kill(Pid::from_raw(strace.id() as i32), Signal::SIGINT);
+    let total = lines.find_map(|line| line.strip_suffix(" total")?.trim().parse().ok());
+    strace.wait().ok()?;
+    total.filter(|_| is_attached)
+}

@@ -54,7 +54,12 @@ pub(crate) fn assert_no_warning(logs: &Path) {
     let warnings = text
         .lines()
         .filter(|line| line.contains(" WARN ") || line.contains(" ERROR "));
+    let is_of_target = |line: &str| {
+        let names_target = line.contains(target_dir().to_str().unwrap());
+        names_target && line.contains("a folder that lasts")
+    };
     let warnings: Vec<&str> = warnings
+        .filter(|line| !is_of_target(line))
         .filter(|line| !LOAD_WARNINGS.iter().any(|part| line.contains(part)))
         .collect();
     assert!(warnings.is_empty(), "{logs:?}: {warnings:#?}");

@@ -8,6 +8,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use harness::broker::BrokerConfig;
 use harness::peers::{Apache, JavaBroker, broker_count, is_full_run, with_apache};
@@ -100,6 +101,17 @@ type Release = (&'static str, &'static [(&'static str, &'static str)]);
 const NEW: Release = ("kafka-3.9.2", &OF_3_9);
 const OLD: Release = ("kafka-2.7.0", &OF_2_7);
 
+/// Options of commands that show what an earlier one has only begun, and may be repeated.
+const READS: [&str; 3] = ["--verify", "--list", "--describe"];
+/// Time for such a command to show the change. Some differences are expected, and take all of it.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn our_tool(line: &str) -> Command {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(line.split_whitespace());
+    command
+}
+
 impl Tools<'_> {
     fn plain(&self, text: &str) -> String {
         text.replace(self.dir.to_str().unwrap(), "DIR")
@@ -122,20 +134,24 @@ impl Tools<'_> {
                 javas.args(&words[1..]);
                 run(javas)
             });
-        let mut ours = Command::new(binary("kafka-tools"));
-        ours.args(&words);
-        [javas, run(ours)]
+        [javas, run(our_tool(line))]
     }
 
     /// Runs each line with both programs; where they differ.
     fn differences(&self, release: Release, lines: &[String]) -> Vec<String> {
         let mut differences = Vec::new();
         for line in lines {
-            let [javas, ours] = self.both(release, line, |command| {
+            let outcome = |command| {
                 let (code, lines) = printed(&run(command, b""));
                 let lines: Vec<String> = lines.iter().map(|line| self.plain(line)).collect();
                 (code, lines)
-            });
+            };
+            let [javas, mut ours] = self.both(release, line, outcome);
+            let is_read = line.split(' ').any(|word| READS.contains(&word));
+            let deadline = Instant::now() + READ_TIMEOUT;
+            while is_read && javas != ours && Instant::now() < deadline {
+                ours = outcome(our_tool(line));
+            }
             if javas != ours {
                 differences.push(format!("{line}\nours: {ours:#?}\nJava's: {javas:#?}"));
             }

@@ -266,6 +266,7 @@ fn the_same_requests_get_the_same_answers() {
         });
         wrong.extend(transcript(ours.addr(), story).differences(&theirs));
     }
+    quotas::await_no_mutation_quota(ours.addr());
     let theirs = recorded(&file("texts"), &questions, |java| texts::ask(apaches(java)));
     wrong.extend(texts::differences(&texts::ask(ours.addr()), &theirs));
     let theirs = recorded(&file("served"), &questions, |java| {

@@ -1,5 +1,8 @@
 //! Quotas of clients: how they are set and shown, what is refused, and what a client gets that has made too many topics.
 
+use std::net::SocketAddr;
+
+use harness::broker::RawKafka;
 use harness::proc::wait_until;
 use proto::kafka::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
@@ -239,6 +242,16 @@ fn mutations(side: &mut Side) {
         side.note(format!("topic deleted v{version}"), answer);
     }
     alter(side, "no rate", false, &[client], &[(KEY, None)]);
+}
+
+/// Waits until the removal of the story's last quota is in force. The broker learns of it from ZooKeeper. Until then it
+/// holds back a connection that creates a topic.
+pub(crate) fn await_no_mutation_quota(addr: SocketAddr) {
+    let request = create("quotas-removed");
+    wait_until("the removal of the quota to be in force", || {
+        let made = RawKafka::connect(addr).unwrap().call(6, &request).unwrap();
+        made.topics[0].error_code != ErrorCode::THROTTLING_QUOTA_EXCEEDED
+    });
 }
 
 fn is_set(time: ThrottleTime) -> ThrottleTime {

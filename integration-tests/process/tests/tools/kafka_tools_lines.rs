@@ -190,6 +190,19 @@ fn is_noise(line: &str) -> bool {
     line.trim().is_empty() || line.starts_with("[20") || line.starts_with("\tat ") || is_ours
 }
 
+const DESCRIBE: &str = "kafka-topics --zookeeper SERVER --describe";
+
+/// Waits until ZooKeeper has a leader for each partition. With `--zookeeper` the tool ends before the controller has
+/// seen its new partitions.
+fn await_leaders(zookeeper: &str) {
+    let describe = line(DESCRIBE, zookeeper);
+    wait_until("each partition to have a leader", || {
+        let (code, out, err) = by_ours(&describe);
+        assert_eq!(code, 0, "{out}{err}");
+        !out.contains("Leader: none")
+    });
+}
+
 /// Runs every line on a broker for each side. Java's side comes from the recording, if one is named.
 fn compare(release: &Release, recording: Option<&str>) {
     let dir = tempfile::tempdir().unwrap();
@@ -225,6 +238,9 @@ fn compare(release: &Release, recording: Option<&str>) {
     assert_eq!(wanted.len(), lines.len());
     let mut wrong = Vec::new();
     for (line, wanted) in lines.iter().zip(wanted) {
+        if line.text.starts_with(DESCRIBE) {
+            await_leaders(&server);
+        }
         let (code, out, err) = by_ours(line);
         let shown = |text: &str| shown(&line.words[0], &text.replace(&server, "SERVER"));
         let actual = (code, shown(&out), wanted.2.as_ref().map(|_| shown(&err)));

@@ -398,7 +398,9 @@ fn prometheus_config(dir: &Path) -> (ZkConfig, Port) {
 
 fn with_prometheus(dir: &Path) -> (ZkServer, Port) {
     let (config, port) = prometheus_config(dir);
-    (config.start_ours(), port)
+    let server = config.start_ours();
+    wait_until("the metrics", || TcpStream::connect(port.addr()).is_ok());
+    (server, port)
 }
 
 /// Name, type and help of each family, and the quantiles of its samples.

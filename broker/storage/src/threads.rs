@@ -16,8 +16,8 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
-use tokio::runtime::{Builder, Handle, RuntimeMetrics};
-use tokio::sync::mpsc;
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
+use tokio::sync::{mpsc, oneshot};
 
 /// Purpose of a group of threads.
 #[derive(Debug, Clone, Copy)]
@@ -169,23 +169,27 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
     if purpose.sockets {
         builder.enable_io();
     }
-    let runtime = builder.build()?;
     let (held, mut all_gone) = mpsc::channel(1);
+    // The thread comes first: if it cannot start, async code would have to drop the runtime, which panics.
+    let (hand_over, handed_over) = oneshot::channel::<Runtime>();
+    let serve = move || {
+        if let Ok(runtime) = handed_over.blocking_recv() {
+            runtime.block_on(all_gone.recv());
+        }
+    };
+    let handle = std::thread::Builder::new().name(name).spawn(serve)?;
+    let runtime = builder.build()?;
     let seat = ThreadSlot {
         runtime: runtime.handle().clone(),
         _held: held,
     };
-    let serve = move || {
-        runtime.block_on(all_gone.recv());
-    };
-    let handle = std::thread::Builder::new().name(name).spawn(serve)?;
+    // the thread waits for it
+    let _ = hand_over.send(runtime);
     Ok(Thread { seat, handle })
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::oneshot;
-
     use super::*;
 
     const PURPOSE: Purpose = Purpose {

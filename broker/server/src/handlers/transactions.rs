@@ -8,7 +8,7 @@ use broker_common::names::TopicPartition;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::log::ProducerTxnStatus;
 use broker_storage::metadata::TRANSACTIONS_TOPIC;
-use broker_storage::shard::{AppendCondition, AppendItem, RunBy};
+use broker_storage::shard::{AppendCondition, AppendItem};
 use proto::kafka::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
@@ -86,18 +86,16 @@ pub(super) async fn verify(
         let header = BatchHeader::parse(&item.records).ok().flatten();
         (item.partition.clone(), header)
     });
-    let statuses = broker.shards().run_on_each_by(
-        RunBy::ShardOrCaller,
-        wanted.collect(),
-        move |hosted, header| {
+    let statuses = broker
+        .shards()
+        .run_on_each(wanted.collect(), move |hosted, header| {
             Ok(
                 match header.filter(|header| header.producer_id == producer.id) {
                     Some(header) => hosted.log.begin_verification(&header),
                     None => hosted.log.txn_status(producer.id),
                 },
             )
-        },
-    );
+        });
     let statuses = statuses.await.unwrap_or_default();
     let is_outside = |at: usize| {
         producers[at].is_some()

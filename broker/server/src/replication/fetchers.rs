@@ -35,11 +35,11 @@ pub(crate) struct Following {
 /// All fetchers report within this time, or are left out.
 const REPORT: Duration = Duration::from_millis(500);
 
-/// The thread of a fetcher, which may wait for the disk. Its blocking threads look up names and log in.
+/// The thread of a fetcher, which may wait for the disk. Its blocking threads sync logs, look up names and log in.
 const THREAD: Purpose = Purpose {
     name: "fetcher",
     sockets: true,
-    blocking: 4,
+    blocking: 16,
 };
 
 /// The leader, and which of its fetchers.

@@ -110,6 +110,15 @@ impl Log {
         }
     }
 
+    /// Whether a read from this offset finds its batches without a look at the files.
+    pub fn remembers_position_of(&self, offset: i64) -> bool {
+        let first = self
+            .segments
+            .back()
+            .and_then(|active| active.first_recent_offset());
+        offset >= first.unwrap_or(self.log_end)
+    }
+
     /// An answer without records.
     pub fn empty_plan(&self, isolation: Isolation) -> ReadPlan {
         ReadPlan {

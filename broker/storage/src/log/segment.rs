@@ -141,6 +141,11 @@ impl Segment {
         self.log.len()
     }
 
+    /// The first offset of the batches whose positions are remembered.
+    pub(super) fn first_recent_offset(&self) -> Option<i64> {
+        self.recent.front().map(|first| first.first_offset)
+    }
+
     /// Whether everything from here on is of the last appends.
     pub(super) fn is_in_recent_appends(&self, position: u64) -> bool {
         self.recent

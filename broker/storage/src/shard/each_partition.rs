@@ -15,7 +15,7 @@ const MAX_INLINE_PARTITIONS: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RunBy {
     Shard,
-    /// The caller's too, while the shard is idle. For work that never blocks, or a caller that may.
+    /// The caller's too, while the shard is idle. Only for a caller that may wait for the disk.
     ShardOrCaller,
 }
 

@@ -8,9 +8,9 @@ use super::command::{Command, ReadItem, Tries};
 use super::partition::Partition;
 use super::subscription::{Found, PendingShard, StandingRead};
 use super::worker::{Worker, not_here_error};
-use crate::log::{Isolation, LogError, ReadPlan};
+use crate::log::{Isolation, Log, LogError, ReadPlan};
 
-/// Partitions that a fetch reads on its connection's thread. Other connections wait meanwhile.
+/// Reads that a fetch does on its connection's thread: its own, and those that it completes. Other connections wait meanwhile.
 const MAX_INLINE_READS: usize = 64;
 
 /// The standing reads of one partition.
@@ -42,6 +42,14 @@ impl StandingReads {
 
     pub(super) fn has_followers(&self) -> bool {
         !self.followers.is_empty()
+    }
+
+    /// Whether all can be repeated from what the log has in memory. That has no aborted transactions.
+    fn need_no_file(&self, log: &Log) -> bool {
+        let mut reads = self.followers.iter().chain(&self.consumers);
+        reads.all(|StandingRead { item, .. }| {
+            item.isolation != Isolation::TxnCommitted && log.remembers_position_of(item.offset)
+        })
     }
 
     /// Reports a change that is about to happen to the sessions that have no request waiting.
@@ -85,16 +93,23 @@ impl Partition {
 }
 
 impl Worker {
-    /// Whether a command subscribes to a few partitions at their ends, which reads no file.
+    /// Whether a command subscribes to a few partitions at their ends, and so reads no file.
     pub(super) fn reads_only_ends(&self, command: &Command) -> bool {
         let Command::Subscribe { reads, .. } = command else {
             return false;
         };
-        let is_at_end = |StandingRead { item, .. }: &StandingRead| {
-            let partition = self.partitions.get(&item.partition);
-            partition.is_some_and(|partition| item.offset >= partition.visible_end(item.isolation))
-        };
-        reads.len() <= MAX_INLINE_READS && reads.iter().all(is_at_end)
+        let mut count = 0;
+        reads.iter().all(|StandingRead { item, .. }| {
+            let Some(partition) = self.partitions.get(&item.partition) else {
+                return false;
+            };
+            // a follower's position may commit records, and the waiting reads are repeated then
+            let is_follower = item.follower.is_some();
+            count += 1 + usize::from(is_follower) * partition.reads.len();
+            count <= MAX_INLINE_READS
+                && item.offset >= partition.visible_end(item.isolation)
+                && (!is_follower || partition.reads.need_no_file(&partition.log))
+        })
     }
 
     /// Empties `reads`: each one delivers its result, and returns to its partition if it continues. Reads of what is not in

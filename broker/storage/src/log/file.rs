@@ -75,6 +75,9 @@ const MAX_BATCHES_PER_WRITE: usize = 32;
 /// Write-back is started for each piece of this size once it is complete, so no page is written twice.
 const WRITE_BACK_BYTES: u64 = 8 << 20;
 
+/// Bytes that one call hands to the disk. The kernel keeps the processor for a whole call, and requests wait behind it.
+const WRITE_BACK_STEP_BYTES: u64 = 256 << 10;
+
 /// A range of a file that is complete and can go to the disk. The fsync of a segment then has little left to write. It commits
 /// the file system's journal, and appends to all files wait for that.
 #[derive(Debug)]
@@ -88,12 +91,15 @@ impl WriteBack {
     #[allow(unsafe_code, reason = "neither nix nor rustix has sync_file_range")]
     pub fn start(&self) {
         use nix::libc::{SYNC_FILE_RANGE_WRITE, sync_file_range};
-        let Range { start, end } = self.range;
-        let (Ok(offset), Ok(len)) = (i64::try_from(start), i64::try_from(end - start)) else {
-            return;
-        };
-        // SAFETY: the call takes no pointers, and `self.file` keeps the descriptor open.
-        unsafe { sync_file_range(self.file.as_raw_fd(), offset, len, SYNC_FILE_RANGE_WRITE) };
+        for start in self.range.clone().step_by(WRITE_BACK_STEP_BYTES as usize) {
+            let len = WRITE_BACK_STEP_BYTES.min(self.range.end - start);
+            let (Ok(offset), Ok(len)) = (i64::try_from(start), i64::try_from(len)) else {
+                return;
+            };
+            // SAFETY: the call takes no pointers, and `self.file` keeps the descriptor open.
+            unsafe { sync_file_range(self.file.as_raw_fd(), offset, len, SYNC_FILE_RANGE_WRITE) };
+            std::thread::yield_now();
+        }
     }
 }
 

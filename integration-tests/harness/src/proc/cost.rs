@@ -60,25 +60,23 @@ impl CostMeter {
             self.allocations() - before
         });
         let allocations = allocations.min().unwrap_or_default();
+        assert!(self.allocations() > 0, "nothing is counted");
+        let allocations = per_request(allocations);
+        println!("{what}: {allocations} allocations");
         assert!(
-            allocations > 0 || self.allocations() > 0,
-            "nothing is counted"
+            allocations <= budget.allocations,
+            "{what}: above {budget:?}"
         );
-        let calls = (0..BATCHES).map(|_| count_system_calls(pids, &mut batch));
-        let Some(calls) = calls.min().flatten() else {
+        let calls = (0..BATCHES).filter_map(|_| count_system_calls(pids, &mut batch));
+        let Some(calls) = calls.min().map(per_request) else {
             return skipped("no strace here (apt-get install strace), or it may not attach");
         };
-        let (allocations, calls) = (per_request(allocations), per_request(calls));
-        let cost = format!("{what}: {allocations} allocations and {calls} system calls");
-        println!("{cost}");
+        println!("{what}: {calls} system calls");
         assert!(
             calls >= 2.0,
-            "{cost}: a request is at least read and answered"
+            "{what}: a request is at least read and answered"
         );
-        assert!(
-            allocations <= budget.allocations && calls <= budget.system_calls,
-            "{cost}, above {budget:?}"
-        );
+        assert!(calls <= budget.system_calls, "{what}: above {budget:?}");
     }
 
     fn allocations(&self) -> u64 {

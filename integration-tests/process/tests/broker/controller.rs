@@ -310,11 +310,8 @@ fn a_deletion_that_waits_for_a_broker_names_it() {
     for action in ["--delete", "--describe"] {
         assert_eq!(topics(action).trim(), waits, "{action}");
     }
-    let log = brokers[0].1.log();
-    assert!(
-        log.contains("deletion of topic t waits for broker 1"),
-        "{log}"
-    );
+    let line = "deletion of topic t waits for broker 1";
+    wait_until(line, || brokers[0].1.log().contains(line));
     brokers[1].1 = brokers[1].0.start();
     let made = create_on("t", [vec![0]]);
     wait_until("the name to be free", || {

@@ -120,11 +120,9 @@ fn one_directory_fails_and_then_the_other() {
     wait_until("the event to be dealt with", || {
         zk.below("/log_dir_event_notification").len() == 1
     });
-    assert!(
-        broker
-            .log()
-            .contains("Handling log directory failure for brokers {3}")
-    );
+    // The controller deletes the event before it logs this line.
+    let handled = "Handling log directory failure for brokers {3}";
+    wait_until(handled, || broker.log().contains(handled));
     // the other directory serves, and takes what is new
     assert_eq!(produce(port.addr(), "second", 10).unwrap(), ErrorCode::NONE);
     let small = produce(port.addr(), "first", 10).unwrap();

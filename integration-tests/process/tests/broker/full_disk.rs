@@ -427,7 +427,7 @@ fn directory_without_inodes_hands_over_only_its_own_partitions() {
     assert_eq!(write(&addrs, on_large, -1, 100), 1);
     assert_eq!(state(&addrs, on_large), (1, 0, vec![0, 1]));
     let amount = "16 inodes must be free";
-    assert!(brokers[1].process.log().contains(amount));
+    wait_until(amount, || brokers[1].process.log().contains(amount));
     wait_until("the other broker's status page to name inodes", || {
         let page = exchange(http.addr(), b"GET / HTTP/1.0\r\nHost: localhost\r\n\r\n");
         String::from_utf8_lossy(&page).contains(amount)

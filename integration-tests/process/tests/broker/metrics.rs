@@ -220,6 +220,10 @@ fn names_and_labels_are_those_of_java_behind_the_jmx_exporter() {
     let _ours = ours.start();
     use_it(ours.addr());
     wait_until("the endpoint", || TcpStream::connect(port.addr()).is_ok());
+    // A request counts after its answer has left.
+    wait_until("the last request to count", || {
+        get(port.addr(), "/metrics").contains("error=\"INVALID_TOPIC_EXCEPTION\",} 1.0")
+    });
     let text = get(port.addr(), "/metrics");
     let have = names(&text);
     let mut wrong = Vec::new();
@@ -371,14 +375,15 @@ fn conversions_and_what_is_refused_are_counted() {
     };
     broker.call(1, &old).unwrap();
     wait_until("the endpoint", || TcpStream::connect(port.addr()).is_ok());
-    let mut text = String::new();
     // a request counts once its answer has left, its memory last of all
     let memory = "kafka_network_requestmetrics_temporarymemorybytes_sum{request=\"Fetch\",} ";
     wait_until("the fetch to count", || {
-        text = get(port.addr(), "/metrics");
+        let text = get(port.addr(), "/metrics");
         let bytes = text.lines().find_map(|line| line.strip_prefix(memory));
         bytes.is_some_and(|bytes| bytes.trim().parse::<f64>().unwrap() > 0.0)
     });
+    // A page is no snapshot: the last one may have read other figures before the fetch counted.
+    let text = get(port.addr(), "/metrics");
     let value = |name: &str| -> f64 {
         let line = text.lines().find_map(|line| line.strip_prefix(name));
         let value = line.unwrap_or_else(|| panic!("{name}\n{text}"));

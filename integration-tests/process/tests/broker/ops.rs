@@ -413,9 +413,9 @@ fn risky_starts_warn_and_lines_look_like_those_of_kafka() {
         &zookeeper,
         &["offsets.topic.replication.factor=3"],
     );
-    wait_until("the warning", || {
-        server_log(dir.path()).contains("brokers that live: 1")
-    });
+    for part in ["brokers that live: 1", "[KafkaServer id=0] started"] {
+        wait_until(part, || server_log(dir.path()).contains(part));
+    }
     let heap = "KAFKA_HEAP_OPTS: options for a JVM have no meaning here and are ignored: -Xmx1G";
     assert!(server_log(dir.path()).contains(heap));
     for _ in 0..2 {
@@ -508,6 +508,10 @@ fn prometheus_gets_kafkas_names() {
     load.fetch(1, Until::Time(Duration::from_millis(200)))
         .unwrap();
     assert!(produced.operations > 0);
+    // A request counts after its answer has left, and there may have been only one fetch.
+    let count = "totaltimems_count{request=\"Fetch\",} ";
+    let is_counted = |line: &str| line.contains(count) && !line.ends_with(" 0.0");
+    wait_until("a fetch to count", || text(&port).lines().any(is_counted));
     let text = text(&port);
     let bytes = figure(&text, "kafka_server_brokertopicmetrics_bytesin_total");
     assert!(bytes >= 65_000.0, "{bytes}");

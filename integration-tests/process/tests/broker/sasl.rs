@@ -316,7 +316,6 @@ fn quotas_are_those_of_the_user_and_wrong_logins_end() {
     wait_until("logins of unknown users to end without an answer", || {
         unknown().is_err()
     });
-    let log = served.process.log();
     for line in [
         "it sent Metadata without a login",
         "it sent SaslAuthenticate without a login",
@@ -325,7 +324,7 @@ fn quotas_are_those_of_the_user_and_wrong_logins_end() {
         "an HTTP request",
         "it wants \"GSSAPI\", and the listener has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512",
     ] {
-        assert!(log.contains(line), "{line}: {log}");
+        wait_until(line, || served.process.log().contains(line));
     }
 }
 

@@ -220,8 +220,11 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
     for name in ["new", "auto", "kept"] {
         broker.await_leaders(name);
     }
-    let known = broker.call(9, &metadata("kept", false)).unwrap();
-    assert_eq!(known.topics[0].partitions.len(), 2);
+    // ZooKeeper has the new partition before the broker's metadata has it.
+    wait_until("the second partition", || {
+        let known = broker.call(9, &metadata("kept", false)).unwrap();
+        known.topics[0].partitions.len() == 2
+    });
     drop(zookeeper);
 }
 

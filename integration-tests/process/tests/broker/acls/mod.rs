@@ -494,8 +494,9 @@ fn dry_run_logs_the_commands_that_let_clients_work() {
     for _ in 0..3 {
         assert_eq!(produces(config.addr()), ErrorCode::NONE);
     }
+    let warning = "User:ANONYMOUS, as other brokers know this one, is not in super.users";
+    wait_until(warning, || broker.log().contains(warning));
     let log = broker.log();
-    assert!(log.contains("User:ANONYMOUS, as other brokers know this one, is not in super.users"));
     let commands = log
         .lines()
         .filter_map(|line| line.split_once("to allow it: kafka-acls.sh "));

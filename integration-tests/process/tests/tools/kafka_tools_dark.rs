@@ -36,28 +36,18 @@ fn a_dark_server_does_not_hold_up_the_next() {
     let (_zookeeper, config, _broker) = one_broker(dir.path());
     let dark = Dark::new();
     let servers = format!("{},{}", dark.addr(), config.bootstrap());
-    let begun = Instant::now();
-    ran(
-        &format!("kafka-topics --bootstrap-server {servers} --create --topic t"),
-        "",
-    )
-    .success();
-    ran(
-        &format!("kafka-console-producer --bootstrap-server {servers} --topic t"),
-        "a\n",
-    )
-    .success();
+    let soon = |line: &str, typed: &str| {
+        let begun = Instant::now();
+        let output = ran(&format!("{line} --bootstrap-server {servers}"), typed).success();
+        // a second, and not the ten that a connection may take
+        let took = begun.elapsed();
+        assert!(took < Duration::from_secs(10), "{line}: {took:?}");
+        output
+    };
+    soon("kafka-topics --create --topic t", "");
+    soon("kafka-console-producer --topic t", "a\n");
     let read = "kafka-console-consumer --topic t --from-beginning --max-messages 1";
-    assert_eq!(
-        ran(&format!("{read} --bootstrap-server {servers}"), "").success(),
-        "a\n"
-    );
-    // a second each, and not the ten that a connection may take
-    assert!(
-        begun.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert_eq!(soon(read, ""), "a\n");
 }
 
 #[test]
@@ -135,7 +125,10 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
         consumer("old", &through_zookeeper),
     ];
     for consumer in &reading {
-        wait_until("records", || consumer.log().contains("xxx"));
+        wait_until("all records", || {
+            let log = consumer.log();
+            log.lines().filter(|line| line.contains("xxx")).count() >= 1000
+        });
     }
     // Neither hears of their end.
     broker.signal(Signal::SIGSTOP);

@@ -36,6 +36,14 @@ fn still_serves(server: &ZkServer) {
     assert_eq!(server.four_letter("ruok"), "imok");
 }
 
+/// A short `nio.sessionlessCnxnTimeout` also closes a client that is held up before its first request.
+fn serves_a_prompt_client(server: &ZkServer) {
+    wait_until("a session", || {
+        ZkClient::connect(server.addr(), 10_000).is_ok()
+    });
+    wait_until("imok", || exchange(server.addr(), b"ruok") == b"imok");
+}
+
 #[test]
 fn wrong_protocols_are_answered_or_closed() {
     let (_dir, mut server) = server(&[]);
@@ -124,7 +132,7 @@ fn random_bytes_never_harm() {
     let mut strangers = Strangers::new(server.addr());
     strangers.send_random(&mut random, 400);
     drop(strangers);
-    still_serves(&server);
+    serves_a_prompt_client(&server);
     assert!(server.process.resident_kb() < before + 32 * 1024);
     assert!(!server.process.log().contains("panicked"));
     server.process.assert_running();
@@ -143,7 +151,7 @@ fn half_open_connections_time_out() {
         expired.contains("zk_sessionless_connections_expired\t3\n"),
         "{expired}"
     );
-    still_serves(&server);
+    serves_a_prompt_client(&server);
 }
 
 #[test]

@@ -106,10 +106,21 @@ fn read(client: &mut ZkClient, path: &str) -> Result<Vec<u8>, i32> {
 
 /// The session timeout that a client gets which asks for this one.
 fn negotiated(server: &ZkServer, asked: i32) -> String {
-    let client = ZkClient::connect(server.addr(), asked).unwrap();
-    let sid = format!("sid=0x{:x},", client.session);
-    let cons = server.four_letter("cons");
-    let line = cons.lines().find(|line| line.contains(&sid)).unwrap();
+    let mut found = None;
+    // A short session can expire before `cons` is answered.
+    wait_until("a session to be listed", || {
+        let Ok(client) = ZkClient::connect(server.addr(), asked) else {
+            return false;
+        };
+        let sid = format!("sid=0x{:x},", client.session);
+        let cons = server.four_letter("cons");
+        found = cons
+            .lines()
+            .find(|line| line.contains(&sid))
+            .map(str::to_owned);
+        found.is_some()
+    });
+    let line = found.unwrap();
     let timeout = line.split(",to=").nth(1).unwrap();
     timeout.split(',').next().unwrap().to_owned()
 }
@@ -375,12 +386,17 @@ fn admin(lines: &[&str]) -> (Case, ZkServer, Port) {
 
 /// All that the port answers to a request.
 fn ask(addr: SocketAddr, path: &str) -> String {
-    let mut socket = TcpStream::connect(addr).unwrap();
-    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    socket.write_all(request.as_bytes()).unwrap();
     let mut answer = String::new();
-    socket.read_to_string(&mut answer).unwrap();
+    // A short `admin.idleTimeout` can close the connection before the request is written.
+    wait_until("an answer of the AdminServer", || {
+        let mut socket = TcpStream::connect(addr).unwrap();
+        socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        answer.clear();
+        socket.write_all(request.as_bytes()).is_ok()
+            && socket.read_to_string(&mut answer).is_ok()
+            && !answer.is_empty()
+    });
     answer
 }
 

@@ -132,8 +132,14 @@ impl Controller {
             Event::Reassignments(wanted) => self.on_reassignment_request(wanted),
             Event::States(states) => self.on_states_changed(states, out),
             Event::Written(writes) => {
+                let mut has_new_partition = false;
                 for (write, outcome) in writes {
+                    has_new_partition |= matches!(write, Write::CreateState(..));
                     self.on_write_result(write, outcome, out);
+                }
+                // a broker may have joined after the replicas of an internal topic were chosen
+                if has_new_partition {
+                    self.grow_internal_topics();
                 }
             }
             Event::Stopped { broker, results } => self.on_replicas_stopped(broker, results, out),

@@ -303,3 +303,13 @@ fn internal_topics_get_their_missing_replica() {
         .collect();
     assert_eq!(replicas, [[0, 1, 2], [1, 0, 2]]);
 }
+
+/// The third machine registered while the first group's topic was being created.
+#[test]
+fn internal_topic_grows_when_a_broker_joined_during_its_creation() {
+    let mut world = World::new(&[0, 1, 2]);
+    world.create("__consumer_offsets", &[&[0, 1], &[1, 0]]);
+    let partitions = world.topics["__consumer_offsets"].0.partitions.values();
+    let factors: Vec<_> = partitions.map(|p| p.replicas.len()).collect();
+    assert_eq!(factors, [3, 3]);
+}

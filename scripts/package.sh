@@ -9,7 +9,7 @@
 # arm64 is a Raspberry Pi with a 64-bit system, armhf one with a 32-bit system (Pi 2 or later). Without a word it is this
 # machine. What the build lacks is fetched to target/packages/tools.
 #
-# PACKAGE_DIR=DIR puts them elsewhere. For trials, PACKAGE_PROFILE=quickstart builds in half the time what runs slower, and
+# PACKAGE_DIR=DIR puts them elsewhere. For trials, PACKAGE_PROFILE=quickstart builds sooner what runs slower, and
 # PACKAGE_BINARIES=DIR packs the programs of that folder.
 set -euo pipefail
 
@@ -49,7 +49,7 @@ if changed=$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=%cd.%h
 fi
 
 build() {
-  local profile=${PACKAGE_PROFILE:-release}
+  local profile=${PACKAGE_PROFILE:-packaged}
   need_toolchain
   # This machine's strip cannot do it for another one.
   export "CARGO_PROFILE_${profile^^}_STRIP=symbols"

@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers side by side on the same load, prints a table of ratios, and puts it into
-# integration-tests/benchmarks.md.
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 15 minutes, and
+# writes docs/performance.md with its chart and its CSV file. Nothing else should run on the machine.
 #
 #   scripts/bench.sh [OPTION]...
 #
-#   --loads LIST     which loads, with commas between them: zookeeper, ensemble, kafka,
-#                    logs, brokers, steady, security, disk (default: all)
-#   --rounds N       pairs of rounds of each load (5)
-#   --seconds S      seconds of a round of Apache's; ours does as many writes (2)
-#   --only TEXT      only loads whose name has TEXT in it (can be repeated); the page stays as it is
-#   --ours-only      without Apache's servers and without a JVM; the page stays as it is
-#   --binaries DIR   measures the programs of another build; the page stays as it is
+#   --rounds N       rounds of each load (5); the pages need at least 5
+#   --seconds S      seconds of a round (2)
+#   --baseline DIR   measures another build of ours too
 #   --dir FOLDER     a folder on the disk to be measured (the system's folder for temporary files)
+#
+# With one of these options the pages stay as they are:
+#
+#   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
+#                    security, disk
+#   --only TEXT      only loads whose name has TEXT in it (can be repeated)
+#   --ours-only      without Apache's servers and without a JVM
+#   --binaries DIR   measures the programs of another build in place of this one
 #
 # Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use.
 set -euo pipefail
@@ -28,6 +32,10 @@ while (($#)); do
       binaries=$(realpath -e "${2:?--binaries needs a folder}")
       shift
       ;;
+    --baseline)
+      options+=(--baseline "$(realpath -e "${2:?--baseline needs a folder}")")
+      shift
+      ;;
     --binaries=*) binaries=$(realpath -e "${1#*=}") ;;
     *) options+=("$1") ;;
   esac
@@ -37,9 +45,9 @@ root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 cd "$root"
 . scripts/setup.sh
 need_rust
-cargo build --release --locked --bins
+cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p bench
 # What was just built, also where another build is newer.
 built=$(realpath "${CARGO_TARGET_DIR:-target}/release")
-[ -n "$binaries" ] || options+=(--record integration-tests/benchmarks.md)
+[ -n "$binaries" ] || options+=(--record .)
 export TEST_BIN_DIR=${binaries:-$built}
 exec "$built/bench" --binaries "$TEST_BIN_DIR" "${options[@]}"

@@ -60,7 +60,7 @@ build() {
 # What people read, with the folders that its links name.
 documents() { # folder
   install -D -m 644 -t "$1" README.md SECURITY.md LICENSE "$work/NOTICE"
-  install -D -m 644 -t "$1/docs" docs/*.md
+  install -D -m 644 -t "$1/docs" docs/*
   mkdir -p "$1/conf"
   cp -r conf/{cluster,monitoring,compose.yaml} "$1/conf/"
 }

@@ -67,6 +67,8 @@ function row(line,   cells, count, i) {
   next
 }
 fenced { print_line(escaped($0)); next }
+# Comments and pictures.
+/^<!--|^!\[/ { next }
 /^\|/ { finish(); row($0); next }
 { in_table = 0 }
 /^$/ { if (!code) finish(); blank = 1; next }

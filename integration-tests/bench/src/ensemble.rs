@@ -1,11 +1,7 @@
 //! Three servers of ours against three of Apache's: operations through all of them at once, a
 //! storm of watches, a million znodes, the loss of the leader, and the way back of a server.
 
-#![allow(
-    clippy::disallowed_methods,
-    clippy::print_stderr,
-    reason = "a benchmark reads clocks and tells how far it is"
-)]
+#![allow(clippy::disallowed_methods, reason = "a benchmark reads clocks")]
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -13,20 +9,22 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use harness::load::process;
 use harness::load::round::{Round, Until};
 use harness::peers;
 use harness::zk::oracle::{Acls, Request};
 use harness::zk::{Ensemble, Kind, ZkClient};
 use proto::zk::OpCode;
 
-use super::measure::{DiskProbe, settle, until_warm};
-use super::relay::Relays;
-use super::table::{Comparison, Table, Target, medians, or_nan};
-use super::zk_load::{ZkLoad, ZkOp};
-use super::{Plan, watch_fanout};
+use crate::measure::{self, Measured, compare};
+use crate::plan::{Group, Plan};
+use crate::program::{Each, Program};
+use crate::relay::Relays;
+use crate::report::{CPU_PER_REQUEST, RESIDENT, Report};
+use crate::watch_fanout;
+use crate::zk_load::{ZkLoad, ZkOp};
 
-const JAVA: Kind = Kind::Java("3.9.5");
+/// An ensemble runs the build that the tests' harness finds, so it has no baseline.
+const PROGRAMS: [Program; 2] = [Program::Apache, Program::Ours];
 pub(super) const SERVERS: usize = 3;
 pub(super) const SESSION_MS: i32 = 40_000;
 const ZNODES: usize = 1_000_000;
@@ -36,33 +34,37 @@ const WINDOW: usize = 1000;
 const ELECTED: &str = "/elected";
 const KILLED: &str = "leader killed, tickTime=2000";
 
-/// All rounds; the table is printed as it grows.
-pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
-    let mut table = Table::default();
-    let dir = dir.join("ensemble");
-    under_load(plan, &dir, &mut table)?;
-    znodes(plan, &dir.join("znodes"), &mut table)?;
-    Ok(table)
-}
-
-/// Everything that one pair of ensembles goes through.
-fn under_load(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let loads = LOADS.iter().map(|&(_, load)| load);
-    let mut names = loads
-        .flat_map(|load| WINDOWS.map(|window| in_flight(load, window)))
-        .chain([watch_fanout::name(), KILLED.to_owned()]);
-    if !names.any(|name| plan.wants(&name)) {
+/// Everything that one ensemble of each program goes through.
+pub(crate) fn under_load(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    let names = loads().map(|load| load.0);
+    if !plan.wants_any(
+        Group::Ensemble,
+        names.chain([watch_fanout::LOAD, KILLED].map(String::from)),
+    ) {
         return Ok(());
     }
-    let mut ours = start(&dir.join("ours"), Kind::Ours)?;
-    let mut java = plan.with_java(|| start(&dir.join("java"), JAVA))?;
+    let mut ensembles = Each::try_new(&plan.programs(&PROGRAMS), |program| start(dir, program))?;
     // First: what a session takes shows in a process that has no free memory of its own.
-    watch_fanout::run(plan, &ours, java.as_ref(), table)?;
-    operations(plan, dir, &ours, java.as_ref(), table)?;
-    elections(plan, &mut ours, java.as_mut(), table)
+    if plan.wants(Group::Ensemble, watch_fanout::LOAD) {
+        watch_fanout::run(plan, &ensembles, report)?;
+    }
+    operations(plan, dir, &ensembles, report)?;
+    if plan.wants(Group::Ensemble, KILLED) {
+        let rounds = ensembles.rounds(plan.rounds, election)?;
+        report.add_values(KILLED, "ms to the first write", &rounds, |&ms| ms);
+    }
+    Ok(())
 }
 
-fn start(dir: &Path, kind: Kind) -> Result<Ensemble> {
+fn kind_of(program: Program) -> Kind {
+    match program.is_java() {
+        true => Kind::Java("3.9.5"),
+        false => Kind::Ours,
+    }
+}
+
+fn start(dir: &Path, program: Program) -> Result<Ensemble> {
+    let (dir, kind) = (&dir.join(program.key()), kind_of(program));
     let mut ensemble = Ensemble::local(dir, SERVERS, 0)
         .line("tickTime=2000")
         .line("initLimit=30")
@@ -81,205 +83,94 @@ fn start(dir: &Path, kind: Kind) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-pub(super) fn cpu(ensemble: &Ensemble) -> Result<Duration> {
-    let times = ensemble.running();
-    let times = times
-        .iter()
-        .map(|&id| process::cpu_time(ensemble.process(id).pid()));
-    times.sum()
+pub(super) fn pids(ensemble: &Ensemble) -> Vec<u32> {
+    let running = ensemble.running().into_iter();
+    running.map(|id| ensemble.process(id).pid()).collect()
 }
 
-fn resident_mib(ensemble: &Ensemble) -> Result<f64> {
-    let mut most = 0;
-    for id in ensemble.running() {
-        most = most.max(process::resident_kib(ensemble.process(id).pid())?);
+/// Loads all connections at once. A count is that of all of them.
+fn run_on_each(loads: &mut [ZkLoad], op: ZkOp, window: usize, until: Until) -> Result<Round> {
+    let until = match until {
+        Until::Count(count) => Until::Count(count / SERVERS as u64),
+        time => time,
+    };
+    let rounds: Vec<Result<Round>> = std::thread::scope(|scope| {
+        let running = loads.iter_mut();
+        let running = running.map(|load| scope.spawn(move || load.run(op, window, until)));
+        let running: Vec<_> = running.collect();
+        let join = running.into_iter().map(|thread| thread.join());
+        join.map(|done| done.unwrap_or_else(|_| bail!("a load generator panicked")))
+            .collect()
+    });
+    let mut whole = Round::default();
+    for round in rounds {
+        let round = round?;
+        whole.operations += round.operations;
+        whole.elapsed = whole.elapsed.max(round.elapsed);
+        whole.latencies.extend(round.latencies);
     }
-    Ok(most as f64 / 1024.0)
+    whole.latencies.sort_unstable();
+    Ok(whole)
 }
 
-/// One connection to each server, all loaded at once; CPU time is the sum over the servers.
-struct Loads {
-    pids: Vec<u32>,
-    loads: Vec<ZkLoad>,
+/// Name, operation and the number in flight on each connection.
+fn loads() -> impl Iterator<Item = (String, ZkOp, usize)> {
+    let operations = [
+        (ZkOp::Set, "set"),
+        (ZkOp::Get, "get"),
+        (ZkOp::Mix, "70/30 mix"),
+        (ZkOp::Create, "create"),
+    ];
+    operations.into_iter().flat_map(|(op, name)| {
+        [64, 1, 1024].map(|window| (format!("ensemble, {name}, {window} in flight"), op, window))
+    })
 }
 
-impl Loads {
-    fn prepare(ensemble: &Ensemble) -> Result<Self> {
-        let loads = ensemble
-            .ids()
-            .map(|id| ZkLoad::prepare(ensemble.addr(id), &id.to_string()));
-        let running = ensemble.running().into_iter();
-        Ok(Self {
-            pids: running.map(|id| ensemble.process(id).pid()).collect(),
-            loads: loads.collect::<Result<_>>()?,
-        })
-    }
-
-    fn cpu(&self) -> Result<Duration> {
-        self.pids.iter().map(|&pid| process::cpu_time(pid)).sum()
-    }
-
-    fn run(&mut self, op: ZkOp, window: usize, until: Until) -> Result<Round> {
-        self.settle()?;
-        let before = self.cpu()?;
-        let rounds: Vec<Result<Round>> = std::thread::scope(|scope| {
-            let running: Vec<_> = self
-                .loads
-                .iter_mut()
-                .map(|load| scope.spawn(move || load.run(op, window, until)))
-                .collect();
-            let join = running.into_iter().map(|thread| thread.join());
-            join.map(|done| done.unwrap_or_else(|_| bail!("a load generator panicked")))
-                .collect()
-        });
-        let mut whole = Round::default();
-        for round in rounds {
-            let round = round?;
-            whole.operations += round.operations;
-            whole.bytes += round.bytes;
-            whole.elapsed = whole.elapsed.max(round.elapsed);
-            whole.latencies.extend(round.latencies);
-        }
-        whole.latencies.sort_unstable();
-        self.settle()?;
-        whole.cpu = self.cpu()? - before;
-        Ok(whole)
-    }
-
-    /// Waits for the work that a round leaves behind (snapshots, garbage collections), as it is
-    /// part of the round's cost.
-    fn settle(&self) -> Result<()> {
-        self.pids.iter().try_for_each(|&pid| settle(pid))
-    }
-}
-
-const LOADS: [(ZkOp, &str); 4] = [
-    (ZkOp::Set, "set"),
-    (ZkOp::Get, "get"),
-    (ZkOp::Mix, "70/30 mix"),
-    (ZkOp::Create, "create"),
-];
-const WINDOWS: [usize; 3] = [1, 64, 1024];
-
-fn in_flight(load: &str, window: usize) -> String {
-    format!("{load}, {window} in flight")
-}
-
+/// One connection to each server. CPU time is the sum over the servers.
 fn operations(
     plan: &Plan,
     dir: &Path,
-    ours: &Ensemble,
-    java: Option<&Ensemble>,
-    table: &mut Table,
+    ensembles: &Each<Ensemble>,
+    report: &mut Report,
 ) -> Result<()> {
-    let mut loads = LOADS
-        .iter()
-        .flat_map(|(_, load)| WINDOWS.map(|window| in_flight(load, window)));
-    if !loads.any(|load| plan.wants(&load)) {
-        return Ok(());
-    }
-    let (mut ours, mut java) = (Loads::prepare(ours)?, java.map(Loads::prepare).transpose()?);
-    let (relays, loads) = Relays::start(dir)?;
-    let mut bare = Loads {
-        pids: relays.pids(),
-        loads,
-    };
-    for (op, seconds) in [(ZkOp::Get, 2), (ZkOp::Set, 3), (ZkOp::Create, 1)] {
-        let timed = Until::Time(Duration::from_secs(seconds));
-        let Some(java) = &mut java else {
-            ours.run(op, 64, timed)?;
-            continue;
-        };
-        until_warm(|| {
-            let round = java.run(op, 64, timed)?;
-            let each = round.operations / SERVERS as u64;
-            ours.run(op, 64, Until::Count(each))?;
-            Ok(round)
+    for (name, op, window) in loads().filter(|load| plan.wants(Group::Ensemble, &load.0)) {
+        let is_write = matches!(op, ZkOp::Set | ZkOp::Create);
+        let mut programs = plan.programs(&PROGRAMS);
+        programs.extend(is_write.then_some(Program::Bare));
+        let mut relays = None;
+        let mut sides = Each::try_new(&programs, |program| {
+            let Some(ensemble) = ensembles.get(program) else {
+                let (started, load) = Relays::start(dir)?;
+                let pids = relays.insert(started).pids();
+                return Ok(Measured { pids, load });
+            };
+            let tag = |id| format!("{op:?}-{window}-{id}");
+            let load = ensemble
+                .ids()
+                .map(|id| ZkLoad::prepare(ensemble.addr(id), &tag(id)));
+            let (pids, load) = (pids(ensemble), load.collect::<Result<_>>()?);
+            Ok(Measured { pids, load })
         })?;
-    }
-    let mut disk = DiskProbe::new(dir)?;
-    for (op, load) in LOADS {
-        for window in WINDOWS {
-            let mut c = Comparison::new(&in_flight(load, window));
-            if !plan.wants(&c.name) {
-                continue;
-            }
-            let (bare_too, mut relayed) = (matches!(op, ZkOp::Set | ZkOp::Create), Vec::new());
-            for _ in 0..plan.rounds {
-                let floor = match op {
-                    ZkOp::Get => 0.0,
-                    _ => disk.p99_us(Duration::from_millis(500))?,
-                };
-                let timed = Until::Time(plan.time);
-                let java = java.as_mut().map(|java| java.run(op, window, timed));
-                let java = java.transpose()?;
-                let until = match &java {
-                    // As many requests of each connection as Apache's had on average.
-                    Some(java) if op != ZkOp::Get => Until::Count(java.operations / SERVERS as u64),
-                    _ => timed,
-                };
-                if bare_too {
-                    relayed.push((bare.run(op, window, until)?, java.clone()));
-                }
-                c.pairs.push((ours.run(op, window, until)?, java));
-                c.floor.push(floor);
-            }
-            let cpu = Round::cpu_us_per_operation;
-            table.row(&c, "CPU us/op, all servers", Target::Ratio(0.125), cpu);
-            table.latencies(&c, Target::None, Target::Ratio(0.25));
-            if op != ZkOp::Get {
-                table.floor_share(&c, "fdatasync's p99 as a share of it");
-            }
-            if bare_too {
-                c.pairs = relayed;
-                for (figure, of) in [
-                    (
-                        "CPU us/op of bare relays in place of ours",
-                        cpu as fn(&Round) -> f64,
-                    ),
-                    ("p50 us of bare relays", |round| round.percentile(0.5)),
-                    ("p99 us of bare relays", |round| round.percentile(0.99)),
-                ] {
-                    table.row(&c, figure, Target::None, of);
-                }
-            }
-        }
+        let kind = match op {
+            ZkOp::Get => measure::Kind::Timed,
+            _ => measure::Kind::Counted,
+        };
+        let run = |loads: &mut Vec<ZkLoad>, until| run_on_each(loads, op, window, until);
+        let rounds = compare(plan, &mut sides, kind, &run)?;
+        report.add(&name, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
+        report.add_latencies(&name, &rounds);
     }
     Ok(())
 }
 
-/// From kill -9 of the leader to the first write that a survivor acknowledges.
-fn elections(
-    plan: &Plan,
-    ours: &mut Ensemble,
-    mut java: Option<&mut Ensemble>,
-    table: &mut Table,
-) -> Result<()> {
-    if !plan.wants(KILLED) {
-        return Ok(());
-    }
-    for ensemble in [&*ours].into_iter().chain(java.as_deref()) {
-        let mut client = ZkClient::connect(ensemble.addr(1), SESSION_MS).map_err(|_| Refused)?;
-        let made = Request::create(OpCode::Create, ELECTED, Some(b"0"), Acls::Open, 0);
-        client
-            .call(OpCode::Create, &made.body)
-            .map_err(|_| Refused)?;
-    }
-    let mut pairs = Vec::new();
-    for _ in 0..plan.rounds {
-        pairs.push((
-            election(ours, Kind::Ours)?,
-            or_nan(java.as_deref_mut(), |java| election(java, JAVA))?,
-        ));
-    }
-    let values = medians(&pairs);
-    let figure = "ms to the first write";
-    table.plain(KILLED, figure, values, Target::Ratio(0.5));
-    table.plain(KILLED, figure, values, Target::Ours(500.0));
-    Ok(())
-}
-
-fn election(ensemble: &mut Ensemble, kind: Kind) -> Result<f64> {
+/// Milliseconds from kill -9 of the leader to the first write that a survivor acknowledges.
+fn election(program: Program, ensemble: &mut Ensemble) -> Result<f64> {
+    let mut client = ZkClient::connect(ensemble.addr(1), SESSION_MS).map_err(|_| Refused)?;
+    // From the second round on it is there already.
+    let made = Request::create(OpCode::Create, ELECTED, Some(b"0"), Acls::Open, 0);
+    client
+        .call(OpCode::Create, &made.body)
+        .map_err(|_| Refused)?;
     let leader = ensemble.wait_serving();
     let addrs: Vec<SocketAddr> = ensemble
         .ids()
@@ -305,49 +196,35 @@ fn election(ensemble: &mut Ensemble, kind: Kind) -> Result<f64> {
         }
         std::thread::sleep(Duration::from_millis(1));
     };
-    ensemble.start(leader, kind);
+    ensemble.start(leader, kind_of(program));
     ensemble.wait_serving();
     Ok(ms)
 }
 
 /// A million znodes of a hundred bytes and nothing else, in ensembles of their own: what they take, and
 /// how a server comes back with them.
-fn znodes(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
+pub(crate) fn znodes(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let load = format!("{ZNODES} znodes of 100 bytes");
-    if !plan.wants(&load) {
+    if !plan.wants(Group::Ensemble, &load) {
         return Ok(());
     }
-    let mut figures = Vec::new();
-    for (side, kind) in [("ours", Kind::Ours), ("java", JAVA)] {
-        if kind == JAVA && plan.ours_only {
-            figures.push((f64::NAN, (f64::NAN, f64::NAN), (f64::NAN, f64::NAN)));
-            continue;
-        }
-        eprintln!("{ZNODES} znodes on {kind}");
-        let mut ensemble = start(&dir.join(side), kind)?;
+    let mut ensembles = Each::try_new(&plan.programs(&PROGRAMS), |program| {
+        let ensemble = start(dir, program)?;
         fill(&ensemble)?;
-        let resident = resident_mib(&ensemble)?;
-        let leader = ensemble.leader().context("no leader")?;
-        let id = leader % SERVERS + 1;
-        ensemble.stop(id);
-        let disk = come_back(&mut ensemble, id, kind)?;
-        ensemble.stop(id);
-        std::fs::remove_dir_all(ensemble.member_dir(id).join("data/version-2"))?;
-        let snap = come_back(&mut ensemble, id, kind)?;
-        figures.push((resident, disk, snap));
-    }
-    let [(ours, ours_disk, ours_snap), (java, java_disk, java_snap)] = figures[..] else {
-        bail!("two sides");
-    };
-    let third = Target::Ratio(0.333);
-    for (figure, a, b) in [
-        ("resident MiB, the largest server", ours, java),
-        ("s to serve again, from disk", ours_disk.0, java_disk.0),
-        ("resident MiB then", ours_disk.1, java_disk.1),
-        ("s to serve again, by SNAP", ours_snap.0, java_snap.0),
-        ("resident MiB then", ours_snap.1, java_snap.1),
-    ] {
-        table.plain(&load, figure, (a, b, a / b), third);
+        Ok(ensemble)
+    })?;
+    for (how, keeps_data) in [("from disk", true), ("by SNAP", false)] {
+        let rounds = ensembles.rounds(plan.rounds, |program, ensemble| {
+            let id = ensemble.leader().context("no leader")? % SERVERS + 1;
+            ensemble.stop(id);
+            if !keeps_data {
+                std::fs::remove_dir_all(ensemble.member_dir(id).join("data/version-2"))?;
+            }
+            come_back(ensemble, id, kind_of(program))
+        })?;
+        let load = format!("{load}, a server returns {how}");
+        report.add_values(&load, "s until it serves", &rounds, |back| back.0);
+        report.add_values(&load, RESIDENT, &rounds, |back| back.1);
     }
     Ok(())
 }
@@ -381,6 +258,6 @@ fn come_back(ensemble: &mut Ensemble, id: usize, kind: Kind) -> Result<(f64, f64
         std::thread::sleep(Duration::from_millis(5));
     }
     let seconds = begun.elapsed().as_secs_f64();
-    let resident = process::resident_kib(ensemble.process(id).pid())? as f64 / 1024.0;
+    let resident = measure::resident_mib(ensemble.process(id).pid())?;
     Ok((seconds, resident))
 }

@@ -1,9 +1,5 @@
 //! Partitions by the thousand, each with a record: how a cluster gets them, and whether all are led.
 
-#![allow(clippy::disallowed_methods, reason = "reads the clock")]
-
-use std::time::{Duration, Instant};
-
 use anyhow::Result;
 use harness::load::kafka_load::{self, KafkaLoad};
 
@@ -11,29 +7,23 @@ use super::measure::wait_for;
 
 /// Number of partitions in a topic, chosen so that no response is too long.
 pub(super) const EACH: i32 = 1_000;
+/// Start of the topics' names.
+pub(super) const PREFIX: &str = "many-";
 
-/// Makes `topics` topics, one after the other, through the broker that `controller` connects to. Gives how many there
-/// are when `time` does not suffice for all.
+/// Makes `topics` topics, one after the other, through the broker that `controller` connects to.
 pub(super) fn create(
     topics: i32,
     replicas: i16,
-    time: Duration,
     controller: impl Fn() -> Result<KafkaLoad>,
-) -> Result<i32> {
-    let begun = Instant::now();
+) -> Result<()> {
     for topic in 0..topics {
         let mut load = controller()?;
         load.create(&kafka_load::topic(&name(topic), EACH, replicas, &[]))?;
         wait_for(&format!("all replicas of {}", name(topic)), || {
             is_led(&mut load, &name(topic), EACH, None, replicas as usize)
         })?;
-        // The next one takes as long as these on average.
-        let made = topic as u32 + 1;
-        if begun.elapsed() * (made + 1) / made > time {
-            return Ok(topic + 1);
-        }
     }
-    Ok(topics)
+    Ok(())
 }
 
 /// Appends a record to each partition. That works only if the broker leads them all.
@@ -78,6 +68,6 @@ pub(super) fn is_led(
     Ok(is_led && partitions.len() == count as usize)
 }
 
-fn name(topic: i32) -> String {
-    format!("many-{topic}")
+pub(super) fn name(topic: i32) -> String {
+    format!("{PREFIX}{topic}")
 }

@@ -34,12 +34,12 @@ pub(super) fn command(service: &str) -> Result<Command> {
 
 /// Three of them, and a load to each.
 #[derive(Debug)]
-pub struct Relays {
+pub(crate) struct Relays {
     children: Vec<Child>,
 }
 
 impl Relays {
-    pub fn start(dir: &Path) -> Result<(Self, Vec<ZkLoad>)> {
+    pub(crate) fn start(dir: &Path) -> Result<(Self, Vec<ZkLoad>)> {
         let (quorum, addrs) = (free_addr()?, [free_addr()?, free_addr()?, free_addr()?]);
         let mut relays = Self {
             children: Vec::new(),
@@ -65,7 +65,7 @@ impl Relays {
         Ok((relays, loads))
     }
 
-    pub fn pids(&self) -> Vec<u32> {
+    pub(crate) fn pids(&self) -> Vec<u32> {
         self.children.iter().map(Child::id).collect()
     }
 }

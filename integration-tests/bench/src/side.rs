@@ -1,5 +1,4 @@
-//! The two servers of a comparison: started on free loopback ports in a folder of their own, and
-//! ended with the value.
+//! A server under measurement: started on a free loopback port in a folder of its own, and ended with the value.
 
 #![allow(clippy::disallowed_methods, reason = "starts servers and times them")]
 
@@ -11,21 +10,24 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use harness::load::process;
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
+
+use crate::measure::{resident_mib, settle};
+use crate::program::Each;
+use crate::report::{FIRST_ANSWER, RESIDENT, Report};
 
 /// Maximum duration of a start or a stop.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running server under measurement.
 #[derive(Debug)]
-pub struct Side {
-    pub child: Child,
-    pub addr: SocketAddr,
+pub(crate) struct Side {
+    pub(crate) child: Child,
+    pub(crate) addr: SocketAddr,
     /// from exec to the first answer
-    pub ready: Duration,
-    pub log: PathBuf,
+    pub(crate) ready: Duration,
+    pub(crate) log: PathBuf,
 }
 
 impl Drop for Side {
@@ -36,12 +38,12 @@ impl Drop for Side {
 }
 
 impl Side {
-    pub fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
 
     /// Starts `command` with its output in `dir`, and waits until `answers` is true.
-    pub fn start(
+    pub(crate) fn start(
         mut command: Command,
         dir: &Path,
         addr: SocketAddr,
@@ -75,7 +77,7 @@ impl Side {
     }
 
     /// Ends it as an operator does.
-    pub fn stop(mut self) -> Result<()> {
+    pub(crate) fn stop(&mut self) -> Result<()> {
         signal::kill(Pid::from_raw(self.pid() as i32), Signal::SIGTERM)?;
         let begun = Instant::now();
         while self.child.try_wait()?.is_none() {
@@ -88,18 +90,37 @@ impl Side {
         Ok(())
     }
 
-    pub fn resident_kib(&self) -> Result<u64> {
-        process::resident_kib(self.pid())
+    pub(crate) fn kill(&mut self) -> Result<()> {
+        self.child.kill()?;
+        Ok(self.child.wait().map(drop)?)
+    }
+
+    /// Returns the seconds that its start took, and its memory in MiB once it is idle.
+    pub(crate) fn start_figures(&self) -> Result<(f64, f64)> {
+        settle(&[self.pid()])?;
+        Ok((self.ready.as_secs_f64(), resident_mib(self.pid())?))
     }
 }
 
+/// Adds the rows of [`Side::start_figures`].
+pub(crate) fn add_starts(report: &mut Report, load: &str, rounds: &[Each<(f64, f64)>]) {
+    report.add_values(load, FIRST_ANSWER, rounds, |start| start.0);
+    report.add_values(load, RESIDENT, rounds, |start| start.1);
+}
+
+/// Returns the class path of one of Apache's programs, which is fetched on first use.
+pub(crate) fn class_path(peer: &str) -> Result<String> {
+    let java = harness::peers::java().map_err(anyhow::Error::msg)?;
+    Ok(java.class_path(peer))
+}
+
 /// Returns a port of the loopback interface that no process listens on now.
-pub fn free_addr() -> Result<SocketAddr> {
+pub(crate) fn free_addr() -> Result<SocketAddr> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?)
 }
 
 /// Whether a ZooKeeper server answers `srvr`.
-pub fn answers_srvr(addr: SocketAddr) -> bool {
+pub(crate) fn answers_srvr(addr: SocketAddr) -> bool {
     let ask = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect_timeout(&addr, Duration::from_secs(1))?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -112,10 +133,10 @@ pub fn answers_srvr(addr: SocketAddr) -> bool {
 }
 
 /// An ApiVersions request: size 10, key 18, version 0, correlation 1, no client id.
-pub const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+pub(crate) const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
 
 /// Whether a broker answers ApiVersions v0.
-pub fn answers_api_versions(addr: SocketAddr) -> bool {
+pub(crate) fn answers_api_versions(addr: SocketAddr) -> bool {
     let ask = || -> std::io::Result<[u8; 10]> {
         let mut stream = TcpStream::connect_timeout(&addr, Duration::from_secs(1))?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;

@@ -1,10 +1,7 @@
-//! Loads that leave the brokers time to spare: a steady rate, a lone produce among thousands of partitions, and large
-//! batches at a fixed rate. Each runs on ours, on Apache's and on the bare program.
+//! Loads that leave the brokers time to spare, as most clusters have: few requests share a system call or a switch of threads.
 
+mod deletion;
 mod large;
-mod partitions;
-mod rate;
-mod topics;
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,201 +10,154 @@ use anyhow::Result;
 use harness::load::kafka_load::{self, KafkaLoad};
 use harness::load::round::{Round, Until};
 
-use super::kafka::class_path;
-use super::measure::{costed, until_warm};
-use super::side::Side;
-use super::table::{Comparison, Table, Target, medians};
-use super::{Plan, bare_broker, cluster};
-use topics::Topics;
+use crate::cluster::{self, Cluster};
+use crate::installation::{BROKERS, start_coordinator};
+use crate::measure::{Kind, Measured, compare};
+use crate::plan::{Group, Plan};
+use crate::program::{Each, Program};
+use crate::report::{CPU_PER_REQUEST, Report};
+use crate::side::Side;
+use crate::{bare_broker, many, system_calls};
+pub(crate) use deletion::{DELETED, MEMORY_KEPT, run as deletion};
+pub(crate) use large::run as large;
 
-/// All loads; the table is printed as it grows. A load that fails leaves the others' rows.
-pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
-    let mut table = Table::default();
-    let folder = dir.join("steady-three");
-    table.attempt("three brokers", |table| three(plan, &folder, table));
-    // The next load needs the room, and a disk without dirty pages.
-    let _ = std::fs::remove_dir_all(&folder);
-    if plan.wants(large::LOAD) {
-        let folder = dir.join("steady-one");
-        table.attempt(large::LOAD, |table| large::run(plan, &folder, table));
-        let _ = std::fs::remove_dir_all(&folder);
-    }
-    Ok(table)
+pub(crate) const RATE: &str = "5000 records/s to three, 1 partition";
+const SPREAD: &str = "5000 records/s to three, 3 partitions";
+pub(crate) const LONE: &str = "lone produce to three";
+/// Lone produces next to idle partitions. Apache's brokers take minutes to create the larger number, and leave before it.
+const CROWDED: [(&str, i32); 2] = [
+    ("lone produce to three, 1000 partitions", 1_000),
+    ("lone produce to three, 10000 partitions", 10_000),
+];
+pub(crate) const SYSTEM_CALLS: &str = "system calls/request";
+
+const TOPIC: &str = "load";
+const RECORDS_PER_REQUEST: usize = 25;
+const INTERVAL: Duration = Duration::from_millis(5);
+/// Produces over which system calls are counted.
+const COUNTED_PRODUCES: u64 = 500;
+
+/// Apache's defaults for the internal topics, where the other loads have one replica.
+const LINES: &str = "offsets.topic.replication.factor=3\n\
+    transaction.state.log.replication.factor=3\n\
+    transaction.state.log.min.isr=2\n\
+    log.retention.check.interval.ms=10000";
+
+/// A connection to the leader of each partition under load.
+type Producers = Vec<KafkaLoad>;
+
+enum Servers<'a> {
+    Brokers {
+        cluster: Cluster<'a>,
+        _coordinator: Side,
+    },
+    Bare(Vec<Side>),
 }
 
-/// The clusters of three. They serve one load after the other, so that Apache's starts and warms up once.
-struct Clusters<'a> {
-    ours: Topics<'a>,
-    java: Option<Topics<'a>>,
-    bare: Vec<Side>,
-}
-
-impl Clusters<'_> {
-    /// Connects to the leaders of a topic, which is created where it is missing.
-    fn sides(&self, topic: &str, partitions: i32) -> Result<Sides<'_>> {
-        let java = self.java.as_ref();
-        Ok(Sides {
-            ours: self.ours.producers(topic, partitions)?,
-            java: java
-                .map(|java| java.producers(topic, partitions))
-                .transpose()?,
-            bare: Producers::of_first(&self.bare)?,
+impl<'a> Servers<'a> {
+    fn start(plan: &'a Plan, program: Program, dir: &Path) -> Result<Self> {
+        if program == Program::Bare {
+            return Ok(Self::Bare(bare_broker::start(dir, cluster::SIZE)?));
+        }
+        let _coordinator = start_coordinator(plan, program, dir)?;
+        let cluster = Cluster::start(plan, program, dir, &[_coordinator.addr], LINES)?;
+        cluster.create_internal()?;
+        Ok(Self::Brokers {
+            cluster,
+            _coordinator,
         })
     }
 
-    fn each(&self, change: impl Fn(&Topics<'_>) -> Result<()>) -> Result<()> {
-        self.java.iter().chain([&self.ours]).try_for_each(change)
+    fn connect(&self, topic: &str, partitions: i32) -> Result<Measured<Producers>> {
+        Ok(match self {
+            Self::Brokers { cluster, .. } => {
+                Measured::new(&cluster.brokers, cluster.producers(topic, partitions)?)
+            }
+            Self::Bare(sides) => {
+                Measured::new(sides, vec![KafkaLoad::connect(sides[0].addr, topic, -1)?])
+            }
+        })
     }
 }
 
-fn three(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let with_java = [rate::EMPTY, rate::INTERNAL]
+/// Sends a batch of `records` each `interval`.
+fn paced(to: &Producers, records: usize, interval: Duration, until: Until) -> Result<Round> {
+    let count = match until {
+        Until::Time(time) => time.div_duration_f64(interval).ceil() as u32,
+        Until::Count(count) => u32::try_from(count)?,
+    };
+    kafka_load::produce_paced(to, records, interval, count)
+}
+
+/// The clusters serve one load after the other, so that Apache's start once.
+pub(crate) fn three(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    let wants = |load| plan.wants(Group::Steady, load);
+    if ![RATE, SPREAD, LONE, CROWDED[0].0, CROWDED[1].0]
         .into_iter()
-        .chain(partitions::WITH_JAVA)
-        .any(|load| plan.wants(load));
-    if !with_java && !partitions::is_wanted(plan) {
+        .any(wants)
+    {
         return Ok(());
     }
-    let java = || Topics::start(plan, Some(&class_path()?), &dir.join("java"));
-    let mut clusters = Clusters {
-        java: if with_java {
-            plan.with_java(java)?
-        } else {
-            None
-        },
-        ours: Topics::start(plan, None, &dir.join("ours"))?,
-        bare: bare_broker::start(dir, cluster::BROKERS)?,
-    };
-    if plan.wants(rate::EMPTY) {
-        table.attempt(rate::EMPTY, |table| rate::empty(plan, &clusters, table));
+    let programs = plan.programs(&[&BROKERS[..], &[Program::Bare]].concat());
+    let mut servers = Each::try_new(&programs, |program| Servers::start(plan, program, dir))?;
+    if wants(LONE) {
+        lone(plan, LONE, &servers, report)?;
     }
-    if plan.wants(rate::INTERNAL) || partitions::is_wanted(plan) {
-        clusters.each(|topics| topics.create_internal())?;
+    for (load, topic, partitions) in [(RATE, TOPIC, 1), (SPREAD, "spread", 3)] {
+        if wants(load) {
+            let sides = servers.try_map(|_, servers| servers.connect(topic, partitions))?;
+            rate(plan, load, sides, !wants(LONE) || partitions > 1, report)?;
+        }
     }
-    if plan.wants(rate::INTERNAL) {
-        table.attempt(rate::INTERNAL, |table| {
-            rate::internal(plan, &clusters, table)
-        });
-    }
-    if partitions::is_wanted(plan) {
-        partitions::run(plan, &mut clusters, table)?;
+    for (load, partitions) in CROWDED.into_iter().filter(|(load, _)| wants(load)) {
+        servers.retain(|program| partitions == many::EACH || !program.is_java());
+        for (_, servers) in servers.iter() {
+            if let Servers::Brokers { cluster, .. } = servers {
+                let mut topics = 0..partitions / many::EACH;
+                topics.try_for_each(|n| cluster.create(&format!("idle-{n}"), many::EACH))?;
+            }
+        }
+        lone(plan, load, &servers, report)?;
     }
     Ok(())
 }
 
-/// Brokers, and a connection to the leader of each partition under load.
-struct Producers<'a> {
-    brokers: &'a [Side],
-    loads: Vec<KafkaLoad>,
+fn lone(plan: &Plan, load: &str, servers: &Each<Servers>, report: &mut Report) -> Result<()> {
+    let mut sides = servers.try_map(|_, servers| servers.connect(TOPIC, 1))?;
+    let produce = |to: &mut Producers, until| to[0].produce(1_000, 1, until);
+    let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
+    report.add(load, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
+    report.add_latencies(load, &rounds);
+    let counts = sides.rounds(plan.rounds, |_, Measured { pids, load }| {
+        let produce = || produce(load, Until::Count(COUNTED_PRODUCES)).map(drop);
+        system_calls::count(pids, produce)
+    })?;
+    report.add_values(load, SYSTEM_CALLS, &counts, |calls| {
+        calls.map_or(f64::NAN, |calls| calls as f64 / COUNTED_PRODUCES as f64)
+    });
+    Ok(())
 }
 
-impl<'a> Producers<'a> {
-    const TOPIC: &'static str = "load";
-
-    /// Connects to the first of these brokers, which leads the only partition.
-    fn of_first(brokers: &'a [Side]) -> Result<Self> {
-        let loads = vec![KafkaLoad::connect(brokers[0].addr, Self::TOPIC, -1)?];
-        Ok(Self { brokers, loads })
-    }
-
-    /// Sends a batch of `records` each `interval`, for `time`.
-    fn paced(&mut self, records: usize, interval: Duration, time: Duration) -> Result<Round> {
-        let count = time.div_duration_f64(interval).ceil() as u32;
-        costed(self.brokers, || {
-            kafka_load::produce_paced(&self.loads, records, interval, count)
-        })
-    }
-
-    /// Sends one record at a time to the first partition.
-    fn lone(&mut self, until: Until) -> Result<Round> {
-        self.loads[0].produce(1_000, 1, until)
-    }
-
-    /// Sends one record at a time to each partition in turn.
-    fn warm_up(&mut self, time: Duration) -> Result<Round> {
-        let each = Until::Time(time / self.loads.len() as u32);
-        costed(self.brokers, || {
-            let mut all = Round::default();
-            for load in &mut self.loads {
-                all.operations += load.produce(1_000, 1, each)?.operations;
+/// At this rate a JVM would take many minutes to compile, so one that `is_cold` gets lone produces at full speed first.
+fn rate(
+    plan: &Plan,
+    load: &str,
+    mut sides: Each<Measured<Producers>>,
+    is_cold: bool,
+    report: &mut Report,
+) -> Result<()> {
+    if is_cold {
+        crate::measure::warm_up(plan, &mut sides, &|to, _| {
+            let (each, mut all) = (Until::Time(plan.time / to.len() as u32), Round::default());
+            for leader in to {
+                all.operations += leader.produce(1_000, 1, each)?.operations;
             }
             Ok(all)
-        })
+        })?;
     }
-}
-
-/// The programs that get the same load.
-struct Sides<'a> {
-    ours: Producers<'a>,
-    java: Option<Producers<'a>>,
-    bare: Producers<'a>,
-}
-
-type Run<'r> = &'r dyn Fn(&mut Producers<'_>) -> Result<Round>;
-
-impl Sides<'_> {
-    /// Sends Apache's brokers more requests than a steady load has, until they get no cheaper.
-    fn warm_up(&mut self, plan: &Plan) -> Result<()> {
-        match &mut self.java {
-            Some(java) => until_warm(|| java.warm_up(plan.time)),
-            None => Ok(()),
-        }
-    }
-
-    /// One round of each side: ours, Apache's, the bare program's.
-    fn round(&mut self, run: Run<'_>) -> Result<(Round, Option<Round>, Round)> {
-        let java = self.java.as_mut().map(run).transpose()?;
-        Ok((run(&mut self.ours)?, java, run(&mut self.bare)?))
-    }
-
-    fn compare(&mut self, plan: &Plan, load: &str, run: Run<'_>) -> Result<Rounds> {
-        let (mut ours, mut bare) = (Comparison::new(load), Comparison::new(load));
-        for _ in 0..plan.rounds {
-            let (our_round, java, bare_round) = self.round(run)?;
-            ours.push(our_round, java.clone());
-            bare.push(bare_round, java);
-        }
-        Ok(Rounds { ours, bare })
-    }
-}
-
-/// Rounds of ours and of the bare program, each next to the same rounds of Apache's.
-struct Rounds {
-    ours: Comparison,
-    bare: Comparison,
-}
-
-impl Rounds {
-    /// Adds the row of a metric, and the bare program's below it.
-    fn rows(&self, table: &mut Table, metric: &str, target: Target, of: impl Fn(&Round) -> f64) {
-        table.row(&self.ours, metric, target, &of);
-        table.row(&self.bare, &of_bare(metric), Target::None, of);
-    }
-
-    /// Adds the row of a metric as a multiple of the bare program's.
-    fn multiple(
-        &self,
-        table: &mut Table,
-        metric: &str,
-        target: Target,
-        of: impl Fn(&Round) -> f64,
-    ) {
-        let rounds = self.ours.pairs.iter().zip(&self.bare.pairs);
-        let multiples = rounds.map(|((ours, java), (bare, _))| {
-            let java = java.as_ref().map_or(f64::NAN, &of);
-            (of(ours) / of(bare), java / of(bare))
-        });
-        let values = medians(&multiples.collect::<Vec<_>>());
-        let metric = format!("{metric} as a multiple of the bare program's");
-        table.plain(&self.ours.name, &metric, values, target);
-    }
-}
-
-fn of_bare(metric: &str) -> String {
-    format!("{metric}, the bare program in place of ours")
-}
-
-/// A percentile of the latencies in milliseconds.
-fn percentile_ms(share: f64) -> impl Fn(&Round) -> f64 {
-    move |round| round.percentile(share) / 1000.0
+    let produce = |to: &mut Producers, until| paced(to, RECORDS_PER_REQUEST, INTERVAL, until);
+    let rounds = compare(plan, &mut sides, Kind::Timed, &produce)?;
+    report.add(load, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
+    report.add_latencies(load, &rounds);
+    Ok(())
 }

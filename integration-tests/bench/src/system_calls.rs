@@ -5,14 +5,12 @@ use std::process::{Command, Stdio};
 
 use anyhow::Result;
 
-use super::side::Side;
-
 const EVENT: &str = "raw_syscalls:sys_enter";
 
-/// Counts the calls of all threads of `servers` while `run` runs. Returns `None` where `perf` is missing or may not
+/// Counts the calls of all threads of `pids` while `run` runs. Returns `None` where `perf` is missing or may not
 /// read tracepoints.
-pub(super) fn count(servers: &[Side], run: impl FnOnce() -> Result<()>) -> Result<Option<u64>> {
-    let pids: Vec<_> = servers.iter().map(|side| side.pid().to_string()).collect();
+pub(super) fn count(pids: &[u32], run: impl FnOnce() -> Result<()>) -> Result<Option<u64>> {
+    let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
     let mut perf = Command::new("perf");
     // It counts for as long as `cat` runs.
     perf.args(["stat", "-x,", "-e", EVENT, "-p", &pids.join(","), "cat"]);

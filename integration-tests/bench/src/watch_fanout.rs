@@ -21,79 +21,38 @@ use proto::zk::op::xid;
 use proto::zk::request::{ConnectRequest, PathWatchRequest};
 use proto::zk::response::ReplyHeader;
 
-use super::Plan;
-use super::ensemble::{Refused, SERVERS, SESSION_MS, cpu};
-use super::table::{Comparison, Table, Target};
+use crate::ensemble::{Refused, SERVERS, SESSION_MS, pids};
+use crate::measure::cpu_time;
+use crate::plan::Plan;
+use crate::program::Each;
+use crate::report::Report;
+use crate::warm_up::until_warm;
 
+pub(crate) const LOAD: &str = "10000 sessions with a watch";
 const WATCHERS: usize = 10_000;
 /// Sessions that are opened at a time.
 const CONCURRENT_CONNECTS: usize = 100;
 const PATH: &str = "/storm";
 
-pub fn name() -> String {
-    format!("{WATCHERS} sessions with a watch")
-}
-
-pub fn run(plan: &Plan, ours: &Ensemble, java: Option<&Ensemble>, table: &mut Table) -> Result<()> {
-    let load = name();
-    if !plan.wants(&load) {
-        return Ok(());
-    }
+pub(crate) fn run(plan: &Plan, ensembles: &Each<Ensemble>, report: &mut Report) -> Result<()> {
     proto_runtime::process::limits::raise_open_files()?;
-    let rounds = plan.rounds.max(3);
     // One after the other: both at once are more files than many systems let a process have.
-    let java = java.map(|java| measure(java, rounds)).transpose()?;
-    let ours = measure(ours, rounds)?;
-    let mut c = Comparison::new(&load);
-    for (at, round) in ours.rounds.into_iter().enumerate() {
-        c.push(round, java.as_ref().map(|java| java.rounds[at].clone()));
-    }
-    table.row(&c, "ms until all are told", Target::None, |round| {
-        round.elapsed.as_secs_f64() * 1e3
-    });
-    table.row(
-        &c,
-        "CPU us/watch told, all servers",
-        Target::None,
-        |round| round.cpu_us_per_operation(),
-    );
-    for (figure, a, b, limit) in [
-        (
-            "bytes per session, that server",
-            ours.per_session,
-            java.as_ref().map_or(f64::NAN, |java| java.per_session),
-            2048.0,
-        ),
-        (
-            "bytes per watch, that server",
-            ours.per_watch,
-            java.as_ref().map_or(f64::NAN, |java| java.per_watch),
-            100.0,
-        ),
-    ] {
-        table.plain(&load, figure, (a, b, a / b), Target::Ours(limit));
-    }
+    let measured = ensembles.try_map(|_, ensemble| {
+        let mut storm = Storm::gather(ensemble)?;
+        until_warm(&pids(ensemble), || storm.round())?;
+        let rounds = (0..plan.rounds).map(|_| storm.round());
+        let rounds = rounds.collect::<Result<Vec<_>>>()?;
+        Ok((rounds, storm.per_session, storm.per_watch))
+    })?;
+    let rounds = (0..plan.rounds).map(|at| measured.try_map(|_, one| Ok(one.0[at].clone())));
+    let rounds = rounds.collect::<Result<Vec<_>>>()?;
+    let elapsed_ms = |round: &Round| round.elapsed.as_secs_f64() * 1e3;
+    report.add(LOAD, "ms until all are notified", &rounds, elapsed_ms);
+    report.add(LOAD, "CPU us/watch", &rounds, Round::cpu_us_per_operation);
+    let once = [measured];
+    report.add_values(LOAD, "bytes/session", &once, |one| one.1);
+    report.add_values(LOAD, "bytes/watch", &once, |one| one.2);
     Ok(())
-}
-
-struct Measured {
-    rounds: Vec<Round>,
-    per_session: f64,
-    per_watch: f64,
-}
-
-fn measure(ensemble: &Ensemble, rounds: usize) -> Result<Measured> {
-    let mut storm = Storm::gather(ensemble)?;
-    // The first rounds warm the server up.
-    for _ in 0..3 {
-        storm.round()?;
-    }
-    let measured = (0..rounds).map(|_| storm.round());
-    Ok(Measured {
-        rounds: measured.collect::<Result<_>>()?,
-        per_session: storm.per_session,
-        per_watch: storm.per_watch,
-    })
 }
 
 struct Storm<'a> {
@@ -152,7 +111,7 @@ impl<'a> Storm<'a> {
                 watcher.watch()?;
             }
         }
-        let before = cpu(self.ensemble)?;
+        let before = cpu_time(&pids(self.ensemble))?;
         let begun = Instant::now();
         let set = Request::set(PATH, Some(b"1"), -1);
         self.writer.send(OpCode::SetData, &set.body);
@@ -164,7 +123,7 @@ impl<'a> Storm<'a> {
         Ok(Round {
             operations: WATCHERS as u64,
             elapsed,
-            cpu: cpu(self.ensemble)? - before,
+            cpu: cpu_time(&pids(self.ensemble))? - before,
             ..Round::default()
         })
     }

@@ -15,14 +15,14 @@ use proto::zk::request::{
 use proto::zk::response::{ConnectResponse, ReplyHeader};
 
 /// Bytes of data in each znode.
-pub const DATA: usize = 100;
+pub(crate) const DATA: usize = 100;
 /// Znodes that get and set go through.
-pub const NODES: usize = 1000;
+pub(crate) const NODES: usize = 1000;
 /// Creations in flight while they are made.
 const WINDOW: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ZkOp {
+pub(crate) enum ZkOp {
     Get,
     Set,
     Create,
@@ -31,7 +31,7 @@ pub enum ZkOp {
 }
 
 #[derive(Debug)]
-pub struct ZkLoad {
+pub(crate) struct ZkLoad {
     stream: Wire,
     xid: i32,
     counter: usize,
@@ -40,7 +40,7 @@ pub struct ZkLoad {
 
 impl ZkLoad {
     /// Connects, opens a session and makes the znodes under `/bench-TAG`.
-    pub fn prepare(addr: SocketAddr, tag: &str) -> Result<Self> {
+    pub(crate) fn prepare(addr: SocketAddr, tag: &str) -> Result<Self> {
         Self::prepare_over(Wire::connect(addr, None)?, tag)
     }
 
@@ -58,7 +58,7 @@ impl ZkLoad {
     }
 
     /// Connects and opens a session.
-    pub fn connect(addr: SocketAddr) -> Result<Self> {
+    pub(crate) fn connect(addr: SocketAddr) -> Result<Self> {
         Self::over(Wire::connect(addr, None)?)
     }
 
@@ -88,7 +88,7 @@ impl ZkLoad {
     }
 
     /// Creates `count` znodes, the n-th (from 0) where `name` says, `window` of them in flight.
-    pub fn create(
+    pub(crate) fn create(
         &mut self,
         count: u64,
         window: usize,
@@ -123,7 +123,7 @@ impl ZkLoad {
     }
 
     /// Runs one round of `op`.
-    pub fn run(&mut self, op: ZkOp, window: usize, until: Until) -> Result<Round> {
+    pub(crate) fn run(&mut self, op: ZkOp, window: usize, until: Until) -> Result<Round> {
         let Self {
             stream,
             xid,
@@ -199,7 +199,7 @@ fn create(out: &mut Vec<u8>, xid: i32, path: &str) {
 }
 
 /// Appends a frame with its length.
-pub fn frame(out: &mut Vec<u8>, body: impl FnOnce(&mut Vec<u8>)) {
+pub(crate) fn frame(out: &mut Vec<u8>, body: impl FnOnce(&mut Vec<u8>)) {
     let at = out.len();
     out.extend_from_slice(&[0; 4]);
     body(out);

@@ -1,4 +1,4 @@
-//! The ZooKeeper side of the benchmark: start, idle memory, get, set, create.
+//! One ZooKeeper server: start, idle memory, get, set, create.
 
 #![allow(
     clippy::disallowed_methods,
@@ -8,179 +8,116 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
 use harness::load::round::Round;
 
-use super::Plan;
-use super::measure::{DiskProbe, EchoProbe, Kind, Pair};
-use super::side::{Side, answers_srvr, free_addr};
-use super::table::{Table, Target};
-use super::zk_load::{ZkLoad, ZkOp};
+use crate::installation::ON_ZOOKEEPER;
+use crate::measure::{Kind, Measured, compare};
+use crate::plan::{Group, Plan};
+use crate::program::{Each, Program};
+use crate::report::{CPU_PER_REQUEST, Report};
+use crate::side::{Side, add_starts, answers_srvr, class_path, free_addr};
+use crate::zk_load::{ZkLoad, ZkOp};
 
-/// Version to compare with.
-const ZOOKEEPER: &str = "zookeeper-3.9.5";
+pub(crate) const START: &str = "zk-server, start";
+pub(crate) const GETS: &str = "get, 64 in flight";
+pub(crate) const SETS: &str = "set, 64 in flight";
 
-/// Starts a server with its data under `dir`; Java when a class path is given.
-pub fn start(plan: &Plan, java: Option<&str>, dir: &Path) -> Result<Side> {
-    start_with(plan, java, dir, "")
-}
+/// Name, operation and the number in flight. Creations are last: snapshots take longer with their znodes.
+type Load = (&'static str, ZkOp, usize);
 
-/// As [`start`], with further `lines` in `zoo.cfg`.
-pub(super) fn start_with(plan: &Plan, java: Option<&str>, dir: &Path, lines: &str) -> Result<Side> {
+const ON_DISK: [Load; 6] = [
+    (GETS, ZkOp::Get, 64),
+    (SETS, ZkOp::Set, 64),
+    ("get, 1 in flight", ZkOp::Get, 1),
+    ("set, 1 in flight", ZkOp::Set, 1),
+    ("create, 1 in flight", ZkOp::Create, 1),
+    ("create, 64 in flight", ZkOp::Create, 64),
+];
+const IN_MEMORY: [Load; 4] = [
+    ("set, 64 in flight, no disk", ZkOp::Set, 64),
+    ("set, 1 in flight, no disk", ZkOp::Set, 1),
+    ("create, 1 in flight, no disk", ZkOp::Create, 1),
+    ("create, 64 in flight, no disk", ZkOp::Create, 64),
+];
+
+/// A file system in memory, where an `fdatasync` costs nothing.
+const RAM: &str = "/dev/shm";
+
+/// Starts a server with its data in `dir`, and with further `lines` in `zoo.cfg`.
+pub(crate) fn start(plan: &Plan, program: Program, dir: &Path, lines: &str) -> Result<Side> {
     fs::create_dir_all(dir)?;
-    let addr = free_addr()?;
-    let config = dir.join("zoo.cfg");
-    let data = dir.join("data");
+    let (addr, config) = (free_addr()?, dir.join("zoo.cfg"));
     fs::write(
         &config,
         format!(
             "tickTime=2000\ndataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\n\
              admin.enableServer=false\n{lines}\n",
-            data.display(),
+            dir.join("data").display(),
             addr.port()
         ),
     )?;
-    let command = match java {
-        None => {
-            let mut command = Command::new(plan.binaries.join("zk-server"));
-            command.arg(&config).env("ZOO_LOG_DIR", dir);
-            command
-        }
-        Some(class_path) => {
-            let mut command = Command::new("java");
-            command.args(["-Xmx1000m", "-cp", class_path]);
-            command
-                .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
-                .arg(&config);
-            command
-        }
-    };
+    let mut command = Command::new(plan.binaries_of(program).join("zk-server"));
+    if program.is_java() {
+        command = Command::new("java");
+        command.args(["-Xmx1000m", "-cp", &class_path("zookeeper-3.9.5")?]);
+        command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
+    }
+    command.arg(&config).env("ZOO_LOG_DIR", dir);
     Side::start(command, dir, addr, answers_srvr)
 }
 
-/// A file system in memory: what remains of a latency there is what a server adds to the disk's own.
-const RAM: &str = "/dev/shm";
+/// Starts the server of each program.
+pub(crate) fn start_each(plan: &Plan, dir: &Path) -> Result<Each<Side>> {
+    Each::try_new(&plan.programs(&ON_ZOOKEEPER), |program| {
+        start(plan, program, &dir.join(program.key()), "")
+    })
+}
 
-const LOADS: [(ZkOp, &str, Kind); 3] = [
-    (ZkOp::Get, "get", Kind::Reads),
-    (ZkOp::Set, "set", Kind::Writes),
-    (ZkOp::Create, "create", Kind::Writes),
-];
-
-const ECHO: &str = "a bare echo's p99 as a share of it";
-
-/// All rounds; the table is printed as it grows.
-pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
-    let mut table = Table::default();
-    on_disk(plan, dir, &mut table)?;
-    let no_disk = LOADS.iter().any(|(_, load, _)| {
-        [1, 64]
-            .iter()
-            .any(|&window| plan.wants(&in_ram(load, window)))
-    });
-    if no_disk && Path::new(RAM).is_dir() {
-        let dir = tempfile::Builder::new().prefix("bench").tempdir_in(RAM)?;
-        in_memory(plan, dir.path(), &mut table)?;
+pub(crate) fn on_disk(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if plan.wants(Group::Zookeeper, START) {
+        let starts = (0..plan.rounds)
+            .map(|_| start_each(plan, dir)?.try_map(|_, server| server.start_figures()));
+        add_starts(report, START, &starts.collect::<Result<Vec<_>>>()?);
     }
-    Ok(table)
+    run(plan, dir, &ON_DISK, report)
 }
 
-fn in_ram(load: &str, window: usize) -> String {
-    format!("{load}, {window} in flight, no disk")
-}
-
-/// Both servers with their data under `dir`.
-pub(super) fn sides(plan: &Plan, dir: &Path) -> Result<(Side, Option<Side>)> {
-    let ours = start(plan, None, &dir.join("zk-ours"))?;
-    let java = plan.with_java(|| start(plan, Some(&class_path()?), &dir.join("zk-java")))?;
-    Ok((ours, java))
-}
-
-pub(super) fn class_path() -> Result<String> {
-    let java = harness::peers::java().map_err(anyhow::Error::msg)?;
-    Ok(java.class_path(ZOOKEEPER))
-}
-
-/// The two under load, warm.
-fn pair(plan: &Plan, sides: (Side, Option<Side>)) -> Result<Pair<ZkLoad>> {
-    let mut pair = Pair::of_servers(plan, sides, |addr| ZkLoad::prepare(addr, "load"))?;
-    for (op, _, kind) in LOADS {
-        pair.warm_up(kind, Duration::from_secs(2), &|load, until| {
-            load.run(op, 64, until)
-        })?;
+pub(crate) fn in_memory(plan: &Plan, _: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants_any(Group::Zookeeper, IN_MEMORY.map(|load| load.0)) {
+        return Ok(());
     }
-    Ok(pair)
+    let dir = tempfile::Builder::new().prefix("bench").tempdir_in(RAM)?;
+    run(plan, dir.path(), &IN_MEMORY, report)
 }
 
-fn on_disk(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let (ours, java) = sides(plan, dir)?;
-    super::start_figures(table, &ours, java.as_ref(), 0.1, 12.0)?;
-    let mut pair = pair(plan, (ours, java))?;
-    let (mut disk, mut echo) = (DiskProbe::new(dir)?, EchoProbe::new()?);
-    // One in flight first: with the mass of znodes that the other leaves behind, snapshots take
-    // longer.
-    for window in [1, 64] {
-        let of_many = |target| match window {
-            64 => target,
-            _ => Target::None,
+fn run(plan: &Plan, dir: &Path, loads: &[Load], report: &mut Report) -> Result<()> {
+    let wanted = loads
+        .iter()
+        .filter(|load| plan.wants(Group::Zookeeper, load.0));
+    let wanted: Vec<_> = wanted.collect();
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let servers = start_each(plan, dir)?;
+    let mut sides = servers.try_map(|_, server| {
+        Ok(Measured::new(
+            [server],
+            ZkLoad::prepare(server.addr, "load")?,
+        ))
+    })?;
+    for &(name, op, window) in wanted {
+        let kind = if op == ZkOp::Get {
+            Kind::Timed
+        } else {
+            Kind::Counted
         };
-        for (op, name, kind) in LOADS {
-            let name = format!("{name}, {window} in flight");
-            if !plan.wants(&name) {
-                continue;
-            }
-            let mut probe = || match kind {
-                Kind::Reads => echo.p99_us(Duration::from_millis(500)),
-                Kind::Writes => disk.p99_us(Duration::from_millis(500)),
-            };
-            let c = pair.compare(&name, kind, &mut probe, &|load, until| {
-                load.run(op, window, until)
-            })?;
-            let cpu = of_many(Target::Ratio(0.1));
-            table.row(&c, "CPU us/op", cpu, Round::cpu_us_per_operation);
-            match kind {
-                Kind::Reads => {
-                    table.latencies(&c, Target::None, Target::Ratio(0.25));
-                    if window == 1 {
-                        table.floor_share(&c, ECHO);
-                    }
-                }
-                Kind::Writes => {
-                    table.latencies(&c, Target::None, Target::None);
-                    table.floor_share(&c, "fdatasync's p99 as a share of it");
-                }
-            }
-        }
-    }
-    let (ours, java) = pair.servers();
-    super::resident(table, "loaded", ours, java, Target::None)
-}
-
-/// Runs the servers on a file system in memory, where an `fdatasync` costs nothing.
-fn in_memory(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let mut pair = pair(plan, sides(plan, dir)?)?;
-    let mut echo = EchoProbe::new()?;
-    for window in [1, 64] {
-        for (op, name, kind) in LOADS {
-            if kind == Kind::Reads {
-                continue;
-            }
-            let name = in_ram(name, window);
-            if !plan.wants(&name) {
-                continue;
-            }
-            let mut probe = || echo.p99_us(Duration::from_millis(500));
-            let c = pair.compare(&name, kind, &mut probe, &|load, until| {
-                load.run(op, window, until)
-            })?;
-            table.row(&c, "CPU us/op", Target::None, Round::cpu_us_per_operation);
-            table.latencies(&c, Target::None, Target::Ratio(0.25));
-            if window == 1 {
-                table.floor_share(&c, ECHO);
-            }
-        }
+        let rounds = compare(plan, &mut sides, kind, &|load, until| {
+            load.run(op, window, until)
+        })?;
+        report.add(name, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
+        report.add_latencies(name, &rounds);
     }
     Ok(())
 }

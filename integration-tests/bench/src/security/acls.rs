@@ -1,27 +1,25 @@
-//! Cost of 1,000 ACLs for a produce: a broker that has them next to one of the same side without an authorizer.
+//! Cost of 1,000 ACLs for a produce: a broker that has them, and one without an authorizer.
 
 use std::path::Path;
 
 use anyhow::{Result, ensure};
 use harness::load::kafka_load::KafkaLoad;
-use harness::load::round::{Round, Until};
+use harness::load::round::Round;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 
-use crate::Plan;
-use crate::kafka::{Installation, class_path};
-use crate::measure::{Kind, Pair, until_warm, wait_for};
-use crate::table::{Table, Target};
+use crate::installation::{ON_ZOOKEEPER, Single};
+use crate::measure::{Kind, Measured, compare, wait_for};
+use crate::plan::{Group, Plan};
+use crate::program::Each;
+use crate::report::{CPU_PER_REQUEST, Report};
 
-pub(super) const LOAD: &str = "broker, produce 1 KB with 1000 ACLs, 16 in flight";
+const LOAD: &str = "broker, produce 1 KB with 1000 ACLs, 16 in flight";
 const TOPIC: &str = "load";
 
 /// The cluster has no ACL, so the broker's own requests and those that set the load up pass.
 pub(super) const AUTHORIZER: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n\
     allow.everyone.if.no.acl.found=true";
-
-/// Rounds are split into this many: a difference of 2 % shows only between close neighbours.
-const ROUND_PARTS: u32 = 4;
 
 /// Numbers in requests.
 const RESOURCE_TOPIC: i8 = 2;
@@ -30,47 +28,28 @@ pub(super) const PREFIXED: i8 = 4;
 const WRITE: i8 = 4;
 const ALLOW: i8 = 3;
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let ours = measure(plan, None, dir)?;
-    let java = plan.with_java(|| measure(plan, Some(class_path()?), dir))?;
-    let java = java.unwrap_or([f64::NAN; 3]);
-    let rows = [
-        ("CPU us/request", Target::None),
-        ("CPU us/request without an authorizer", Target::None),
-        ("CPU as a multiple of that without", Target::Ours(1.02)),
-    ];
-    for (((metric, target), ours), java) in rows.into_iter().zip(ours).zip(java) {
-        table.plain(LOAD, metric, (ours, java, ours / java), target);
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants(Group::Security, LOAD) {
+        return Ok(());
+    }
+    for (kind, lines) in [("with the ACLs", AUTHORIZER), ("without an authorizer", "")] {
+        let start =
+            |program| Single::start(plan, program, &dir.join(lines.len().to_string()), lines);
+        let brokers = Each::try_new(&plan.programs(&ON_ZOOKEEPER), start)?;
+        let mut sides = brokers.try_map(|_, Single { broker, .. }| {
+            let mut load = KafkaLoad::prepare(broker.addr, TOPIC)?;
+            load.await_append()?;
+            if lines == AUTHORIZER {
+                create_acls(&mut load)?;
+            }
+            Ok(Measured::new([broker], load))
+        })?;
+        let produce = |load: &mut KafkaLoad, until| load.produce(1_000, 16, until);
+        let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
+        let metric = format!("{CPU_PER_REQUEST} {kind}");
+        report.add(LOAD, &metric, &rounds, Round::cpu_us_per_operation);
     }
     Ok(())
-}
-
-/// CPU time of a request with ACLs, without, and their ratio.
-fn measure(plan: &Plan, java: Option<String>, dir: &Path) -> Result<[f64; 3]> {
-    let start = |folder: &str, lines: &'static str| -> Result<_> {
-        let (files, zookeeper) = Installation::alone(plan, java.clone(), &dir.join(folder), lines)?;
-        Ok((files.start()?, zookeeper))
-    };
-    let (with, _zookeeper) = start("with", AUTHORIZER)?;
-    let (without, _another) = start("without", "")?;
-    // The broker without an authorizer has the place of Apache's.
-    let mut pair = Pair::of_servers(plan, (with, Some(without)), |addr| {
-        let mut load = KafkaLoad::prepare(addr, TOPIC)?;
-        load.await_append()?;
-        Ok(load)
-    })?;
-    create_acls(&mut pair.ours.load)?;
-    let produce = |load: &mut KafkaLoad, until| load.produce(1_000, 16, until);
-    for side in pair.java.iter_mut().chain([&mut pair.ours]) {
-        let mut round = |time| side.round(|load| produce(load, Until::Time(time)));
-        match java {
-            Some(_) => until_warm(|| round(plan.time / 2))?,
-            None => drop(round(plan.time / ROUND_PARTS)?),
-        }
-    }
-    (pair.rounds, pair.time) = (plan.rounds * ROUND_PARTS as usize, plan.time / ROUND_PARTS);
-    let c = pair.compare(LOAD, Kind::Writes, &mut || Ok(0.0), &produce)?;
-    Ok(c.medians_of(Round::cpu_us_per_operation).into())
 }
 
 /// An ACL that lets a user write to topics.

@@ -9,58 +9,59 @@ use harness::load::round::{Inbox, Round, Until};
 use harness::load::wire::Wire;
 
 use super::tls::{Tls, use_port};
-use crate::Plan;
-use crate::kafka::{Installation, class_path};
-use crate::measure::{Kind, Pair};
+use crate::installation::{BROKERS, Installation};
+use crate::measure::{Kind, Measured, compare};
+use crate::plan::{Group, Plan};
+use crate::program::Each;
+use crate::report::{CPU_PER_GB, Report};
 use crate::side::{API_VERSIONS, free_addr};
-use crate::table::{Table, Target};
 
 const PRODUCE: &str = "broker, produce 64 KB over TLS";
 const FETCH: &str = "broker, fetch 1 MB over TLS";
 const HANDSHAKES: &str = "broker, TLS handshakes";
-pub(super) const LOADS: [&str; 3] = [PRODUCE, FETCH, HANDSHAKES];
 
 /// Batches of 64 KB that make each fetch a full one.
 const FILL_BATCHES: u64 = 400;
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants_any(Group::Security, [PRODUCE, FETCH, HANDSHAKES]) {
+        return Ok(());
+    }
     let tls = Tls::new(dir)?;
     let lines = format!(
         "ssl.keystore.type=PEM\nssl.keystore.location={}",
         tls.key_store.display()
     );
-    let start = |java: Option<String>| -> Result<_> {
-        let (mut files, zookeeper) = Installation::alone(plan, java, dir, &lines)?;
+    let brokers = Each::try_new(&plan.programs(&BROKERS), |program| {
+        let (mut files, coordinator) = Installation::alone(plan, program, dir, &lines)?;
         let addr = free_addr()?;
         files.tls = Some(addr);
-        Ok((use_port(files.start()?, addr)?, zookeeper))
-    };
-    let (ours, _our_zookeeper) = start(None)?;
-    let (java, _java_zookeeper) = plan.with_java(|| start(Some(class_path()?)))?.unzip();
-    let mut pair = Pair::of_servers(plan, (ours, java), |addr| {
-        let mut load = KafkaLoad::over(tls.connect(addr)?, "load", 1);
+        Ok((use_port(files.start()?, addr)?, coordinator))
+    })?;
+    let mut sides = brokers.try_map(|_, (broker, _)| {
+        let mut load = KafkaLoad::over(tls.connect(broker.addr)?, "load", 1);
         load.create_topic(1)?;
         load.await_append()?;
         load.produce(64_000, 4, Until::Count(FILL_BATCHES))?;
-        Ok(load)
+        Ok(Measured::new([broker], load))
     })?;
     type Load = fn(&mut KafkaLoad, Until) -> Result<Round>;
     let loads: [(&str, Kind, Load); 2] = [
-        (PRODUCE, Kind::Writes, |load, until| {
+        (PRODUCE, Kind::Counted, |load, until| {
             load.produce(64_000, 4, until)
         }),
-        (FETCH, Kind::Reads, |load, until| load.fetch(2, until)),
+        (FETCH, Kind::Timed, |load, until| load.fetch(2, until)),
     ];
     for (name, kind, run) in loads {
-        if plan.wants(name) {
-            pair.warm_up_java(&run)?;
-            let c = pair.compare(name, kind, &mut || Ok(0.0), &run)?;
-            table.row(&c, "CPU s/GB", Target::Ratio(0.5), Round::cpu_s_per_gb);
-            table.row(&c, "op/s", Target::None, Round::operations_per_second);
+        if plan.wants(Group::Security, name) {
+            let rounds = compare(plan, &mut sides, kind, &run)?;
+            report.add(name, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
+            report.add_latencies(name, &rounds);
         }
     }
-    if plan.wants(HANDSHAKES) {
-        tls.handshakes(HANDSHAKES, pair, ask_api_versions, table)?;
+    if plan.wants(Group::Security, HANDSHAKES) {
+        let sides = brokers.try_map(|_, (broker, _)| Ok(Measured::new([broker], broker.addr)))?;
+        tls.handshakes(plan, HANDSHAKES, sides, ask_api_versions, report)?;
     }
     Ok(())
 }

@@ -1,7 +1,10 @@
 //! Cost of a change, of a refusal and of the start, each with 2,000 and with 20,000 ACLs.
 
+#![allow(clippy::disallowed_methods, reason = "reads the clock")]
+
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use harness::load::kafka_load::KafkaLoad;
@@ -11,30 +14,20 @@ use proto::kafka::messages::create_acls::AclCreation;
 use proto::kafka::messages::describe_groups::DescribeGroupsRequest;
 
 use super::acls::{AUTHORIZER, LITERAL, PREFIXED, allow, create};
-use crate::Plan;
-use crate::kafka::{Installation, class_path};
-use crate::measure::{costed, wait_for};
-use crate::side::Side;
-use crate::table::{Table, Target, median};
+use crate::installation::{ON_ZOOKEEPER, Single};
+use crate::measure::{Kind, Measured, compare, wait_for};
+use crate::plan::{Group, Plan};
+use crate::program::Each;
+use crate::report::Report;
 
-pub(super) const LOADS: [&str; 3] = [
-    "broker, a change among many ACLs",
-    "broker, a refusal among many ACLs",
-    "broker, start with many ACLs",
-];
-/// The metric of each load, and the limit of ours at the larger number as a multiple of that at the smaller one. A start
-/// reads each ACL once.
-const METRICS: [(&str, f64); 3] = [
-    ("CPU us/change", 2.0),
-    ("CPU us/refusal", 2.0),
-    ("s to first refusal", 15.0),
-];
+const CHANGE: &str = "broker, a change among many ACLs";
+const REFUSAL: &str = "broker, a refusal among many ACLs";
+const START: &str = "broker, start with many ACLs";
 const COUNTS: [usize; 2] = [2_000, 20_000];
 
 /// ACLs of one request. Each is a write of its own to ZooKeeper, and the request has a deadline.
 const BATCH: usize = 100;
 const CHANGES_PER_ROUND: usize = 50;
-const REFUSALS_PER_ROUND: usize = 20_000;
 const GROUPS_PER_REQUEST: usize = 1_000;
 
 const RESOURCE_GROUP: i8 = 3;
@@ -42,89 +35,58 @@ const DESCRIBE: i8 = 8;
 /// Prefix of the groups that another user has.
 const CLOSED: &str = "closed-";
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let ours = measure(plan, None, dir)?;
-    let java = plan.with_java(|| measure(plan, Some(class_path()?), dir))?;
-    let java = java.unwrap_or([[f64::NAN; 3]; 2]);
-    for (at, (load, (metric, limit))) in LOADS.into_iter().zip(METRICS).enumerate() {
-        let mut row = |metric: &str, ours: f64, java: f64, target| {
-            table.plain(load, metric, (ours, java, ours / java), target);
-        };
-        for ((count, ours), java) in COUNTS.iter().zip(ours).zip(java) {
-            row(
-                &format!("{metric} with {count}"),
-                ours[at],
-                java[at],
-                Target::None,
-            );
-        }
-        let [ours, java] = [ours, java].map(|[few, many]| many[at] / few[at]);
-        row(
-            "the second as a multiple of the first",
-            ours,
-            java,
-            Target::Ours(limit),
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants_any(Group::Security, [CHANGE, REFUSAL, START]) {
+        return Ok(());
+    }
+    for count in COUNTS {
+        let mut brokers = Each::try_new(&plan.programs(&ON_ZOOKEEPER), |program| {
+            Single::start(plan, program, &dir.join(count.to_string()), AUTHORIZER)
+        })?;
+        // Each client has the number of the next ACL.
+        let mut sides = brokers.try_map(|_, Single { broker, .. }| {
+            let mut client = KafkaLoad::connect(broker.addr, "", 1)?;
+            client.await_controller()?;
+            for first in (0..count).step_by(BATCH) {
+                create(&mut client, (first..first + BATCH).map(numbered))?;
+            }
+            wait_for("a refusal", || Ok(refuses(broker.addr)))?;
+            Ok(Measured::new([broker], (client, count)))
+        })?;
+        let cpu = Round::cpu_us_per_operation;
+        let rounds = compare(plan, &mut sides, Kind::Timed, &|(client, _), until| {
+            let (begun, mut round) = (Instant::now(), Round::default());
+            while until.left(begun, round.operations) > 0 {
+                describe_closed_groups(client, GROUPS_PER_REQUEST)?;
+                round.operations += GROUPS_PER_REQUEST as u64;
+            }
+            Ok(round)
+        })?;
+        report.add(REFUSAL, &format!("CPU us with {count}"), &rounds, cpu);
+        let rounds = compare(plan, &mut sides, Kind::Timed, &|(client, next), _| {
+            for _ in 0..CHANGES_PER_ROUND {
+                create(client, [numbered(*next)])?;
+                *next += 1;
+            }
+            Ok(Round {
+                operations: CHANGES_PER_ROUND as u64,
+                ..Round::default()
+            })
+        })?;
+        report.add(CHANGE, &format!("CPU us with {count}"), &rounds, cpu);
+        let starts = brokers.rounds(plan.rounds, |_, single| {
+            single.broker.stop()?;
+            single.broker = single.files.start_until(refuses)?;
+            Ok(single.broker.ready.as_secs_f64())
+        })?;
+        report.add_values(
+            START,
+            &format!("s to the first refusal with {count}"),
+            &starts,
+            |&s| s,
         );
     }
     Ok(())
-}
-
-/// The medians of the three loads, for each number of ACLs.
-fn measure(plan: &Plan, java: Option<String>, dir: &Path) -> Result<[[f64; 3]; 2]> {
-    let (files, _zookeeper) = Installation::alone(plan, java, dir, AUTHORIZER)?;
-    let mut broker = files.start()?;
-    let (mut results, mut created) = ([[0.0; 3]; 2], 0);
-    for (count, result) in COUNTS.into_iter().zip(&mut results) {
-        let mut client = KafkaLoad::connect(broker.addr, "", 1)?;
-        client.await_controller()?;
-        while created < count {
-            create(
-                &mut client,
-                (created..count.min(created + BATCH)).map(numbered),
-            )?;
-            created = count.min(created + BATCH);
-        }
-        wait_for("a refusal", || Ok(refuses(broker.addr)))?;
-        let change = cpu_us(plan, &broker, CHANGES_PER_ROUND, || {
-            let numbers = created..created + CHANGES_PER_ROUND;
-            created = numbers.end;
-            numbers
-                .into_iter()
-                .try_for_each(|number| create(&mut client, [numbered(number)]))
-        })?;
-        let refusal = cpu_us(plan, &broker, REFUSALS_PER_ROUND, || {
-            let mut requests = 0..REFUSALS_PER_ROUND / GROUPS_PER_REQUEST;
-            requests.try_for_each(|_| describe_closed_groups(&mut client, GROUPS_PER_REQUEST))
-        })?;
-        let mut starts = Vec::new();
-        for _ in 0..plan.rounds {
-            broker.stop()?;
-            broker = files.start_until(refuses)?;
-            starts.push(broker.ready.as_secs_f64());
-        }
-        *result = [change, refusal, median(starts)];
-    }
-    Ok(results)
-}
-
-/// The median CPU time of an operation. The first round only warms the broker up.
-fn cpu_us(
-    plan: &Plan,
-    broker: &Side,
-    operations: usize,
-    mut work: impl FnMut() -> Result<()>,
-) -> Result<f64> {
-    work()?;
-    let mut times = Vec::new();
-    for _ in 0..plan.rounds {
-        let round = Round {
-            operations: operations as u64,
-            ..Round::default()
-        };
-        let round = costed(std::slice::from_ref(broker), || work().map(|()| round))?;
-        times.push(round.cpu_us_per_operation());
-    }
-    Ok(median(times))
 }
 
 /// Each ACL has a resource of its own, and every second one a prefix. The first one closes the groups.

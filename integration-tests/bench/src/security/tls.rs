@@ -16,9 +16,11 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
-use crate::measure::{Kind, Pair, wait_for};
+use crate::measure::{Kind, Measured, compare, wait_for};
+use crate::plan::Plan;
+use crate::program::Each;
+use crate::report::Report;
 use crate::side::Side;
-use crate::table::{Table, Target};
 
 /// Threads that connect at the same time.
 const THREADS: usize = 4;
@@ -65,21 +67,23 @@ impl Tls {
     }
 
     /// Compares full handshakes. `ask` gets an answer on each connection, so the server has finished its part.
-    pub(super) fn handshakes<L>(
+    pub(super) fn handshakes(
         &self,
+        plan: &Plan,
         load: &str,
-        pair: Pair<L>,
+        mut sides: Each<Measured<SocketAddr>>,
         ask: fn(&mut Wire) -> Result<()>,
-        table: &mut Table,
+        report: &mut Report,
     ) -> Result<()> {
-        let mut pair = pair.with_load(|side| side.addr);
         let run = |addr: &mut SocketAddr, until| self.handshake_round(*addr, until, ask);
-        pair.warm_up_java(&run)?;
-        let c = pair.compare(load, Kind::Reads, &mut || Ok(0.0), &run)?;
-        let twice = Target::Multiple(2.0);
-        table.row(&c, "handshakes/s", twice, Round::operations_per_second);
-        let cpu = Round::cpu_us_per_operation;
-        table.row(&c, "CPU us/handshake", Target::None, cpu);
+        let rounds = compare(plan, &mut sides, Kind::Timed, &run)?;
+        report.add(load, "handshakes/s", &rounds, Round::operations_per_second);
+        report.add(
+            load,
+            "CPU us/handshake",
+            &rounds,
+            Round::cpu_us_per_operation,
+        );
         Ok(())
     }
 

@@ -12,24 +12,25 @@ use harness::load::round::Round;
 use harness::load::wire::Wire;
 
 use super::tls::{Tls, on_threads, use_port};
-use crate::Plan;
-use crate::measure::{Kind, Pair, settle};
+use crate::installation::ON_ZOOKEEPER;
+use crate::measure::{Kind, Measured, compare, resident_mib, settle};
+use crate::plan::{Group, Plan};
+use crate::program::{Each, Program};
+use crate::report::{CPU_PER_REQUEST, RESIDENT, Report};
 use crate::side::{Side, free_addr};
-use crate::table::{Table, Target, or_nan};
 use crate::zk_load::{ZkLoad, ZkOp};
-use crate::zookeeper::{class_path, start_with};
+use crate::zookeeper;
 
 const GET: &str = "zk-server, get over TLS, 64 in flight";
 const HANDSHAKES: &str = "zk-server, TLS handshakes";
-pub(super) const LOADS: [&str; 2] = [GET, HANDSHAKES];
-pub(super) const IDLE: &str = "zk-server, 10000 idle TLS clients";
+const IDLE: &str = "zk-server, 10000 idle TLS clients";
 
 const IDLE_CLIENTS: usize = 10_000;
 /// Time limit for all of them to connect. A session lasts longer without a ping.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(400);
 
-/// Starts Apache's server if a class path is given. The address of the result is that with TLS.
-fn start(plan: &Plan, java: Option<&str>, dir: &Path, tls: &Tls) -> Result<Side> {
+/// Starts a server. The address of the result is that with TLS.
+fn start(plan: &Plan, program: Program, dir: &Path, tls: &Tls) -> Result<Side> {
     let addr = free_addr()?;
     let lines = format!(
         "secureClientPort={}\nsecureClientPortAddress={}\n\
@@ -41,27 +42,37 @@ fn start(plan: &Plan, java: Option<&str>, dir: &Path, tls: &Tls) -> Result<Side>
         tls.key_store.display(),
         tls.trust_store.display(),
     );
-    let dir = dir.join(java.map_or("zk-ours", |_| "zk-java"));
-    use_port(start_with(plan, java, &dir, &lines)?, addr)
+    let dir = dir.join(program.key());
+    use_port(zookeeper::start(plan, program, &dir, &lines)?, addr)
 }
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let tls = Tls::new(dir)?;
-    let ours = start(plan, None, dir, &tls)?;
-    let java = plan.with_java(|| start(plan, Some(&class_path()?), dir, &tls))?;
-    let mut pair = Pair::of_servers(plan, (ours, java), |addr| {
-        ZkLoad::prepare_over(tls.connect(addr)?, "load")
-    })?;
-    if plan.wants(GET) {
-        let get = |load: &mut ZkLoad, until| load.run(ZkOp::Get, 64, until);
-        pair.warm_up_java(&get)?;
-        let c = pair.compare(GET, Kind::Reads, &mut || Ok(0.0), &get)?;
-        let twentieth = Target::Ratio(0.05);
-        table.row(&c, "CPU us/op", twentieth, Round::cpu_us_per_operation);
-        table.row(&c, "op/s", Target::None, Round::operations_per_second);
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants_any(Group::Security, [GET, HANDSHAKES, IDLE]) {
+        return Ok(());
     }
-    if plan.wants(HANDSHAKES) {
-        tls.handshakes(HANDSHAKES, pair, ask_srvr, table)?;
+    let (tls, programs) = (Tls::new(dir)?, plan.programs(&ON_ZOOKEEPER));
+    let servers = Each::try_new(&programs, |program| start(plan, program, dir, &tls))?;
+    if plan.wants(Group::Security, GET) {
+        let mut sides = servers.try_map(|_, server| {
+            let load = ZkLoad::prepare_over(tls.connect(server.addr)?, "load")?;
+            Ok(Measured::new([server], load))
+        })?;
+        let get = |load: &mut ZkLoad, until| load.run(ZkOp::Get, 64, until);
+        let rounds = compare(plan, &mut sides, Kind::Timed, &get)?;
+        report.add(GET, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
+        report.add_latencies(GET, &rounds);
+    }
+    if plan.wants(Group::Security, HANDSHAKES) {
+        let sides = servers.try_map(|_, server| Ok(Measured::new([server], server.addr)))?;
+        tls.handshakes(plan, HANDSHAKES, sides, ask_srvr, report)?;
+    }
+    if plan.wants(Group::Security, IDLE) {
+        proto_runtime::process::limits::raise_open_files()?;
+        // One after the other: both at once are more files than many systems let a process have.
+        let once = Each::try_new(&programs, |program| {
+            idle_mib(start(plan, program, &dir.join("idle"), &tls)?, &tls)
+        })?;
+        report.add_values(IDLE, RESIDENT, &[once], |&mib| mib);
     }
     Ok(())
 }
@@ -76,22 +87,7 @@ fn ask_srvr(wire: &mut Wire) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn idle(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    proto_runtime::process::limits::raise_open_files()?;
-    let tls = Tls::new(dir)?;
-    // One after the other: both at once are more files than many systems let a process have.
-    let ours = idle_mb(start(plan, None, dir, &tls)?, &tls)?;
-    let java = or_nan(plan.with_java(class_path)?, |class_path| {
-        idle_mb(start(plan, Some(&class_path), dir, &tls)?, &tls)
-    });
-    let theirs = java.as_ref().map_or(f64::NAN, |mb| *mb);
-    let values = (ours, theirs, ours / theirs);
-    table.plain(IDLE, "resident MB", values, Target::Ours(65.0));
-    // Ours has its row even if Apache's has failed.
-    java.map(drop)
-}
-
-fn idle_mb(server: Side, tls: &Tls) -> Result<f64> {
+fn idle_mib(server: Side, tls: &Tls) -> Result<f64> {
     let (addr, begun, taken) = (server.addr, Instant::now(), AtomicUsize::new(0));
     let mut clients = on_threads(&|| {
         let mut clients = Vec::new();
@@ -102,12 +98,12 @@ fn idle_mb(server: Side, tls: &Tls) -> Result<f64> {
         }
         Ok(clients)
     })?;
-    settle(server.pid())?;
-    let kib = server.resident_kib()?;
+    settle(&[server.pid()])?;
+    let mib = resident_mib(server.pid())?;
     // The oldest connections are the first that a server would close.
     let mut oldest = clients.iter_mut().filter_map(|each| each.first_mut());
     oldest.try_for_each(ZkLoad::check_session)?;
     // Before its clients: it would log the end of each.
     drop(server);
-    Ok(kib as f64 * 1024.0 / 1e6)
+    Ok(mib)
 }

@@ -1,72 +1,63 @@
 //! Batches of 64 KB at 100 MB/s to one broker, for long enough that segments fill and are written back.
 
-#![allow(clippy::disallowed_methods, reason = "syncs the servers' folder")]
-
-use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use harness::load::kafka_load;
+use harness::load::kafka_load::{self, KafkaLoad};
 use harness::load::round::Round;
 
-use super::{Producers, Sides, percentile_ms};
-use crate::Plan;
+use super::{Producers, TOPIC, paced};
 use crate::bare_broker::{self, SEGMENT_BYTES};
-use crate::kafka::{Installation, class_path};
-use crate::side::Side;
-use crate::table::{Table, Target};
+use crate::installation::{BROKERS, Single};
+use crate::measure::{Kind, Measured, compare};
+use crate::plan::{Group, Plan};
+use crate::program::{Each, Program};
+use crate::report::{CPU_PER_GB, Report};
 
-pub(super) const LOAD: &str = "64 KB at 100 MB/s";
+const LOAD: &str = "64 KB at 100 MB/s";
 
 const RECORDS_PER_REQUEST: usize = 64;
 const INTERVAL: Duration = Duration::from_micros(640);
 /// Length of a round as a multiple of `--seconds`. A segment is full after 5.4 s.
 const ROUND_FACTOR: u32 = 4;
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let ours = start(plan, None, dir)?;
-    let java = plan.with_java(|| start(plan, Some(class_path()?), dir))?;
-    let bare = bare_broker::start(dir, 1)?;
-    let mut sides = Sides {
-        ours: producer(&ours[..1])?,
-        java: java.as_ref().map(|java| producer(&java[..1])).transpose()?,
-        bare: Producers::of_first(&bare)?,
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants(Group::Steady, LOAD) {
+        return Ok(());
+    }
+    let programs = plan.programs(&[&BROKERS[..], &[Program::Bare]].concat());
+    // The broker is the first of its processes.
+    let servers = Each::try_new(&programs, |program| match program {
+        Program::Bare => bare_broker::start(dir, 1),
+        _ => Single::start(plan, program, dir, "").map(|one| vec![one.broker, one.coordinator]),
+    })?;
+    let mut sides = servers.try_map(|program, servers| {
+        let mut load = KafkaLoad::connect(servers[0].addr, TOPIC, -1)?;
+        if program != Program::Bare {
+            create_topic(&mut load)?;
+        }
+        Ok(Measured::new(&servers[..1], vec![load]))
+    })?;
+    let plan = Plan {
+        time: plan.time * ROUND_FACTOR,
+        ..plan.clone()
     };
-    let folder = File::open(dir)?;
-    let paced = |to: &mut Producers<'_>, time| -> Result<Round> {
-        // Dirty pages of the previous round are another program's.
-        rustix::fs::syncfs(&folder)?;
-        to.paced(RECORDS_PER_REQUEST, INTERVAL, time)
-    };
-    sides.warm_up(plan)?;
-    sides.round(&|to| paced(to, plan.time / 2))?;
-    let rounds = sides.compare(plan, LOAD, &|to| paced(to, plan.time * ROUND_FACTOR))?;
-    rounds.rows(table, "CPU s/GB", Target::None, Round::cpu_s_per_gb);
-    rounds.rows(table, "p50 ms", Target::None, percentile_ms(0.5));
-    rounds.rows(table, "p99 ms", Target::None, percentile_ms(0.99));
-    rounds.rows(table, "p99.9 ms", Target::Ratio(0.1), percentile_ms(0.999));
-    rounds.multiple(table, "p99.9", Target::Ours(1.5), percentile_ms(0.999));
+    let produce = |to: &mut Producers, until| paced(to, RECORDS_PER_REQUEST, INTERVAL, until);
+    let rounds = compare(&plan, &mut sides, Kind::Timed, &produce)?;
+    report.add(LOAD, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
+    report.add_latencies(LOAD, &rounds);
     Ok(())
 }
 
-/// Starts a broker and its ZooKeeper, and returns them in that order.
-fn start(plan: &Plan, java: Option<String>, dir: &Path) -> Result<[Side; 2]> {
-    let (files, zookeeper) = Installation::alone(plan, java, dir, "")?;
-    Ok([files.start()?, zookeeper])
-}
-
 /// Creates a topic that keeps as much as the bare program: one full segment and the growing one.
-fn producer(broker: &[Side]) -> Result<Producers<'_>> {
+fn create_topic(load: &mut KafkaLoad) -> Result<()> {
     let bytes = SEGMENT_BYTES.to_string();
     let configs = [
         ("segment.bytes", bytes.as_str()),
         ("retention.bytes", bytes.as_str()),
         ("file.delete.delay.ms", "1000"),
     ];
-    let mut producers = Producers::of_first(broker)?;
-    let load = &mut producers.loads[0];
-    load.create(&kafka_load::topic(Producers::TOPIC, 1, 1, &configs))?;
-    load.await_append()?;
-    Ok(producers)
+    load.create(&kafka_load::topic(TOPIC, 1, 1, &configs))?;
+    load.await_append()
 }

@@ -31,6 +31,17 @@ use super::wire::Wire;
 
 pub const PRODUCE: i16 = 9;
 const FETCH: i16 = 12;
+/// Distance of a fetch from the log's end.
+const FETCHED_RECORDS: i64 = 20_000;
+
+/// Settings of a topic whose oldest segments go soon, so that the disk stays free.
+pub const SHORT_RETENTION: [(&str, &str); 4] = [
+    ("segment.bytes", "134217728"),
+    ("retention.bytes", "536870912"),
+    // the records carry one fixed time
+    ("retention.ms", "-1"),
+    ("file.delete.delay.ms", "1000"),
+];
 
 #[derive(Debug)]
 pub struct KafkaLoad {
@@ -59,16 +70,8 @@ impl KafkaLoad {
         Ok(load)
     }
 
-    /// A topic whose oldest segments go soon, so that the disk stays free.
     pub fn create_topic(&mut self, replicas: i16) -> Result<()> {
-        let configs = [
-            ("segment.bytes", "134217728"),
-            ("retention.bytes", "536870912"),
-            // the records carry one fixed time
-            ("retention.ms", "-1"),
-            ("file.delete.delay.ms", "1000"),
-        ];
-        self.create(&topic(&self.topic, 1, replicas, &configs))
+        self.create(&topic(&self.topic, 1, replicas, &SHORT_RETENTION))
     }
 
     /// For a topic that is there.
@@ -240,8 +243,8 @@ impl KafkaLoad {
     /// Reads the log over and over, up to 1 MiB a request.
     pub fn fetch(&mut self, window: usize, until: Until) -> Result<Round> {
         let (start, end) = self.offsets()?;
-        // Far from what retention may take away, which lags behind a fast producer.
-        let at = end - (end - start) / 16;
+        // Far from what retention may take away, and with more than a megabyte behind it.
+        let at = (end - FETCHED_RECORDS).max(start);
         let request = FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,

@@ -15,18 +15,15 @@ pub fn cpu_time(pid: u32) -> Result<Duration> {
     Ok(clock_gettime(clock)?.into())
 }
 
-/// User CPU time alone, in the resolution of the kernel's ticks (10 ms).
-pub fn user_time(pid: u32) -> Result<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The command may hold spaces and parentheses: fields count from the last parenthesis.
-    let rest = stat
-        .rsplit_once(')')
-        .map_or(stat.as_str(), |(_, rest)| rest);
-    let ticks: u64 = rest
-        .split_whitespace()
-        .nth(11)
-        .context("short /proc/PID/stat")?
-        .parse()?;
+/// CPU time of one thread, in the resolution of the kernel's ticks (10 ms).
+pub fn thread_time(pid: u32, thread: u32) -> Result<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/task/{thread}/stat"))?;
+    // The name may hold spaces and parentheses: fields count from the last parenthesis.
+    let (_, fields) = stat.rsplit_once(')').context("no name in stat")?;
+    let user_and_system = fields.split_whitespace().skip(11).take(2);
+    let ticks = user_and_system
+        .map(str::parse::<u64>)
+        .sum::<Result<u64, _>>()?;
     let per_second = nix::unistd::sysconf(nix::unistd::SysconfVar::CLK_TCK)?.unwrap_or(100) as u64;
     Ok(Duration::from_millis(ticks * 1000 / per_second))
 }

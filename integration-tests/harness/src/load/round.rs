@@ -22,7 +22,8 @@ pub struct Round {
     /// microseconds, sorted once the round ends
     pub latencies: Vec<u32>,
     pub cpu: Duration,
-    pub user: Duration,
+    /// the server did not keep up with the load's rate
+    pub is_behind: bool,
 }
 
 impl Round {
@@ -41,10 +42,6 @@ impl Round {
 
     pub fn cpu_s_per_gb(&self) -> f64 {
         self.cpu.as_secs_f64() / (self.bytes.max(1) as f64 / 1e9)
-    }
-
-    pub fn user_s_per_gb(&self) -> f64 {
-        self.user.as_secs_f64() / (self.bytes.max(1) as f64 / 1e9)
     }
 
     pub fn operations_per_second(&self) -> f64 {
@@ -123,6 +120,9 @@ pub fn pipelined(
 /// Time after which a server that has not answered a paced request fails the load.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
+/// A server whose median answer is later than this has fallen behind the rate.
+const MAX_MEDIAN_DELAY: Duration = Duration::from_millis(50);
+
 /// Sends `count` requests, one each `interval`, whether or not the previous ones are answered. The connections take
 /// turns, each with its own request frame. A latency counts from the time at which the request was due.
 pub fn paced(
@@ -157,6 +157,7 @@ pub fn paced(
     })?;
     (round.operations, round.elapsed) = (count.into(), start.elapsed());
     round.latencies.sort_unstable();
+    round.is_behind = round.percentile(0.5) > MAX_MEDIAN_DELAY.as_micros() as f64;
     Ok(round)
 }
 

@@ -5,7 +5,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bench::record;
+use bench::pages;
+use bench::report::Report;
 use proto::kafka::ApiKey;
 
 /// Pages that are read at one go, and their lines.
@@ -402,29 +403,11 @@ fn requests_that_are_refused_are_listed() {
 }
 
 #[test]
-fn numbers_at_the_top_are_those_of_the_tables() {
-    let record = read("integration-tests/benchmarks.md");
-    let top = record::headlines(&record);
-    assert!(
-        record.contains(&top),
-        "the first table of integration-tests/benchmarks.md should be:\n{top}"
-    );
-    let readme = read("README.md");
-    let figures = readme
-        .split("\n## ")
-        .find(|part| part.starts_with("Performance\n"));
-    let figures = figures.expect("a chapter on performance");
-    let performance = read("docs/performance.md");
-    for (path, text) in [
-        ("README.md", figures),
-        ("docs/performance.md", performance.as_str()),
-    ] {
-        let rows = text.lines().filter(|row| row.starts_with('|'));
-        none(
-            rows.filter(|row| !top.lines().any(|line| line == *row))
-                .map(|row| format!("{path}: not a row of integration-tests/benchmarks.md: {row}"))
-                .collect(),
-        );
+fn figures_and_chart_are_those_of_the_recorded_rounds() {
+    let report = Report::from_csv(&read(pages::CSV)).expect("the rounds of a run");
+    let files = pages::render(harness::proc::repo_root(), &report).expect("the pages");
+    for (path, text) in files {
+        assert!(read(path) == text, "{path} should be:\n{text}");
     }
 }
 

@@ -6,7 +6,6 @@
 )]
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -21,31 +20,28 @@ use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
-use crate::Plan;
-use crate::kafka::{self, Sides};
-use crate::measure::{Kind, Pair};
-use crate::table::{Table, Target};
+use crate::installation::Single;
+use crate::measure::{Kind, Measured, compare};
+use crate::plan::Plan;
+use crate::program::Each;
+use crate::report::Report;
 
-pub(super) const LOAD: &str = "transactions of 100 records";
+pub(crate) const LOAD: &str = "transactions of 100 records";
+pub(crate) const CPU: &str = "CPU us/transaction";
 const RECORDS: i32 = 100;
-const TOPIC: &str = "load";
+const TOPIC: &str = "transactions";
 const ID: &str = "bench";
 
 /// For the first answer of a coordinator whose topic has yet to be made.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let Sides {
-        ours,
-        java,
-        _zookeepers,
-    } = kafka::sides(plan, dir)?;
-    let mut pair = Pair::of_servers(plan, (ours, java), Producer::prepare)?;
-    pair.warm_up(Kind::Writes, Duration::from_secs(2), &Producer::run)?;
-    let c = pair.compare(LOAD, Kind::Writes, &mut || Ok(0.0), &Producer::run)?;
-    let (figure, sixth) = ("CPU us a transaction", Target::Ratio(0.167));
-    table.row(&c, figure, sixth, Round::cpu_us_per_operation);
-    table.latencies(&c, Target::None, Target::Ratio(0.333));
+pub(super) fn run(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result<()> {
+    let mut sides = brokers.try_map(|_, Single { broker, .. }| {
+        Ok(Measured::new([broker], Producer::prepare(broker.addr)?))
+    })?;
+    let rounds = compare(plan, &mut sides, Kind::Counted, &Producer::run)?;
+    report.add(LOAD, CPU, &rounds, Round::cpu_us_per_operation);
+    report.add_latencies(LOAD, &rounds);
     Ok(())
 }
 
@@ -62,6 +58,7 @@ struct Producer {
 impl Producer {
     fn prepare(addr: SocketAddr) -> Result<Self> {
         let mut load = KafkaLoad::prepare(addr, TOPIC)?;
+        load.await_append()?;
         let find = FindCoordinatorRequest {
             key: ID.into(),
             key_type: 1,

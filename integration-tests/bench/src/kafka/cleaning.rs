@@ -1,4 +1,4 @@
-//! Compaction: what a GB costs, and what producers to other topics notice of it.
+//! Compaction: what a GB costs.
 
 #![allow(
     clippy::disallowed_methods,
@@ -7,7 +7,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -20,13 +20,14 @@ use proto::kafka::messages::incremental_alter_configs::{
 };
 use proto::records::{BatchBuilder, BatchOptions};
 
-use crate::Plan;
-use crate::kafka::{Installation, class_path};
-use crate::measure::{Measured, settle, until_warm};
-use crate::side::Side;
-use crate::table::{Comparison, Table, Target, medians, or_nan};
+use crate::installation::Single;
+use crate::measure::Measured;
+use crate::plan::Plan;
+use crate::program::Each;
+use crate::report::{CPU_PER_GB, Report};
+use crate::warm_up::until_warm;
 
-pub(super) const LOAD: &str = "compaction";
+pub(crate) const LOAD: &str = "compaction";
 
 /// Number of batches in a log. Each has 64 records of 1,000 bytes, 266 MB in total.
 const BATCHES: usize = 4_096;
@@ -38,35 +39,25 @@ const KEYS: usize = BATCHES * RECORDS / 4;
 const BATCHES_PER_SEND: usize = 256;
 
 /// A cleaner that had nothing to do looks again so soon.
-const BACKOFF: Duration = Duration::from_millis(100);
-const LINES: &str = "log.cleaner.backoff.ms=100";
+pub(super) const LINES: &str = "log.cleaner.backoff.ms=100";
 
 const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
-    let mut ours = Compacting::start(plan, None, dir)?;
-    let mut java = plan.with_java(|| Compacting::start(plan, Some(class_path()?), dir))?;
-    if let Some(java) = &mut java {
-        until_warm(|| {
-            let second = Until::Time(Duration::from_secs(1));
-            java.load.elsewhere.produce(1_000, 16, second)?;
-            compact(java)
-        })?;
-    }
-    let mut c = Comparison::new(LOAD);
-    for _ in 0..plan.rounds {
-        let java = java.as_mut().map(compact).transpose()?;
-        c.push(compact(&mut ours)?, java);
-    }
-    table.row(&c, "CPU s/GB", Target::Ratio(0.333), Round::cpu_s_per_gb);
-
-    let mut multiples = Vec::new();
-    for _ in 0..plan.rounds {
-        let java = or_nan(java.as_mut(), |java| multiple(java, plan.time))?;
-        multiples.push((multiple(&mut ours, plan.time)?, java));
-    }
-    let figure = "p99 of produces to another topic, in those without compaction";
-    table.plain(LOAD, figure, medians(&multiples), Target::Ours(2.0));
+pub(super) fn run(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result<()> {
+    let mut sides = brokers.try_map(|program, single| {
+        let load = Compacting {
+            addr: single.broker.addr,
+            logs: single.files.logs(),
+            filled: 0,
+        };
+        let mut side = Measured::new([&single.broker], load);
+        if program.is_java() {
+            until_warm(&side.pids.clone(), || compact(&mut side))?;
+        }
+        Ok(side)
+    })?;
+    let rounds = sides.rounds(plan.rounds, |_, side| compact(side))?;
+    report.add(LOAD, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
     Ok(())
 }
 
@@ -93,34 +84,12 @@ fn compact(side: &mut Measured<Compacting>) -> Result<Round> {
     })
 }
 
-/// The p99 of produces during a compaction, in those without one.
-fn multiple(side: &mut Measured<Compacting>, time: Duration) -> Result<f64> {
-    let begun = Instant::now();
-    let without = side.load.produce_until(|| begun.elapsed() >= time)?;
-    let log = side.load.fill()?;
-    side.servers
-        .iter()
-        .try_for_each(|side| settle(side.pid()))?;
-    side.load.allow(&log)?;
-    // The cleaner has begun then.
-    std::thread::sleep(BACKOFF);
-    let begun = Instant::now();
-    let during = side
-        .load
-        .produce_until(|| log.is_compacted() || begun.elapsed() >= LOAD_TIMEOUT)?;
-    ensure!(log.is_compacted(), "{} is not compacted", log.topic);
-    Ok(during.percentile(0.99) / without.percentile(0.99))
-}
-
 /// A broker that gets logs to compact, one after the other.
 #[derive(Debug)]
 struct Compacting {
     addr: SocketAddr,
     logs: PathBuf,
-    /// to a topic that stays as it is
-    elsewhere: KafkaLoad,
     filled: usize,
-    _zookeeper: Side,
 }
 
 /// A log that has not been compacted yet.
@@ -132,21 +101,7 @@ struct Dirty {
 }
 
 impl Compacting {
-    fn start(plan: &Plan, java: Option<String>, dir: &Path) -> Result<Measured<Self>> {
-        let (files, zookeeper) = Installation::alone(plan, java, dir, LINES)?;
-        let broker = files.start()?;
-        let load = Self {
-            addr: broker.addr,
-            logs: files.logs(),
-            elsewhere: KafkaLoad::prepare(broker.addr, "load")?,
-            filled: 0,
-            _zookeeper: zookeeper,
-        };
-        let servers = vec![broker];
-        Ok(Measured { servers, load })
-    }
-
-    /// A new topic. All of them have the same records, on both sides.
+    /// A new topic. All of them have the same records, on each broker.
     fn fill(&mut self) -> Result<Dirty> {
         self.filled += 1;
         let topic = format!("filled-{}", self.filled);
@@ -159,6 +114,12 @@ impl Compacting {
         ];
         load.create(&kafka_load::topic(&topic, 1, 1, &configs))?;
         load.await_in_sync(1)?;
+        // An append without a key could not be compacted.
+        crate::measure::wait_for("the first append", || {
+            Ok(load
+                .append_to(&topic, [(0, batch(&mut Rng::new(1))?)])
+                .is_ok())
+        })?;
         let mut keys = Rng::new(1);
         for _ in 0..BATCHES / BATCHES_PER_SEND {
             let frames = (0..BATCHES_PER_SEND).map(|_| load.produce_frame(batch(&mut keys)?));
@@ -184,20 +145,8 @@ impl Compacting {
         })
     }
 
-    /// Produces elsewhere, in short rounds between which it looks whether that is enough.
-    fn produce_until(&mut self, is_enough: impl Fn() -> bool) -> Result<Round> {
-        let mut all = Round::default();
-        while all.latencies.is_empty() || !is_enough() {
-            let short = Until::Time(Duration::from_millis(50));
-            let round = self.elsewhere.produce(1_000, 16, short)?;
-            all.latencies.extend(round.latencies);
-        }
-        all.latencies.sort_unstable();
-        Ok(all)
-    }
-
     /// From now on the log may be compacted.
-    fn allow(&mut self, log: &Dirty) -> Result<()> {
+    fn allow(&self, log: &Dirty) -> Result<()> {
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterConfigsResource {
                 resource_type: 2,
@@ -212,7 +161,7 @@ impl Compacting {
             }],
             ..IncrementalAlterConfigsRequest::default()
         };
-        let answer = self.elsewhere.call(1, &request)?;
+        let answer = KafkaLoad::connect(self.addr, &log.topic, 1)?.call(1, &request)?;
         let code = answer.responses.first().map(|r| r.error_code);
         ensure!(code == Some(ErrorCode::NONE), "no compaction: {code:?}");
         Ok(())

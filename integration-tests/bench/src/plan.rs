@@ -1,0 +1,76 @@
+//! What a run measures.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::ValueEnum;
+
+use crate::program::Program;
+use crate::summary;
+
+/// The loads of one subject.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Group {
+    Zookeeper,
+    Ensemble,
+    Kafka,
+    Logs,
+    Brokers,
+    Steady,
+    Security,
+    Disk,
+}
+
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// folder of our programs
+    pub binaries: PathBuf,
+    /// folder of another build of ours
+    pub baseline: Option<PathBuf>,
+    pub rounds: usize,
+    /// of a round
+    pub time: Duration,
+    /// none: the loads of the manual
+    pub groups: Vec<Group>,
+    /// parts of the names of the loads to run; all when empty
+    pub only: Vec<String>,
+    /// whether Apache's servers are left out
+    pub ours_only: bool,
+}
+
+impl Plan {
+    pub(crate) fn wants(&self, group: Group, load: &str) -> bool {
+        let is_named = self.only.iter().any(|part| load.contains(part));
+        match (self.groups.is_empty(), self.only.is_empty()) {
+            (true, true) => summary::has_load(load),
+            (true, false) => is_named,
+            (false, is_whole) => self.groups.contains(&group) && (is_whole || is_named),
+        }
+    }
+
+    pub(crate) fn wants_any(
+        &self,
+        group: Group,
+        loads: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> bool {
+        let mut loads = loads.into_iter();
+        loads.any(|load| self.wants(group, load.as_ref()))
+    }
+
+    /// Those of `possible` that take part.
+    pub(crate) fn programs(&self, possible: &[Program]) -> Vec<Program> {
+        let takes_part = |program: &Program| match program {
+            Program::Apache | Program::Kraft => !self.ours_only,
+            Program::Baseline => self.baseline.is_some(),
+            Program::Ours | Program::Bare => true,
+        };
+        possible.iter().copied().filter(takes_part).collect()
+    }
+
+    /// The folder of a build of ours.
+    pub(crate) fn binaries_of(&self, program: Program) -> &Path {
+        let baseline = self.baseline.as_ref();
+        let baseline = baseline.filter(|_| program == Program::Baseline);
+        baseline.unwrap_or(&self.binaries)
+    }
+}

@@ -1,0 +1,88 @@
+//! The rows that the manual shows, and the goals. Their loads are those of a run without options.
+
+use crate::kafka::{self, cleaning, transactions};
+use crate::program::Program;
+use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, P999, RESIDENT};
+use crate::{steady, zookeeper};
+
+pub(crate) struct Headline {
+    pub(crate) load: &'static str,
+    pub(crate) metric: &'static str,
+    pub(crate) label: &'static str,
+    pub(crate) unit: &'static str,
+}
+
+const fn headline(
+    load: &'static str,
+    metric: &'static str,
+    label: &'static str,
+    unit: &'static str,
+) -> Headline {
+    Headline {
+        load,
+        metric,
+        label,
+        unit,
+    }
+}
+
+#[rustfmt::skip]
+pub(crate) const HEADLINES: [Headline; 13] = [
+    headline(zookeeper::START, RESIDENT, "ZooKeeper, idle: memory", "MiB"),
+    headline(zookeeper::GETS, CPU_PER_REQUEST, "ZooKeeper, reads, 64 in flight: CPU time of each", "us"),
+    headline(zookeeper::SETS, CPU_PER_REQUEST, "ZooKeeper, writes, 64 in flight: CPU time of each", "us"),
+    headline(kafka::START, FIRST_ANSWER, "broker: start to the first answer", "s"),
+    headline(kafka::START, RESIDENT, "broker, idle: memory", "MiB"),
+    headline(kafka::SMALL, CPU_PER_REQUEST, "produce 1 KB, 16 in flight: CPU time of each", "us"),
+    headline(kafka::LARGE, CPU_PER_GB, "produce 64 KB: CPU time of a GB", "s"),
+    headline(kafka::LARGE, P99, "produce 64 KB at full speed: p99", "ms"),
+    headline(kafka::FETCH, CPU_PER_GB, "fetch 1 MB: CPU time of a GB", "s"),
+    headline(transactions::LOAD, transactions::CPU, "transaction of 100 records: CPU time", "us"),
+    headline(cleaning::LOAD, CPU_PER_GB, "compaction: CPU time of a GB", "s"),
+    headline(steady::RATE, CPU_PER_REQUEST, "three brokers, 5,000 records/s: CPU time of a request", "us"),
+    headline(steady::LONE, P50, "three brokers, one produce at a time: median", "ms"),
+];
+
+/// An upper limit for a figure of ours.
+pub(crate) struct Goal {
+    pub(crate) load: &'static str,
+    pub(crate) metric: &'static str,
+    /// The limit is a multiple of this program's figure, or else absolute.
+    pub(crate) next_to: Option<Program>,
+    pub(crate) limit: f64,
+}
+
+const fn goal(
+    load: &'static str,
+    metric: &'static str,
+    next_to: Option<Program>,
+    limit: f64,
+) -> Goal {
+    Goal {
+        load,
+        metric,
+        next_to,
+        limit,
+    }
+}
+
+const APACHE: Option<Program> = Some(Program::Apache);
+const BARE: Option<Program> = Some(Program::Bare);
+
+pub(crate) const GOALS: [Goal; 11] = [
+    goal(kafka::SMALL, CPU_PER_REQUEST, APACHE, 0.15),
+    goal(kafka::SMALL, P999, Some(Program::Baseline), 1.0),
+    goal(kafka::LARGE, CPU_PER_GB, APACHE, 0.3),
+    goal(kafka::LARGE, P99, APACHE, 1.0),
+    goal(kafka::FETCH, CPU_PER_GB, APACHE, 0.5),
+    goal(steady::RATE, CPU_PER_REQUEST, BARE, 1.5),
+    goal(steady::LONE, steady::SYSTEM_CALLS, None, 22.0),
+    goal(steady::LONE, P50, BARE, 1.5),
+    goal(cleaning::LOAD, CPU_PER_GB, APACHE, 0.33),
+    goal(transactions::LOAD, transactions::CPU, APACHE, 0.17),
+    goal(steady::DELETED, steady::MEMORY_KEPT, None, 1.5),
+];
+
+pub(crate) fn has_load(load: &str) -> bool {
+    HEADLINES.iter().any(|row| row.load == load) || GOALS.iter().any(|goal| goal.load == load)
+}

@@ -33,7 +33,7 @@ const LINES: &str = "offsets.topic.replication.factor=1\n\
     transaction.state.log.min.isr=1\n\
     log.retention.check.interval.ms=1000";
 
-/// What `kafka-server-start.sh` and `kafka-run-class.sh` give the JVM.
+/// The JVM's options in `kafka-server-start.sh` and `kafka-run-class.sh`.
 const JAVA_OPTIONS: [&str; 10] = [
     "-Xmx1G",
     "-Xms1G",

@@ -18,9 +18,9 @@ use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, Report};
 use crate::side::add_starts;
 
 pub(crate) const START: &str = "broker, start";
-pub(crate) const SMALL: &str = "produce 1 KB, 16 in flight";
+pub(crate) const SMALL_PRODUCE: &str = "produce 1 KB, 16 in flight";
 const LONE: &str = "produce 1 KB, 1 in flight";
-pub(crate) const LARGE: &str = "produce 64 KB, 4 in flight";
+pub(crate) const LARGE_PRODUCE: &str = "produce 64 KB, 4 in flight";
 pub(crate) const FETCH: &str = "fetch 1 MB, 2 in flight";
 
 const TOPIC: &str = "load";
@@ -29,8 +29,10 @@ const FILL_BATCHES: u64 = 1_000;
 
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Kafka, load);
-    if !plan.wants_any(Group::Kafka, [START, SMALL, LONE, LARGE, FETCH])
-        && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
+    if !plan.wants_any(
+        Group::Kafka,
+        [START, SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH],
+    ) && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
     {
         return Ok(());
     }
@@ -51,9 +53,9 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     })?;
     let per_request: (_, fn(&Round) -> f64) = (CPU_PER_REQUEST, Round::cpu_us_per_operation);
     for (name, size, window, (metric, cpu)) in [
-        (SMALL, 1_000, 16, per_request),
+        (SMALL_PRODUCE, 1_000, 16, per_request),
         (LONE, 1_000, 1, per_request),
-        (LARGE, 64_000, 4, (CPU_PER_GB, Round::cpu_s_per_gb)),
+        (LARGE_PRODUCE, 64_000, 4, (CPU_PER_GB, Round::cpu_s_per_gb)),
     ] {
         if wants(name) {
             let produce = |load: &mut KafkaLoad, until| load.produce(size, window, until);

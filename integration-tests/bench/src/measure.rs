@@ -50,7 +50,7 @@ impl<L> Measured<L> {
     }
 }
 
-/// What makes the rounds of a load comparable.
+/// Method that makes the rounds of a load comparable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// All programs run for the same time.

@@ -1,4 +1,4 @@
-//! What a run measures.
+//! Options of a run, and its choice of loads.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Plan {
         loads.any(|load| self.wants(group, load.as_ref()))
     }
 
-    /// Those of `possible` that take part.
+    /// Returns the programs of `possible` that take part.
     pub(crate) fn programs(&self, possible: &[Program]) -> Vec<Program> {
         let takes_part = |program: &Program| match program {
             Program::Apache | Program::Kraft => !self.ours_only,

@@ -27,7 +27,7 @@ pub struct Row {
     pub samples: Vec<Sample>,
 }
 
-/// What the rounds of one program come to.
+/// Summary of the rounds of one program.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Figure {
     Measured {
@@ -35,7 +35,7 @@ pub enum Figure {
         min: f64,
         max: f64,
     },
-    /// Such a round measures the length of a queue, so the program has no figure.
+    /// A late round measures the length of a queue, so the program has no figure.
     Behind {
         rounds: usize,
         of: usize,

@@ -33,9 +33,9 @@ pub(crate) const HEADLINES: [Headline; 13] = [
     headline(zookeeper::SETS, CPU_PER_REQUEST, "ZooKeeper, writes, 64 in flight: CPU time of each", "us"),
     headline(kafka::START, FIRST_ANSWER, "broker: start to the first answer", "s"),
     headline(kafka::START, RESIDENT, "broker, idle: memory", "MiB"),
-    headline(kafka::SMALL, CPU_PER_REQUEST, "produce 1 KB, 16 in flight: CPU time of each", "us"),
-    headline(kafka::LARGE, CPU_PER_GB, "produce 64 KB: CPU time of a GB", "s"),
-    headline(kafka::LARGE, P99, "produce 64 KB at full speed: p99", "ms"),
+    headline(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, "produce 1 KB, 16 in flight: CPU time of each", "us"),
+    headline(kafka::LARGE_PRODUCE, CPU_PER_GB, "produce 64 KB: CPU time of a GB", "s"),
+    headline(kafka::LARGE_PRODUCE, P99, "produce 64 KB at full speed: p99", "ms"),
     headline(kafka::FETCH, CPU_PER_GB, "fetch 1 MB: CPU time of a GB", "s"),
     headline(transactions::LOAD, transactions::CPU, "transaction of 100 records: CPU time", "us"),
     headline(cleaning::LOAD, CPU_PER_GB, "compaction: CPU time of a GB", "s"),
@@ -70,10 +70,10 @@ const APACHE: Option<Program> = Some(Program::Apache);
 const BARE: Option<Program> = Some(Program::Bare);
 
 pub(crate) const GOALS: [Goal; 11] = [
-    goal(kafka::SMALL, CPU_PER_REQUEST, APACHE, 0.15),
-    goal(kafka::SMALL, P999, Some(Program::Baseline), 1.0),
-    goal(kafka::LARGE, CPU_PER_GB, APACHE, 0.3),
-    goal(kafka::LARGE, P99, APACHE, 1.0),
+    goal(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, APACHE, 0.15),
+    goal(kafka::SMALL_PRODUCE, P999, Some(Program::Baseline), 1.0),
+    goal(kafka::LARGE_PRODUCE, CPU_PER_GB, APACHE, 0.3),
+    goal(kafka::LARGE_PRODUCE, P99, APACHE, 1.0),
     goal(kafka::FETCH, CPU_PER_GB, APACHE, 0.5),
     goal(steady::RATE, CPU_PER_REQUEST, BARE, 1.5),
     goal(steady::LONE, steady::SYSTEM_CALLS, None, 22.0),

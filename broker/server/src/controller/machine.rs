@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, ControllerEpoch, PartitionEpoch};
-use broker_common::names::TopicPartition;
+use broker_common::names::{TopicPartition, is_internal};
 use broker_common::zk::json::IsrBefore;
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::{Str, Uuid};
@@ -134,7 +134,8 @@ impl Controller {
             Event::Written(writes) => {
                 let mut has_new_partition = false;
                 for (write, outcome) in writes {
-                    has_new_partition |= matches!(write, Write::CreateState(..));
+                    has_new_partition |=
+                        matches!(&write, Write::CreateState(tp, _) if is_internal(&tp.topic));
                     self.on_write_result(write, outcome, out);
                 }
                 // a broker may have joined after the replicas of an internal topic were chosen

@@ -40,7 +40,7 @@ pub(crate) fn draw(report: &Report) -> String {
     format!(
         r##"<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y}" viewBox="0 0 {WIDTH} {y}" font-family="sans-serif" font-size="12">
 <rect width="{WIDTH}" height="{y}" fill="#fff"/>
-<text x="10" y="23" font-weight="bold">Next to warm JVMs. Shorter is better.</text>
+<text x="10" y="23" font-weight="bold">Shorter is better. JVMs are warm for each load.</text>
 {body}</svg>
 "##
     )

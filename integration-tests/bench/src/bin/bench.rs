@@ -47,6 +47,7 @@ fn seconds(text: &str) -> Result<Duration> {
 
 fn main() -> Result<()> {
     let args = Args::parse();
+    ensure!(args.rounds > 0, "--rounds must be at least 1");
     let parent = args.dir.unwrap_or_else(std::env::temp_dir);
     // Of its own: the data of an earlier run would be served again.
     let dir = std::fs::create_dir_all(&parent)

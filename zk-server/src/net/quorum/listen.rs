@@ -84,24 +84,21 @@ const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// Binds every address of this server; tries again as long as one cannot be bound.
 async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
     let began = Instant::now();
-    let mut given_up = false;
+    let (mut given_up, mut is_passing) = (false, None);
     let mut pause = Duration::from_millis(2);
     loop {
         let unbound = match timeout(BIND_TIMEOUT, try_bind(net, port)).await {
             Ok(Ok(listeners)) => return listeners,
             Ok(Err(unbound)) => unbound,
-            Err(_) => Unbound {
-                why: "the name service has no answer yet for the name of this server".to_owned(),
-                passing: false,
-            },
+            Err(_) => {
+                Unbound::because("the name service has no answer yet for the name of this server")
+            }
         };
-        let quiet = if unbound.passing {
-            BIND_TIMEOUT
-        } else {
-            REPORT_AFTER
-        };
-        if began.elapsed() > quiet {
-            log_unbound(net, port, &unbound.why);
+        let waited = began.elapsed();
+        let is_lasting =
+            waited > REPORT_AFTER && !*is_passing.get_or_insert_with(|| unbound.is_passing());
+        if is_lasting || waited > BIND_TIMEOUT {
+            log_unbound(net, port, &unbound);
         }
         if port == Port::Quorum && !given_up && began.elapsed() > BIND_TIMEOUT {
             given_up = true;
@@ -124,7 +121,7 @@ pub(super) async fn wait_until_bindable(net: Weak<QuorumNet>) {
         }
         match bound {
             Ok(_) => return net.report_can_lead(),
-            Err(unbound) if net.is_voter() => log_unbound(&net, Port::Quorum, &unbound.why),
+            Err(unbound) if net.is_voter() => log_unbound(&net, Port::Quorum, &unbound),
             Err(_) => {}
         }
     }
@@ -143,8 +140,9 @@ pub(super) fn may_log_unbound(net: &QuorumNet) -> bool {
     due
 }
 
-fn log_unbound(net: &QuorumNet, port: Port, why: &str) {
+fn log_unbound(net: &QuorumNet, port: Port, unbound: &Unbound) {
     if may_log_unbound(net) {
+        let why = unbound.why();
         match port {
             Port::Quorum => tracing::error!(
                 "Couldn't bind to the quorum port, so that this server can't lead: {why}"
@@ -156,19 +154,35 @@ fn log_unbound(net: &QuorumNet, port: Port, why: &str) {
     }
 }
 
-/// Why a port could not be bound.
+/// Why a port could not be bound. The search for a port's holder reads all sockets and processes of the machine, which takes
+/// longer on a busy one than followers wait. So it runs only on demand.
 pub(super) struct Unbound {
-    pub(super) why: String,
-    /// No listener holds the port, only an outgoing connection, and most of those end soon.
-    pub(super) passing: bool,
+    explain: Box<dyn Fn() -> String + Send + Sync>,
+    port_in_use: Option<u16>,
+}
+
+impl Unbound {
+    fn because(why: &'static str) -> Self {
+        Self {
+            explain: Box::new(|| why.to_owned()),
+            port_in_use: None,
+        }
+    }
+
+    pub(super) fn why(&self) -> String {
+        (self.explain)()
+    }
+
+    /// Whether no listener holds the port, only an outgoing connection. Most of those end soon.
+    pub(super) fn is_passing(&self) -> bool {
+        let is_listened = proto_runtime::net::port_holder::is_listened;
+        self.port_in_use.is_some_and(|port| !is_listened(port))
+    }
 }
 
 pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpListener>, Unbound> {
     let Some(server) = net.server(net.settings.me) else {
-        return Err(Unbound {
-            why: "this server is not in the configuration".to_owned(),
-            passing: false,
-        });
+        return Err(Unbound::because("this server is not in the configuration"));
     };
     let mut listeners = Vec::new();
     for (host, port) in net.addresses(&server, which) {
@@ -184,9 +198,10 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
                 Port::Observers => ("observer", "observerMasterPort".to_owned()),
             };
             Unbound {
-                why: bind::explain_bind_error(what, &host, port, &line, &error),
-                passing: error.kind() == ErrorKind::AddrInUse
-                    && !proto_runtime::net::port_holder::is_listened(port),
+                port_in_use: (error.kind() == ErrorKind::AddrInUse).then_some(port),
+                explain: Box::new(move || {
+                    bind::explain_bind_error(what, &host, port, &line, &error)
+                }),
             }
         })?);
     }

@@ -236,11 +236,12 @@ impl QuorumNet {
     /// be bound this server is no candidate in elections.
     pub async fn bind_failure(self: &Arc<Self>) -> Option<String> {
         let unbound = listen::try_bind(self, Port::Quorum).await.err()?;
-        if !unbound.passing && self.is_voter() {
+        let why = unbound.why();
+        if !unbound.is_passing() && self.is_voter() {
             listen::may_log_unbound(self);
-            self.report_cannot_lead(&unbound.why);
+            self.report_cannot_lead(&why);
         }
-        Some(unbound.why)
+        Some(why)
     }
 
     fn report_cannot_lead(self: &Arc<Self>, reason: &str) {

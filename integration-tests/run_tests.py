@@ -160,7 +160,7 @@ def finish(job, options):
 
 def run(jobs, options):
     cores = len(os.sched_getaffinity(0))
-    max_jobs = options.jobs or 4 * cores
+    max_jobs = options.jobs or 6 * cores
     waiting, running, idle = list(jobs), [], IdleCores()
     try:
         while waiting or running:

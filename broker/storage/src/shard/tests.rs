@@ -384,15 +384,16 @@ fn cancelled_deletion_completes_when_it_is_repeated() {
     let manager = start(dir.path());
     run(async {
         lead(&manager, 0).await;
-        assert!(
-            polled(std::pin::pin!(manager.delete(tp(0))))
-                .await
-                .is_pending()
-        );
+        // the shard waits, so that it cannot answer before the deletion is cancelled
+        let (release, held) = std::sync::mpsc::channel::<()>();
+        let hold = manager.shards().run_on(tp(0), move |_| Ok(held.recv()));
+        assert!(polled(std::pin::pin!(hold)).await.is_pending());
+        let deletion = polled(std::pin::pin!(manager.delete(tp(0)))).await;
+        assert!(deletion.is_pending());
+        drop(release);
         let asked = manager.shards().run_on(tp(0), |_| Ok(())).await.unwrap();
         assert!(matches!(asked, Err(LogError::NotHere { .. })));
-        // a quick shard has answered the first one, which then continued by itself
-        let _who_did_it = manager.delete(tp(0)).await.unwrap().unwrap();
+        assert!(manager.delete(tp(0)).await.unwrap().unwrap());
         assert!(!dir.path().join("t-0").exists());
         assert!(!manager.delete(tp(0)).await.unwrap().unwrap());
     });

@@ -152,7 +152,8 @@ fn an_empty_bucket_makes_refusals_likelier() {
             chances.push(tested.figure("connection_drop_probability"));
             chances.last() == Some(&1.0)
         });
-        // Two within a millisecond count once.
+        // Two within a millisecond count once, the first session and the first refusal too.
+        chances.retain(|chance| *chance > 0.0);
         chances.dedup();
         chances
     };

@@ -48,7 +48,7 @@ impl CostMeter {
         ]
     }
 
-    /// Asserts that `request`, sent one at a time, costs the servers `pids` no more than `budget`.
+    /// Asserts that `request`, sent one at a time, costs the servers `pids` at most `budget`.
     #[track_caller]
     #[allow(clippy::print_stdout, reason = "the test's log has the counts")]
     pub fn check(&self, what: &str, pids: &[u32], budget: Budget, mut request: impl FnMut()) {

@@ -18,6 +18,7 @@ _kafka-reassign-partitions.sh() {
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
 '*--command-config=[Property file for the connection]:FILE:_files' \
 '*--zookeeper=[ZooKeeper servers to connect to, as in Kafka up to 2.8\: host\:port\[/chroot\], separated by commas]:SERVERS:' \
+'*--drain=[Plan the moves of all replicas off these brokers, separated by commas]:IDS:' \
 '*--reassignment-json-file=[File with partitions, their new replicas, and optional log directories\: {"partitions"\:\[{"topic"\:"foo","partition"\:1,"replicas"\:\[1,2\],"log_dirs"\:\["any","/data/2"\]}\],"version"\:1}]:FILE:_files' \
 '*--topics-to-move-json-file=[File with topics for --generate\: {"topics"\:\[{"topic"\:"foo"},{"topic"\:"foo1"}\],"version"\:1}]:FILE:_files' \
 '*--broker-list=[Ids of the brokers for --generate, separated by commas]:IDS:' \
@@ -25,7 +26,8 @@ _kafka-reassign-partitions.sh() {
 '*--replica-alter-log-dirs-throttle=[Bytes per second for moves between the log directories of a broker]:RATE:' \
 '*--timeout=[Time to wait until moves between log directories begin]:MS:' \
 '*--generate[Propose an assignment for the partitions of some topics, and change nothing]' \
-'*--execute[Begin the reassignment of --reassignment-json-file]' \
+'*--balance[Plan the fewest moves that even out replicas and preferred leaders over the brokers]' \
+'*--execute[Carry out the plan of --balance or --drain and wait for its end, or begin the reassignment of --reassignment-json-file]' \
 '*--verify[Print the progress of --reassignment-json-file, and remove its throttles once it is complete]' \
 '*--cancel[Stop a reassignment. The partitions return to their previous replicas]' \
 '*--list[List the active reassignments]' \

@@ -23,7 +23,7 @@ _kafka__topics.sh() {
 
     case "${cmd}" in
         kafka__topics.sh)
-            opts="--bootstrap-server --command-config --zookeeper --list --create --delete --alter --describe --topic --topic-id --config --delete-config --partitions --replication-factor --replica-assignment --under-replicated-partitions --unavailable-partitions --under-min-isr-partitions --at-min-isr-partitions --topics-with-overrides --if-exists --if-not-exists --disable-rack-aware --exclude-internal --partition-size-limit-per-response --force --help --version"
+            opts="--bootstrap-server --command-config --zookeeper --list --create --delete --alter --describe --topic --topic-id --config --delete-config --partitions --replication-factor --throttle --replica-assignment --under-replicated-partitions --unavailable-partitions --under-min-isr-partitions --at-min-isr-partitions --topics-with-overrides --if-exists --if-not-exists --disable-rack-aware --exclude-internal --partition-size-limit-per-response --force --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -94,6 +94,13 @@ _kafka__topics.sh() {
                     return 0
                     ;;
                 --replication-factor)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --throttle)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

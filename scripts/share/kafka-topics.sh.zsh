@@ -23,13 +23,14 @@ _kafka-topics.sh() {
 '*--config=[Key to set for the topic. May be repeated]:KEY=VALUE:' \
 '*--delete-config=[With --zookeeper, key to reset to its default]:KEY:' \
 '*--partitions=[Number of partitions]:COUNT:' \
-'*--replication-factor=[Number of replicas of each partition]:COUNT:' \
+'*--replication-factor=[Number of replicas of each partition. With --alter, add or remove replicas and wait for the end]:COUNT:' \
+'*--throttle=[With --alter --replication-factor, bytes per second that each broker copies]:RATE:' \
 '*--replica-assignment=[Broker ids of each partition, such as 1\:2,1\:3,2\:3]:ASSIGNMENT:' \
 '*--partition-size-limit-per-response=[Accepted for Apache'\''s scripts, and has no effect]:COUNT:' \
 '*--list[List all topics]' \
 '*--create[Create a topic]' \
 '*--delete[Delete topics]' \
-'*--alter[Change the number of partitions or the configuration]' \
+'*--alter[Change the number of partitions, the replication factor or the configuration]' \
 '*--describe[Describe topics]' \
 '*--under-replicated-partitions[Describe only partitions with replicas out of sync]' \
 '*--unavailable-partitions[Describe only partitions without a live leader]' \

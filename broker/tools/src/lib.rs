@@ -102,7 +102,7 @@ static TOOLS: &[Tool] = &[
     },
     Tool {
         script: "kafka-reassign-partitions.sh",
-        summary: "Move replicas between brokers or log directories",
+        summary: "Balance or drain brokers, and move replicas between brokers or log directories",
         classes: &[
             "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
             "kafka.admin.ReassignPartitionsCommand",

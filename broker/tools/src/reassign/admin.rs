@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::assign::Candidate;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
-use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use proto_client::kafka_client;
+use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::{self, CallError};
 
 use super::plan::{Replicas, plural_suffix};
 use super::{Changes, Cluster, End, Entity};
@@ -19,7 +19,35 @@ use crate::errors::{self, Failure};
 use crate::shared::options::AdminClient;
 
 /// Milliseconds that a broker may take for a change.
-const TIMEOUT_MS: i32 = 60_000;
+pub(super) const TIMEOUT_MS: i32 = 60_000;
+
+/// A request without an answer, or the error code and the message of its answer.
+pub(super) enum RequestError {
+    Call(CallError),
+    Code(ErrorCode, Option<Str>),
+}
+
+impl From<CallError> for RequestError {
+    fn from(error: CallError) -> Self {
+        Self::Call(error)
+    }
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::Call(error) => error.into(),
+            RequestError::Code(code, why) => Self::from_code(code, why.as_ref()),
+        }
+    }
+}
+
+pub(super) fn check_code(code: ErrorCode, why: Option<Str>) -> Result<(), RequestError> {
+    match code {
+        ErrorCode::NONE => Ok(()),
+        code => Err(RequestError::Code(code, why)),
+    }
+}
 
 pub(super) struct Admin {
     pub(super) cluster: kafka_client::Cluster,
@@ -31,11 +59,22 @@ impl Admin {
         Ok(Self { cluster })
     }
 
-    /// Sends the reassignments, and returns the error of each refused partition.
+    /// Sends the reassignments, and returns a line for each refused partition.
     async fn alter(
         &mut self,
         partitions: impl Iterator<Item = (&TopicPartition, Option<Vec<i32>>)>,
     ) -> Result<Vec<String>, Failure> {
+        let refused = self.send_reassignments(partitions).await?.into_iter();
+        let lines =
+            refused.map(|(tp, code, why)| format!("{tp}: {}", errors::message(code, why.as_ref())));
+        Ok(lines.collect())
+    }
+
+    /// Sends the reassignments, and returns the error of each refused partition.
+    pub(super) async fn send_reassignments(
+        &mut self,
+        partitions: impl Iterator<Item = (&TopicPartition, Option<Vec<i32>>)>,
+    ) -> Result<Vec<(TopicPartition, ErrorCode, Option<Str>)>, RequestError> {
         let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
         for (tp, replicas) in partitions {
             let partition = ReassignablePartition {
@@ -62,24 +101,46 @@ impl Admin {
             .cluster
             .call_controller(&request, |r| moved(r.error_code));
         let response = called.await?;
-        if response.error_code != ErrorCode::NONE {
-            return Err(Failure::from_code(
-                response.error_code,
-                response.error_message.as_ref(),
-            ));
-        }
+        check_code(response.error_code, response.error_message)?;
         let mut refused = Vec::new();
         for topic in &response.responses {
             let failed = topic.partitions.iter();
             for partition in failed.filter(|p| p.error_code != ErrorCode::NONE) {
                 let tp = TopicPartition::new(&topic.name, partition.partition_index);
-                let why = errors::message(partition.error_code, partition.error_message.as_ref());
-                refused.push((tp, why));
+                refused.push((tp, partition.error_code, partition.error_message.clone()));
             }
         }
-        refused.sort();
-        let lines = refused.into_iter().map(|(tp, why)| format!("{tp}: {why}"));
-        Ok(lines.collect())
+        refused.sort_by(|a, b| a.0.cmp(&b.0));
+        Ok(refused)
+    }
+
+    pub(super) async fn list_reassignments(
+        &mut self,
+    ) -> Result<BTreeMap<TopicPartition, Assignment>, RequestError> {
+        let request = ListPartitionReassignmentsRequest {
+            timeout_ms: TIMEOUT_MS,
+            topics: None,
+            ..ListPartitionReassignmentsRequest::default()
+        };
+        let moved = |code| code == ErrorCode::NOT_CONTROLLER;
+        let called = self
+            .cluster
+            .call_controller(&request, |r| moved(r.error_code));
+        let response = called.await?;
+        check_code(response.error_code, response.error_message)?;
+        let mut under_way = BTreeMap::new();
+        for topic in response.topics {
+            for partition in topic.partitions {
+                let tp = TopicPartition::new(&topic.name, partition.partition_index);
+                let assignment = Assignment {
+                    replicas: partition.replicas,
+                    adding: partition.adding_replicas,
+                    removing: partition.removing_replicas,
+                };
+                under_way.insert(tp, assignment);
+            }
+        }
+        Ok(under_way)
     }
 
     pub(super) async fn cancel(
@@ -128,35 +189,7 @@ impl Cluster for Admin {
     }
 
     async fn under_way(&mut self) -> Result<BTreeMap<TopicPartition, Assignment>, Failure> {
-        let request = ListPartitionReassignmentsRequest {
-            timeout_ms: TIMEOUT_MS,
-            topics: None,
-            ..ListPartitionReassignmentsRequest::default()
-        };
-        let moved = |code| code == ErrorCode::NOT_CONTROLLER;
-        let called = self
-            .cluster
-            .call_controller(&request, |r| moved(r.error_code));
-        let response = called.await?;
-        if response.error_code != ErrorCode::NONE {
-            return Err(Failure::from_code(
-                response.error_code,
-                response.error_message.as_ref(),
-            ));
-        }
-        let mut under_way = BTreeMap::new();
-        for topic in response.topics {
-            for partition in topic.partitions {
-                let tp = TopicPartition::new(&topic.name, partition.partition_index);
-                let assignment = Assignment {
-                    replicas: partition.replicas,
-                    adding: partition.adding_replicas,
-                    removing: partition.removing_replicas,
-                };
-                under_way.insert(tp, assignment);
-            }
-        }
-        Ok(under_way)
+        Ok(self.list_reassignments().await?)
     }
 
     async fn begin(&mut self, proposed: &Replicas) -> Result<(), End> {

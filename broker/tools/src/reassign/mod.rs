@@ -8,7 +8,9 @@
 mod admin;
 mod dirs;
 pub(super) mod options;
+pub(super) mod placement;
 mod plan;
+pub(super) mod planner;
 mod zookeeper;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +23,9 @@ use broker_common::zk::json::Assignment;
 use self::admin::Admin;
 use self::dirs::Dirs;
 use self::options::{Action, Options};
+use self::placement::{Placement, place};
 use self::plan::{Replicas, join_commas, plural_suffix};
+use self::planner::Goal;
 use self::zookeeper::ZooKeeper;
 use crate::errors::Failure;
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
@@ -117,6 +121,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
         let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
         let mut admin = Admin::connect(client).await?;
         return match action {
+            Action::Place => Ok(place(admin.cluster, placement(options)?).await?),
             Action::Cancel => cancel(&mut admin, options).await,
             Action::List => list(&mut admin).await,
             Action::Verify => {
@@ -160,6 +165,29 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
     };
     zookeeper.close().await;
     done
+}
+
+fn placement(options: &Options) -> Result<Placement, Failure> {
+    let goal = match options
+        .drain
+        .as_deref()
+        .map(plan::parse_brokers)
+        .transpose()?
+    {
+        None => Goal::Balance,
+        Some(ids) if ids.is_empty() || ids.iter().any(|id| *id < 0) => {
+            return Err(Failure::new(
+                "--drain needs the ids of brokers, such as 3 or 3,4",
+            ));
+        }
+        Some(ids) => Goal::Drain(ids.into_iter().collect()),
+    };
+    Ok(Placement {
+        goal,
+        executes: options.execute,
+        throttle: options.throttle,
+        ignores_racks: options.disable_rack_aware,
+    })
 }
 
 /// ZooKeeper knows nothing of log directories.

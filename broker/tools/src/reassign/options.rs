@@ -12,7 +12,12 @@ options! {
         command_config: Option<String> = COMMAND_CONFIG,
         zookeeper: Option<String> = ZOOKEEPER.only_with(&["generate", "execute", "verify"]),
         generate: bool = flag("Propose an assignment for the partitions of some topics, and change nothing"),
-        execute: bool = flag("Begin the reassignment of --reassignment-json-file"),
+        balance: bool = flag("Plan the fewest moves that even out replicas and preferred leaders over the brokers"),
+        drain: Option<String> = takes_value("IDS", "Plan the moves of all replicas off these brokers, separated by commas"),
+        execute: bool = flag(
+            "Carry out the plan of --balance or --drain and wait for its end, or begin the reassignment of \
+             --reassignment-json-file",
+        ),
         verify: bool = flag("Print the progress of --reassignment-json-file, and remove its throttles once it is complete"),
         cancel: bool = flag("Stop a reassignment. The partitions return to their previous replicas"),
         list: bool = flag("List the active reassignments"),
@@ -28,8 +33,8 @@ options! {
         broker_list: Option<String> = takes_value("IDS", "Ids of the brokers for --generate, separated by commas")
             .needed_with(&["generate"]),
         disable_rack_aware: bool = flag("Assign replicas without regard to racks")
-            .only_with(&["generate"]),
-        throttle: Option<i64> = takes_value("RATE", "Bytes per second for moves between brokers").only_with(&["execute"]),
+            .only_with(&["generate", "balance", "drain"]),
+        throttle: Option<i64> = takes_value("RATE", "Bytes per second for moves between brokers").only_with(&["execute", "balance", "drain"]),
         replica_alter_log_dirs_throttle: Option<i64> = takes_value(
             "RATE",
             "Bytes per second for moves between the log directories of a broker",
@@ -51,18 +56,25 @@ pub(super) enum Action {
     Verify,
     Cancel,
     List,
+    /// `--balance` or `--drain`
+    Place,
 }
 
-const ACTIONS: [(&str, Action); 5] = [
-    ("generate", Action::Generate),
+/// `--execute` is first: it is no action of its own next to `--balance` or `--drain`.
+const ACTIONS: [(&str, Action); 7] = [
     ("execute", Action::Execute),
+    ("generate", Action::Generate),
+    ("balance", Action::Place),
+    ("drain", Action::Place),
     ("verify", Action::Verify),
     ("cancel", Action::Cancel),
     ("list", Action::List),
 ];
 
 /// Options that have no effect with --zookeeper alone.
-const BY_BROKERS: [&str; 5] = [
+const BY_BROKERS: [&str; 7] = [
+    "balance",
+    "drain",
     "replica-alter-log-dirs-throttle",
     "timeout",
     "additional",
@@ -79,9 +91,10 @@ impl Options {
 
     /// Returns the action, or the flags that are missing or contradict each other.
     pub(super) fn check(&self) -> Result<Action, String> {
-        let Some((name, action)) = self.action(&ACTIONS) else {
+        let places = self.balance || self.drain.is_some();
+        let Some((name, action)) = self.action(&ACTIONS[usize::from(places)..]) else {
             return Err(
-                "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list"
+                "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list, --balance, --drain"
                     .to_owned(),
             );
         };
@@ -132,6 +145,27 @@ mod tests {
             )),
             Err("Option \"[throttle]\" can't be used with action \"[verify]\"".into())
         );
+        for (flags, result) in [
+            ("--balance", Ok(Action::Place)),
+            ("--drain 3 --execute --throttle 5", Ok(Action::Place)),
+            (
+                "--balance --drain 3",
+                Err("Command must include exactly one action"),
+            ),
+            (
+                "--balance --verify",
+                Err("Command must include exactly one action"),
+            ),
+            (
+                "--balance --execute --reassignment-json-file f",
+                Err("Option \"[reassignment-json-file]\" can't be"),
+            ),
+        ] {
+            match (check(&format!("{brokers} {flags}")), result) {
+                (Err(text), Err(start)) => assert!(text.starts_with(start), "{text}"),
+                (found, _) => assert_eq!(found.ok(), result.ok(), "{flags}"),
+            }
+        }
         let old = "--zookeeper z:1 --execute --reassignment-json-file f";
         assert_eq!(check(old), Ok(Action::Execute));
         assert_eq!(

@@ -162,6 +162,12 @@ pub(super) struct Move {
     destinations: BTreeSet<i32>,
 }
 
+impl Move {
+    pub(super) fn has_copy(&self) -> bool {
+        !self.destinations.is_empty()
+    }
+}
+
 /// All that moves once `proposed` is begun.
 pub(super) fn planned_moves(
     under_way: &BTreeMap<TopicPartition, Assignment>,

@@ -24,6 +24,8 @@ use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
 use super::{ensure_found, select_topics};
 use crate::errors::Failure;
+use crate::reassign::placement::{Placement, place};
+use crate::reassign::planner::Goal;
 use crate::shared::options::AdminClient;
 
 /// Type of a topic in DescribeConfigs.
@@ -57,14 +59,7 @@ impl Bootstrap {
     }
 
     pub(super) async fn create(&mut self, options: &Options) -> Result<(), Failure> {
-        if options
-            .replication_factor
-            .is_some_and(|f| !(1..=i32::from(i16::MAX)).contains(&f))
-        {
-            let most = i16::MAX;
-            let text = format!("The replication factor must be between 1 and {most} inclusive");
-            return Err(Failure::new(text));
-        }
+        options.replication_factor.map(check_factor).transpose()?;
         if options.partitions.is_some_and(|p| p < 1) {
             return Err(Failure::new("The partitions must be greater than 0"));
         }
@@ -141,6 +136,27 @@ impl Bootstrap {
             Some(r) => Err(Failure::from_code(r.error_code, r.error_message.as_ref())),
             None => Ok(()),
         }
+    }
+
+    pub(super) async fn change_factor(
+        mut self,
+        options: &Options,
+        factor: i32,
+    ) -> Result<(), Failure> {
+        let factor = check_factor(factor)?;
+        let names = self.selected_topics(options).await?;
+        ensure_found(options, &names)?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        let topics = names.into_iter().collect();
+        let placement = Placement {
+            goal: Goal::Factor { topics, factor },
+            executes: true,
+            throttle: options.throttle,
+            ignores_racks: options.disable_rack_aware,
+        };
+        place(self.cluster, placement).await
     }
 
     async fn partition_counts(
@@ -361,6 +377,18 @@ impl Bootstrap {
 }
 
 type Reassignments = HashMap<(String, i32), (Vec<i32>, Vec<i32>)>;
+
+fn check_factor(factor: i32) -> Result<usize, Failure> {
+    let most = i16::MAX;
+    let valid = usize::try_from(factor)
+        .ok()
+        .filter(|_| (1..=i32::from(most)).contains(&factor));
+    valid.ok_or_else(|| {
+        Failure(format!(
+            "The replication factor must be between 1 and {most} inclusive"
+        ))
+    })
+}
 
 fn new_topic(name: Str, options: &Options) -> Result<CreatableTopic, Failure> {
     let assignment = options.assignment()?;

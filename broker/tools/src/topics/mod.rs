@@ -37,6 +37,11 @@ pub async fn run(args: Vec<String>) -> i32 {
         Ok(action) => action,
         Err(message) => {
             eprintln!("{message}");
+            if options.mixes_factor_with_other_changes() {
+                tracing::warn!(
+                    "Change the replication factor in a command of its own, with --bootstrap-server"
+                );
+            }
             return 1;
         }
     };
@@ -84,7 +89,10 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
             Ok(())
         }
         Action::Describe => topics.describe(options).await,
-        Action::Alter => topics.alter(options).await,
+        Action::Alter => match options.replication_factor {
+            Some(factor) => topics.change_factor(options, factor).await,
+            None => topics.alter(options).await,
+        },
         Action::Delete => topics.delete(options).await,
     }
 }

@@ -13,7 +13,7 @@ options! {
         list: bool = flag("List all topics"),
         create: bool = flag("Create a topic"),
         delete: bool = flag("Delete topics"),
-        alter: bool = flag("Change the number of partitions or the configuration"),
+        alter: bool = flag("Change the number of partitions, the replication factor or the configuration"),
         describe: bool = flag("Describe topics"),
         topic: Option<String> = takes_value(
             "TOPIC",
@@ -32,8 +32,12 @@ options! {
             .only_with(&["alter", "create"]),
         replication_factor: Option<i32> = takes_value(
             "COUNT",
-            "Number of replicas of each partition",
-        ).only_with(&["create"]),
+            "Number of replicas of each partition. With --alter, add or remove replicas and wait for the end",
+        ).only_with(&["alter", "create"]),
+        throttle: Option<i64> = takes_value(
+            "RATE",
+            "With --alter --replication-factor, bytes per second that each broker copies",
+        ).only_with(&["alter"]),
         replica_assignment: Option<String> = takes_value(
             "ASSIGNMENT",
             "Broker ids of each partition, such as 1:2,1:3,2:3",
@@ -141,7 +145,7 @@ impl Options {
                             .to_owned(),
                     );
                 }
-                if self.partitions.is_none() {
+                if self.partitions.is_none() && self.replication_factor.is_none() {
                     return missing("partitions");
                 }
             }
@@ -158,6 +162,12 @@ impl Options {
         };
         if let Some(unfit) = self.unfit_with(name) {
             return clash(&unfit, name);
+        }
+        if self.mixes_factor_with_other_changes() {
+            return clash("replication-factor", name);
+        }
+        if self.throttle.is_some() && self.replication_factor.is_none() {
+            return Err("Option \"[throttle]\" needs option \"[replication-factor]\"".to_owned());
         }
         if !self.delete_config.is_empty() && self.bootstrap_server.is_some() {
             return clash("delete-config", "bootstrap-server");
@@ -183,6 +193,14 @@ impl Options {
             [one, other, ..] if self.zookeeper.is_some() => clash(one, other),
             _ => Ok(()),
         }
+    }
+
+    /// A new replication factor needs the brokers, and a command that can be repeated.
+    pub(super) fn mixes_factor_with_other_changes(&self) -> bool {
+        let others = ["zookeeper", "partitions", "replica-assignment"];
+        self.alter
+            && self.replication_factor.is_some()
+            && others.iter().any(|name| self.is_given(name))
     }
 
     /// `--config` as pairs.
@@ -263,6 +281,9 @@ mod tests {
             "--create --bootstrap-server a:1",
             "--create --zookeeper a:1 --topic t",
             "--alter --bootstrap-server a:1 --topic t --config a=b",
+            "--alter --bootstrap-server a:1 --topic t --replication-factor 2 --partitions 3",
+            "--alter --bootstrap-server a:1 --topic t --partitions 3 --throttle 5",
+            "--alter --zookeeper a:1 --topic t --replication-factor 2",
             "--describe --bootstrap-server a:1 --partitions 3",
             "--create --bootstrap-server a:1 --topic t --replica-assignment 0 --partitions 1",
         ] {

@@ -90,6 +90,7 @@ rules! {
     Factor: Some("factor"), None;
     OffsetsTopic: Some("offsets"), None;
     OneCopy: Some("one-copy"), None;
+    EmptyBroker: Some("empty-broker"), Some("empty-broker");
     MinIsrAll: Some("min-all"), None;
     MinIsrOne: Some("min-one"), None;
     Leaderless: Some("leaderless"), Some("no-leader");

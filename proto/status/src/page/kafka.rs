@@ -210,6 +210,8 @@ impl Cluster {
             page.findings
                 .extend(broker_findings(*id, broker, &rated, servers));
         }
+        page.findings
+            .extend(super::placement::empty_broker_findings(self));
         let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
         let up = self.brokers.values().filter(is_up).count();
         let is_registered = |broker: &Broker| broker.state != BrokerState::Down;

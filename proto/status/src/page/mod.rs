@@ -8,6 +8,7 @@
 //! | `model` | facts and tables |
 //! | `html`, `json` | the two forms of a page |
 //! | `commands` | the commands of findings |
+//! | `placement` | the finding of a broker without replicas |
 //! | `shared` | one computation for all viewers |
 //! | [`ensemble`] | ZooKeeper's servers |
 //! | [`events`] | the history |
@@ -20,6 +21,7 @@ mod html;
 mod json;
 pub mod kafka;
 mod model;
+mod placement;
 mod query;
 mod shared;
 mod site;

@@ -25,6 +25,7 @@ pub(super) const CHECKS: &[Check] = &[
     topics::check_default_factor,
     topics::check_offsets_topic,
     topics::check_single_replica,
+    topics::check_empty_brokers,
     topics::check_min_isr_all,
     topics::check_min_isr_one,
     topics::check_leaderless,

@@ -4,7 +4,7 @@ use proto_status::doctor::facts::{Facts, Partition, Topic};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
-use super::topics::{ADD_REPLICAS, partition_names, unanswered_finding};
+use super::topics::{add_replicas_command, partition_names, unanswered_finding};
 
 /// Errors may end by waiting. Warnings are about partitions with too few replicas for any restart.
 pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
@@ -51,7 +51,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     let always = always.map(|names| {
         let sentence =
             format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");
-        Rule::Restart.warning(sentence, ADD_REPLICAS)
+        Rule::Restart.warning(sentence, add_replicas_command(facts, "TOPIC"))
     });
     now.into_iter().chain(always).collect()
 }

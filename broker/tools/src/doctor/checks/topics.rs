@@ -6,6 +6,7 @@ use broker_common::names::{OFFSETS_TOPIC, is_internal};
 use proto::escape::name_or;
 use proto_runtime::format::text::{format_count, format_first_names};
 use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
+use proto_status::findings::placement::{balance_command, find_empty_brokers};
 use proto_status::findings::rules::Health;
 use proto_status::findings::{Finding, Rule};
 
@@ -100,8 +101,41 @@ fn user_topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
     topics.filter(|topic| !is_internal(&topic.name))
 }
 
-pub(super) const ADD_REPLICAS: &str = "kafka-reassign-partitions.sh --execute with a plan of 3 replicas: see \"Move \
-partitions\" in docs/kafka.md";
+pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
+    let brokers = facts.kafka().map_or(0, |kafka| kafka.brokers.len());
+    let factor = if topic == OFFSETS_TOPIC {
+        brokers.min(REPLICATED_FROM)
+    } else {
+        REPLICATED_FROM
+    };
+    // The option is a regular expression, in which a period would match other topics.
+    let pattern = match name_or(topic, "TOPIC") {
+        name if name.contains('.') => format!("'{}'", name.replace('.', "[.]")),
+        name => name.to_owned(),
+    };
+    format!(
+        "kafka-topics.sh --bootstrap-server {} --alter --topic {pattern} --replication-factor {factor}",
+        facts.broker_address()
+    )
+}
+
+pub(super) fn check_empty_brokers(facts: &Facts) -> Vec<Finding> {
+    // Hidden topics may have replicas anywhere.
+    let sees_all =
+        |kafka: &&Kafka| !kafka.is_cluster_forbidden && kafka.forbidden_topics.is_empty();
+    let Some(kafka) = facts.kafka().filter(sees_all) else {
+        return Vec::new();
+    };
+    let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
+    let replicas = partitions.flat_map(|one| &one.replicas).copied();
+    let empty = find_empty_brokers(kafka.brokers.keys().copied(), replicas);
+    let findings = empty.into_iter().map(|id| {
+        let sentence =
+            format!("broker {id} has no replicas: stop it if it was drained, or give it its share");
+        Rule::EmptyBroker.warning(sentence, balance_command(facts.broker_address()))
+    });
+    findings.collect()
+}
 
 pub(super) fn check_offsets_topic(facts: &Facts) -> Vec<Finding> {
     let kafka = facts.kafka().filter(|kafka| kafka.brokers.len() > 1);
@@ -113,9 +147,7 @@ pub(super) fn check_offsets_topic(facts: &Facts) -> Vec<Finding> {
             let sentence = format!(
                 "{OFFSETS_TOPIC} has one replica: consumer groups stop when its broker does"
             );
-            let command = "set offsets.topic.replication.factor=3 on all brokers and restart one after the other: \
-                           the replicas are added then";
-            Rule::OffsetsTopic.error(sentence, command)
+            Rule::OffsetsTopic.error(sentence, add_replicas_command(facts, OFFSETS_TOPIC))
         })
         .collect()
 }
@@ -125,7 +157,7 @@ pub(super) fn check_single_replica(facts: &Facts) -> Vec<Finding> {
     alone
         .map(|topic| {
             let sentence = format!("{} has one replica: it is lost with that disk", topic.name);
-            Rule::OneCopy.warning(sentence, ADD_REPLICAS)
+            Rule::OneCopy.warning(sentence, add_replicas_command(facts, &topic.name))
         })
         .collect()
 }
@@ -157,7 +189,7 @@ pub(super) fn check_min_isr_all(facts: &Facts) -> Vec<Finding> {
             );
             // fewer than two in sync would leave acknowledged records on one disk
             match replication_factor(topic) {
-                2 => Rule::MinIsrAll.warning(sentence, ADD_REPLICAS),
+                2 => Rule::MinIsrAll.warning(sentence, add_replicas_command(facts, name)),
                 count => Rule::MinIsrAll.warning(sentence, set_min_isr_command(facts, topic, count - 1)),
             }
         })

@@ -222,6 +222,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "test has one replica",
     ),
+    (
+        "empty-broker",
+        |f| drop(kafka(f).brokers.insert(4, "pi4:9092".into())),
+        "broker 4 has no replicas",
+    ),
     ("min-all", |f| settings(f).min_in_sync = 3, "all 3 replicas"),
     ("min-one", |f| settings(f).min_in_sync = 1, "one disk alone"),
     (

@@ -1,0 +1,324 @@
+//! Requests with which a placement reads and changes a cluster. Prints nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_common::names::TopicPartition;
+use broker_common::zk::json::Assignment;
+use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use proto::kafka::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::Connection;
+use proto_runtime::process::disk_space::Volume;
+
+use crate::configs::resource::Resource;
+use crate::reassign::Changes;
+use crate::reassign::admin::{Admin, RequestError, TIMEOUT_MS, check_code};
+use crate::reassign::planner::{Obstacle, Partition};
+
+/// Operations of IncrementalAlterConfigs.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+/// Java: `ElectionType.PREFERRED`.
+const PREFERRED: i8 = 0;
+/// Log directories of one size whose free bytes differ by less are on one disk.
+const SAME_DISK_BYTES: u64 = 16 << 20;
+
+/// The cluster as its controller describes it.
+pub(super) struct Snapshot {
+    /// the rack of each running broker
+    pub(super) brokers: BTreeMap<i32, Option<String>>,
+    /// without sizes, and with the old and the new replicas of a reassignment
+    pub(super) partitions: BTreeMap<TopicPartition, Partition>,
+    pub(super) reassignments: BTreeMap<TopicPartition, Assignment>,
+}
+
+/// The replicas at the end of a reassignment.
+pub(super) fn target_of(assignment: &Assignment) -> Vec<i32> {
+    let replicas = assignment.replicas.iter().copied();
+    replicas
+        .filter(|id| !assignment.removing.contains(id))
+        .collect()
+}
+
+impl Snapshot {
+    /// Returns the reason why a partition cannot get in sync on the brokers of `target`.
+    pub(super) fn obstacle(&self, name: &TopicPartition, target: &[i32]) -> Option<Obstacle> {
+        let partition = self.partitions.get(name)?;
+        let is_offline =
+            |id: &&i32| !self.brokers.contains_key(id) || partition.offline.contains(id);
+        match partition.leader {
+            None => Some(Obstacle::NoLeader),
+            Some(_) => target
+                .iter()
+                .find(is_offline)
+                .copied()
+                .map(Obstacle::Offline),
+        }
+    }
+}
+
+/// The log directories of a broker that have not failed.
+pub(super) struct Logs(Vec<DescribeLogDirsResult>);
+
+impl Logs {
+    pub(super) fn sizes(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
+        let topics = self.0.iter().flat_map(|dir| &dir.topics);
+        topics.flat_map(|topic| {
+            let current = topic.partitions.iter().filter(|one| !one.is_future_key);
+            current.map(|one| {
+                let name = TopicPartition::new(&topic.name, one.partition_index);
+                (name, u64::try_from(one.partition_size).unwrap_or(0))
+            })
+        })
+    }
+
+    /// Returns the free bytes above `min_free` on all disks, or `None` for a broker before 3.3.
+    pub(super) fn spare_bytes(&self, min_free: Option<u64>) -> Option<u64> {
+        let mut disks: Vec<Volume> = Vec::new();
+        for dir in &self.0 {
+            let disk = Volume {
+                total_bytes: u64::try_from(dir.total_bytes).ok()?,
+                free_bytes: u64::try_from(dir.usable_bytes).ok()?,
+                free_inodes: None,
+            };
+            let is_same = |other: &Volume| {
+                other.total_bytes == disk.total_bytes
+                    && other.free_bytes.abs_diff(disk.free_bytes) < SAME_DISK_BYTES
+            };
+            if !disks.iter().any(is_same) {
+                disks.push(disk);
+            }
+        }
+        let spare = |disk: &Volume| {
+            disk.free_bytes
+                .saturating_sub(disk.min_free_bytes(min_free))
+        };
+        disks.iter().map(spare).reduce(u64::saturating_add)
+    }
+}
+
+/// Values of keys, by the name of a topic or a broker.
+pub(super) type Configs = BTreeMap<String, BTreeMap<String, String>>;
+
+impl Admin {
+    /// Describes these topics, or all. The controller answers: another broker may have old metadata for any time.
+    pub(super) async fn snapshot(
+        &mut self,
+        topics: Option<&BTreeSet<&str>>,
+    ) -> Result<Snapshot, RequestError> {
+        let controller = self.cluster.fetch_metadata(Some(&[])).await?.controller_id;
+        if controller < 0 {
+            return Err(RequestError::Code(ErrorCode::NOT_CONTROLLER, None));
+        }
+        let reassignments = self.list_reassignments().await?;
+        let topic = |name: &&str| MetadataRequestTopic {
+            name: Some(Str::from(*name)),
+            ..MetadataRequestTopic::default()
+        };
+        let request = MetadataRequest {
+            topics: topics.map(|names| names.iter().map(topic).collect()),
+            allow_auto_topic_creation: false,
+            ..MetadataRequest::default()
+        };
+        let metadata = self
+            .cluster
+            .connect_controller()
+            .await?
+            .call(&request)
+            .await?;
+        let brokers = metadata.brokers.iter();
+        let brokers: BTreeMap<i32, Option<String>> = brokers
+            .map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned)))
+            .collect();
+        let mut partitions = BTreeMap::new();
+        for topic in metadata.topics {
+            let name = topic.name.unwrap_or_default();
+            for one in topic.partitions {
+                let mut offline = one.replica_nodes.clone();
+                offline.retain(|id| !brokers.contains_key(id) || one.offline_replicas.contains(id));
+                let partition = Partition {
+                    replicas: one.replica_nodes,
+                    in_sync: one.isr_nodes,
+                    offline,
+                    leader: Some(one.leader_id).filter(|id| brokers.contains_key(id)),
+                    bytes: 0,
+                };
+                partitions.insert(TopicPartition::new(&name, one.partition_index), partition);
+            }
+        }
+        Ok(Snapshot {
+            brokers,
+            partitions,
+            reassignments,
+        })
+    }
+
+    pub(super) async fn logs(&mut self, broker: i32) -> Result<Logs, RequestError> {
+        let request = DescribeLogDirsRequest {
+            topics: None,
+            ..DescribeLogDirsRequest::default()
+        };
+        let mut response = self
+            .cluster
+            .connect_broker(broker)
+            .await?
+            .call(&request)
+            .await?;
+        check_code(response.error_code, None)?;
+        response
+            .results
+            .retain(|dir| dir.error_code == ErrorCode::NONE);
+        Ok(Logs(response.results))
+    }
+
+    /// Only a broker itself describes or changes its keys.
+    async fn connect_to(
+        &mut self,
+        resource: Resource,
+        name: &str,
+    ) -> Result<Connection, RequestError> {
+        Ok(match name.parse() {
+            Ok(id) if resource == Resource::Broker => self.cluster.connect_broker(id).await?,
+            _ => self.cluster.connect_any().await?,
+        })
+    }
+
+    /// Returns the keys that are not empty, of several topics or of one broker. Leaves out topics that do not exist.
+    pub(super) async fn configs(
+        &mut self,
+        resource: Resource,
+        names: &[&str],
+        keys: &[&str],
+    ) -> Result<Configs, RequestError> {
+        let mut configs = Configs::new();
+        let Some(first) = names.first() else {
+            return Ok(configs);
+        };
+        let resources = names.iter().map(|name| DescribeConfigsResource {
+            resource_type: resource as i8,
+            resource_name: (*name).into(),
+            configuration_keys: Some(keys.iter().map(|key| Str::from(*key)).collect()),
+            ..DescribeConfigsResource::default()
+        });
+        let request = DescribeConfigsRequest {
+            resources: resources.collect(),
+            ..DescribeConfigsRequest::default()
+        };
+        let response = self
+            .connect_to(resource, first)
+            .await?
+            .call(&request)
+            .await?;
+        for result in response.results {
+            if result.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+                check_code(result.error_code, result.error_message)?;
+            }
+            let values = result.configs.iter().filter_map(|entry| {
+                let value = entry.value.as_ref().filter(|value| !value.is_empty())?;
+                Some((entry.name.to_string(), value.to_string()))
+            });
+            configs.insert(result.resource_name.to_string(), values.collect());
+        }
+        Ok(configs)
+    }
+
+    /// Changes keys of a topic or a broker. A topic that does not exist is no error.
+    pub(super) async fn configure(
+        &mut self,
+        resource: Resource,
+        name: &str,
+        changes: Changes,
+    ) -> Result<(), RequestError> {
+        let configs = changes.into_iter().map(|(key, value)| AlterableConfig {
+            name: key.into(),
+            config_operation: if value.is_some() { SET } else { DELETE },
+            value: value.map(Str::from),
+            ..AlterableConfig::default()
+        });
+        let request = IncrementalAlterConfigsRequest {
+            resources: vec![AlterConfigsResource {
+                resource_type: resource as i8,
+                resource_name: name.into(),
+                configs: configs.collect(),
+                ..AlterConfigsResource::default()
+            }],
+            ..IncrementalAlterConfigsRequest::default()
+        };
+        let response = self
+            .connect_to(resource, name)
+            .await?
+            .call(&request)
+            .await?;
+        let results = response.responses.into_iter();
+        let mut results =
+            results.filter(|one| one.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        results.try_for_each(|one| check_code(one.error_code, one.error_message))
+    }
+
+    /// Elects the preferred leaders, and returns the partitions that keep another one.
+    pub(super) async fn elect_preferred(
+        &mut self,
+        partitions: &[&TopicPartition],
+    ) -> Result<Vec<TopicPartition>, RequestError> {
+        let topics = partitions
+            .chunk_by(|a, b| a.topic == b.topic)
+            .map(|of_topic| TopicPartitions {
+                topic: (&*of_topic[0].topic).into(),
+                partitions: of_topic.iter().map(|one| one.partition).collect(),
+                ..TopicPartitions::default()
+            });
+        let request = ElectLeadersRequest {
+            election_type: PREFERRED,
+            topic_partitions: Some(topics.collect()),
+            timeout_ms: TIMEOUT_MS,
+            ..ElectLeadersRequest::default()
+        };
+        let response = self
+            .cluster
+            .connect_controller()
+            .await?
+            .call(&request)
+            .await?;
+        check_code(response.error_code, None)?;
+        let mut failed = Vec::new();
+        for topic in response.replica_election_results {
+            for one in topic.partition_result {
+                match one.error_code {
+                    ErrorCode::NONE | ErrorCode::ELECTION_NOT_NEEDED => {}
+                    ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE => {
+                        failed.push(TopicPartition::new(&topic.topic, one.partition_id));
+                    }
+                    code => return Err(RequestError::Code(code, one.error_message)),
+                }
+            }
+        }
+        Ok(failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directories_on_one_disk_count_once() {
+        let dir = |total_bytes, usable_bytes| DescribeLogDirsResult {
+            total_bytes,
+            usable_bytes,
+            ..DescribeLogDirsResult::default()
+        };
+        let logs = Logs(vec![
+            dir(9000, 5000),
+            dir(9000, 4990),
+            dir(8000, 3000),
+            dir(7000, 10),
+        ]);
+        assert_eq!(logs.spare_bytes(Some(1000)), Some(6000));
+        assert_eq!(Logs(vec![dir(-1, -1)]).spare_bytes(None), None);
+    }
+}

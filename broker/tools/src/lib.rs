@@ -9,6 +9,7 @@
 mod acls;
 mod api_versions;
 mod backup;
+mod cluster;
 mod configs;
 pub mod consumer;
 mod consumer_perf;
@@ -109,6 +110,26 @@ static TOOLS: &[Tool] = &[
         ],
         command: reassign::options::Options::command,
         run: |args| Box::pin(reassign::run(args)),
+    },
+    Tool {
+        script: "kafka-cluster.sh",
+        summary: "Print the id of the cluster",
+        classes: &[
+            "org.apache.kafka.tools.ClusterTool",
+            "kafka.tools.ClusterTool",
+        ],
+        command: cluster::command,
+        run: |args| Box::pin(cluster::run(args)),
+    },
+    Tool {
+        script: "kafka-streams-application-reset.sh",
+        summary: "Reset a Kafka Streams application, so that it processes its input again",
+        classes: &[
+            "org.apache.kafka.tools.StreamsResetter",
+            "kafka.tools.StreamsResetter",
+        ],
+        command: groups::streams_reset::Options::command,
+        run: |args| Box::pin(groups::streams_reset::run(args)),
     },
     Tool {
         script: "kafka-leader-election.sh",

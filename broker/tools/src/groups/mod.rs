@@ -9,6 +9,7 @@ mod old;
 pub(super) mod options;
 mod plan;
 mod reset;
+pub(super) mod streams_reset;
 mod time;
 mod view;
 

@@ -1,0 +1,175 @@
+//! `kafka-cluster`: prints the id of a cluster (Java: `ClusterTool` of 3.9).
+
+use broker_common::arguments::asks_for_help;
+use broker_common::flags::{Table, options, takes_value, usage};
+use clap::{Arg, Command};
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
+use proto_client::kafka_client::Cluster;
+
+use crate::errors::{self, Failure};
+use crate::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
+};
+
+const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
+                     The Kafka cluster tool. Options may be shortened to -b, -C, -c and -i.";
+
+const TOOL: Tool = Tool {
+    about: ABOUT,
+    alone: None,
+    bad_value: usage_error,
+};
+
+const COMMANDS: [&str; 2] = ["cluster-id", "unregister"];
+const SHORT_NAMES: [(&str, &str); 4] = [
+    ("-b", "--bootstrap-server"),
+    ("-C", "--bootstrap-controller"),
+    ("-c", "--config"),
+    ("-i", "--id"),
+];
+
+/// Key of the request that only the brokers of KRaft serve.
+const UNREGISTER_BROKER: i16 = 64;
+/// Java: `EndpointType.CONTROLLER`.
+const CONTROLLERS: i8 = 2;
+
+options! {
+    Options {
+        bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
+        bootstrap_controller: Option<String> = takes_value(
+            "CONTROLLERS",
+            "KRaft controllers to connect to. A cluster on ZooKeeper has none",
+        ),
+        config: Option<String> = COMMAND_CONFIG.or_named("command-config"),
+        id: Option<i32> = takes_value("ID", "Broker to unregister. A cluster on ZooKeeper does that by itself"),
+    }
+}
+
+pub(super) fn command(name: &'static str) -> Command {
+    let command = Arg::new("COMMAND").required(true).value_parser(COMMANDS);
+    Options::command(name).arg(command.help("Print the id of the cluster, or unregister a broker"))
+}
+
+fn usage_error(message: &str) -> i32 {
+    on_standard_error(&format!("kafka-cluster: error: {message}"))
+}
+
+pub(super) async fn run(args: Vec<String>) -> i32 {
+    if asks_for_help(&args) {
+        println!("{ABOUT}\n{}", usage(&Options::flags()));
+        return 0;
+    }
+    let args = args.into_iter().map(expand_short_name).collect();
+    let (options, words): (Options, _) = match parse_with_words(&TOOL, args) {
+        Ok(parsed) => parsed,
+        Err(code) => return code,
+    };
+    if let Err(message) = check(&options, &words) {
+        return usage_error(&message);
+    }
+    match execute(&options).await {
+        Ok(line) => {
+            println!("{line}");
+            0
+        }
+        Err(failure) => on_standard_error(&failure.0),
+    }
+}
+
+/// Rewrites `-b`, `-bVALUE` and `-b=VALUE`.
+fn expand_short_name(arg: String) -> String {
+    let expanded = SHORT_NAMES.iter().find_map(|(short, long)| {
+        Some(match arg.strip_prefix(short)? {
+            "" => (*long).to_owned(),
+            value => format!("{long}={}", value.strip_prefix('=').unwrap_or(value)),
+        })
+    });
+    expanded.unwrap_or(arg)
+}
+
+/// Returns mistakes in the words of argparse4j.
+fn check(options: &Options, words: &[String]) -> Result<(), String> {
+    let command = match words {
+        [] => return Err("too few arguments".to_owned()),
+        [command, ..] if !COMMANDS.contains(&command.as_str()) => {
+            return Err(format!(
+                "invalid choice: '{command}' (choose from '{}')",
+                COMMANDS.join("', '")
+            ));
+        }
+        [command] => command.as_str(),
+        [_, stray, ..] => return Err(format!("unrecognized arguments: '{stray}'")),
+    };
+    let servers = (&options.bootstrap_server, &options.bootstrap_controller);
+    let message = match (command, options.id, servers) {
+        ("cluster-id", Some(_), _) => "unrecognized arguments: '--id'",
+        (.., (Some(_), Some(_))) => {
+            "argument --bootstrap-controller/-C: not allowed with argument --bootstrap-server/-b"
+        }
+        ("unregister", None, _) => "argument --id/-i is required",
+        (.., (None, None)) => {
+            "one of the arguments --bootstrap-server/-b --bootstrap-controller/-C is required"
+        }
+        _ => return Ok(()),
+    };
+    Err(message.to_owned())
+}
+
+/// Returns the line to print.
+async fn execute(options: &Options) -> Result<String, Failure> {
+    if let Some(controllers) = &options.bootstrap_controller {
+        return Err(refuse_controllers(controllers, options).await);
+    }
+    let mut cluster = connect(
+        options.bootstrap_server.as_deref(),
+        options.config.as_deref(),
+    )
+    .await?;
+    if options.id.is_some() {
+        return unregister(&mut cluster).await;
+    }
+    Ok(match cluster.fetch_metadata(Some(&[])).await?.cluster_id {
+        Some(id) => format!("Cluster ID: {id}"),
+        None => "No cluster ID found. The Kafka version is probably too old.".to_owned(),
+    })
+}
+
+async fn unregister(cluster: &mut Cluster) -> Result<String, Failure> {
+    let connection = cluster.connect_any().await?;
+    if connection
+        .versions()
+        .iter()
+        .any(|(key, _)| *key == UNREGISTER_BROKER)
+    {
+        return Err(Failure::new(
+            "This cluster runs on KRaft. Unregister its brokers with Apache's tool.",
+        ));
+    }
+    Ok("The target cluster does not support the broker unregistration API.".to_owned())
+}
+
+/// Returns the answer of a broker that is taken for a controller.
+async fn refuse_controllers(servers: &str, options: &Options) -> Failure {
+    let request = DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        ..DescribeClusterRequest::default()
+    };
+    let ask = async {
+        let mut cluster = connect(Some(servers), options.config.as_deref()).await?;
+        Ok::<_, Failure>(cluster.connect_any().await?.call(&request).await?)
+    };
+    let why = match ask.await {
+        Ok(response) if response.error_code == ErrorCode::MISMATCHED_ENDPOINT_TYPE => format!(
+            "org.apache.kafka.common.errors.MismatchedEndpointTypeException: {}",
+            errors::message(response.error_code, response.error_message.as_ref())
+        ),
+        Ok(response) => {
+            errors::exception_with_reason(response.error_code, response.error_message.as_ref())
+        }
+        Err(failure) => failure.0,
+    };
+    Failure(format!(
+        "{why}\nThis tool works with brokers alone: name them with --bootstrap-server."
+    ))
+}

@@ -16,7 +16,7 @@ use proto::kafka::{ApiKey, ErrorCode};
 use proto_runtime::metrics::{Counter, Recent, Summary};
 
 /// One more than the largest number of an API that is counted.
-const APIS: usize = 76;
+const APIS: usize = ApiKey::DeleteShareGroupOffsets as usize + 1;
 /// The place of fetches by other brokers; those of consumers have that of the API.
 const FETCH_FOLLOWER: usize = APIS;
 const FETCH: usize = ApiKey::Fetch as usize;

@@ -162,6 +162,12 @@ codes! {
     INVALID_VOTER_KEY = 125;
     DUPLICATE_VOTER = 126;
     VOTER_NOT_FOUND = 127;
+    INVALID_REGULAR_EXPRESSION = 128;
+    REBOOTSTRAP_REQUIRED = 129;
+    STREAMS_INVALID_TOPOLOGY = 130;
+    STREAMS_INVALID_TOPOLOGY_EPOCH = 131;
+    STREAMS_TOPOLOGY_FENCED = 132;
+    SHARE_SESSION_LIMIT_REACHED = 133, retriable;
 }
 
 impl ErrorCode {
@@ -211,7 +217,7 @@ mod tests {
     #[test]
     fn codes_have_no_gap_and_no_double() {
         let codes: Vec<i16> = ErrorCode::ALL.iter().map(|c| c.0).collect();
-        assert_eq!(codes, (-1..=127).collect::<Vec<_>>());
+        assert_eq!(codes, (-1..=133).collect::<Vec<_>>());
     }
 
     #[test]

@@ -1,6 +1,4 @@
-//! `ConsumerGroupDescribe`: describes groups of the next generation (API key 69; KIP-848).
-//!
-//! Listed by brokers in ZooKeeper mode, which refuse it with UNSUPPORTED_VERSION.
+//! `ConsumerGroupDescribe`: describes consumer groups (API key 69; KIP-848).
 
 use crate::kafka::error::ErrorCode;
 use crate::kafka::macros::messages;
@@ -8,12 +6,12 @@ use crate::kafka::types::{Str, ThrottleTime, Uuid};
 
 messages! {
     /// Java: `ConsumerGroupDescribeRequestData`.
-    struct ConsumerGroupDescribeRequest (0..=0, flexible 0..) {
+    struct ConsumerGroupDescribeRequest (0..=1, flexible 0..) {
         group_ids: Vec<Str>,
         include_authorized_operations: bool,
     }
     /// Java: `ConsumerGroupDescribeResponseData`.
-    struct ConsumerGroupDescribeResponse (0..=0, flexible 0..) {
+    struct ConsumerGroupDescribeResponse (0..=1, flexible 0..) {
         throttle_time_ms: ThrottleTime,
         groups: Vec<DescribedGroup>,
     }
@@ -39,6 +37,7 @@ messages! {
         subscribed_topic_regex: Option<Str>,
         assignment: Assignment,
         target_assignment: Assignment,
+        member_type: i8 [1.., ignorable] = -1,
     }
     struct TopicPartitions {
         topic_id: Uuid,

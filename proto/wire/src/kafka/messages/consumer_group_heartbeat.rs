@@ -1,6 +1,4 @@
-//! `ConsumerGroupHeartbeat`: the next generation's group protocol (API key 68; KIP-848).
-//!
-//! Listed by brokers in ZooKeeper mode, which refuse it with UNSUPPORTED_VERSION.
+//! `ConsumerGroupHeartbeat`: joins, stays in and leaves a consumer group (API key 68; KIP-848).
 
 use crate::kafka::error::ErrorCode;
 use crate::kafka::macros::messages;
@@ -8,7 +6,7 @@ use crate::kafka::types::{Str, ThrottleTime, Uuid};
 
 messages! {
     /// Java: `ConsumerGroupHeartbeatRequestData`.
-    struct ConsumerGroupHeartbeatRequest (0..=0, flexible 0..) {
+    struct ConsumerGroupHeartbeatRequest (0..=1, flexible 0..) {
         group_id: Str,
         member_id: Str,
         member_epoch: i32,
@@ -16,6 +14,7 @@ messages! {
         rack_id: Option<Str>,
         rebalance_timeout_ms: i32 = -1,
         subscribed_topic_names: Option<Vec<Str>>,
+        subscribed_topic_regex: Option<Str> [1..],
         server_assignor: Option<Str>,
         topic_partitions: Option<Vec<RequestTopicPartitions>>,
     }
@@ -24,7 +23,7 @@ messages! {
         partitions: Vec<i32>,
     }
     /// Java: `ConsumerGroupHeartbeatResponseData`.
-    struct ConsumerGroupHeartbeatResponse (0..=0, flexible 0..) {
+    struct ConsumerGroupHeartbeatResponse (0..=1, flexible 0..) {
         throttle_time_ms: ThrottleTime,
         error_code: ErrorCode,
         error_message: Option<Str>,

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::sample::Sampler;
 use super::{CASES, read_whole};
 use crate::kafka::ApiKey;
-use crate::kafka::api_key::for_each_message;
+use crate::kafka::api_key::for_each_message_of_3_9;
 use crate::kafka::decode::Decoder;
 use crate::kafka::encode::Encoder;
 use crate::kafka::header::RequestHeader;
@@ -120,6 +120,12 @@ fn plain_word(word: &str) -> String {
     word.to_owned()
 }
 
+/// The oracle is older than Kafka 4.
+fn keys_of_3_9() -> impl Iterator<Item = ApiKey> {
+    let keys = ApiKey::ALL.iter().copied();
+    keys.filter(|key| *key < ApiKey::ConsumerGroupHeartbeat)
+}
+
 /// Checks one message in all its versions, which the oracle must know, and gives their number.
 fn check<M, O>(seed: u64) -> usize
 where
@@ -171,12 +177,11 @@ proptest! {
                 messages += 1;
             };
         }
-        for_each_message!(check);
-        let expected: i16 = ApiKey::ALL
-            .iter()
+        for_each_message_of_3_9!(check);
+        let expected: i16 = keys_of_3_9()
             .map(|key| 2 * (key.versions().max - key.versions().min + 1))
             .sum();
-        assert_eq!(messages, 2 * ApiKey::ALL.len());
+        assert_eq!(messages, 2 * keys_of_3_9().count());
         assert_eq!(versions, usize::try_from(expected).expect("not negative"));
     }
 
@@ -205,7 +210,7 @@ fn messages_start_with_the_oracle_s_defaults() {
             same_default::<$module::$name, kafka_protocol::messages::$name>();
         };
     }
-    for_each_message!(check);
+    for_each_message_of_3_9!(check);
 }
 
 fn header_versions<O: oracle::HeaderVersion>(key: ApiKey, ours: impl Fn(ApiKey, i16) -> i16) {
@@ -220,7 +225,7 @@ fn header_versions<O: oracle::HeaderVersion>(key: ApiKey, ours: impl Fn(ApiKey, 
 
 #[test]
 fn header_versions_agree_with_the_oracle() {
-    let mut keys = ApiKey::ALL.iter().flat_map(|key| [*key, *key]);
+    let mut keys = keys_of_3_9().flat_map(|key| [key, key]);
     let mut request = true;
     macro_rules! check {
         ($module:ident :: $name:ident) => {
@@ -236,7 +241,7 @@ fn header_versions_agree_with_the_oracle() {
             request = !request;
         };
     }
-    for_each_message!(check);
+    for_each_message_of_3_9!(check);
     assert!(request && keys.next().is_none());
 }
 

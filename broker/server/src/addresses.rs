@@ -61,6 +61,7 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
             ms,
             mark: LeaseMark::Held,
         }),
+        group_protocols: config.group_protocols(),
     })
 }
 

@@ -92,6 +92,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     let mut others = config.settings.warnings();
     others.extend(config.chroot_warning());
     others.extend(config.selector_warning());
+    others.extend(config.group_warnings());
     others.extend(localhost_warning(config));
     others.extend(jvm::ignored_option_notes(
         jvm::variables().filter_map(variable),
@@ -406,6 +407,8 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         configs::set_quotas(&broker, entity, config).await;
     }
     acls::load(&broker, &client).await?;
+    let settings = crate::membership::groups::load_settings(&client, &broker).await;
+    settings.map_err(to_start_error)?;
     tokens::load(&broker, &client)
         .await
         .map_err(to_start_error)?;

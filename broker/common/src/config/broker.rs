@@ -7,7 +7,7 @@ use proto::java::text::{is_word, trim};
 use proto_client::kafka_client::Security;
 
 use super::authorizer::AccessRules;
-use super::def::Value;
+use super::def::{Key, Value, VersionSpan};
 use super::keys;
 use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
@@ -141,10 +141,13 @@ fields! {
     default_replication_factor: i32 = "default.replication.factor",
     delete_topic_enable: bool = "delete.topic.enable",
     fetch_max_bytes: i32 = "fetch.max.bytes",
+    group_consumer_max_size: i32 = "group.consumer.max.size",
     group_initial_rebalance_delay_ms: i32 = "group.initial.rebalance.delay.ms",
     group_max_session_timeout_ms: i32 = "group.max.session.timeout.ms",
     group_max_size: i32 = "group.max.size",
     group_min_session_timeout_ms: i32 = "group.min.session.timeout.ms",
+    group_share_max_share_sessions: i32 = "group.share.max.share.sessions",
+    group_share_max_size: i32 = "group.share.max.size",
     leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds",
     leader_imbalance_per_broker_percentage: i32 = "leader.imbalance.per.broker.percentage",
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms",
@@ -170,6 +173,7 @@ fields! {
     metrics_http_host: String = "metrics.http.host",
     metrics_http_port: Option<i32> = "metrics.http.port",
     metrics_http_status: String = "metrics.http.status",
+    new_group_protocols_enable: bool = "new.group.protocols.enable",
     num_io_threads: i32 = "num.io.threads",
     num_network_threads: i32 = "num.network.threads",
     num_partitions: i32 = "num.partitions",
@@ -240,9 +244,17 @@ struct Derived {
     access: Option<AccessRules>,
 }
 
+/// The value of a key. Released versions ignore the keys of Kafka 4, so a wrong value of one ends no start.
+pub(super) fn value_in_force(settings: &Settings, key: &Key) -> Result<Option<Value>, ConfigError> {
+    settings.value(key).or_else(|error| match key.age {
+        VersionSpan::Kafka4 => Ok(key.default.and_then(|text| key.parse(text).ok())),
+        _ => Err(error),
+    })
+}
+
 fn read<T: Field>(settings: &Settings, name: &str) -> Result<T, ConfigError> {
     let value = match keys::broker_key(name) {
-        Some(key) => settings.value(key)?,
+        Some(key) => value_in_force(settings, key)?,
         None => None,
     };
     T::from_value(value).ok_or_else(|| settings.invalid_value_error(name, "the value does not fit"))
@@ -286,7 +298,7 @@ impl KafkaConfig {
     /// Reads and checks everything; the error names the first value that is wrong.
     pub fn new(settings: Settings) -> Result<Self, ConfigError> {
         for key in keys::broker_keys() {
-            settings.value(key)?;
+            value_in_force(&settings, key)?;
         }
         refuse_what_is_not_served(&settings)?;
         let derived = Derived {

@@ -6,6 +6,8 @@ use std::fmt;
 use proto::java::config_lint::{Unit, intended_number};
 use proto::java::text::{is_word, trim};
 
+use super::group::ShareOffsetReset;
+
 /// The type of a value (ConfigDef.Type).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -62,6 +64,8 @@ pub enum VersionSpan {
     Until27,
     /// added after 2.7
     Since28,
+    /// added in Kafka 4, or with the type and default that it has there
+    Kafka4,
     /// no version: a key of this broker alone
     Ours,
 }
@@ -103,7 +107,8 @@ impl Status {
             }
             Self::Replication => "belongs to a part of replication that this version does not have",
             Self::NewGroups => {
-                "belongs to the group protocols of KIP-848 and KIP-932, which need KRaft"
+                "belongs to Apache's coordinator in KRaft mode; this broker serves the new group protocols \
+                 unless new.group.protocols.enable is false"
             }
             Self::FormatFixed => {
                 "records are stored in format version 2, as Kafka does from 3.0 on"
@@ -138,6 +143,7 @@ pub enum ValueRule {
     NonEmpty,
     Version,
     ThrottledReplicas,
+    ShareOffsetReset,
 }
 
 /// The variants above by their short names, for the tables in `keys/`.
@@ -338,6 +344,10 @@ impl Key {
             }
             (ValueRule::ThrottledReplicas, Value::List(list)) if !is_throttled_replica_list(list) => Err(
                 "Each entry must be [partition]:[broker], or the list must be the single word *"
+                    .into(),
+            ),
+            (ValueRule::ShareOffsetReset, Value::Text(text)) if ShareOffsetReset::from_name(text).is_none() => Err(
+                "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
                     .into(),
             ),
             _ => Ok(()),

@@ -1,16 +1,18 @@
-//! Answers to DescribeConfigs about topics and brokers: value, source, synonyms. Pure. Mirrors
+//! Answers to DescribeConfigs about topics, groups and brokers: value, source, synonyms. Pure. Mirrors
 //! kafka.server.ConfigHelper and the descriptions of DynamicBrokerConfig.
 
 use proto_security::secrets::hide_embedded;
 
 use super::broker::REPLICATION_RATES;
 use super::def::{Key, Kind, Update};
+use super::group::{GroupOverrides, GroupSettings};
 use super::keys::{self, TopicKey};
 use super::settings::{Settings, Source, strip_listener_prefix};
 use super::topic::{TopicOverrides, broker_default};
 
 /// Numbers of DescribeConfigsResponse.ConfigSource.
 const TOPIC_CONFIG: i8 = 1;
+pub const GROUP_CONFIG: i8 = 8;
 
 impl Source {
     pub fn wire_code(self) -> i8 {
@@ -85,6 +87,36 @@ fn describe_topic_key(
         documentation: topic.key.doc,
         synonyms,
     }
+}
+
+/// Everything in force for a group.
+pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<DescribedKey> {
+    let in_force = GroupSettings::new(settings, overrides);
+    let describe = |key: &Key| {
+        let own = overrides.get(key.name).map(|text| Synonym {
+            name: key.name.into(),
+            value: Some(normalize_value(key, text)),
+            source: GROUP_CONFIG,
+        });
+        let mut synonyms = Vec::from_iter(own);
+        synonyms.extend(broker_synonyms(settings, &format!("group.{}", key.name)));
+        let number = in_force.number(key.name).map(|number| number.to_string());
+        let text = overrides
+            .get(key.name)
+            .and_then(|text| key.parse(text).ok());
+        let text = text.map(|value| value.to_string());
+        DescribedKey {
+            name: key.name.into(),
+            value: number.or(text).or(key.default.map(str::to_owned)),
+            source: source_of(&synonyms),
+            is_sensitive: false,
+            read_only: false,
+            kind: key.kind.wire_code(),
+            documentation: key.doc,
+            synonyms,
+        }
+    };
+    keys::group_keys().map(describe).collect()
 }
 
 /// Everything in force for a broker: internal keys only where they are set, unknown ones included.

@@ -5,12 +5,15 @@
 //! folders and ZooKeeper, `topic` what topics set themselves, `describe` what DescribeConfigs answers about all that, `jvm`
 //! notes for operators who set Java's options, `providers` values from other files or from the environment, `stored`
 //! the keys of TLS and SASL in ZooKeeper, `restrictions` the Java options that end a start, `zookeeper_properties` those
-//! that stand in for keys, `security_error` the faults in the keys of TLS and SASL.
+//! that stand in for keys, `security_error` the faults in the keys of TLS and SASL, `group` the settings of groups,
+//! `duration` lengths of time as Java writes them.
 
 mod authorizer;
 mod broker;
 pub mod def;
 pub mod describe;
+pub mod duration;
+pub mod group;
 pub mod jvm;
 pub mod keys;
 mod listeners;

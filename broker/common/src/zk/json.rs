@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use proto::kafka::Uuid;
 use serde_json::{Map, Value, json};
 
+use crate::config::group::GroupProtocol;
 use crate::config::{EndPoint, SecurityProtocol};
 use crate::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use crate::names::TopicPartition;
@@ -63,6 +64,8 @@ pub struct BrokerInfo {
     pub timestamp_ms: i64,
     /// `None`: the broker holds no lease, as Java's. Java ignores these fields
     pub lease: Option<LeaseTerms>,
+    /// the protocols of Kafka 4's groups that the broker serves. Java ignores this field
+    pub group_protocols: Vec<GroupProtocol>,
 }
 
 /// The lease that a broker announces in its registration.
@@ -120,6 +123,9 @@ impl BrokerInfo {
         if let Some(rack) = &self.rack {
             json["rack"] = rack.as_str().into();
         }
+        if !self.group_protocols.is_empty() {
+            json["group_protocols"] = self.group_protocols.iter().map(|p| p.name()).collect();
+        }
         if let Some(lease) = self.lease {
             json["lease_ms"] = lease.ms.into();
             match lease.mark {
@@ -152,12 +158,15 @@ impl BrokerInfo {
             _ => LeaseMark::Held,
         };
         let lease_ms = json.get("lease_ms").and_then(Value::as_u64);
+        let protocols = json.get("group_protocols").and_then(Value::as_array);
+        let protocols = protocols.into_iter().flatten().filter_map(Value::as_str);
         Ok(Self {
             end_points: end_points.ok_or_else(|| json_error(WHAT, data))?,
             jmx_port: json.get("jmx_port").and_then(int).unwrap_or(-1),
             rack: json.get("rack").and_then(Value::as_str).map(str::to_owned),
             timestamp_ms: timestamp,
             lease: lease_ms.map(|ms| LeaseTerms { ms, mark }),
+            group_protocols: protocols.filter_map(GroupProtocol::from_name).collect(),
         })
     }
 

@@ -5,6 +5,7 @@ pub const BROKER_SEQUENCE: &str = "/brokers/seqid";
 pub const TOPICS: &str = "/brokers/topics";
 pub const CLUSTER_ID: &str = "/cluster/id";
 pub const CONFIG_CHANGES: &str = "/config/changes";
+pub const GROUP_CONFIGS: &str = "/config/groups";
 pub const CONTROLLER: &str = "/controller";
 pub const CONTROLLER_EPOCH: &str = "/controller_epoch";
 pub const DELETE_TOPICS: &str = "/admin/delete_topics";
@@ -67,6 +68,15 @@ pub fn topic_config(name: &str) -> String {
 
 pub fn broker_config(id: &str) -> String {
     format!("/config/brokers/{id}")
+}
+
+/// A group's path below /config. Its name is encoded like a user's, and ZooKeeper refuses the names `.` and `..`.
+pub fn group_entity(group: &str) -> String {
+    let name = match group {
+        "." | ".." => group.replace('.', "%2E"),
+        _ => crate::names::encode(group),
+    };
+    format!("groups/{name}")
 }
 
 /// The topic in `/brokers/topics/NAME`, and in nothing below it.

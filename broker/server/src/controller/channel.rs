@@ -192,6 +192,7 @@ mod tests {
                 rack: None,
                 timestamp_ms: 0,
                 lease: None,
+                group_protocols: Vec::new(),
             },
         };
         (silent, broker)

@@ -35,6 +35,7 @@ fn broker(id: i32) -> LiveBroker {
             ms: 0,
             mark: LeaseMark::Held,
         }),
+        group_protocols: Vec::new(),
     };
     LiveBroker {
         id: BrokerId(id),

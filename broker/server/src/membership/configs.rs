@@ -1,4 +1,4 @@
-//! Configurations of topics, brokers and quotas from /config, updated by the notifications in /config/changes.
+//! Configurations of topics, groups, brokers and quotas from /config, updated by the notifications in /config/changes.
 //! Mirrors kafka.server.ZkConfigManager and its handlers.
 #![allow(clippy::disallowed_methods, reason = "starts a task")]
 
@@ -11,6 +11,7 @@ use broker_common::zk::{access, json, paths, quotas};
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
+use super::groups;
 use super::users::{set_user, set_users};
 use crate::quota::CONNECTION_RATE;
 use crate::service::Broker;
@@ -62,6 +63,7 @@ pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<()
     for (entity, config) in &all {
         set_quotas(broker, entity, config).await;
     }
+    groups::load_settings(client, broker).await?;
     reload_topics(client, broker).await
 }
 
@@ -197,6 +199,7 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
             broker.set_topic_overrides(topic, overrides);
             update_logs(broker, Some(topic));
         }
+        Some(("groups", name)) => groups::reload_group(client, broker, name).await?,
         Some(("brokers", _)) => {
             info!("Processing override for entityPath: {entity}");
             reload_broker(client, broker).await?;

@@ -6,7 +6,7 @@
 //! `connect` opens a session; `lease_keeper` renews this broker's lease;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
-//! delegation tokens.
+//! delegation tokens; `groups` reads the settings of groups and the group protocols of all brokers.
 
 pub(crate) mod acls;
 pub(crate) mod configs;
@@ -14,6 +14,7 @@ pub(crate) mod connect;
 pub mod controller_watch;
 pub mod election;
 pub(crate) mod former_id;
+pub(crate) mod groups;
 mod lease_keeper;
 pub mod lifecycle;
 pub mod registration;

@@ -30,6 +30,7 @@ use super::connect::connect;
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
+use super::groups::read_protocols;
 use super::lease_keeper;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
@@ -360,6 +361,7 @@ impl ClusterMembership {
         let mut acls = self.load_and_watch_acls(client).await;
         let mut tokens = TokenChanges::default();
         tokens.handle(client, &self.broker).await;
+        read_protocols(client, &self.broker).await;
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
             tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
@@ -393,7 +395,12 @@ impl ClusterMembership {
                         if controllership.active().is_some() {
                             self.broker.metrics.controller.queued.record(waited);
                         }
-                        self.on_watch_fired(client, &path, &mut changes, &mut controllership, &events).await
+                        let done = self.on_watch_fired(client, &path, &mut changes, &mut controllership, &events).await;
+                        // after the controller's work, which elects leaders
+                        if path == paths::BROKER_IDS {
+                            read_protocols(client, &self.broker).await;
+                        }
+                        done
                     }
                 },
                 () = wait_for_signal(&mut reached), if reached.is_some() => {

@@ -29,6 +29,7 @@ use tracing::warn;
 
 use super::access_control::AccessControl;
 use super::connections::Connections;
+use super::group_support::GroupSupport;
 use super::shared_lease::SharedLease;
 use super::token_store::TokenStore;
 use crate::controller::request::ControllerRequest;
@@ -49,6 +50,7 @@ pub struct Broker {
     /// notified at every change of `config`
     reconfigured: watch::Sender<()>,
     topic_overrides: ArcSwap<BTreeMap<String, TopicOverrides>>,
+    pub(super) group_support: GroupSupport,
     /// czxid of the registration; -1 before the first
     epoch: AtomicI64,
     /// of the first registration of this process
@@ -113,6 +115,7 @@ impl Broker {
             conversions: Conversions::default(),
             acceptors: Mutex::default(),
             quotas: initial_quotas(&config),
+            group_support: GroupSupport::new(&config),
             access: config.access.as_ref().map(AccessControl::new),
             scram_users: Mutex::default(),
             tokens: config.token_rules().map(TokenStore::new),
@@ -151,6 +154,7 @@ impl Broker {
     pub fn without_zookeeper(id: i32, config: KafkaConfig, shards: Shards) -> Self {
         let (membership, _) = mpsc::channel(1);
         let this = Self::new(id, "test".into(), config, (shards, None), membership);
+        this.set_registered_protocols(BTreeMap::new());
         this.registered.open();
         this.cluster_known.open();
         this

@@ -6,6 +6,7 @@
 //! | `access_control` | the ACLs in force |
 //! | `token_store` | the delegation tokens |
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
+//! | `group_support` | the settings of groups, and the group protocols of the registered brokers |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
@@ -23,6 +24,7 @@ mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
 pub(crate) mod full_disk;
+mod group_support;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;

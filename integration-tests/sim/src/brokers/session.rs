@@ -328,6 +328,7 @@ impl Member {
             rack: None,
             timestamp_ms: 0,
             lease: Some(LeaseTerms { ms, mark }),
+            group_protocols: Vec::new(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Every key of server.properties and of topics that Kafka 2.7 or 3.9 knows, one file an area.
+//! Every key of server.properties and of topics that Kafka 2.7 or 3.9 knows, and the keys of groups. One file an area.
 
 mod group;
 mod kraft;
@@ -54,6 +54,16 @@ pub fn broker_keys() -> impl Iterator<Item = &'static Key> {
 /// Every topic key, by name.
 pub fn topic_keys() -> impl Iterator<Item = &'static TopicKey> {
     topic::KEYS.iter()
+}
+
+/// Every key that a group may set, by name.
+pub fn group_keys() -> impl Iterator<Item = &'static Key> {
+    group::OF_GROUPS.iter()
+}
+
+/// The group key of this name.
+pub fn group_key(name: &str) -> Option<&'static Key> {
+    group_keys().find(|key| key.name == name)
 }
 
 /// The broker key of this name.
@@ -113,6 +123,9 @@ mod tests {
             wrong.push(format!("missing: {line}"));
             return;
         };
+        if key.age == VersionSpan::Kafka4 {
+            return;
+        }
         let default = match key.default {
             None => "~".to_owned(),
             Some("") => String::new(),
@@ -129,7 +142,7 @@ mod tests {
             VersionSpan::Both => true,
             VersionSpan::Until27 => !newest,
             VersionSpan::Since28 => newest,
-            VersionSpan::Ours => false,
+            VersionSpan::Kafka4 | VersionSpan::Ours => false,
         };
         if !same || !age {
             let what = format!("{kind} {default} {:?} internal: {}", key.age, key.internal);
@@ -151,7 +164,9 @@ mod tests {
         }
         let ours = broker_keys().map(|key| ("broker", key));
         let ours = ours.chain(topic_keys().map(|topic| ("topic", &topic.key)));
-        for (what, key) in ours.filter(|(_, key)| key.age != VersionSpan::Ours) {
+        for (what, key) in
+            ours.filter(|(_, key)| !matches!(key.age, VersionSpan::Kafka4 | VersionSpan::Ours))
+        {
             if !seen.contains(&(what, key.name)) {
                 wrong.push(format!("no release has {what} {}", key.name));
             }

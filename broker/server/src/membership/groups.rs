@@ -1,0 +1,65 @@
+//! The settings of groups in /config/groups, and the group protocols that the registrations in /brokers/ids announce.
+
+use broker_common::quota::text::decode;
+use broker_common::zk::json::{self, BrokerInfo};
+use broker_common::zk::quotas::{self, Names};
+use broker_common::zk::{access, paths};
+use proto_client::zk_client::{Error, ZkClient};
+use tracing::{error, info};
+
+use crate::service::Broker;
+
+/// Reads the settings of all groups.
+pub(crate) async fn load_settings(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
+    let entities = quotas::list_entity_paths(client, "groups", &Names::All).await?;
+    let all = quotas::read(client, entities).await?.into_iter();
+    let named = all.filter_map(|(entity, overrides)| {
+        Some((decode(entity.strip_prefix("groups/")?), overrides))
+    });
+    broker.set_all_group_overrides(named.collect());
+    Ok(())
+}
+
+/// Reads the settings of the group whose znode has this name.
+pub(super) async fn reload_group(
+    client: &ZkClient,
+    broker: &Broker,
+    name: &str,
+) -> Result<(), Error> {
+    let path = format!("{}/{name}", paths::GROUP_CONFIGS);
+    let node = access::get_readable(client, &path, false).await?;
+    let overrides = node.map(|(data, _)| json::decode_config(&data));
+    let overrides = overrides.unwrap_or_default();
+    info!("Processing override for entityPath: groups/{name} with config: {overrides:?}");
+    broker.set_group_overrides(&decode(name), overrides);
+    Ok(())
+}
+
+/// Reads the protocols of all registered brokers, and sets the watch for the next broker that joins or leaves.
+pub(super) async fn read_protocols(client: &ZkClient, broker: &Broker) {
+    if !broker.config().new_group_protocols_enable {
+        return;
+    }
+    match try_read_protocols(client, broker).await {
+        Err(e) if client.state().is_alive() => {
+            error!("the group protocols of the other brokers cannot be read: {e}");
+        }
+        _ => {}
+    }
+}
+
+async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
+    let names = access::children(client, paths::BROKER_IDS, true).await?;
+    let ids: Vec<i32> = names.iter().filter_map(|id| id.parse().ok()).collect();
+    let paths = ids.iter().map(|id| paths::broker_id(*id)).collect();
+    let nodes = access::get_all(client, paths, false).await?;
+    let brokers = ids.into_iter().zip(nodes).filter_map(|(id, node)| {
+        let info = BrokerInfo::decode(&node?.0);
+        Some((
+            id,
+            info.map(|info| info.group_protocols).unwrap_or_default(),
+        ))
+    });
+    broker.set_registered_protocols(brokers.collect());
+    Ok(())
+}

@@ -11,6 +11,7 @@ use super::wire::{Message, Ver, Wire};
 use crate::buf::ReadError;
 
 pub mod consumer_protocol;
+pub mod member_state;
 pub mod offsets;
 pub mod transactions;
 

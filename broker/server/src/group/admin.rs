@@ -7,10 +7,13 @@ use std::collections::HashSet;
 use broker_common::names::TopicPartition;
 use proto::kafka::error::ErrorCode;
 
+use super::classic::GroupState;
 use super::context::Appended;
 use super::coordinator::GroupCoordinator;
-use super::effect::{FetchedOffset, GroupDescription, GroupListing, Now, Record, Reply, Token};
-use super::state::{Group, GroupState};
+use super::effect::{
+    FetchedOffset, GroupDescription, GroupKind, GroupListing, Now, Record, Reply, Token,
+};
+use super::state::{Group, Membership};
 
 impl GroupCoordinator {
     pub fn delete_group(&mut self, now: Now, token: Token, group_id: &str) {
@@ -23,23 +26,16 @@ impl GroupCoordinator {
                 .ctx
                 .reply(token, Reply::Deleted(ErrorCode::GROUP_ID_NOT_FOUND));
         };
-        if group.state != GroupState::Empty {
+        if group.has_members() {
             return self
                 .ctx
                 .reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
         }
         let all: Vec<TopicPartition> = group.offsets.committed.keys().cloned().collect();
-        let mut records = group.remove_offsets(&all, &mut self.ctx);
-        if group.state != GroupState::Dead && group.generation > 0 {
-            records.push(Record::Group {
-                group: group.id.clone(),
-                value: None,
-            });
-        }
+        let mut records = group.remove_offsets(&all);
+        records.extend(group.dissolve(&mut self.ctx));
         let partition = group.partition;
-        if let Some(mut group) = self.groups.remove(group_id) {
-            group.on_unloaded(&mut self.ctx);
-        }
+        self.groups.remove(group_id);
         self.write_tombstones(partition, records, token);
     }
 
@@ -56,21 +52,12 @@ impl GroupCoordinator {
             Err(error) => error,
             Ok(_) => match self.groups.get_mut(group_id) {
                 None => ErrorCode::GROUP_ID_NOT_FOUND,
-                Some(g) if g.state == GroupState::Dead => ErrorCode::GROUP_ID_NOT_FOUND,
-                Some(g)
-                    if g.state != GroupState::Empty
-                        && g.protocol_type.as_deref() != Some("consumer") =>
-                {
+                Some(g) if g.kind() == GroupKind::Share => ErrorCode::GROUP_ID_NOT_FOUND,
+                Some(g) if g.has_members() && &*g.protocol_type() != "consumer" => {
                     ErrorCode::NON_EMPTY_GROUP
                 }
                 Some(group) => {
-                    let subscribed = |at: &TopicPartition| {
-                        group.state != GroupState::Empty
-                            && group
-                                .subscribed_topics
-                                .as_ref()
-                                .is_none_or(|topics| topics.contains(&*at.topic))
-                    };
+                    let subscribed = |at: &TopicPartition| group.subscribes_to(&at.topic);
                     let results: Vec<ErrorCode> = partitions
                         .iter()
                         .map(|at| match subscribed(at) {
@@ -83,9 +70,10 @@ impl GroupCoordinator {
                         .filter(|at| !subscribed(at))
                         .cloned()
                         .collect();
-                    let records = group.remove_offsets(&free, &mut self.ctx);
+                    let mut records = group.remove_offsets(&free);
                     let partition = group.partition;
-                    if group.state == GroupState::Dead {
+                    if group.is_unused() {
+                        records.extend(group.dissolve(&mut self.ctx));
                         self.groups.remove(group_id);
                     }
                     self.write_tombstones(partition, records, token);
@@ -122,10 +110,8 @@ impl GroupCoordinator {
     ) -> Result<Vec<FetchedOffset>, ErrorCode> {
         self.check_group(group_id, true)?;
         Ok(match self.groups.get(group_id) {
-            Some(group) if group.state != GroupState::Dead => {
-                group.fetch(partitions, require_stable)
-            }
-            _ => partitions
+            Some(group) => group.fetch(partitions, require_stable),
+            None => partitions
                 .unwrap_or_default()
                 .iter()
                 .map(|at| FetchedOffset {
@@ -149,7 +135,10 @@ impl GroupCoordinator {
             Err(error) => nothing(error, ""),
             Ok(_) => match self.groups.get(group_id) {
                 None => nothing(ErrorCode::NONE, GroupState::Dead.name()),
-                Some(group) => group.describe(),
+                Some(group) => match &group.membership {
+                    Membership::Classic(group) => group.describe(),
+                    Membership::Modern(group) => group.describe_as_classic(&self.ctx.topics),
+                },
             },
         }
     }

@@ -12,27 +12,17 @@ use super::effect::{
     Token,
 };
 use super::offsets::{Entry, PendingCommit};
-use super::state::{Group, GroupState};
+use super::state::{Group, Membership, Retention};
 
 impl Group {
     pub(super) fn commit(&mut self, token: Token, request: CommitRequest, ctx: &mut GroupContext) {
         let count = request.offsets.len();
-        let refuse =
-            |error, ctx: &mut GroupContext| ctx.reply(token, Reply::Commit(vec![error; count]));
-        if let Err(error) = self.check_commit(&request) {
-            return refuse(error, ctx);
-        }
-        match self.state {
-            // a producer answers for its consumer, whose generation is checked
-            _ if request.producer.is_some() => {}
-            GroupState::Empty => {}
-            GroupState::Stable | GroupState::PreparingRebalance => {
-                self.renew_session(&request.member.member_id, ctx)
-            }
-            GroupState::CompletingRebalance => {
-                return refuse(ErrorCode::REBALANCE_IN_PROGRESS, ctx);
-            }
-            GroupState::Dead => return refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE, ctx),
+        let admitted = match &mut self.membership {
+            Membership::Classic(group) => group.admit_commit(&request, ctx),
+            Membership::Modern(group) => group.admit_commit(&request, ctx),
+        };
+        if let Err(error) = admitted {
+            return ctx.reply(token, Reply::Commit(vec![error; count]));
         }
         let limit = ctx.config.offset_metadata_max_bytes;
         let results: Vec<ErrorCode> = request
@@ -84,32 +74,6 @@ impl Group {
                 producer_id: request.producer.map(|by| by.producer.id),
             },
         );
-    }
-
-    fn check_commit(&self, request: &CommitRequest) -> Result<(), ErrorCode> {
-        let member = &request.member;
-        if self.state == GroupState::Dead {
-            return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
-        }
-        if request.generation < 0 && self.state == GroupState::Empty {
-            return Ok(());
-        }
-        let is_member = request.generation >= 0
-            || !member.member_id.is_empty()
-            || member.group_instance_id.is_some();
-        if is_member {
-            self.check_member(&member.member_id, member.group_instance_id.as_deref())?;
-            if request.generation != self.generation {
-                return Err(ErrorCode::ILLEGAL_GENERATION);
-            }
-            return Ok(());
-        }
-        // older versions of TxnOffsetCommit name no member
-        if self.state == GroupState::Empty || request.producer.is_some() {
-            Ok(())
-        } else {
-            Err(ErrorCode::UNKNOWN_MEMBER_ID)
-        }
     }
 
     /// Whether the append was a commit of this group.
@@ -190,14 +154,11 @@ impl Group {
 
     /// Partitions whose offsets have outlived their retention (KIP-211).
     pub(super) fn expired_offsets(&self, ctx: &GroupContext) -> Vec<TopicPartition> {
-        let consumer = self.protocol_type.as_deref() == Some("consumer");
-        let (since_empty, keep) = match (&self.protocol_type, self.state) {
-            (Some(_), GroupState::Empty) => (self.state_since_ms, None),
-            (Some(_), GroupState::Stable) if consumer && self.subscribed_topics.is_some() => {
-                (None, self.subscribed_topics.as_ref())
-            }
-            (None, _) => (None, None),
-            _ => return Vec::new(),
+        let (since_empty, spares_subscribed) = match self.retention() {
+            Retention::Forever => return Vec::new(),
+            Retention::SinceCommit => (None, false),
+            Retention::SinceEmpty(since_ms) => (since_ms, false),
+            Retention::UnlessSubscribed => (None, true),
         };
         let (now, retention) = (ctx.now.wall_ms, ctx.config.offsets_retention_ms);
         let expired = |value: &CommittedOffset| match value.expire_timestamp {
@@ -208,8 +169,8 @@ impl Group {
             .committed
             .iter()
             .filter(|(at, e)| {
-                !keep.is_some_and(|topics| topics.contains(&*at.topic))
-                    && expired(&e.value)
+                expired(&e.value)
+                    && !(spares_subscribed && self.subscribes_to(&at.topic))
                     // it is about to get a new one, which would go with it
                     && !self.offsets.is_unstable(at)
             })
@@ -217,13 +178,8 @@ impl Group {
             .collect()
     }
 
-    /// Forgets offsets and, when nothing is left of an empty group, the group; gives the records that delete them in
-    /// the log.
-    pub(super) fn remove_offsets(
-        &mut self,
-        partitions: &[TopicPartition],
-        ctx: &mut GroupContext,
-    ) -> Vec<Record> {
+    /// Forgets offsets, and gives the records that delete them in the log.
+    pub(super) fn remove_offsets(&mut self, partitions: &[TopicPartition]) -> Vec<Record> {
         let mut records = Vec::new();
         for at in partitions {
             for transaction in self.offsets.transactional.values_mut() {
@@ -234,16 +190,6 @@ impl Group {
                 records.push(Record::Offset {
                     group,
                     at: at.clone(),
-                    value: None,
-                });
-            }
-        }
-        if self.state == GroupState::Empty && self.offsets.is_empty() && self.pending.is_empty() {
-            self.transition(GroupState::Dead, ctx);
-            // A group of generation 0 never wrote a record of itself.
-            if self.generation > 0 {
-                records.push(Record::Group {
-                    group: self.id.clone(),
                     value: None,
                 });
             }

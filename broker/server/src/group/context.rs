@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use broker_storage::metadata::ClusterImage;
 use proto::kafka::error::ErrorCode;
 use proto_runtime::format::text;
 
@@ -17,6 +18,8 @@ pub(super) type RandomId = Box<dyn FnMut() -> String + Send>;
 pub(super) struct GroupContext {
     pub(super) now: Now,
     pub(super) config: Config,
+    /// the topics that the coordinator assigns; of generation 0 until the broker knows them
+    pub(super) topics: Arc<ClusterImage>,
     pub(super) timers: Timers<Timer>,
     pub(super) out: Outbox<GroupCoordinator, Appended>,
     random_id: RandomId,
@@ -53,6 +56,7 @@ impl GroupContext {
         Self {
             now,
             config,
+            topics: Arc::default(),
             timers,
             out: Outbox::default(),
             random_id,

@@ -10,22 +10,24 @@ use bytes::Bytes;
 use proto::kafka::encode::EncodeError;
 use proto::kafka::error::ErrorCode;
 use proto::kafka::internal::StoredError;
+use proto::kafka::internal::member_state::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTOCOL};
 use proto::records::EndTxnMarker;
 
+use super::classic;
 use super::context::{Appended, GroupContext, RandomId};
 use super::effect::{
-    AppendId, CommitRequest, Committer, Config, Content, Effect, Identity, JoinReply, JoinRequest,
-    Notice, Now, Producer, Record, Reply, SyncReply, SyncRequest, Token,
+    AppendId, CommitRequest, Committer, Config, Content, Effect, Identity, JoinRequest, Notice,
+    Now, Producer, Record, Reply, SyncReply, SyncRequest, Token,
 };
 use super::ended_txns::Ends;
 use super::load::Loading;
 use super::records;
-use super::state::{Group, GroupAppend, GroupState};
+use super::state::{Group, Membership};
 use super::timers::Timer;
 use crate::coordinator::{KeyValue, Machine, Partitions, Stored};
 
 /// Bytes that all members together may bring along.
-const MEMBERS_MAX: usize = 256 << 20;
+pub(super) const MEMBERS_MAX: usize = 256 << 20;
 
 /// Every group of the partitions of `__consumer_offsets` that this broker leads.
 pub struct GroupCoordinator {
@@ -90,6 +92,13 @@ impl GroupCoordinator {
             let error = ErrorCode::INVALID_SESSION_TIMEOUT;
             return self.ctx.reply_join(token, &request.member_id, error);
         }
+        let is_reserved =
+            |name: &str| name.starts_with(CONSUMER_PROTOCOL_PREFIX) || name == SHARE_PROTOCOL;
+        if request.protocols.iter().any(|(name, _)| is_reserved(name)) {
+            // A stored group with such a protocol is loaded as one of another kind.
+            let error = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
+            return self.ctx.reply_join(token, &request.member_id, error);
+        }
         if !self.has_room_for(&request) {
             let error = ErrorCode::GROUP_MAX_SIZE_REACHED;
             return self.ctx.reply_join(token, &request.member_id, error);
@@ -112,14 +121,16 @@ impl GroupCoordinator {
     /// Whether there is memory for a new member, which may keep megabytes here for as long as its
     /// session lasts.
     fn has_room_for(&mut self, request: &JoinRequest) -> bool {
-        let size = super::member::size(&request.client_id, &request.protocols);
+        let size = classic::member::size(&request.client_id, &request.protocols);
         let group = self.groups.get(request.group_id.as_str());
-        let known = group.and_then(|group| group.members.get(request.member_id.as_str()));
-        let size = match known {
-            Some(member) if size <= member.held_bytes() => return true,
-            Some(member) => size - member.held_bytes(),
-            None => size + request.group_id.len(),
-        };
+        match group.and_then(|group| group.bytes_held_by(&request.member_id)) {
+            Some(held) => size <= held || self.reserve(size - held),
+            None => self.reserve(size + request.group_id.len()),
+        }
+    }
+
+    /// Counts further bytes of members. `false`: they exceed the limit of all groups.
+    pub(super) fn reserve(&mut self, size: usize) -> bool {
         if self.held + size > MEMBERS_MAX {
             self.held = self.groups.values().map(Group::held_bytes).sum();
         }
@@ -132,7 +143,14 @@ impl GroupCoordinator {
         self.ctx.now = now;
         let error = match self.check_group(&request.group_id, false) {
             Ok(_) => match self.groups.get_mut(request.group_id.as_str()) {
-                Some(group) => return group.sync(token, request, &mut self.ctx),
+                Some(group) => {
+                    return match &mut group.membership {
+                        Membership::Classic(group) => group.sync(token, request, &mut self.ctx),
+                        Membership::Modern(group) => {
+                            group.classic_sync(token, &request, &mut self.ctx)
+                        }
+                    };
+                }
                 None => ErrorCode::UNKNOWN_MEMBER_ID,
             },
             // The coordinator lost its memory of the wait: the member joins again.
@@ -255,12 +273,7 @@ impl GroupCoordinator {
             Err(error) => error,
             Ok(_) => match self.groups.get_mut(group_id) {
                 None => ErrorCode::UNKNOWN_MEMBER_ID,
-                Some(group) => group.heartbeat(
-                    &member.member_id,
-                    member.group_instance_id.as_deref(),
-                    generation,
-                    &mut self.ctx,
-                ),
+                Some(group) => group.classic_heartbeat(member, generation, &mut self.ctx),
             },
         }
     }
@@ -277,13 +290,13 @@ impl GroupCoordinator {
         let Some(group) = self.groups.get_mut(group_id) else {
             return Ok(vec![ErrorCode::UNKNOWN_MEMBER_ID; members.len()]);
         };
-        if group.state == GroupState::Dead {
-            return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
-        }
         let ctx = &mut self.ctx;
+        let members = members.iter();
         Ok(members
-            .iter()
-            .map(|(who, reason)| remove_member(group, who, reason.as_deref(), ctx))
+            .map(|(who, reason)| match &mut group.membership {
+                Membership::Classic(group) => group.leave(who, reason.as_deref(), ctx),
+                Membership::Modern(group) => group.classic_leave(who, ctx),
+            })
             .collect())
     }
 
@@ -298,22 +311,30 @@ impl GroupCoordinator {
             match timer {
                 Timer::Member { group, member } => {
                     if let Some(group) = self.groups.get_mut(&group) {
-                        group.on_member_timer(&member, ctx);
+                        match &mut group.membership {
+                            Membership::Classic(group) => group.on_member_timer(&member, ctx),
+                            Membership::Modern(group) => group.on_member_timer(&member, ctx),
+                        }
                     }
                 }
                 Timer::Pending { group, member } => {
-                    if let Some(group) = self.groups.get_mut(&group) {
+                    if let Some(group) = self.groups.get_mut(&group).and_then(Group::classic_mut) {
                         group.remove_pending(&member, ctx);
                     }
                 }
                 Timer::Join { group } => {
-                    if let Some(group) = self.groups.get_mut(&group) {
+                    if let Some(group) = self.groups.get_mut(&group).and_then(Group::classic_mut) {
                         group.on_join_timeout(ctx);
                     }
                 }
                 Timer::Sync { group, generation } => {
-                    if let Some(group) = self.groups.get_mut(&group) {
+                    if let Some(group) = self.groups.get_mut(&group).and_then(Group::classic_mut) {
                         group.on_sync_timeout(generation, ctx);
+                    }
+                }
+                Timer::Write { group } => {
+                    if let Some(group) = self.groups.get_mut(&group).and_then(Group::modern_mut) {
+                        group.write_changes(ctx);
                     }
                 }
                 Timer::Retention => self.expire_offsets(),
@@ -344,11 +365,15 @@ impl GroupCoordinator {
         let ctx = &mut self.ctx;
         self.groups.retain(|_, group| {
             let gone = which(group, ctx);
-            let records = group.remove_offsets(&gone, ctx);
+            let mut records = group.remove_offsets(&gone);
+            let is_unused = group.is_unused();
+            if is_unused {
+                records.extend(group.dissolve(ctx));
+            }
             if !records.is_empty() {
                 ctx.append(group.partition, records, Appended::Tombstones);
             }
-            group.state != GroupState::Dead
+            !is_unused
         });
     }
 }
@@ -418,11 +443,16 @@ impl Machine for GroupCoordinator {
                     return;
                 };
                 if !group.commit_stored(id, result, &mut self.ctx) {
-                    group.on_metadata_stored(
-                        id,
-                        result.map(drop).map_err(group_error),
-                        &mut self.ctx,
-                    );
+                    match &mut group.membership {
+                        Membership::Classic(group) => group.on_metadata_stored(
+                            id,
+                            result.map(drop).map_err(group_error),
+                            &mut self.ctx,
+                        ),
+                        Membership::Modern(group) => {
+                            group.on_stored(id, result.map(drop), &mut self.ctx)
+                        }
+                    }
                 }
             }
         }
@@ -484,82 +514,6 @@ impl Machine for GroupCoordinator {
 
     fn epoch_of(&self, partition: i32) -> Option<LeaderEpoch> {
         self.partitions.epoch_of(partition)
-    }
-}
-
-fn remove_member(
-    group: &mut Group,
-    who: &Identity,
-    reason: Option<&str>,
-    ctx: &mut GroupContext,
-) -> ErrorCode {
-    let instance = who.group_instance_id.as_deref();
-    let id: Arc<str> = if who.member_id.is_empty() {
-        match instance.and_then(|i| group.static_members.get(i)) {
-            Some(id) => id.clone(),
-            None => return ErrorCode::UNKNOWN_MEMBER_ID,
-        }
-    } else if group.pending.contains(who.member_id.as_str()) {
-        group.remove_pending(&who.member_id, ctx);
-        return ErrorCode::NONE;
-    } else {
-        if let Err(error) = group.check_member(&who.member_id, instance) {
-            return error;
-        }
-        who.member_id.as_str().into()
-    };
-    let why = group.rebalance_reason(&id, "left", reason);
-    group.remove_and_rebalance(&id, &why, ctx);
-    ErrorCode::NONE
-}
-
-impl Group {
-    fn on_metadata_stored(
-        &mut self,
-        id: AppendId,
-        result: Result<(), ErrorCode>,
-        ctx: &mut GroupContext,
-    ) {
-        match self.appends.remove(&id) {
-            None | Some(GroupAppend::Empty) => {}
-            Some(GroupAppend::Assignment {
-                generation,
-                assignments,
-            }) => {
-                self.on_assignment_stored(generation, assignments, result, ctx);
-            }
-            Some(GroupAppend::StaticMember {
-                old_member_id,
-                new_member_id,
-                old_leader,
-                skip_assignment,
-            }) => {
-                let then = (old_member_id, new_member_id, old_leader, skip_assignment);
-                self.on_static_member_stored(then, result, ctx);
-            }
-        }
-    }
-
-    fn on_loaded(&mut self, ctx: &mut GroupContext) {
-        self.refresh_subscribed_topics();
-        let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
-        for id in &ids {
-            self.renew_session(id, ctx);
-        }
-        if ids.len() > ctx.config.group_max_size {
-            self.prepare_rebalance("the group is larger than group.max.size allows", ctx);
-        }
-    }
-
-    pub(super) fn on_unloaded(&mut self, ctx: &mut GroupContext) {
-        self.transition(GroupState::Dead, ctx);
-        let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
-        for id in ids {
-            let reply = JoinReply::error(&id, ErrorCode::NOT_COORDINATOR);
-            self.answer_join(&id, reply, ctx);
-            self.answer_sync(&id, SyncReply::error(ErrorCode::NOT_COORDINATOR), ctx);
-        }
-        self.fail_commits(ctx);
     }
 }
 

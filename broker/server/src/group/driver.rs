@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
+use broker_common::config::group::Assignor;
 use broker_storage::shard::Shards;
 use proto::records::Compression;
 use proto_status::history::{self, Event, Kind};
@@ -34,6 +35,14 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
             config.offsets_retention_check_interval_ms,
         )
         .unwrap_or(u64::MAX),
+        group_consumer_max_size: usize::try_from(config.group_consumer_max_size).unwrap_or(0),
+        group_share_max_size: usize::try_from(config.group_share_max_size).unwrap_or(0),
+        default_assignor: config
+            .consumer_assignors()
+            .first()
+            .copied()
+            .unwrap_or(Assignor::Uniform),
+        migration_policy: config.migration_policy(),
     };
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));
     let log = ShardLog::new(GroupCoordinator::TOPIC, shards, limit);

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use broker_common::config::group::{Assignor, MigrationPolicy};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
 
 use super::coordinator::GroupCoordinator;
+use super::modern::requests::{HeartbeatReply, Refusal};
 
 pub use crate::coordinator::{AppendId, Content, Now, Producer, Token};
 
@@ -23,6 +25,11 @@ pub struct Config {
     pub offset_metadata_max_bytes: usize,
     pub offsets_retention_ms: i64,
     pub offsets_retention_check_interval_ms: u64,
+    pub group_consumer_max_size: usize,
+    pub group_share_max_size: usize,
+    /// of consumer groups whose members name none
+    pub default_assignor: Assignor,
+    pub migration_policy: MigrationPolicy,
 }
 
 impl Default for Config {
@@ -35,6 +42,31 @@ impl Default for Config {
             offset_metadata_max_bytes: 4096,
             offsets_retention_ms: 7 * 24 * 3_600_000,
             offsets_retention_check_interval_ms: 600_000,
+            group_consumer_max_size: i32::MAX as usize,
+            group_share_max_size: 200,
+            default_assignor: Assignor::Uniform,
+            migration_policy: MigrationPolicy::Bidirectional,
+        }
+    }
+}
+
+/// The protocol of a group. A group id has one kind at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupKind {
+    Classic,
+    /// KIP-848
+    Consumer,
+    /// KIP-932
+    Share,
+}
+
+impl GroupKind {
+    /// The group's type in ListGroups.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Classic => "classic",
+            Self::Consumer => "consumer",
+            Self::Share => "share",
         }
     }
 }
@@ -249,6 +281,7 @@ pub struct GroupDescription {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupListing {
     pub group_id: Arc<str>,
+    pub kind: GroupKind,
     pub protocol_type: Arc<str>,
     pub state: &'static str,
 }
@@ -258,6 +291,8 @@ pub struct GroupListing {
 pub enum Reply {
     Join(JoinReply),
     Sync(SyncReply),
+    /// of `ConsumerGroupHeartbeat` and `ShareGroupHeartbeat`
+    Heartbeat(Result<HeartbeatReply, Refusal>),
     /// one code for each offset, in the request's order
     Commit(Vec<ErrorCode>),
     /// of `DeleteGroups` and `OffsetDelete`: the tombstones are in the log

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
 
-use super::effect::{Record, StoredGroup, StoredMember};
-use super::member::Member;
+use super::effect::{Record, StoredGroup};
 use super::offsets::Entry;
-use super::state::{Group, GroupState};
+use super::state::Group;
 use crate::coordinator::Stored;
 
 /// An offset committed in a transaction that has not ended; `None` takes it back.
@@ -91,7 +90,7 @@ impl Loading {
         let mut groups: HashMap<Arc<str>, Group> = self
             .groups
             .into_iter()
-            .map(|(id, stored)| (id.clone(), restore_group(id, partition, stored)))
+            .map(|(id, stored)| (id.clone(), Group::restore(id, partition, stored)))
             .collect();
         let mut group_of = |id: Arc<str>, fill: &mut dyn FnMut(&mut Group)| {
             fill(
@@ -119,45 +118,5 @@ impl Loading {
             }
         }
         groups.into_values().collect()
-    }
-}
-
-fn restore_group(id: Arc<str>, partition: i32, stored: StoredGroup) -> Group {
-    let mut group = Group::new(id, partition, 0);
-    group.state = if stored.members.is_empty() {
-        GroupState::Empty
-    } else {
-        GroupState::Stable
-    };
-    group.state_since_ms =
-        (stored.current_state_timestamp >= 0).then_some(stored.current_state_timestamp);
-    group.generation = stored.generation;
-    group.protocol_type = (!stored.protocol_type.is_empty()).then_some(stored.protocol_type);
-    group.protocol = stored.protocol.clone();
-    for member in stored.members {
-        group.add(restore_member(member, stored.protocol.as_ref()));
-    }
-    group.leader = stored.leader;
-    group
-}
-
-fn restore_member(stored: StoredMember, protocol: Option<&Arc<str>>) -> Member {
-    Member {
-        id: stored.member_id,
-        group_instance_id: stored.group_instance_id,
-        client_id: stored.client_id,
-        client_host: stored.client_host,
-        rebalance_timeout_ms: stored.rebalance_timeout_ms,
-        session_timeout_ms: stored.session_timeout_ms,
-        protocols: protocol
-            .map(|p| (p.clone(), stored.subscription))
-            .into_iter()
-            .collect(),
-        assignment: stored.assignment,
-        awaiting_join: None,
-        awaiting_sync: None,
-        is_new: false,
-        deadline_ms: 0,
-        timer_at_ms: None,
     }
 }

@@ -1,5 +1,5 @@
-//! The group coordinator: membership, rebalances and committed offsets of the classic protocol
-//! (Java: `GroupCoordinator`, `GroupMetadata`, `GroupMetadataManager`).
+//! The group coordinator: membership, rebalances and committed offsets (Java: `GroupCoordinator`, `GroupMetadata`,
+//! `GroupMetadataManager`).
 //!
 //! [`coordinator::GroupCoordinator`] is a pure machine: requests, time, finished appends and
 //! loaded records go in; replies and records to append come out as [`effect::Effect`]s.
@@ -7,10 +7,11 @@
 //! | file | what |
 //! | --- | --- |
 //! | `effect` | what comes out: replies, appends; the requests that go in |
-//! | `member`, `state` | one member; one group's members, protocols and state |
-//! | `join`, `sync` | the two halves of a rebalance |
+//! | `state` | one group: its offsets, and its members of one kind |
+//! | `classic/` | members of the classic protocol |
+//! | `modern/` | members of Kafka 4's consumer groups and share groups |
 //! | `offsets`, `commit` | committed offsets; commits, answers and expiry |
-//! | `ends` | the last transactions that ended |
+//! | `ended_txns` | the last transactions that ended |
 //! | `context` | what a group needs of its coordinator |
 //! | `admin` | what administrators see and delete |
 //! | `progress` | members and committed offsets of all groups, for metrics |
@@ -21,20 +22,19 @@
 //! | `coordinator` | ownership of partitions, and the door of each request |
 
 mod admin;
+mod classic;
 pub(crate) mod commit;
 mod context;
 pub mod coordinator;
 pub mod driver;
 pub mod effect;
 mod ended_txns;
-mod join;
 mod load;
-mod member;
+pub mod modern;
 mod offsets;
 pub(crate) mod progress;
 mod records;
 mod state;
-mod sync;
 mod timers;
 
 use crate::coordinator::runtime::Coordinator;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use broker_common::names::TopicPartition;
 
 use super::coordinator::GroupCoordinator;
-use super::state::GroupState;
 
 /// One group, and the offsets that it has committed.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,10 +17,7 @@ pub(crate) struct Progress {
 impl GroupCoordinator {
     /// All groups by name. The offsets of a group come whole, or not at all where `max_offsets` are exceeded.
     pub(crate) fn progress(&self, max_offsets: usize) -> Vec<Progress> {
-        let groups = self.groups.values();
-        let mut groups: Vec<_> = groups
-            .filter(|group| group.state != GroupState::Dead)
-            .collect();
+        let mut groups: Vec<_> = self.groups.values().collect();
         groups.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         let mut room = max_offsets;
         let one = |group: &super::state::Group| {
@@ -31,7 +27,7 @@ impl GroupCoordinator {
             let committed = offsets.iter().filter(|_| fits);
             Progress {
                 group_id: group.id.clone(),
-                members: group.members.len(),
+                members: group.member_count(),
                 committed: committed
                     .map(|(at, entry)| (at.clone(), entry.value.offset))
                     .collect(),

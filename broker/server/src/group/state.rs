@@ -1,425 +1,235 @@
-//! One group: members, protocols, generation, state (Java: `GroupMetadata`).
+//! One group: its offsets, and its members. The offsets stay when the group changes its protocol.
 
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use indexmap::IndexMap;
 use proto::kafka::error::ErrorCode;
 
-use super::context::{Appended, GroupContext};
-use super::effect::{
-    AppendId, GroupDescription, GroupListing, JoinReply, JoinedMember, Record, Reply, StoredGroup,
-    StoredMember, SyncReply, Token,
-};
-use super::member::{Member, Protocols};
+use super::classic::{self, ClassicGroup, GroupState};
+use super::context::GroupContext;
+use super::effect::{GroupKind, GroupListing, Identity, JoinRequest, Record, StoredGroup, Token};
+use super::modern::ModernGroup;
 use super::offsets::Offsets;
-use super::timers::Timer;
-use crate::coordinator::Entry;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum GroupState {
-    Empty,
-    PreparingRebalance,
-    CompletingRebalance,
-    Stable,
-    Dead,
-}
-
-impl GroupState {
-    /// The name that Kafka's tools print.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Empty => "Empty",
-            Self::PreparingRebalance => "PreparingRebalance",
-            Self::CompletingRebalance => "CompletingRebalance",
-            Self::Stable => "Stable",
-            Self::Dead => "Dead",
-        }
-    }
-}
-
-/// The wait of a group in `PreparingRebalance` (Java: `DelayedJoin`, `InitialDelayedJoin`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct JoinWait {
-    pub(super) deadline_ms: u64,
-    /// A group that was empty waits for further members even when all have joined.
-    pub(super) initial: Option<InitialWait>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct InitialWait {
-    pub(super) delay_ms: u64,
-    pub(super) remaining_ms: u64,
-}
-
-/// Continuation of an append of the group's metadata.
-#[derive(Debug)]
-pub(super) enum GroupAppend {
-    /// The leader's assignment: the generation becomes stable.
-    Assignment {
-        generation: i32,
-        assignments: HashMap<Arc<str>, bytes::Bytes>,
-    },
-    /// A static member came back under a new id.
-    StaticMember {
-        old_member_id: Arc<str>,
-        new_member_id: Arc<str>,
-        old_leader: Option<Arc<str>>,
-        skip_assignment: bool,
-    },
-    /// The group became empty, so no member waits.
-    Empty,
-}
 
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) id: Arc<str>,
     /// of `__consumer_offsets`
     pub(super) partition: i32,
-    pub(super) state: GroupState,
-    /// wall clock of the last change of state
-    pub(super) state_since_ms: Option<i64>,
-    pub(super) protocol_type: Option<Arc<str>>,
-    pub(super) protocol: Option<Arc<str>>,
-    pub(super) generation: i32,
-    pub(super) leader: Option<Arc<str>>,
-    pub(super) members: IndexMap<Arc<str>, Member>,
-    pub(super) static_members: HashMap<Arc<str>, Arc<str>>,
-    /// how many members support each protocol: what all support is known without asking all
-    supporters: HashMap<Arc<str>, usize>,
-    /// ids handed out to members that must come back with them
-    pub(super) pending: HashSet<Arc<str>>,
-    /// members of the generation that have not sent SyncGroup
-    pub(super) pending_sync: HashSet<Arc<str>>,
-    pub(super) join_wait: Option<JoinWait>,
-    /// of the wait for members to join or to sync
-    pub(super) wait_entry: Option<Entry>,
-    pub(super) new_member_added: bool,
-    pub(super) subscribed_topics: Option<HashSet<String>>,
     pub(super) offsets: Offsets,
-    pub(super) appends: HashMap<AppendId, GroupAppend>,
+    pub(super) membership: Membership,
+}
+
+#[derive(Debug)]
+pub(super) enum Membership {
+    Classic(ClassicGroup),
+    Modern(ModernGroup),
+}
+
+/// The rule by which a group's offsets expire (KIP-211).
+pub(super) enum Retention {
+    Forever,
+    SinceCommit,
+    /// since this time of day, or since the commit if it is unknown
+    SinceEmpty(Option<i64>),
+    /// since the commit, in topics that no member subscribes to
+    UnlessSubscribed,
 }
 
 impl Group {
+    /// An empty classic group.
     pub(super) fn new(id: Arc<str>, partition: i32, wall_ms: i64) -> Self {
+        let members = ClassicGroup::new(id.clone(), partition, wall_ms);
+        Self::with_members(id, partition, Membership::Classic(members))
+    }
+
+    pub(super) fn with_members(id: Arc<str>, partition: i32, membership: Membership) -> Self {
         Self {
             id,
             partition,
-            state: GroupState::Empty,
-            state_since_ms: Some(wall_ms),
-            protocol_type: None,
-            protocol: None,
-            generation: 0,
-            leader: None,
-            members: IndexMap::new(),
-            static_members: HashMap::new(),
-            supporters: HashMap::new(),
-            pending: HashSet::new(),
-            pending_sync: HashSet::new(),
-            join_wait: None,
-            wait_entry: None,
-            new_member_added: false,
-            subscribed_topics: None,
             offsets: Offsets::default(),
-            appends: HashMap::new(),
+            membership,
         }
     }
 
-    /// Puts records of this group into the log; the group gets the result as a [`GroupAppend`].
-    pub(super) fn append(&self, records: Vec<Record>, ctx: &mut GroupContext) -> AppendId {
-        ctx.append(self.partition, records, Appended::Group(self.id.clone()))
-    }
-
-    pub(super) fn transition(&mut self, to: GroupState, ctx: &mut GroupContext) {
-        if matches!(to, GroupState::Empty | GroupState::Dead) {
-            ctx.timers.remove(&mut self.wait_entry);
-        }
-        self.state = to;
-        self.state_since_ms = Some(ctx.now.wall_ms);
-    }
-
-    pub(super) fn is_leader(&self, member: &str) -> bool {
-        self.leader.as_deref() == Some(member)
-    }
-
-    /// Checks the sender of a request. It must be a member of the group, and the current owner of its instance id.
-    pub(super) fn check_member(
-        &self,
-        member_id: &str,
-        instance: Option<&str>,
-    ) -> Result<(), ErrorCode> {
-        if let Some(instance) = instance {
-            match self.static_members.get(instance) {
-                None => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
-                Some(current) if &**current != member_id => {
-                    return Err(ErrorCode::FENCED_INSTANCE_ID);
-                }
-                Some(_) => {}
-            }
-        }
-        if self.members.contains_key(member_id) {
-            Ok(())
-        } else {
-            Err(ErrorCode::UNKNOWN_MEMBER_ID)
-        }
-    }
-
-    pub(super) fn add(&mut self, member: Member) {
-        if let Some(instance) = &member.group_instance_id {
-            self.static_members
-                .insert(instance.clone(), member.id.clone());
-        }
-        self.leader.get_or_insert_with(|| member.id.clone());
-        self.pending.remove(&member.id);
-        self.add_protocol_support(&member.protocols);
-        if let Some(former) = self.members.insert(member.id.clone(), member) {
-            self.remove_protocol_support(&former.protocols);
-        }
-    }
-
-    fn add_protocol_support(&mut self, protocols: &Protocols) {
-        for (name, _) in protocols {
-            *self.supporters.entry(name.clone()).or_default() += 1;
-        }
-    }
-
-    fn remove_protocol_support(&mut self, protocols: &Protocols) {
-        for (name, _) in protocols {
-            if let Some(count) = self.supporters.get_mut(name) {
-                *count -= 1;
-                if *count == 0 {
-                    self.supporters.remove(name);
-                }
-            }
-        }
-    }
-
-    /// Replaces the protocols of a member.
-    pub(super) fn set_protocols(&mut self, member_id: &str, protocols: Protocols) {
-        self.add_protocol_support(&protocols);
-        let former = match self.members.get_mut(member_id) {
-            Some(member) => std::mem::replace(&mut member.protocols, protocols),
-            None => protocols,
+    pub(super) fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> Self {
+        let membership = match ModernGroup::restore(&id, partition, &stored) {
+            Some(group) => Membership::Modern(group),
+            None => Membership::Classic(classic::restore(id.clone(), partition, stored)),
         };
-        self.remove_protocol_support(&former);
+        Self::with_members(id, partition, membership)
     }
 
-    fn is_common(&self, protocol: &str) -> bool {
-        self.supporters.get(protocol) == Some(&self.members.len())
+    pub(super) fn classic_mut(&mut self) -> Option<&mut ClassicGroup> {
+        match &mut self.membership {
+            Membership::Classic(group) => Some(group),
+            Membership::Modern(_) => None,
+        }
     }
 
-    pub(super) fn remove(&mut self, member_id: &str) -> Option<Member> {
-        let member = self.members.shift_remove(member_id);
-        if let Some(member) = &member {
-            self.remove_protocol_support(&member.protocols);
+    pub(super) fn modern(&self) -> Option<&ModernGroup> {
+        match &self.membership {
+            Membership::Classic(_) => None,
+            Membership::Modern(group) => Some(group),
         }
-        if let Some(instance) = member.as_ref().and_then(|m| m.group_instance_id.as_ref()) {
-            self.static_members.remove(instance);
-        }
-        if self.is_leader(member_id) {
-            self.leader = self.members.keys().next().cloned();
-        }
-        self.pending.remove(member_id);
-        self.pending_sync.remove(member_id);
-        member
     }
 
-    pub(super) fn have_all_joined(&self) -> bool {
-        self.pending.is_empty() && self.members.values().all(|m| m.awaiting_join.is_some())
+    pub(super) fn modern_mut(&mut self) -> Option<&mut ModernGroup> {
+        match &mut self.membership {
+            Membership::Classic(_) => None,
+            Membership::Modern(group) => Some(group),
+        }
+    }
+
+    pub(super) fn kind(&self) -> GroupKind {
+        self.modern().map_or(GroupKind::Classic, ModernGroup::kind)
+    }
+
+    pub(super) fn protocol_type(&self) -> Arc<str> {
+        match &self.membership {
+            Membership::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
+            Membership::Modern(group) => group.protocol_type().into(),
+        }
+    }
+
+    pub(super) fn has_members(&self) -> bool {
+        match &self.membership {
+            Membership::Classic(group) => group.state != GroupState::Empty,
+            Membership::Modern(group) => group.member_count() > 0,
+        }
+    }
+
+    pub(super) fn member_count(&self) -> usize {
+        match &self.membership {
+            Membership::Classic(group) => group.members.len(),
+            Membership::Modern(group) => group.member_count(),
+        }
+    }
+
+    /// Whether a member may read the topic. Members with an unreadable subscription may read any.
+    pub(super) fn subscribes_to(&self, topic: &str) -> bool {
+        match &self.membership {
+            Membership::Classic(group) => {
+                let topics = group.subscribed_topics.as_ref();
+                self.has_members() && topics.is_none_or(|topics| topics.contains(topic))
+            }
+            Membership::Modern(group) => group.subscribes_to(topic),
+        }
+    }
+
+    pub(super) fn retention(&self) -> Retention {
+        match &self.membership {
+            Membership::Classic(group) => match (&group.protocol_type, group.state) {
+                (None, _) => Retention::SinceCommit,
+                (Some(_), GroupState::Empty) => Retention::SinceEmpty(group.state_since_ms),
+                (Some(_), GroupState::Stable) if group.subscribed_topics.is_some() => {
+                    Retention::UnlessSubscribed
+                }
+                _ => Retention::Forever,
+            },
+            Membership::Modern(group) if group.kind() == GroupKind::Share => Retention::Forever,
+            Membership::Modern(_) if self.has_members() => Retention::UnlessSubscribed,
+            Membership::Modern(group) => Retention::SinceEmpty(group.changed_at_ms()),
+        }
+    }
+
+    /// Whether the group has no members and no offsets, and no request waits for it.
+    pub(super) fn is_unused(&self) -> bool {
+        let is_awaited = match &self.membership {
+            Membership::Classic(group) => !group.pending.is_empty(),
+            Membership::Modern(group) => !group.is_stored(),
+        };
+        !self.has_members() && self.offsets.is_empty() && !is_awaited
     }
 
     /// Bytes of its name, and of what its members have brought along.
     pub(super) fn held_bytes(&self) -> usize {
-        let pending: usize = self.pending.iter().map(|id| id.len()).sum();
-        self.id.len() + pending + self.members.values().map(Member::held_bytes).sum::<usize>()
-    }
-
-    pub(super) fn awaiting_join_count(&self) -> usize {
-        self.members
-            .values()
-            .filter(|m| m.awaiting_join.is_some())
-            .count()
-    }
-
-    pub(super) fn rebalance_timeout_ms(&self) -> u64 {
-        let longest = self
-            .members
-            .values()
-            .map(|m| m.rebalance_timeout_ms)
-            .max()
-            .unwrap_or(0);
-        u64::try_from(longest).unwrap_or(0)
-    }
-
-    /// Whether a member with these protocols can join: all members must support one of them.
-    pub(super) fn supports_protocols(&self, protocol_type: &str, protocols: &Protocols) -> bool {
-        if self.state == GroupState::Empty {
-            return !protocol_type.is_empty() && !protocols.is_empty();
-        }
-        self.protocol_type.as_deref() == Some(protocol_type)
-            && protocols.iter().any(|(p, _)| self.is_common(p))
-    }
-
-    /// The protocol with the most votes among those that every member supports; each votes for
-    /// the first of its own list.
-    pub(super) fn select_protocol(&self) -> Option<Arc<str>> {
-        let mut votes: IndexMap<&Arc<str>, usize> = IndexMap::new();
-        for member in self.members.values() {
-            let choice = member
-                .protocols
-                .iter()
-                .map(|(p, _)| p)
-                .find(|p| self.is_common(p));
-            if let Some(choice) = choice {
-                *votes.entry(choice).or_default() += 1;
-            }
-        }
-        let most = votes.values().copied().max()?;
-        votes
-            .into_iter()
-            .find(|(_, n)| *n == most)
-            .map(|(p, _)| p.clone())
-    }
-
-    pub(super) fn joined_members(&self) -> Vec<JoinedMember> {
-        let protocol = self.protocol.as_deref().unwrap_or_default();
-        self.members
-            .values()
-            .map(|m| JoinedMember {
-                member_id: m.id.clone(),
-                group_instance_id: m.group_instance_id.clone(),
-                metadata: m.metadata(protocol),
-            })
-            .collect()
-    }
-
-    /// The reply that describes the current generation to a member; the leader gets all members.
-    pub(super) fn join_reply(&self, member_id: &Arc<str>) -> JoinReply {
-        JoinReply {
-            error: ErrorCode::NONE,
-            member_id: member_id.clone(),
-            generation: self.generation,
-            protocol_type: self.protocol_type.clone(),
-            protocol: self.protocol.clone(),
-            leader: self.leader.clone(),
-            skip_assignment: false,
-            members: if self.is_leader(member_id) {
-                self.joined_members()
-            } else {
-                Vec::new()
-            },
+        match &self.membership {
+            Membership::Classic(group) => group.held_bytes(),
+            Membership::Modern(group) => group.held_bytes(),
         }
     }
 
-    pub(super) fn answer_join(
-        &mut self,
-        member_id: &str,
-        reply: JoinReply,
-        ctx: &mut GroupContext,
-    ) {
-        if let Some(token) = self
-            .members
-            .get_mut(member_id)
-            .and_then(|m| m.awaiting_join.take())
-        {
-            ctx.reply(token, Reply::Join(reply));
-        }
-    }
-
-    /// Whether the member was waiting.
-    pub(super) fn answer_sync(
-        &mut self,
-        member_id: &str,
-        reply: SyncReply,
-        ctx: &mut GroupContext,
-    ) -> bool {
-        let token: Option<Token> = self
-            .members
-            .get_mut(member_id)
-            .and_then(|m| m.awaiting_sync.take());
-        if let Some(token) = token {
-            ctx.reply(token, Reply::Sync(reply));
-        }
-        token.is_some()
-    }
-
-    /// A request of the member has come: its session lasts for `timeout_ms` more.
-    pub(super) fn extend_session_by(
-        &mut self,
-        member_id: &str,
-        timeout_ms: u64,
-        ctx: &mut GroupContext,
-    ) {
-        let Some(member) = self.members.get_mut(member_id) else {
-            return;
-        };
-        member.deadline_ms = ctx.now.mono_ms.saturating_add(timeout_ms);
-        if member.timer_at_ms.is_none_or(|at| at > member.deadline_ms) {
-            member.timer_at_ms = Some(member.deadline_ms);
-            let timer = Timer::Member {
-                group: self.id.clone(),
-                member: member.id.clone(),
-            };
-            ctx.timers.set(member.deadline_ms, timer);
-        }
-    }
-
-    pub(super) fn renew_session(&mut self, member_id: &str, ctx: &mut GroupContext) {
-        if let Some(member) = self.members.get(member_id) {
-            let timeout = u64::try_from(member.session_timeout_ms).unwrap_or(0);
-            self.extend_session_by(member_id, timeout, ctx);
-        }
-    }
-
-    /// The group as the log keeps it; `assignment` gives each member's.
-    pub(super) fn to_stored(&self, assignment: impl Fn(&Member) -> bytes::Bytes) -> StoredGroup {
-        let protocol = self.protocol.as_deref().unwrap_or_default();
-        StoredGroup {
-            protocol_type: self.protocol_type.clone().unwrap_or_default(),
-            generation: self.generation,
-            protocol: self.protocol.clone(),
-            leader: self.leader.clone(),
-            current_state_timestamp: self.state_since_ms.unwrap_or(-1),
-            members: self
-                .members
-                .values()
-                .map(|m| StoredMember {
-                    member_id: m.id.clone(),
-                    group_instance_id: m.group_instance_id.clone(),
-                    client_id: m.client_id.clone(),
-                    client_host: m.client_host.clone(),
-                    rebalance_timeout_ms: m.rebalance_timeout_ms,
-                    session_timeout_ms: m.session_timeout_ms,
-                    subscription: m.metadata(protocol),
-                    assignment: assignment(m),
-                })
-                .collect(),
-        }
-    }
-
-    pub(super) fn describe(&self) -> GroupDescription {
-        let protocol = match self.state {
-            GroupState::Stable => self.protocol.clone(),
-            _ => None,
-        };
-        GroupDescription {
-            error: ErrorCode::NONE,
-            state: self.state.name(),
-            protocol_type: self.protocol_type.clone().unwrap_or_default(),
-            members: self
-                .members
-                .values()
-                .map(|m| m.describe(protocol.as_deref()))
-                .collect(),
-            protocol: protocol.unwrap_or_default(),
+    /// `None` for a client that is not a member.
+    pub(super) fn bytes_held_by(&self, member_id: &str) -> Option<usize> {
+        match &self.membership {
+            Membership::Classic(group) => group.members.get(member_id).map(|m| m.held_bytes()),
+            Membership::Modern(group) => group.bytes_held_by(member_id),
         }
     }
 
     pub(super) fn listing(&self) -> GroupListing {
         GroupListing {
             group_id: self.id.clone(),
-            protocol_type: self.protocol_type.clone().unwrap_or_default(),
-            state: self.state.name(),
+            kind: self.kind(),
+            protocol_type: self.protocol_type(),
+            state: match &self.membership {
+                Membership::Classic(group) => group.state.name(),
+                Membership::Modern(group) => group.state_name(),
+            },
         }
+    }
+
+    /// JoinGroup, in a group of any kind.
+    pub(super) fn join(&mut self, token: Token, request: JoinRequest, ctx: &mut GroupContext) {
+        self.downgrade_if_possible(ctx);
+        if let Membership::Modern(group) = &mut self.membership {
+            match group.vacate(ctx) {
+                Some(classic) => self.membership = Membership::Classic(classic),
+                None => return group.classic_join(token, &request, ctx),
+            }
+        }
+        if let Some(group) = self.classic_mut() {
+            group.join(token, request, ctx);
+        }
+    }
+
+    /// Heartbeat, in a group of any kind.
+    pub(super) fn classic_heartbeat(
+        &mut self,
+        member: &Identity,
+        generation: i32,
+        ctx: &mut GroupContext,
+    ) -> ErrorCode {
+        self.downgrade_if_possible(ctx);
+        match &mut self.membership {
+            Membership::Classic(group) => {
+                let instance = member.group_instance_id.as_deref();
+                group.heartbeat(&member.member_id, instance, generation, ctx)
+            }
+            Membership::Modern(group) => group.classic_heartbeat(member, generation, ctx),
+        }
+    }
+
+    fn downgrade_if_possible(&mut self, ctx: &mut GroupContext) {
+        if let Some(classic) = self.modern_mut().and_then(|group| group.downgrade(ctx)) {
+            self.membership = Membership::Classic(classic);
+        }
+    }
+
+    pub(super) fn on_loaded(&mut self, ctx: &mut GroupContext) {
+        match &mut self.membership {
+            Membership::Classic(group) => group.on_loaded(ctx),
+            Membership::Modern(group) => group.on_loaded(ctx),
+        }
+    }
+
+    /// Answers all waiting requests with an error.
+    pub(super) fn on_unloaded(&mut self, ctx: &mut GroupContext) {
+        match &mut self.membership {
+            Membership::Classic(group) => group.on_unloaded(ctx),
+            Membership::Modern(group) => group.on_unloaded(ctx),
+        }
+        self.fail_commits(ctx);
+    }
+
+    /// Ends a group that its caller removes. Returns the tombstone of its record.
+    pub(super) fn dissolve(&mut self, ctx: &mut GroupContext) -> Option<Record> {
+        self.on_unloaded(ctx);
+        // A classic group of generation 0 never wrote a record of itself.
+        let has_record = self.classic_mut().is_none_or(|group| group.generation > 0);
+        has_record.then(|| Record::Group {
+            group: self.id.clone(),
+            value: None,
+        })
     }
 }

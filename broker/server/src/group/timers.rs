@@ -16,6 +16,8 @@ pub(super) enum Timer {
     Join { group: Arc<str> },
     /// end of the wait for members to sync
     Sync { group: Arc<str>, generation: i32 },
+    /// end of the pause between two records of a consumer group or share group
+    Write { group: Arc<str> },
     /// look for expired offsets
     Retention,
 }

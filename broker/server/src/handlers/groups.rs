@@ -10,12 +10,16 @@ use super::{Call, Handled};
 use crate::group::Groups;
 use crate::group::effect::Identity;
 
-/// The coordinator; `None` while the broker starts or stops, or may have been replaced.
+/// The coordinator, with the topics of this moment; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
     let groups = call.broker.groups.get();
-    groups
-        .filter(|_| call.broker.may_coordinate(OFFSETS_TOPIC))
-        .cloned()
+    let groups = groups.filter(|_| call.broker.may_coordinate(OFFSETS_TOPIC))?;
+    // Until then the metadata may have the brokers and no topics, and members would lose their partitions.
+    if call.broker.cluster_known.is_open() {
+        let metadata = call.broker.metadata.load();
+        groups.with_machine(|coordinator, _| coordinator.set_topics(&metadata));
+    }
+    Some(groups.clone())
 }
 
 /// Waits for a reply of the coordinator of `topic`. Returns `None` if the broker stops, or may have been replaced meanwhile.

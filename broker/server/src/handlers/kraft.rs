@@ -1,14 +1,7 @@
 //! Requests that need KRaft, and that Kafka's brokers in ZooKeeper mode list all the same: programs tell a broker's
-//! version by its list. Mirrors KafkaApis.handleConsumerGroupHeartbeat, handleConsumerGroupDescribe, handleUpdateFeatures
-//! and handleEnvelope.
+//! version by its list. Mirrors KafkaApis.handleUpdateFeatures and handleEnvelope.
 
 use proto::kafka::ErrorCode;
-use proto::kafka::messages::consumer_group_describe::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
-};
-use proto::kafka::messages::consumer_group_heartbeat::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
-};
 use proto::kafka::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use proto::kafka::messages::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
@@ -19,28 +12,6 @@ use super::{Call, Handled, unique_by};
 /// `FeatureUpdate.UpgradeType`: the highest number that it knows
 const UNSAFE_DOWNGRADE: i8 = 3;
 const UPGRADE: i8 = 1;
-
-pub(super) fn heartbeat(call: Call, _: ConsumerGroupHeartbeatRequest) -> Handled {
-    call.answer_now(&ConsumerGroupHeartbeatResponse {
-        error_code: ErrorCode::UNSUPPORTED_VERSION,
-        ..ConsumerGroupHeartbeatResponse::default()
-    })
-}
-
-pub(super) fn describe_groups(call: Call, request: ConsumerGroupDescribeRequest) -> Handled {
-    let groups = request
-        .group_ids
-        .into_iter()
-        .map(|group_id| DescribedGroup {
-            error_code: ErrorCode::UNSUPPORTED_VERSION,
-            group_id,
-            ..DescribedGroup::default()
-        });
-    call.answer_now(&ConsumerGroupDescribeResponse {
-        groups: groups.collect(),
-        ..ConsumerGroupDescribeResponse::default()
-    })
-}
 
 /// Brokers in ZooKeeper mode support no feature, so each update is refused.
 pub(super) fn update_features(call: Call, request: UpdateFeaturesRequest) -> Handled {

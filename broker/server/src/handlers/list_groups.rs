@@ -6,6 +6,7 @@ use proto::kafka::{ErrorCode, Str};
 
 use super::groups::{group_coordinator, to_wire_str};
 use super::{Call, Handled};
+use crate::group::effect::GroupKind;
 
 pub(super) fn handle(call: Call, request: ListGroupsRequest) -> Handled {
     let Some(groups) = group_coordinator(&call) else {
@@ -21,23 +22,24 @@ pub(super) fn handle(call: Call, request: ListGroupsRequest) -> Handled {
         .map(|s| s.to_string())
         .collect();
     let (error_code, listed) = groups.with_machine(|coordinator, _| coordinator.list(&states));
-    // All groups here are of the classic protocol.
     let types = &request.types_filter;
-    let classic = types.is_empty()
-        || types
-            .iter()
-            .any(|t| t.as_str().eq_ignore_ascii_case("classic"));
+    let is_wanted = |kind: GroupKind| {
+        types.is_empty()
+            || types
+                .iter()
+                .any(|t| t.trim().eq_ignore_ascii_case(kind.name()))
+    };
     let sees_all = call.is_allowed_on_cluster(Operation::Describe);
     let is_seen =
         |group: &str| sees_all || call.may_list(Operation::Describe, ResourceType::Group, group);
     let groups = listed
         .iter()
-        .filter(|g| classic && is_seen(&g.group_id))
+        .filter(|g| is_wanted(g.kind) && is_seen(&g.group_id))
         .map(|g| ListedGroup {
             group_id: to_wire_str(&g.group_id),
             protocol_type: to_wire_str(&g.protocol_type),
             group_state: to_wire_str(g.state),
-            group_type: Str::from_static("classic"),
+            group_type: Str::from_static(g.kind.name()),
             ..ListedGroup::default()
         })
         .collect();

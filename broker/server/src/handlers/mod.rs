@@ -27,6 +27,8 @@ mod elect_leaders;
 mod end_txn;
 mod fetch;
 mod find_coordinator;
+mod group_describe;
+mod group_heartbeat;
 mod groups;
 mod heartbeat;
 mod init_producer_id;
@@ -282,8 +284,10 @@ static APIS: &[Api] = &[
     api!(DescribeDelegationToken, delegation_tokens::describe, Resources),
     api!(UpdateFeatures, kraft::update_features, Alter),
     api!(Envelope, kraft::envelope, Nothing),
-    api!(ConsumerGroupHeartbeat, kraft::heartbeat, Nothing),
-    api!(ConsumerGroupDescribe, kraft::describe_groups, Nothing),
+    api!(ConsumerGroupHeartbeat, group_heartbeat::handle_consumer, Resources),
+    api!(ConsumerGroupDescribe, group_describe::handle_consumer, Resources),
+    api!(ShareGroupHeartbeat, group_heartbeat::handle_share, Resources),
+    api!(ShareGroupDescribe, group_describe::handle_share, Resources),
 ];
 
 /// Calls the handler if the client has one of the operations on the cluster.
@@ -432,8 +436,6 @@ mod tests {
             ApiKey::SaslAuthenticate,
             // refused to all
             ApiKey::Envelope,
-            ApiKey::ConsumerGroupHeartbeat,
-            ApiKey::ConsumerGroupDescribe,
         ];
         assert_eq!(free, expected);
         let of_brokers = APIS.iter().filter(|api| {

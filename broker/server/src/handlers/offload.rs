@@ -16,7 +16,7 @@ pub(super) fn is_slow_to_decompress(records: &[u8]) -> bool {
 }
 
 /// Works in its turn, on a thread that may take its time; `None`: the broker is going down.
-async fn run_blocking<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     broker: &Broker,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {

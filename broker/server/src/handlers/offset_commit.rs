@@ -96,9 +96,14 @@ fn commit_to_coordinator(
     };
     let reply =
         groups.submit_request(|coordinator, now, token| coordinator.commit(now, token, commit));
-    answer_when_ready(call, OFFSETS_TOPIC, reply, move |_, reply| {
+    answer_when_ready(call, OFFSETS_TOPIC, reply, move |call, reply| {
+        // Older versions do not have the errors of consumer groups.
+        let known = |code| match code {
+            ErrorCode::STALE_MEMBER_EPOCH if call.api_version < 9 => ErrorCode::UNSUPPORTED_VERSION,
+            code => code,
+        };
         let codes = match reply {
-            Some(Reply::Commit(codes)) => codes,
+            Some(Reply::Commit(codes)) => codes.into_iter().map(known).collect(),
             _ => Vec::new(),
         };
         merged_response(&request, &checked, codes)

@@ -33,9 +33,16 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
                     .map(|t| (t.name.clone(), t.partition_indexes.clone()))
                     .collect()
             });
+            // Administrators name no member.
+            let member = (group.member_id.is_some() || group.member_epoch >= 0).then(|| {
+                (
+                    group.member_id.as_deref().unwrap_or_default(),
+                    group.member_epoch,
+                )
+            });
             group_response(
                 &group.group_id,
-                fetch(&call, &group.group_id, wanted, stable),
+                fetch(&call, &group.group_id, member, wanted, stable),
             )
         };
         let groups = unique_by(&request.groups, |group| &group.group_id);
@@ -54,7 +61,7 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
     if call.api_version == 0 {
         return fetch_from_zookeeper(call, request.group_id, wanted);
     }
-    let fetched = fetch(&call, &request.group_id, wanted.clone(), stable);
+    let fetched = fetch(&call, &request.group_id, None, wanted.clone(), stable);
     call.answer_now(&single_response(call.api_version, wanted, fetched))
 }
 
@@ -101,6 +108,7 @@ fn fetch_from_zookeeper(call: Call, group: Str, wanted: Wanted) -> Handled {
 fn fetch(
     call: &Call,
     group: &Str,
+    member: Option<(&str, i32)>,
     wanted: Wanted,
     require_stable: bool,
 ) -> Result<Vec<FetchedOffset>, ErrorCode> {
@@ -114,6 +122,9 @@ fn fetch(
         .unzip();
     let partitions = wanted.map(unique_partitions);
     let mut fetched = groups.with_machine(|coordinator, _| {
+        if let Some((member_id, epoch)) = member {
+            coordinator.check_offset_reader(group, member_id, epoch)?;
+        }
         coordinator.fetch_offsets(group, partitions.as_deref(), require_stable)
     })?;
     if asks_for_all {

@@ -9,11 +9,11 @@ use proto::buf::{ReadError, Reader};
 use proto::kafka::error::ErrorCode;
 use proto_runtime::format::text;
 
-use super::context::GroupContext;
-use super::effect::{JoinReply, JoinRequest, Record, SyncReply, Token};
 use super::member::Member;
-use super::state::{Group, GroupAppend, GroupState, InitialWait, JoinWait};
-use super::timers::Timer;
+use super::state::{ClassicGroup, GroupAppend, GroupState, InitialWait, JoinWait};
+use crate::group::context::GroupContext;
+use crate::group::effect::{JoinReply, JoinRequest, Record, Reply, SyncReply, Token};
+use crate::group::timers::Timer;
 
 /// Time that a new member may wait for its first rebalance without a heartbeat, as its heartbeats
 /// begin only afterwards.
@@ -25,8 +25,8 @@ const MAX_NAMED_MEMBERS: usize = 3;
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
 
-impl Group {
-    pub(super) fn join(&mut self, token: Token, request: JoinRequest, ctx: &mut GroupContext) {
+impl ClassicGroup {
+    pub(crate) fn join(&mut self, token: Token, request: JoinRequest, ctx: &mut GroupContext) {
         if !self.has_room_for(&request.member_id, ctx.config.group_max_size) {
             self.remove(&request.member_id);
             ctx.reply_join(token, "", ErrorCode::GROUP_MAX_SIZE_REACHED);
@@ -106,10 +106,10 @@ impl Group {
         match self.state {
             GroupState::CompletingRebalance if same => {
                 // Its JoinGroup response was lost: the generation still holds.
-                ctx.reply(token, super::effect::Reply::Join(self.join_reply(&id)));
+                ctx.reply(token, Reply::Join(self.join_reply(&id)));
             }
             GroupState::Stable if same && !self.is_leader(&id) => {
-                ctx.reply(token, super::effect::Reply::Join(self.join_reply(&id)));
+                ctx.reply(token, Reply::Join(self.join_reply(&id)));
             }
             GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
@@ -258,7 +258,7 @@ impl Group {
     }
 
     /// The record of a static member's return is committed, or is not.
-    pub(super) fn on_static_member_stored(
+    pub(crate) fn on_static_member_stored(
         &mut self,
         then: (Arc<str>, Arc<str>, Option<Arc<str>>, bool),
         result: Result<(), ErrorCode>,
@@ -286,7 +286,7 @@ impl Group {
         self.answer_join(&new, reply, ctx);
     }
 
-    pub(super) fn maybe_prepare_rebalance(&mut self, why: &str, ctx: &mut GroupContext) {
+    pub(crate) fn maybe_prepare_rebalance(&mut self, why: &str, ctx: &mut GroupContext) {
         if matches!(
             self.state,
             GroupState::Stable | GroupState::CompletingRebalance | GroupState::Empty
@@ -295,7 +295,7 @@ impl Group {
         }
     }
 
-    pub(super) fn prepare_rebalance(&mut self, why: &str, ctx: &mut GroupContext) {
+    pub(crate) fn prepare_rebalance(&mut self, why: &str, ctx: &mut GroupContext) {
         if self.state == GroupState::CompletingRebalance {
             self.propagate_assignment_error(ErrorCode::REBALANCE_IN_PROGRESS, ctx);
         }
@@ -343,7 +343,7 @@ impl Group {
 
     /// Ends the wait as soon as all members have joined. The first rebalance of an empty group always waits for its full
     /// delay.
-    pub(super) fn try_complete_join(&mut self, ctx: &mut GroupContext) {
+    pub(crate) fn try_complete_join(&mut self, ctx: &mut GroupContext) {
         let waits = self.state == GroupState::PreparingRebalance
             && self.join_wait.is_some_and(|wait| wait.initial.is_none());
         if waits && self.have_all_joined() {
@@ -351,7 +351,7 @@ impl Group {
         }
     }
 
-    pub(super) fn on_join_timeout(&mut self, ctx: &mut GroupContext) {
+    pub(crate) fn on_join_timeout(&mut self, ctx: &mut GroupContext) {
         let Some(wait) = self.join_wait else { return };
         if self.state != GroupState::PreparingRebalance || wait.deadline_ms > ctx.now.mono_ms {
             return;
@@ -516,12 +516,12 @@ impl Group {
     }
 
     /// After a load: what the topics of the group's members are.
-    pub(super) fn refresh_subscribed_topics(&mut self) {
+    pub(crate) fn refresh_subscribed_topics(&mut self) {
         self.subscribed_topics = self.topics_of_members();
     }
 
     /// The member has gone: the others rebalance.
-    pub(super) fn remove_and_rebalance(&mut self, id: &str, why: &str, ctx: &mut GroupContext) {
+    pub(crate) fn remove_and_rebalance(&mut self, id: &str, why: &str, ctx: &mut GroupContext) {
         self.answer_join(id, JoinReply::error("", ErrorCode::UNKNOWN_MEMBER_ID), ctx);
         self.answer_sync(id, SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID), ctx);
         self.remove(id);
@@ -538,7 +538,7 @@ impl Group {
         }
     }
 
-    pub(super) fn remove_pending(&mut self, id: &str, ctx: &mut GroupContext) {
+    pub(crate) fn remove_pending(&mut self, id: &str, ctx: &mut GroupContext) {
         if self.pending.remove(id) {
             self.try_complete_join(ctx);
         }
@@ -556,14 +556,14 @@ impl Group {
         format!("member {}{at}", text::format_name(id))
     }
 
-    pub(super) fn describe_members(&self, ids: &[Arc<str>]) -> String {
+    pub(crate) fn describe_members(&self, ids: &[Arc<str>]) -> String {
         let named = ids.iter().take(MAX_NAMED_MEMBERS);
         let names: Vec<String> = named.map(|id| self.describe_member(id)).collect();
         text::format_list(&names, ids.len())
     }
 
     /// Reason for a rebalance: the action of a member, and the reason that its client has sent (KIP-800).
-    pub(super) fn rebalance_reason(&self, id: &str, what: &str, reason: Option<&str>) -> String {
+    pub(crate) fn rebalance_reason(&self, id: &str, what: &str, reason: Option<&str>) -> String {
         let member = self.describe_member(id);
         match reason.filter(|reason| !reason.is_empty()) {
             Some(reason) => format!(

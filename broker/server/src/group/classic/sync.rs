@@ -8,13 +8,13 @@ use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
 use proto_runtime::format::text;
 
-use super::context::GroupContext;
-use super::effect::{Record, Reply, SyncReply, SyncRequest, Token};
-use super::state::{Group, GroupAppend, GroupState};
-use super::timers::Timer;
+use super::state::{ClassicGroup, GroupAppend, GroupState};
+use crate::group::context::GroupContext;
+use crate::group::effect::{Record, Reply, SyncReply, SyncRequest, Token};
+use crate::group::timers::Timer;
 
-impl Group {
-    pub(super) fn sync(&mut self, token: Token, request: SyncRequest, ctx: &mut GroupContext) {
+impl ClassicGroup {
+    pub(crate) fn sync(&mut self, token: Token, request: SyncRequest, ctx: &mut GroupContext) {
         if let Err(error) = self.check_sync(&request) {
             return ctx.reply(token, Reply::Sync(SyncReply::error(error)));
         }
@@ -100,7 +100,7 @@ impl Group {
         );
     }
 
-    pub(super) fn on_assignment_stored(
+    pub(crate) fn on_assignment_stored(
         &mut self,
         generation: i32,
         mut assignments: HashMap<Arc<str>, Bytes>,
@@ -141,7 +141,7 @@ impl Group {
         }
     }
 
-    pub(super) fn propagate_assignment_error(&mut self, error: ErrorCode, ctx: &mut GroupContext) {
+    pub(crate) fn propagate_assignment_error(&mut self, error: ErrorCode, ctx: &mut GroupContext) {
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             if let Some(member) = self.members.get_mut(&id) {
@@ -154,7 +154,7 @@ impl Group {
     }
 
     /// Members that joined the generation but never asked for their assignment are removed.
-    pub(super) fn on_sync_timeout(&mut self, generation: i32, ctx: &mut GroupContext) {
+    pub(crate) fn on_sync_timeout(&mut self, generation: i32, ctx: &mut GroupContext) {
         let active = matches!(
             self.state,
             GroupState::CompletingRebalance | GroupState::Stable
@@ -173,7 +173,7 @@ impl Group {
         self.prepare_rebalance(&why, ctx);
     }
 
-    pub(super) fn heartbeat(
+    pub(crate) fn heartbeat(
         &mut self,
         member_id: &str,
         instance: Option<&str>,
@@ -203,7 +203,7 @@ impl Group {
     }
 
     /// The member's session may have ended.
-    pub(super) fn on_member_timer(&mut self, id: &Arc<str>, ctx: &mut GroupContext) {
+    pub(crate) fn on_member_timer(&mut self, id: &Arc<str>, ctx: &mut GroupContext) {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };

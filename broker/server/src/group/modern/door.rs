@@ -1,0 +1,157 @@
+//! The requests of consumer groups and share groups at the coordinator. Part of its machine.
+
+use std::sync::Arc;
+
+use broker_storage::metadata::ClusterImage;
+use proto::kafka::ErrorCode;
+
+use super::member::{MEMBER_BYTES, PARTITION_BYTES, TOPIC_BYTES};
+use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal};
+use super::state::ModernGroup;
+use crate::group::coordinator::{GroupCoordinator, MEMBERS_MAX};
+use crate::group::effect::{GroupKind, Now, Reply, Token};
+use crate::group::state::{Group, Membership};
+
+impl GroupCoordinator {
+    /// Sets the topics that groups assign. A group looks at them when its next heartbeat arrives.
+    pub fn set_topics(&mut self, metadata: &Arc<ClusterImage>) {
+        if metadata.generation > self.ctx.topics.generation {
+            self.ctx.topics = metadata.clone();
+        }
+    }
+
+    /// ConsumerGroupHeartbeat and ShareGroupHeartbeat.
+    pub fn group_heartbeat(&mut self, now: Now, token: Token, request: &HeartbeatRequest) {
+        self.ctx.now = now;
+        if let Err(refusal) = self.try_heartbeat(token, request) {
+            self.ctx.reply(token, Reply::Heartbeat(Err(refusal)));
+        }
+    }
+
+    fn try_heartbeat(&mut self, token: Token, request: &HeartbeatRequest) -> Result<(), Refusal> {
+        let group_id = request.group_id.as_str();
+        let partition = self.check_group(group_id, false)?;
+        if self.ctx.topics.generation == 0 {
+            return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS.into());
+        }
+        self.reserve_memory(request)?;
+        let ctx = &mut self.ctx;
+        let mut group = self.groups.get_mut(group_id);
+        let running = group.as_deref_mut().and_then(Group::modern_mut);
+        let running = running.filter(|group| group.kind == request.kind);
+        if request.epoch != JOIN_EPOCH {
+            // GROUP_ID_NOT_FOUND would end librdkafka's consumer. With this error it joins again.
+            let unknown = || Refusal::unknown_member(group_id, &request.member_id);
+            return running.ok_or_else(unknown)?.heartbeat(token, request, ctx);
+        }
+        let is_first = running
+            .as_ref()
+            .is_none_or(|group| group.members.values().all(|one| one.classic.is_some()));
+        if let Some(why) = request.cluster_refusal.as_ref().filter(|_| is_first) {
+            return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
+        }
+        if let Some(running) = running {
+            return running.heartbeat(token, request, ctx);
+        }
+        let Some(group) = group else {
+            let id: Arc<str> = group_id.into();
+            let mut created = ModernGroup::new(id.clone(), partition, request.kind, 0);
+            created.heartbeat(token, request, ctx)?;
+            let group = Group::with_members(id.clone(), partition, Membership::Modern(created));
+            self.groups.insert(id, group);
+            return Ok(());
+        };
+        let classic = group
+            .classic_mut()
+            .filter(|_| request.kind == GroupKind::Consumer);
+        let classic = classic.ok_or_else(|| Refusal::other_kind(group_id, request.kind))?;
+        let mut converted = ModernGroup::upgrade(classic, ctx)?;
+        // A refused heartbeat changes nothing, so the group then stays classic.
+        converted.heartbeat(token, request, ctx)?;
+        converted.replace(classic, ctx);
+        group.membership = Membership::Modern(converted);
+        Ok(())
+    }
+
+    /// Counts the memory of a new member, or of a member's further topics.
+    fn reserve_memory(&mut self, request: &HeartbeatRequest) -> Result<(), Refusal> {
+        if request.topics.is_none() && request.pattern.is_none() {
+            return Ok(());
+        }
+        let group = self
+            .groups
+            .get(request.group_id.as_str())
+            .and_then(Group::modern);
+        let member = group.and_then(|group| group.members.get(request.member_id.as_str()));
+        let added = request
+            .subscribed()
+            .filter(|name| member.is_none_or(|one| !one.subscribes_to(name)));
+        let partitions = |name: &str| {
+            self.ctx
+                .topics
+                .topic(name)
+                .map_or(0, |topic| topic.partitions.len())
+        };
+        let mut size: usize = added
+            .map(|name| name.len() + TOPIC_BYTES + partitions(name) * PARTITION_BYTES)
+            .sum();
+        if member.is_none() {
+            let texts = [&request.group_id, &request.member_id, &request.client_id].into_iter();
+            let texts = texts.chain(&request.instance_id).chain(&request.rack);
+            size += MEMBER_BYTES + texts.map(|text| text.len()).sum::<usize>();
+        }
+        if size == 0 || self.reserve(size) {
+            return Ok(());
+        }
+        let message = format!(
+            "The members of all groups on this broker may take {} MiB of memory.",
+            MEMBERS_MAX >> 20
+        );
+        Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    }
+
+    /// The member's pattern, if its topics may have changed. The caller resolves it, and adds it to the next heartbeat.
+    pub fn stale_pattern(&self, now: Now, group_id: &str, member_id: &str) -> Option<Arc<str>> {
+        let member = self
+            .groups
+            .get(group_id)?
+            .modern()?
+            .members
+            .get(member_id)?;
+        let is_stale = member.pattern.generation != self.ctx.topics.generation
+            || member.session.pattern_expires_ms <= now.mono_ms;
+        (is_stale && !member.pattern.text.is_empty()).then(|| member.pattern.text.clone())
+    }
+
+    /// Checks the member that an OffsetFetch names. Only consumer groups do so.
+    pub fn check_offset_reader(
+        &self,
+        group_id: &str,
+        member_id: &str,
+        epoch: i32,
+    ) -> Result<(), ErrorCode> {
+        let group = self.groups.get(group_id).and_then(Group::modern);
+        let Some(group) = group.filter(|group| group.kind == GroupKind::Consumer) else {
+            return Ok(());
+        };
+        match group.members.get(member_id) {
+            None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
+            Some(member) if member.epoch == epoch => Ok(()),
+            Some(member) if member.classic.is_some() => Err(ErrorCode::ILLEGAL_GENERATION),
+            Some(_) => Err(ErrorCode::STALE_MEMBER_EPOCH),
+        }
+    }
+
+    /// Creates an empty share group, unless the id is taken. Its record precedes the caller's appends in the log.
+    pub fn create_share_group(&mut self, group_id: &str, partition: i32) {
+        if self.groups.contains_key(group_id) {
+            return;
+        }
+        let id: Arc<str> = group_id.into();
+        let mut created = ModernGroup::new(id.clone(), partition, GroupKind::Share, 0);
+        created.writes.note_change();
+        created.write_changes(&mut self.ctx);
+        let group = Group::with_members(id.clone(), partition, Membership::Modern(created));
+        self.groups.insert(id, group);
+    }
+}

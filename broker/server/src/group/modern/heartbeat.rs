@@ -1,0 +1,349 @@
+//! A heartbeat in its group: a member joins, stays or leaves (Java: `GroupMetadataManager.consumerGroupHeartbeat`,
+//! `shareGroupHeartbeat`).
+
+use std::sync::Arc;
+
+use broker_storage::metadata::ClusterImage;
+use proto::kafka::ErrorCode;
+
+use super::member::Member;
+use super::requests::{
+    AWAY_EPOCH, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partitions, Refusal,
+    TopicNames,
+};
+use super::state::ModernGroup;
+use super::stored::to_shared_str;
+use crate::group::context::GroupContext;
+use crate::group::effect::{GroupKind, Reply, Token};
+
+/// Time after which a pattern is resolved again without a change of the metadata. ACLs may have changed.
+const PATTERN_REFRESH_MS: u64 = 30_000;
+/// Upper bounds of the bytes that the record needs, in addition to texts.
+const STORED_MEMBER_BYTES: usize = 128;
+const STORED_TOPIC_BYTES: usize = 64;
+const STORED_PARTITION_BYTES: usize = 16;
+
+impl ModernGroup {
+    pub(super) fn heartbeat(
+        &mut self,
+        token: Token,
+        request: &HeartbeatRequest,
+        ctx: &mut GroupContext,
+    ) -> Result<(), Refusal> {
+        let reply = match request.epoch {
+            LEAVE_EPOCH | AWAY_EPOCH => self.leave(request, ctx)?,
+            _ => self.stay(request, ctx)?,
+        };
+        self.reply_when_stored(&request.member_id, token, Reply::Heartbeat(Ok(reply)), ctx);
+        Ok(())
+    }
+
+    fn leave(
+        &mut self,
+        request: &HeartbeatRequest,
+        ctx: &mut GroupContext,
+    ) -> Result<HeartbeatReply, Refusal> {
+        let id = request.member_id.as_str();
+        self.sender(id, request.instance_id.as_deref())?;
+        match self.members.get_mut(id) {
+            Some(member) if request.epoch == AWAY_EPOCH => {
+                member.epoch = AWAY_EPOCH;
+                member.revoke_surplus();
+                member.release_revoked(&mut self.owners);
+                member.session.rebalance_deadline_ms = None;
+                member.renew_session(&self.id, ctx);
+                self.note_change_of(id);
+            }
+            _ => self.remove(id, "left", ctx),
+        }
+        Ok(HeartbeatReply {
+            epoch: request.epoch,
+            assignment: None,
+            awaits_partitions: false,
+        })
+    }
+
+    fn stay(
+        &mut self,
+        request: &HeartbeatRequest,
+        ctx: &mut GroupContext,
+    ) -> Result<HeartbeatReply, Refusal> {
+        let (id, instance_id) = (request.member_id.as_str(), request.instance_id.as_deref());
+        if request.epoch == JOIN_EPOCH {
+            self.check_instance_is_free(id, instance_id)?;
+            self.check_size(id, instance_id, ctx)?;
+        } else {
+            check_epoch(self.sender(id, instance_id)?, request)?;
+        }
+        self.reserve_record(request, &ctx.topics)?;
+        let is_new = request.epoch == JOIN_EPOCH && self.admit(id, instance_id, ctx);
+        let unknown = || Refusal::from(ErrorCode::UNKNOWN_MEMBER_ID);
+        let member = self.members.get_mut(id).ok_or_else(unknown)?;
+        let (is_changed, reason) = member.update(request, ctx);
+        if let Some(what) = if is_new { Some("joined") } else { reason } {
+            let why = format!("{} {what}", member.label());
+            self.raise_epoch(&why, ctx);
+        }
+        let has_moved = self.reconcile(id, request.owned.as_ref(), ctx);
+        if is_changed {
+            self.note_change_of(id);
+        }
+        let member = self.members.get_mut(id).ok_or_else(unknown)?;
+        if has_moved && member.epoch != request.epoch {
+            member.previous_epoch = request.epoch;
+        }
+        if has_moved || member.revoking.is_empty() {
+            member.session.rebalance_deadline_ms = None;
+        }
+        if !member.revoking.is_empty() {
+            member.await_step(ctx);
+        }
+        member.renew_session(&self.id, ctx);
+        let is_unsent = std::mem::take(&mut member.session.needs_assignment);
+        let is_sent = has_moved || is_unsent || request.is_full || member.epoch != request.epoch;
+        Ok(HeartbeatReply {
+            epoch: member.epoch,
+            assignment: is_sent.then(|| member.assigned.keys().copied().collect()),
+            awaits_partitions: member.revoking.is_empty() && !member.is_reconciled(self.epoch),
+        })
+    }
+
+    /// Brings the targets up to date, and moves the member towards its own. Returns whether the member has changed.
+    pub(super) fn reconcile(
+        &mut self,
+        id: &str,
+        owned: Option<&Partitions>,
+        ctx: &mut GroupContext,
+    ) -> bool {
+        self.update_targets(ctx);
+        let has_moved = self
+            .members
+            .get_mut(id)
+            .is_some_and(|member| match self.kind {
+                GroupKind::Share => member.take_target(self.epoch),
+                _ => member.reconcile(self.epoch, owned, &mut self.owners),
+            });
+        if has_moved {
+            self.note_change_of(id);
+            self.log_if_stable(ctx);
+        }
+        has_moved
+    }
+
+    /// The same member may join again: the reply to its first heartbeat may have been lost.
+    fn check_instance_is_free(&self, id: &str, instance_id: Option<&str>) -> Result<(), Refusal> {
+        let Some(instance_id) = instance_id else {
+            return Ok(());
+        };
+        match self.static_member(instance_id) {
+            Some(owner) if *owner.id != *id && !owner.is_away() && owner.classic.is_none() => {
+                Err(Refusal::new(
+                    ErrorCode::UNRELEASED_INSTANCE_ID,
+                    format!(
+                        "Static member {id} cannot join: member {} has the instance id {instance_id}.",
+                        owner.id
+                    ),
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_size(
+        &self,
+        id: &str,
+        instance_id: Option<&str>,
+        ctx: &GroupContext,
+    ) -> Result<(), Refusal> {
+        let (limit, kind) = match self.kind {
+            GroupKind::Share => (ctx.config.group_share_max_size, "share"),
+            _ => (ctx.config.group_consumer_max_size, "consumer"),
+        };
+        let is_known = self.members.contains_key(id)
+            || instance_id.is_some_and(|one| self.static_members.contains_key(one));
+        if is_known || self.members.len() < limit {
+            return Ok(());
+        }
+        let message = format!(
+            "The {kind} group has reached its maximum capacity of {limit} members (group.{kind}.max.size)."
+        );
+        Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    }
+
+    /// Refuses a member or a subscription with which the group's record could not be stored.
+    fn reserve_record(
+        &mut self,
+        request: &HeartbeatRequest,
+        metadata: &ClusterImage,
+    ) -> Result<(), Refusal> {
+        if request.topics.is_none() && request.pattern.is_none() {
+            return Ok(());
+        }
+        let successor_of = || self.static_member(request.instance_id.as_deref()?);
+        let member = self
+            .members
+            .get(request.member_id.as_str())
+            .or_else(successor_of);
+        let mut growth = match member {
+            Some(_) => 0,
+            None => {
+                let texts =
+                    [&request.member_id, &request.client_id, &request.client_host].into_iter();
+                let texts = texts.chain(&request.instance_id).chain(&request.rack);
+                STORED_MEMBER_BYTES + texts.map(|text| text.len()).sum::<usize>()
+            }
+        };
+        if let Some(pattern) = &request.pattern {
+            growth += pattern
+                .text
+                .len()
+                .saturating_sub(member.map_or(0, |one| one.pattern.text.len()));
+        }
+        for name in request
+            .subscribed()
+            .filter(|name| member.is_none_or(|one| !one.subscribes_to(name)))
+        {
+            let partitions = metadata
+                .topic(name)
+                .map_or(0, |topic| topic.partitions.len());
+            growth += name.len() + 2;
+            if partitions > 0 && !self.subscribes_to(name) {
+                growth += name.len() + STORED_TOPIC_BYTES + partitions * STORED_PARTITION_BYTES;
+            } else if partitions > 0
+                && (self.kind == GroupKind::Share || partitions > self.members.len())
+            {
+                growth += name.len() + STORED_TOPIC_BYTES + STORED_PARTITION_BYTES;
+            }
+        }
+        let (needed, limit) = (self.writes.record_bytes + growth, request.max_record_bytes);
+        if growth > 0 && needed > limit {
+            let message = format!(
+                "With this subscription the group's record needs {needed} bytes, and max.message.bytes of the topic \
+                 __consumer_offsets is {limit}."
+            );
+            return Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        }
+        self.writes.record_bytes = needed;
+        Ok(())
+    }
+
+    /// Makes sure that the group has the member. A static member takes the place and the partitions of its predecessor.
+    /// Returns whether the group has grown.
+    pub(super) fn admit(
+        &mut self,
+        id: &str,
+        instance_id: Option<&str>,
+        ctx: &mut GroupContext,
+    ) -> bool {
+        match self.members.get(id) {
+            Some(known) if instance_id.is_none() || known.instance_id.as_deref() == instance_id => {
+                return false;
+            }
+            Some(_) => self.remove(id, "joined again with another instance id", ctx),
+            None => {}
+        }
+        let predecessor = instance_id
+            .and_then(|one| self.static_members.get(one))
+            .cloned();
+        let predecessor = predecessor.and_then(|former| self.take(&former, ctx));
+        let is_new = predecessor.is_none();
+        let mut member = predecessor.unwrap_or_default();
+        member.id = id.into();
+        member.instance_id = instance_id.map(Arc::from);
+        (member.epoch, member.previous_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
+        self.insert(member);
+        self.note_change_of(id);
+        is_new
+    }
+}
+
+/// Accepts the previous epoch if the member owns nothing outside its assignment: the reply may have been lost.
+fn check_epoch(member: &Member, request: &HeartbeatRequest) -> Result<(), Refusal> {
+    let owns_only_assigned = match &request.owned {
+        Some(owned) => owned.iter().all(|one| member.assigned.contains_key(one)),
+        None => request.kind == GroupKind::Share,
+    };
+    let is_retry = request.epoch == member.previous_epoch
+        && request.epoch < member.epoch
+        && owns_only_assigned;
+    if member.classic.is_none() && (request.epoch == member.epoch || is_retry) {
+        return Ok(());
+    }
+    let message = format!(
+        "The member has epoch {}, and the group coordinator has {} for it. The member must abandon all its partitions and rejoin.",
+        request.epoch, member.epoch
+    );
+    Err(Refusal::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+}
+
+impl HeartbeatRequest {
+    /// The topics that the request names or matches.
+    pub(super) fn subscribed(&self) -> impl Iterator<Item = &Arc<str>> {
+        let matched = self.pattern.iter().flat_map(|pattern| &pattern.topics);
+        self.topics.iter().flatten().chain(matched)
+    }
+}
+
+/// Returns whether the value has changed.
+pub(super) fn set_if_given<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
+    let value = value.filter(|value| value != field);
+    value.map(|value| *field = value).is_some()
+}
+
+impl Member {
+    /// Takes over the fields of a heartbeat. Returns whether any has changed, and the reason for a rebalance.
+    fn update(
+        &mut self,
+        request: &HeartbeatRequest,
+        ctx: &GroupContext,
+    ) -> (bool, Option<&'static str>) {
+        let mut is_changed = self.classic.take().is_some();
+        for (field, value) in [
+            (&mut self.client_id, &request.client_id),
+            (&mut self.client_host, &request.client_host),
+        ] {
+            is_changed |= set_if_given(field, (**field != **value).then(|| to_shared_str(value)));
+        }
+        is_changed |= set_if_given(
+            &mut self.rack,
+            request.rack.as_ref().map(|rack| Some(to_shared_str(rack))),
+        );
+        is_changed |= set_if_given(
+            &mut self.session_timeout_ms,
+            Some(request.session_timeout_ms),
+        );
+        is_changed |= set_if_given(&mut self.rebalance_timeout_ms, request.rebalance_timeout_ms);
+        // A first heartbeat has the whole subscription. The member's predecessor may have had another.
+        let is_join = request.epoch == JOIN_EPOCH;
+        let has_other_assignor = set_if_given(
+            &mut self.assignor,
+            (is_join || request.assignor.is_some()).then_some(request.assignor),
+        );
+        let mut has_other_topics = false;
+        if is_join || request.topics.is_some() || request.pattern.is_some() {
+            let before: TopicNames = self.topics().cloned().collect();
+            let topics = request
+                .topics
+                .clone()
+                .or_else(|| is_join.then(TopicNames::new));
+            is_changed |= set_if_given(&mut self.named_topics, topics);
+            if let Some(pattern) = request
+                .pattern
+                .clone()
+                .or_else(|| is_join.then(Default::default))
+            {
+                is_changed |= pattern.text != self.pattern.text;
+                self.pattern = pattern;
+                self.session.pattern_expires_ms = ctx.now.mono_ms + PATTERN_REFRESH_MS;
+            }
+            has_other_topics = before.len() != self.topics().count()
+                || !self.topics().all(|one| before.contains(one));
+        }
+        let reason = match (has_other_topics, has_other_assignor) {
+            (true, _) => Some("subscribes to other topics"),
+            (false, true) => Some("asks for another assignor"),
+            (false, false) => None,
+        };
+        (is_changed || reason.is_some(), reason)
+    }
+}

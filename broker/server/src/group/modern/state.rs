@@ -1,0 +1,337 @@
+//! One consumer group or share group: its members, its epoch and its targets.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use broker_common::config::group::Assignor;
+use broker_common::names::TopicPartition;
+use broker_storage::metadata::ClusterImage;
+use proto::kafka::ErrorCode;
+use proto::kafka::internal::consumer_protocol::PROTOCOL_TYPE;
+use proto::kafka::internal::member_state::SHARE_PROTOCOL_TYPE;
+use proto_runtime::format::text;
+
+use super::assignors::{self, Topic};
+use super::member::{Member, Owners};
+use super::requests::{Partition, Partitions, Refusal};
+use super::writes::Writes;
+use crate::group::context::GroupContext;
+use crate::group::effect::{CommitRequest, GroupKind};
+
+#[derive(Debug)]
+pub(crate) struct ModernGroup {
+    pub(super) id: Arc<str>,
+    /// of `__consumer_offsets`
+    pub(super) partition: i32,
+    pub(super) kind: GroupKind,
+    pub(super) epoch: i32,
+    /// the epoch for which the targets were computed
+    pub(super) target_epoch: i32,
+    /// time of day at which the epoch last rose
+    pub(super) changed_at_ms: Option<i64>,
+    pub(super) assignor: Assignor,
+    pub(super) members: BTreeMap<Arc<str>, Member>,
+    /// members' ids by their instance ids
+    pub(super) static_members: HashMap<Arc<str>, Arc<str>>,
+    pub(super) owners: Owners,
+    /// the subscribed topics from which the targets were computed, and the generation of the metadata that has them so
+    topics: Option<(Vec<Topic>, u64)>,
+    /// the last epoch that all members have reached
+    pub(super) stable_epoch: i32,
+    pub(super) writes: Writes,
+}
+
+impl ModernGroup {
+    /// An empty group. Its first member gets a higher epoch than this one.
+    pub(super) fn new(id: Arc<str>, partition: i32, kind: GroupKind, epoch: i32) -> Self {
+        let epoch = epoch.max(1);
+        Self {
+            id,
+            partition,
+            kind,
+            epoch,
+            target_epoch: epoch,
+            changed_at_ms: None,
+            assignor: Assignor::Uniform,
+            members: BTreeMap::new(),
+            static_members: HashMap::new(),
+            owners: Owners::default(),
+            topics: None,
+            stable_epoch: epoch,
+            writes: Writes::default(),
+        }
+    }
+
+    pub(crate) fn kind(&self) -> GroupKind {
+        self.kind
+    }
+
+    pub(crate) fn protocol_type(&self) -> &'static str {
+        match self.kind {
+            GroupKind::Share => SHARE_PROTOCOL_TYPE,
+            GroupKind::Classic | GroupKind::Consumer => PROTOCOL_TYPE,
+        }
+    }
+
+    pub(crate) fn member_count(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(crate) fn changed_at_ms(&self) -> Option<i64> {
+        self.changed_at_ms
+    }
+
+    pub(crate) fn subscribes_to(&self, topic: &str) -> bool {
+        self.members.values().any(|one| one.subscribes_to(topic))
+    }
+
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.id.len() + self.members.values().map(Member::held_bytes).sum::<usize>()
+    }
+
+    pub(crate) fn bytes_held_by(&self, member_id: &str) -> Option<usize> {
+        self.members.get(member_id).map(Member::held_bytes)
+    }
+
+    pub(super) fn is_stable(&self) -> bool {
+        self.members
+            .values()
+            .all(|one| one.is_reconciled(self.epoch))
+    }
+
+    /// The name that Kafka's tools print.
+    pub(crate) fn state_name(&self) -> &'static str {
+        if self.members.is_empty() {
+            "Empty"
+        } else if self.kind == GroupKind::Share || self.is_stable() {
+            "Stable"
+        } else if self.target_epoch < self.epoch {
+            "Assigning"
+        } else {
+            "Reconciling"
+        }
+    }
+
+    pub(super) fn static_member(&self, instance_id: &str) -> Option<&Member> {
+        self.members.get(self.static_members.get(instance_id)?)
+    }
+
+    /// Finds the sender of a request. It must be the current owner of its instance id.
+    pub(super) fn sender(
+        &self,
+        member_id: &str,
+        instance_id: Option<&str>,
+    ) -> Result<&Member, Refusal> {
+        let Some(instance_id) = instance_id else {
+            let member = self.members.get(member_id);
+            return member.ok_or_else(|| Refusal::unknown_member(&self.id, member_id));
+        };
+        match self.static_member(instance_id) {
+            Some(member) if *member.id == *member_id => Ok(member),
+            Some(member) => Err(Refusal::new(
+                ErrorCode::FENCED_INSTANCE_ID,
+                format!(
+                    "Static member {member_id} with instance id {instance_id} was fenced by member {}.",
+                    member.id
+                ),
+            )),
+            None => Err(Refusal::new(
+                ErrorCode::UNKNOWN_MEMBER_ID,
+                format!("Instance id {instance_id} is unknown."),
+            )),
+        }
+    }
+
+    pub(super) fn insert(&mut self, member: Member) {
+        if let Some(instance_id) = &member.instance_id {
+            self.static_members
+                .insert(instance_id.clone(), member.id.clone());
+        }
+        if self.kind == GroupKind::Consumer {
+            self.owners.add(member.held());
+        }
+        self.members.insert(member.id.clone(), member);
+    }
+
+    /// Takes a member out, and frees its partitions. The caller raises the epoch, or puts another member in its place.
+    pub(super) fn take(&mut self, member_id: &str, ctx: &mut GroupContext) -> Option<Member> {
+        let mut member = self.members.remove(member_id)?;
+        if let Some(instance_id) = &member.instance_id {
+            self.static_members.remove(instance_id);
+        }
+        self.owners.release(member.held());
+        member.session.end(ctx);
+        self.refuse_replies_to(member_id, ctx);
+        Some(member)
+    }
+
+    /// Removes a member. `what` says what it has done.
+    pub(super) fn remove(&mut self, member_id: &str, what: &str, ctx: &mut GroupContext) {
+        if let Some(member) = self.take(member_id, ctx) {
+            self.raise_epoch(&format!("{} {what}", member.label()), ctx);
+        }
+    }
+
+    /// Begins a rebalance. The next heartbeat computes the targets.
+    pub(super) fn raise_epoch(&mut self, why: &str, ctx: &mut GroupContext) {
+        self.epoch = self.epoch.saturating_add(1);
+        self.changed_at_ms = Some(ctx.now.wall_ms);
+        self.writes.note_change();
+        let what = match self.members.is_empty() {
+            true => format!("is empty in epoch {}: {why}", self.epoch),
+            false => format!("began a rebalance: {why}"),
+        };
+        if self.members.is_empty() {
+            self.target_epoch = self.epoch;
+            self.topics = None;
+            self.owners = Owners::default();
+        }
+        ctx.log_step(
+            &self.id,
+            format!("Bumped group epoch to {} (reason: {why})", self.epoch),
+            &what,
+        );
+    }
+
+    /// Logs the end of a rebalance once.
+    pub(super) fn log_if_stable(&mut self, ctx: &mut GroupContext) {
+        if self.stable_epoch < self.epoch && self.is_stable() {
+            self.stable_epoch = self.epoch;
+            let members = text::format_count(self.members.len(), "member");
+            let what = format!("has {members} in epoch {}", self.epoch);
+            ctx.log_step(
+                &self.id,
+                format!("Stabilized group {}: it {what}", self.id),
+                &what,
+            );
+        }
+    }
+
+    /// Computes the targets again if the epoch has risen, or a subscribed topic has changed.
+    pub(super) fn update_targets(&mut self, ctx: &mut GroupContext) {
+        let generation = ctx.topics.generation;
+        let is_due = self.target_epoch < self.epoch;
+        if !is_due
+            && self
+                .topics
+                .as_ref()
+                .is_some_and(|(_, seen)| *seen == generation)
+        {
+            return;
+        }
+        let mut members: Vec<&Member> = self.members.values().collect();
+        // A static member keeps its place in the order when it restarts.
+        members.sort_by_key(|one| (one.instance_id.is_none(), one.instance_id.as_ref()));
+        let topics = subscribed_topics(&members, &ctx.topics);
+        let previous = self.topics.take();
+        if is_due || previous.is_none_or(|(previous, _)| previous != topics) {
+            let assignor = self.elect_assignor(ctx.config.default_assignor);
+            let current: Vec<&Partitions> = members.iter().map(|one| &one.target).collect();
+            let targets = match (self.kind, assignor) {
+                (GroupKind::Share, _) => assignors::share(&topics, &current),
+                (_, Assignor::Uniform) => assignors::uniform(&topics, &current),
+                (_, Assignor::Range) => assignors::range(&topics, current.len()),
+            };
+            let is_changed = !targets.iter().eq(current);
+            let ids: Vec<Arc<str>> = members.iter().map(|one| one.id.clone()).collect();
+            if is_changed && !is_due {
+                self.raise_epoch("its topics have changed", ctx);
+            }
+            if is_changed || is_due {
+                self.set_targets(ids.into_iter().zip(targets));
+                self.assignor = assignor;
+            }
+        }
+        self.topics = Some((topics, generation));
+    }
+
+    fn set_targets(&mut self, targets: impl Iterator<Item = (Arc<str>, Partitions)>) {
+        for (id, target) in targets {
+            let Some(member) = self.members.get_mut(&id) else {
+                continue;
+            };
+            member.target = target;
+            if member.is_away() {
+                // It reads nothing, so others need not wait for its return.
+                member.revoke_surplus();
+                member.release_revoked(&mut self.owners);
+            }
+        }
+        self.target_epoch = self.epoch;
+        self.writes.note_change();
+    }
+
+    /// The assignor that most members name.
+    fn elect_assignor(&self, default: Assignor) -> Assignor {
+        let votes = |assignor: &Assignor| {
+            let voters = self.members.values();
+            (
+                voters.filter(|one| one.assignor == Some(*assignor)).count(),
+                *assignor == default,
+            )
+        };
+        let all = [Assignor::Uniform, Assignor::Range].into_iter();
+        all.max_by_key(votes).unwrap_or(default)
+    }
+
+    /// Checks the sender of a commit. An older epoch counts for the partitions that the member has held since then.
+    pub(crate) fn admit_commit(
+        &self,
+        request: &CommitRequest,
+        ctx: &GroupContext,
+    ) -> Result<(), ErrorCode> {
+        if self.kind == GroupKind::Share {
+            return Err(ErrorCode::GROUP_ID_NOT_FOUND);
+        }
+        let (sender, epoch) = (&request.member, request.generation);
+        // older versions of TxnOffsetCommit name no member
+        let is_anonymous = sender.member_id.is_empty() && sender.group_instance_id.is_none();
+        if epoch < 0 && (self.members.is_empty() || is_anonymous && request.producer.is_some()) {
+            return Ok(());
+        }
+        let member = self.members.get(sender.member_id.as_str());
+        let member = member.ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+        let has_held = |(at, _): &(TopicPartition, _)| {
+            let partition = Partition {
+                topic: ctx.topics.topic_id(&at.topic),
+                index: at.partition,
+            };
+            let since = member
+                .assigned
+                .get(&partition)
+                .or_else(|| member.revoking.get(&partition));
+            since.is_some_and(|since| *since <= epoch)
+        };
+        if epoch == member.epoch && !member.is_away() {
+            Ok(())
+        } else if ctx.topics.generation == 0 {
+            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+        } else if epoch < member.epoch && request.offsets.iter().all(has_held) {
+            Ok(())
+        } else if member.classic.is_some() || request.producer.is_some() {
+            Err(ErrorCode::ILLEGAL_GENERATION)
+        } else {
+            Err(ErrorCode::STALE_MEMBER_EPOCH)
+        }
+    }
+}
+
+/// The topics that can be assigned, by name. Subscribers are positions in `members`.
+fn subscribed_topics(members: &[&Member], metadata: &ClusterImage) -> Vec<Topic> {
+    let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for (position, member) in members.iter().enumerate() {
+        for name in member.topics() {
+            subscribers.entry(name).or_default().push(position);
+        }
+    }
+    let topics = subscribers.into_iter().filter_map(|(name, subscribers)| {
+        let topic = metadata.topic(name).filter(|topic| !topic.id.is_zero())?;
+        let partitions = topic.partitions.last_key_value()?.0.saturating_add(1);
+        Some(Topic {
+            id: topic.id,
+            partitions,
+            subscribers,
+        })
+    });
+    topics.collect()
+}

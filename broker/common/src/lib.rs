@@ -12,4 +12,5 @@ pub mod log_files;
 pub mod names;
 pub mod quota;
 pub mod security;
+pub mod share_state;
 pub mod zk;

@@ -14,6 +14,7 @@ pub mod net;
 pub mod quota;
 pub mod replication;
 pub mod service;
+pub mod share;
 mod shutdown;
 pub mod start;
 mod start_error;

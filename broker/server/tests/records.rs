@@ -27,5 +27,9 @@ mod produce;
 mod queues;
 #[path = "records/sessions.rs"]
 mod sessions;
+#[path = "records/share_histories.rs"]
+mod share_histories;
+#[path = "records/shares.rs"]
+mod shares;
 #[path = "records/transactions.rs"]
 mod transactions;

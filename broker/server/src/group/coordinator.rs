@@ -14,6 +14,7 @@ use proto::kafka::internal::member_state::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTO
 use proto::records::EndTxnMarker;
 
 use super::classic;
+use super::commit::commit_error;
 use super::context::{Appended, GroupContext, RandomId};
 use super::effect::{
     AppendId, CommitRequest, Committer, Config, Content, Effect, Identity, JoinRequest, Notice,
@@ -416,6 +417,10 @@ impl Machine for GroupCoordinator {
             Some(Appended::Deletion(token)) => {
                 let error = result.err().map_or(ErrorCode::NONE, group_error);
                 self.ctx.reply(token, Reply::Deleted(error));
+            }
+            Some(Appended::ShareStates(token)) => {
+                let error = result.err().map_or(ErrorCode::NONE, commit_error);
+                self.ctx.reply(token, Reply::ShareStates(error));
             }
             Some(Appended::TransactionEnd {
                 token,

@@ -299,6 +299,8 @@ pub enum Reply {
     Deleted(ErrorCode),
     /// the end of a transaction is in the log
     Ended(ErrorCode),
+    /// the states of a share group are in the log
+    ShareStates(ErrorCode),
 }
 
 /// Something about a group that an operator wants to know.

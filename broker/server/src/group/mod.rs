@@ -11,6 +11,7 @@
 //! | `classic/` | members of the classic protocol |
 //! | `modern/` | members of Kafka 4's consumer groups and share groups |
 //! | `offsets`, `commit` | committed offsets; commits, answers and expiry |
+//! | `share_state` | the states of share groups, as committed offsets |
 //! | `ended_txns` | the last transactions that ended |
 //! | `context` | what a group needs of its coordinator |
 //! | `admin` | what administrators see and delete |
@@ -34,6 +35,7 @@ pub mod modern;
 mod offsets;
 pub(crate) mod progress;
 mod records;
+pub mod share_state;
 mod state;
 mod timers;
 

@@ -52,6 +52,12 @@ mod reassignments;
 mod records;
 mod refusals;
 mod sasl;
+mod share_acknowledge;
+mod share_acquire;
+mod share_fetch;
+mod share_offsets;
+mod share_session;
+mod share_state;
 mod sync_group;
 mod throttle;
 mod topics;
@@ -288,6 +294,13 @@ static APIS: &[Api] = &[
     api!(ConsumerGroupDescribe, group_describe::handle_consumer, Resources),
     api!(ShareGroupHeartbeat, group_heartbeat::handle_share, Resources),
     api!(ShareGroupDescribe, group_describe::handle_share, Resources),
+    api!(ShareFetch, share_fetch::handle, Resources),
+    api!(ShareAcknowledge, share_acknowledge::handle, Resources),
+    api!(ReadShareGroupState, share_state::read, ClusterAction),
+    api!(WriteShareGroupState, share_state::write, ClusterAction),
+    api!(DescribeShareGroupOffsets, share_offsets::describe, Resources),
+    api!(AlterShareGroupOffsets, share_offsets::alter, Resources),
+    api!(DeleteShareGroupOffsets, share_offsets::delete, Resources),
 ];
 
 /// Calls the handler if the client has one of the operations on the cluster.
@@ -343,6 +356,8 @@ pub(crate) fn may_overlap(previous: i16, next: i16) -> bool {
     match ApiKey::try_from(previous) {
         Ok(ApiKey::Fetch | ApiKey::ListOffsets) => true,
         Ok(ApiKey::Produce) => next == previous,
+        // they take effect before their handlers return
+        Ok(ApiKey::ReadShareGroupState | ApiKey::WriteShareGroupState) => true,
         _ => false,
     }
 }
@@ -441,6 +456,6 @@ mod tests {
         let of_brokers = APIS.iter().filter(|api| {
             matches!(api.needs, Needs::Cluster(operations) if operations.contains(&Operation::ClusterAction))
         });
-        assert_eq!(of_brokers.count(), 7);
+        assert_eq!(of_brokers.count(), 9);
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use broker_common::security::{PeerAccess, Principal};
 
 use crate::service::shared_lease::WatcherGuard;
+use crate::service::shares::ShareConnection;
 
 #[derive(Debug)]
 pub struct Peer {
@@ -25,6 +26,8 @@ pub struct Peer {
     spent_ns: AtomicU64,
     /// set if another broker watches this one over the connection
     pub(super) watcher: OnceLock<WatcherGuard>,
+    /// ends the share sessions of the connection
+    pub(super) share_connection: OnceLock<ShareConnection>,
 }
 
 impl Peer {
@@ -38,6 +41,7 @@ impl Peer {
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
             watcher: OnceLock::new(),
+            share_connection: OnceLock::new(),
         }
     }
 

@@ -36,6 +36,8 @@ impl Call {
                         | ApiKey::WriteTxnMarkers
                         | ApiKey::AlterPartition
                         | ApiKey::AllocateProducerIds
+                        | ApiKey::ReadShareGroupState
+                        | ApiKey::WriteShareGroupState
                 )
     }
 

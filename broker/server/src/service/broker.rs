@@ -31,6 +31,7 @@ use super::access_control::AccessControl;
 use super::connections::Connections;
 use super::group_support::GroupSupport;
 use super::shared_lease::SharedLease;
+use super::shares::LazyShares;
 use super::token_store::TokenStore;
 use crate::controller::request::ControllerRequest;
 use crate::group::Groups;
@@ -86,6 +87,7 @@ pub struct Broker {
     /// the same
     pub transactions: OnceLock<Arc<Transactions>>,
     pub(crate) txn_connections: Connections,
+    pub(super) shares: LazyShares,
     /// a log line has named why groups wait for their topic
     pub(crate) logged_why_groups_wait: AtomicBool,
     /// the same of transactions
@@ -141,6 +143,7 @@ impl Broker {
             groups: OnceLock::new(),
             transactions: OnceLock::new(),
             txn_connections: Connections::default(),
+            shares: LazyShares::new(),
             logged_why_groups_wait: AtomicBool::new(false),
             logged_why_transactions_wait: AtomicBool::new(false),
             logged_why_topics_wait: AtomicBool::new(false),
@@ -450,6 +453,7 @@ impl Broker {
             let gone = gone.collect();
             groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
         }
+        self.shares.on_metadata(&image, self.id);
         self.update_cluster_known();
         UpdateMetadataResponse::default()
     }

@@ -14,6 +14,8 @@
 //! | `lost_logs` | partitions whose logs are on no disk here |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
+//! | `shares`, `share_states` | the driver of share groups, and its calls to their coordinators |
+//! | `end_offsets` | the ends of logs, from their leaders |
 //! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
@@ -23,13 +25,16 @@ pub(crate) mod broker_watch;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
+pub(crate) mod end_offsets;
 pub(crate) mod full_disk;
 mod group_support;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
 mod metadata_report;
+pub(crate) mod share_states;
 pub(crate) mod shared_lease;
+pub(crate) mod shares;
 mod token_store;
 mod txn_markers;
 mod txn_verification;

@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Offsets, is_up};
-use crate::monitor::lag;
+use crate::service::end_offsets;
 use crate::service::{Broker, Connections};
 
 /// Time for a broker, or for ZooKeeper, to answer.
@@ -63,7 +63,10 @@ impl Asker {
         for (leader, partitions) in by_leader {
             let this = self.clone();
             answers.spawn(timeout(ANSWER_TIMEOUT, async move {
-                Some(lag::list_offsets(&this.connect(leader).await?, partitions, timestamp).await)
+                Some(
+                    end_offsets::list_offsets(&this.connect(leader).await?, partitions, timestamp)
+                        .await,
+                )
             }));
         }
         let answers = answers.join_all().await.into_iter();

@@ -263,7 +263,7 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 12] = [
+const BROKER_COMMON_LAYERS: [&str; 13] = [
     "ids",
     "names",
     "clock",
@@ -271,6 +271,7 @@ const BROKER_COMMON_LAYERS: [&str; 12] = [
     "flags",
     "arguments",
     "log_files",
+    "share_state",
     "security",
     "quota",
     "config",
@@ -291,13 +292,14 @@ const BROKER_STORAGE_LAYERS: [&str; 8] = [
 ];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 18] = [
+const BROKER_LAYERS: [&str; 19] = [
     "latch",
     "loggers",
     "start_error",
     "quota",
     "replication",
     "coordinator",
+    "share",
     "group",
     "txn",
     "lease",

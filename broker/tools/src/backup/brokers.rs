@@ -1,10 +1,11 @@
 //! Requests of `kafka-backup` to the cluster. Each is retried while leaders and coordinators change. Prints nothing.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use broker_common::clock::Clock;
 use bytes::Bytes;
+use proto::kafka::messages::alter_share_group_offsets as alter;
 use proto::kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicResult, CreateTopicsRequest,
 };
@@ -245,14 +246,16 @@ impl Brokers {
         .await
     }
 
-    pub(super) async fn list_groups(&mut self) -> Result<BTreeSet<Str>, BackupError> {
+    /// Returns each group, and whether it is a share group.
+    pub(super) async fn list_groups(&mut self) -> Result<BTreeMap<Str, bool>, BackupError> {
         self.retry(async |this| {
-            let mut groups = BTreeSet::new();
+            let mut groups = BTreeMap::new();
             for broker in this.cluster.fetch_metadata(Some(&[])).await?.brokers {
                 let broker = this.cluster.connect_broker(broker.node_id).await?;
                 let response = broker.call(&ListGroupsRequest::default()).await?;
                 check(response.error_code)?;
-                groups.extend(response.groups.into_iter().map(|group| group.group_id));
+                let listed = response.groups.into_iter();
+                groups.extend(listed.map(|group| (group.group_id, group.group_type == "share")));
             }
             Ok(groups)
         })
@@ -283,6 +286,49 @@ impl Brokers {
                 Some(ErrorCode::UNKNOWN_MEMBER_ID) => Err(ErrorCode::NON_EMPTY_GROUP.into()),
                 Some(code) => Err(code.into()),
             }
+        })
+        .await
+    }
+
+    /// Sets the start offsets of a share group, and creates the group if necessary.
+    pub(super) async fn set_start_offsets(
+        &mut self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<(), BackupError> {
+        let mut topics: BTreeMap<&Str, Vec<alter::RequestPartition>> = BTreeMap::new();
+        for ((topic, index), offset) in offsets {
+            topics
+                .entry(topic)
+                .or_default()
+                .push(alter::RequestPartition {
+                    partition_index: *index,
+                    start_offset: *offset,
+                    ..Default::default()
+                });
+        }
+        let topic = |(name, partitions): (&Str, _)| alter::RequestTopic {
+            topic_name: name.clone(),
+            partitions,
+            ..Default::default()
+        };
+        let request = alter::AlterShareGroupOffsetsRequest {
+            group_id: group.into(),
+            topics: topics.into_iter().map(topic).collect(),
+            ..Default::default()
+        };
+        self.retry(async |this| {
+            let response = this
+                .connect_coordinator(group)
+                .await?
+                .call(&request)
+                .await?;
+            check(response.error_code)?;
+            let mut partitions = response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions);
+            partitions.try_for_each(|partition| check(partition.error_code))
         })
         .await
     }

@@ -53,6 +53,7 @@ struct Run<'a> {
     backup: &'a mut Backup,
     /// by topic
     groups: BTreeMap<Str, GroupOffsets>,
+    share_groups: BTreeSet<String>,
     since_save: Clock,
     failures: usize,
     topics: usize,
@@ -104,6 +105,7 @@ pub(super) async fn run(
         brokers,
         backup,
         groups: BTreeMap::new(),
+        share_groups: BTreeSet::new(),
         since_save: Clock::start(),
         failures: 0,
         topics: 0,
@@ -223,10 +225,13 @@ impl Run<'_> {
 
     async fn read_groups(&mut self) {
         let groups = self.brokers.list_groups().await;
-        for group in self
+        for (group, is_share_group) in self
             .ok_or_report("The list of groups", groups)
             .unwrap_or_default()
         {
+            if is_share_group {
+                self.share_groups.insert(group.to_string());
+            }
             let offsets = self.brokers.fetch_committed(&group).await;
             let offsets = self.ok_or_report(&format!("Group {group:?}"), offsets);
             for ((topic, partition), offset) in offsets.unwrap_or_default() {
@@ -407,6 +412,10 @@ impl Run<'_> {
             for (index, offset) in &mut offsets {
                 *offset = topic.partitions[*index].end_offset.min(*offset);
             }
+            match self.share_groups.contains(&group) {
+                true => topic.share_groups.insert(group.clone()),
+                false => topic.share_groups.remove(&group),
+            };
             topic.groups.insert(group, offsets);
         }
         self.topics += 1;

@@ -7,7 +7,7 @@
     reason = "owns the folder that the user names"
 )]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -103,6 +103,9 @@ pub(super) struct Topic {
     pub(super) partitions: Vec<Partition>,
     /// committed offsets by group and partition
     pub(super) groups: BTreeMap<String, BTreeMap<usize, i64>>,
+    /// the share groups among them, whose offsets are their start offsets
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) share_groups: BTreeSet<String>,
 }
 
 impl Topic {

@@ -399,12 +399,22 @@ impl Plan<'_> {
                     *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
                 }
             }
-            match brokers.commit(group, &offsets).await {
+            let (result, tool) = match self.topic.share_groups.contains(group) {
+                true => (
+                    brokers.set_start_offsets(group, &offsets).await,
+                    "kafka-share-groups.sh",
+                ),
+                false => (
+                    brokers.commit(group, &offsets).await,
+                    "kafka-consumer-groups.sh",
+                ),
+            };
+            match result {
                 Ok(()) => println!("Committed the offsets of the group {group:?}."),
                 Err(why) => {
                     eprintln!(
                         "The group {group:?} does not have its offsets: {why}\nStop its consumers, save these lines \
-                         as FILE, and run kafka-consumer-groups.sh with --group, --reset-offsets --from-file FILE \
+                         as FILE, and run {tool} with --group, --reset-offsets --from-file FILE \
                          and --execute:"
                     );
                     for ((topic, partition), offset) in offsets {

@@ -247,7 +247,7 @@ fn acknowledgements_apply_together_or_not_at_all() {
     rig.take(&a, about(1));
     rig.take(&b, about(1));
     assert_eq!(rig.ack(&a, 0..5, ACCEPT), NOT_HELD);
-    assert_eq!(rig.ack(&b, 4..9, ACCEPT), NOT_HELD);
+    assert_eq!(rig.ack(&b, 4..9, ACCEPT), Err(ErrorCode::INVALID_REQUEST));
     for types in [&[][..], &[1, 1], &[5], &[-1]] {
         assert_eq!(rig.ack(&a, 0..4, types), Err(ErrorCode::INVALID_REQUEST));
     }

@@ -454,7 +454,11 @@ fn ack_ranges(batches: &[AckBatch], window: Range<i64>) -> Result<Vec<(Range<i64
         previous = batch.last_offset;
     }
     if previous >= window.end {
-        return Err(not_acquired());
+        // Java's broker has the same two codes
+        return match window.is_empty() {
+            true => Err(not_acquired()),
+            false => invalid("The acknowledged offsets reach past the acquired records."),
+        };
     }
     let mut ranges = Vec::new();
     for batch in batches {

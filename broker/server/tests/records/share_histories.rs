@@ -245,7 +245,8 @@ impl World {
             call.result = Err(ErrorCode::NOT_COORDINATOR);
             self.answers.push(call);
         }
-        self.coordinator = load_coordinator(&self.offsets_log, self.next_token().0 << 32);
+        let first_id = self.next_token().0 << 32;
+        self.coordinator = load_coordinator(&self.offsets_log, first_id);
     }
 
     fn fetch(&mut self, member: usize) {

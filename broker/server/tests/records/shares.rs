@@ -258,7 +258,7 @@ async fn waiting_fetch_wakes_for_each_source_of_records() {
 
     queue.configure(&[("share.record.lock.duration.ms", "1000")]);
     one.send().await;
-    // the last request of a group brings its settings
+    // its session is open, and it does not compete yet
     let mut three = queue.member("3").await;
     three.request.max_records = 0;
     three.fetch().await;
@@ -413,7 +413,9 @@ async fn partitions_take_turns_within_the_limits_of_a_fetch() {
 
 #[tokio::test]
 async fn consumer_byte_rate_counts_share_fetches() {
-    let mut queue = Queue::start("quota.consumer.default=100\nquota.window.size.seconds=600").await;
+    let mut queue = Queue::start("quota.window.size.seconds=600").await;
+    let quota = BTreeMap::from([("consumer_byte_rate".into(), "100".into())]);
+    queue.server.broker.quotas.set("users/<default>", &quota);
     queue.write(&[&"a".repeat(900_000)]).await;
     let response = queue.member("1").await.fetch().await;
     assert!(response.throttle_time_ms.0 > 0);

@@ -5,6 +5,7 @@
     reason = "a test with real processes and files"
 )]
 
+mod share_groups;
 mod topic_faults;
 mod topics;
 mod znode_damage;

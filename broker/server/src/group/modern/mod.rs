@@ -38,3 +38,6 @@ mod stored;
 mod writes;
 
 pub(super) use state::ModernGroup;
+
+#[cfg(test)]
+mod tests;

@@ -69,6 +69,7 @@ fn kraft_lines(role: &str, id: i32, controller: SocketAddr) -> String {
     format!(
         "process.roles={role}\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
          controller.quorum.voters={CONTROLLER_ID}@{controller}\n\
+         share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n\
          listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL"
     )
 }

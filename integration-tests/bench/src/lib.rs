@@ -13,6 +13,7 @@ mod chart;
 mod cluster;
 mod disk;
 mod ensemble;
+mod groups;
 mod installation;
 mod kafka;
 mod logs;
@@ -40,13 +41,14 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 16] = [
+const RUNS: [(&str, Run); 17] = [
     ("three brokers at a steady rate", steady::three),
     ("one zk-server", zookeeper::on_disk),
     ("one zk-server without a disk", zookeeper::in_memory),
     ("an ensemble", ensemble::under_load),
     ("a million znodes", ensemble::znodes),
     ("one broker", kafka::run),
+    ("consumer groups and queues", groups::run),
     ("restarts with many partitions", logs::restarts),
     ("syncs before acknowledgements", logs::flush),
     ("deleted partitions", steady::deletion),

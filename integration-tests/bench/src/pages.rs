@@ -16,7 +16,7 @@ use crate::chart;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::{Report, rounded};
-use crate::summary::{GOALS, HEADLINES};
+use crate::summary::{Bound, GOALS, GROUP_GOALS, HEADLINES};
 
 /// Paths in the repository.
 pub const CSV: &str = "docs/performance.csv";
@@ -48,6 +48,40 @@ pub fn write(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
         MANUAL,
         with_section(root, MANUAL, "run", &provenance(plan))?,
     )
+}
+
+/// Writes the manual's section on Kafka 4's groups.
+pub fn write_groups(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+    let content = format!("{}\n{}", group_goals(report), provenance(plan));
+    let text = with_section(root, MANUAL, "groups", &content)?;
+    fs::write(root.join(MANUAL), text).with_context(|| format!("cannot write {MANUAL}"))
+}
+
+fn group_goals(report: &Report) -> String {
+    let other = Program::Kraft.title();
+    let mut table = format!(
+        "| load | metric | ours | {other} | ratio | goal |\n|{}\n",
+        " --- |".repeat(6)
+    );
+    for (load, metric, bound) in GROUP_GOALS {
+        let Some(row) = report.row(load, metric) else {
+            continue;
+        };
+        let medians = row.median(Program::Ours).zip(row.median(Program::Kraft));
+        let ratio = medians.map_or(f64::NAN, |(ours, other)| ours / other);
+        let (goal, is_met) = match bound {
+            Bound::AtMost(limit) => (format!("at most {limit}"), ratio <= limit),
+            Bound::AtLeast(limit) => (format!("at least {limit}"), ratio >= limit),
+        };
+        let verdict = if is_met { "met" } else { "missed" };
+        let [ours, other] = [Program::Ours, Program::Kraft].map(|program| row.cell(program, ""));
+        let _ = writeln!(
+            table,
+            "| {load} | {metric} | {ours} | {other} | {} | {goal}: {verdict} |",
+            rounded(ratio)
+        );
+    }
+    table
 }
 
 fn headlines(report: &Report) -> String {

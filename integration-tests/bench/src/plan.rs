@@ -14,6 +14,7 @@ pub enum Group {
     Zookeeper,
     Ensemble,
     Kafka,
+    Groups,
     Logs,
     Brokers,
     Steady,

@@ -3,7 +3,7 @@
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, P999, RESIDENT};
-use crate::{steady, zookeeper};
+use crate::{groups, steady, zookeeper};
 
 pub(crate) struct Headline {
     pub(crate) load: &'static str,
@@ -82,6 +82,21 @@ pub(crate) const GOALS: [Goal; 11] = [
     goal(transactions::LOAD, transactions::CPU, APACHE, 0.17),
     goal(steady::DELETED, steady::MEMORY_KEPT, None, 1.5),
 ];
+
+/// Load, metric and the bound on ours as a multiple of Kafka 4.4's. `--loads groups` measures them.
+pub(crate) const GROUP_GOALS: [(&str, &str, Bound); 5] = [
+    (groups::JOIN, groups::SHARE_TIME, Bound::AtMost(1.0)),
+    (groups::JOIN, groups::TAKEN, Bound::AtMost(1.0)),
+    (groups::HEARTBEAT, CPU_PER_REQUEST, Bound::AtMost(0.2)),
+    (groups::QUEUE, groups::RECORD_RATE, Bound::AtLeast(1.0)),
+    (groups::QUEUE, groups::RECORD_CPU, Bound::AtMost(0.5)),
+];
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Bound {
+    AtMost(f64),
+    AtLeast(f64),
+}
 
 pub(crate) fn has_load(load: &str) -> bool {
     HEADLINES.iter().any(|row| row.load == load) || GOALS.iter().any(|goal| goal.load == load)

@@ -68,11 +68,10 @@ fn main() -> Result<()> {
     println!("\n{}", pages::goals(&report));
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     ensure!(!report.rows.is_empty(), "no load has such a name");
-    let is_whole = plan.groups.is_empty() && plan.only.is_empty() && !plan.ours_only;
-    match args.record {
-        Some(root) if is_whole && plan.rounds >= MIN_RECORDED_ROUNDS => {
-            pages::write(&root, &plan, &report)
-        }
+    let is_whole = plan.only.is_empty() && !plan.ours_only && plan.rounds >= MIN_RECORDED_ROUNDS;
+    match (args.record.filter(|_| is_whole), &plan.groups[..]) {
+        (Some(root), []) => pages::write(&root, &plan, &report),
+        (Some(root), [Group::Groups]) => pages::write_groups(&root, &plan, &report),
         _ => Ok(()),
     }
 }

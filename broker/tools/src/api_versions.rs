@@ -11,23 +11,20 @@ use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, c
 
 const ABOUT: &str = "This tool helps to retrieve broker version information.";
 
+/// The last API of Kafka 3.9. A later one has a line only where the broker serves it.
+const LAST_OF_3_9: i16 = 87;
+
 /// APIs that only brokers in KRaft mode serve, by number, with the latest version of 3.9.
-const OF_KRAFT: [(i16, &str, i16); 17] = [
+const OF_KRAFT: [(i16, &str, i16); 11] = [
     (55, "DescribeQuorum", 2),
     (64, "UnregisterBroker", 0),
     (71, "GetTelemetrySubscriptions", 0),
     (72, "PushTelemetry", 0),
     (74, "ListClientMetricsResources", 0),
     (75, "DescribeTopicPartitions", 0),
-    (76, "ShareGroupHeartbeat", 0),
-    (77, "ShareGroupDescribe", 0),
-    (78, "ShareFetch", 0),
-    (79, "ShareAcknowledge", 0),
     (80, "AddRaftVoter", 0),
     (81, "RemoveRaftVoter", 0),
     (83, "InitializeShareGroupState", 0),
-    (84, "ReadShareGroupState", 0),
-    (85, "WriteShareGroupState", 0),
     (86, "DeleteShareGroupState", 0),
     (87, "ReadShareGroupStateSummary", 0),
 ];
@@ -73,7 +70,7 @@ fn format_versions(served: &[(i16, VersionRange)]) -> String {
         .map(|(key, name, max)| (*key, ((*name).to_owned(), *max)));
     let known: BTreeMap<i16, (String, i16)> = known.chain(of_kraft).collect();
     let mut lines: BTreeMap<i16, String> = known
-        .iter()
+        .range(..=LAST_OF_3_9)
         .map(|(key, (name, _))| (*key, format!("{name}({key}): UNSUPPORTED")))
         .collect();
     for (key, VersionRange { min, max }) in served {

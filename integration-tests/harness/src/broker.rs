@@ -42,6 +42,9 @@ pub use client::Client;
 pub use cluster::Cluster;
 pub use load::Load;
 
+/// The line of `server.properties` with which our broker serves the requests of Kafka 3.9 and no others.
+pub const AS_KAFKA_3_9: &str = "new.group.protocols.enable=false";
+
 /// A broker's folder, port and settings. One process at a time.
 #[derive(Debug)]
 pub struct BrokerConfig {

@@ -1,4 +1,4 @@
-//! AlterConfigs and IncrementalAlterConfigs of topics and brokers: checked here, written to
+//! AlterConfigs and IncrementalAlterConfigs of topics, groups and brokers: checked here, written to
 //! /config, and in force when the notification comes round. Mirrors ZkAdminManager.alterConfigs
 //! and incrementalAlterConfigs.
 
@@ -16,7 +16,7 @@ use proto::kafka::{ErrorCode, Str};
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
 use super::topics::{self, Refused};
-use super::{Call, Handled};
+use super::{Call, Handled, group_configs};
 use crate::loggers;
 
 type Configs = BTreeMap<String, String>;
@@ -194,6 +194,7 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
         TOPIC => new_topic_config(call, change).await?,
         BROKER => new_broker_config(call, change).await?,
         BROKER_LOGGER => return change_loggers(call, change),
+        other if group_configs::is_group(call, other) => return change_group(call, change).await,
         other => return Err(invalid_request(format!("Unknown resource type {other}"))),
     };
     if change.validate_only {
@@ -201,6 +202,16 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     }
     let set = call.broker.zk.set_config(&entity, &configs).await;
     set.map_err(|e| topics::zk_refusal(&e))
+}
+
+async fn change_group(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+    let entity = group_configs::entity(change.name)?;
+    let mut configs = Configs::new();
+    if !change.replaces {
+        configs = read_stored_config(call, &entity).await?;
+    }
+    apply(&change.steps, &mut configs, keys::group_key)?;
+    group_configs::store(call, &entity, &configs, change.validate_only).await
 }
 
 /// Returns the path below /config, and the configuration to store there.

@@ -17,7 +17,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
     let response = if named {
         // no finalized features: an epoch of 0 is what /feature has from its first writing on
         ApiVersionsResponse {
-            api_keys: served_versions(),
+            api_keys: served_versions(&call.broker),
             finalized_features_epoch: call.broker.finalized_features_epoch(),
             ..ApiVersionsResponse::default()
         }
@@ -37,7 +37,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
 /// A version that is not known: answered in version 0 with the range of ApiVersions itself, so
 /// that the client can ask again (KIP-511).
 pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -> Handled {
-    let own = served_versions()
+    let own = served_versions(broker)
         .into_iter()
         .filter(|api| api.api_key == ApiKey::ApiVersions as i16)
         .collect();
@@ -66,8 +66,8 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
 }
 
 /// By rising number, as in Java.
-fn served_versions() -> Vec<ApiVersion> {
-    let served = served_apis().map(|(key, versions)| ApiVersion {
+fn served_versions(broker: &Broker) -> Vec<ApiVersion> {
+    let served = served_apis(broker).map(|(key, versions)| ApiVersion {
         api_key: key as i16,
         min_version: versions.min,
         max_version: versions.max,

@@ -1,4 +1,4 @@
-//! DescribeConfigs of topics and brokers. Mirrors kafka.server.ConfigHelper.
+//! DescribeConfigs of topics, groups and brokers. Mirrors kafka.server.ConfigHelper.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +12,7 @@ use proto::kafka::messages::describe_configs::{
 };
 use proto::kafka::{ErrorCode, Str};
 
+use super::group_configs::{self, is_group};
 use super::topics::{self, Refused, TimeLeft};
 use super::{Call, Handled, unique_by};
 use crate::loggers;
@@ -133,7 +134,7 @@ fn describe_loggers() -> Vec<DescribedKey> {
         .collect()
 }
 
-/// The right to see or change configurations: of a topic its own, else the cluster's.
+/// The right to see or change configurations: of a topic or group its own, else the cluster's.
 pub(super) fn check_allowed(
     call: &Call,
     operation: Operation,
@@ -143,6 +144,10 @@ pub(super) fn check_allowed(
         TOPIC => (
             call.authorize(operation, ResourceType::Topic, name),
             ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ),
+        _ if is_group(call, resource_type) => (
+            call.authorize(operation, ResourceType::Group, name),
+            ErrorCode::GROUP_AUTHORIZATION_FAILED,
         ),
         _ => (
             call.authorize_on_cluster(&[operation]),
@@ -163,6 +168,7 @@ fn config_entries(
     check_allowed(call, Operation::DescribeConfigs, asked).map_err(|code| {
         let why = match code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => "Topic authorization failed.",
+            ErrorCode::GROUP_AUTHORIZATION_FAILED => "Group authorization failed.",
             _ => "Cluster authorization failed.",
         };
         (code, why.to_owned())
@@ -189,6 +195,7 @@ fn config_entries(
             check_broker(call, name)?;
             Ok(describe_loggers())
         }
+        other if is_group(call, other) => group_configs::describe(call, name),
         other => Err((
             ErrorCode::INVALID_REQUEST,
             format!("Unsupported resource type: {other}"),

@@ -27,6 +27,7 @@ mod elect_leaders;
 mod end_txn;
 mod fetch;
 mod find_coordinator;
+mod group_configs;
 mod groups;
 mod heartbeat;
 mod init_producer_id;
@@ -324,8 +325,23 @@ fn decode_and_handle<R: Request>(
 }
 
 /// The APIs and versions that are served, for ApiVersions.
-fn served_apis() -> impl Iterator<Item = (ApiKey, VersionRange)> {
-    APIS.iter().map(|api| (api.key, api.versions))
+fn served_apis(broker: &Broker) -> impl Iterator<Item = (ApiKey, VersionRange)> {
+    APIS.iter()
+        .filter_map(|api| Some((api.key, api.served_versions(broker)?)))
+}
+
+impl Api {
+    /// With `new.group.protocols.enable=false` the versions are those of Kafka 3.9. `None`: the API is not served.
+    fn served_versions(&self, broker: &Broker) -> Option<VersionRange> {
+        let is_new = self.key as i16 >= ApiKey::ConsumerGroupHeartbeat as i16;
+        match self.key {
+            _ if !is_new || broker.config().new_group_protocols_enable => Some(self.versions),
+            ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe => {
+                Some(VersionRange { min: 0, max: 0 })
+            }
+            _ => None,
+        }
+    }
 }
 
 fn find(key: ApiKey) -> Option<&'static Api> {
@@ -358,7 +374,8 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         }
     };
     let api = find(header.api_key);
-    if api.is_none_or(|api| !api.versions.contains(header.api_version)) {
+    let versions = api.and_then(|api| api.served_versions(broker));
+    if versions.is_none_or(|versions| !versions.contains(header.api_version)) {
         if header.api_key == ApiKey::ApiVersions {
             return api_versions::answer_unsupported_version(broker, header.correlation_id);
         }

@@ -286,7 +286,13 @@ fn check_operations(
     entries: &BTreeSet<AclEntry>,
 ) -> Result<(), String> {
     let supported: Operations = resource_type.operations();
-    let is_known = |one: Operation| one == Operation::All || supported.contains(one);
+    // Kafka 4 has added the configuration of groups.
+    let configures = [Operation::DescribeConfigs, Operation::AlterConfigs];
+    let is_known = |one: Operation| {
+        one == Operation::All
+            || supported.contains(one)
+            || resource_type == ResourceType::Group && configures.contains(&one)
+    };
     if entries.iter().all(|entry| is_known(entry.operation)) {
         return Ok(());
     }

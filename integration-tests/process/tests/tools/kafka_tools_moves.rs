@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use harness::broker::BrokerConfig;
+use harness::broker::{AS_KAFKA_3_9, BrokerConfig};
 use harness::peers::{Apache, JavaBroker, broker_count, is_full_run, with_apache};
 use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
@@ -355,7 +355,7 @@ fn on_each_broker(recording: &str, story: impl Fn(&Tools<'_>, bool) -> Vec<Strin
         let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
         let (connect, folder) = (zookeeper.connect_string(), dir.join("broker"));
         let log_dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
-        let config = BrokerConfig::new(&folder, 0, &connect, &[&log_dirs]);
+        let config = BrokerConfig::new(&folder, 0, &connect, &[&log_dirs, AS_KAFKA_3_9]);
         let (server, _broker) = match java {
             Some(java) => {
                 let broker = JavaBroker::start(java, "3.9.2", &folder, 0, &connect, &[&log_dirs]);

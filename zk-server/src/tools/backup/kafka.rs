@@ -132,7 +132,7 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
         ["config", "topics", topic] => config(Some(topic)),
         [
             "config",
-            "clients" | "users" | "brokers" | "ips" | "client-metrics",
+            "clients" | "users" | "brokers" | "ips" | "groups" | "client-metrics",
             _,
         ]
         | ["config", "users", _, "clients", _] => config(None),

@@ -266,7 +266,8 @@ fn each_api_refuses_what_apaches_broker_refuses() {
         "transaction.state.log.min.isr=1",
         "transaction.state.log.num.partitions=1",
     ];
-    let config = BrokerConfig::new(&dir.path().join("ours"), 0, &connects[0], &lines);
+    let own = [&lines[..], &[harness::broker::AS_KAFKA_3_9]].concat();
+    let config = BrokerConfig::new(&dir.path().join("ours"), 0, &connects[0], &own);
     let broker = config.start();
     let questions = format!("{lines:?} {:?}", phases());
     let (javas, known) = recorded("acl-refusals-kafka-3.9.2", &questions, |java| {

@@ -31,6 +31,7 @@ const OWN: &[&str] = &[
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
     "lost.partitions.start.empty",
+    "new.group.protocols.enable",
     "authorizer.dry.run",
     "ssl.allow.weak.certificates",
     "ssl.crl.location",
@@ -247,6 +248,13 @@ pub(crate) fn describe(side: &mut Side, version: i16, kind: i8, name: &str, keys
             }
         }
     }
+}
+
+/// Whether a difference is the description of a key that this broker has as Kafka 4 has it.
+pub(crate) fn is_about_key_of_kafka_4(difference: &str) -> bool {
+    let question = difference.lines().next().unwrap_or_default();
+    let mut known = question.split(' ').filter_map(keys::broker_key);
+    known.any(|key| key.age == VersionSpan::Kafka4)
 }
 
 /// Returns the fields without their names, which keeps the recording small. Java's brokers have not filled in `is_default`

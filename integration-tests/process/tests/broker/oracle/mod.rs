@@ -23,7 +23,7 @@ use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
-use harness::broker::{BrokerConfig, RawKafka, asked, metadata};
+use harness::broker::{AS_KAFKA_3_9, BrokerConfig, RawKafka, asked, metadata};
 use harness::peers::{Java, JavaBroker, recorded};
 use harness::proc::wait_until;
 use harness::zk::ZkConfig;
@@ -249,7 +249,8 @@ fn the_same_requests_get_the_same_answers() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = |chroot| format!("{}{chroot}", zookeeper.connect_string());
     let settings = [SETTINGS, &limits::SETTINGS].concat();
-    let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), &settings);
+    let own = [&settings[..], &[AS_KAFKA_3_9]].concat();
+    let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), &own);
     let _ours = ours.start();
     let (broker, folder) = (OnceCell::new(), dir.path().join("theirs"));
     let apaches = |java: Java| {
@@ -264,7 +265,12 @@ fn the_same_requests_get_the_same_answers() {
         let theirs = recorded(&file(name), &questions, |java| {
             transcript(apaches(java), story)
         });
-        wrong.extend(transcript(ours.addr(), story).differences(&theirs));
+        let differences = transcript(ours.addr(), story).differences(&theirs);
+        wrong.extend(
+            differences
+                .into_iter()
+                .filter(|one| !configs::is_about_key_of_kafka_4(one)),
+        );
     }
     quotas::await_no_mutation_quota(ours.addr());
     let theirs = recorded(&file("texts"), &questions, |java| texts::ask(apaches(java)));

@@ -1,0 +1,64 @@
+//! The configuration of groups in DescribeConfigs and the two requests that alter it. Mirrors the resource type GROUP in
+//! ConfigHelper and ControllerConfigurationValidator.
+
+use broker_common::config::describe::{DescribedKey, describe_group};
+use broker_common::config::group::{GroupOverrides, GroupSettings};
+use broker_common::zk::paths;
+use proto::kafka::ErrorCode;
+
+use super::Call;
+use super::topics::{self, Refused};
+
+/// The resource type (ConfigResource.Type).
+const GROUP: i8 = 32;
+
+/// Bytes of the name of a group with a configuration. One answer of ZooKeeper has all of these names.
+const MAX_NAME_BYTES: usize = 1024;
+
+/// Whether a resource is a group. With the new protocols off the type is unknown, as in Kafka 3.9.
+pub(super) fn is_group(call: &Call, resource_type: i8) -> bool {
+    resource_type == GROUP && call.broker.config().new_group_protocols_enable
+}
+
+/// Any name has a configuration, whether such a group exists or not.
+pub(super) fn describe(call: &Call, group: &str) -> Result<Vec<DescribedKey>, Refused> {
+    if group.is_empty() {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "Group name must not be empty".into(),
+        ));
+    }
+    let broker = &call.broker;
+    Ok(describe_group(
+        &broker.config().settings,
+        &broker.group_overrides(group),
+    ))
+}
+
+/// The path below /config of a group that may have a configuration.
+pub(super) fn entity(group: &str) -> Result<String, Refused> {
+    let why = match group.len() {
+        0 => "Default group resources are not allowed.".to_owned(),
+        1..=MAX_NAME_BYTES => return Ok(paths::group_entity(group)),
+        _ => {
+            format!("The name of a group with a configuration has {MAX_NAME_BYTES} bytes at most.")
+        }
+    };
+    Err((ErrorCode::INVALID_REQUEST, why))
+}
+
+/// Checks all overrides of a group, and stores them. A group without overrides has no znode.
+pub(super) async fn store(
+    call: &Call,
+    entity: &str,
+    overrides: &GroupOverrides,
+    validate_only: bool,
+) -> Result<(), Refused> {
+    let checked = GroupSettings::validate(&call.broker.config().settings, overrides);
+    checked.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+    if validate_only {
+        return Ok(());
+    }
+    let stored = call.broker.zk.set_quotas(entity, overrides).await;
+    stored.map_err(|e| topics::zk_refusal(&e))
+}

@@ -101,6 +101,20 @@ static TOOLS: &[Tool] = &[
         run: |args| Box::pin(groups::run(args)),
     },
     Tool {
+        script: "kafka-console-share-consumer.sh",
+        summary: "Print the records that a share group hands out",
+        classes: &["org.apache.kafka.tools.consumer.ConsoleShareConsumer"],
+        command: consumer::share::Options::command,
+        run: |args| Box::pin(consumer::share::run(args)),
+    },
+    Tool {
+        script: "kafka-share-groups.sh",
+        summary: "List, describe or delete share groups, and reset their offsets",
+        classes: &["org.apache.kafka.tools.consumer.group.ShareGroupCommand"],
+        command: groups::share::options::Options::command,
+        run: |args| Box::pin(groups::share::run(args)),
+    },
+    Tool {
         script: "kafka-reassign-partitions.sh",
         summary: "Move replicas between brokers or log directories",
         classes: &[
@@ -176,7 +190,7 @@ static TOOLS: &[Tool] = &[
     },
     Tool {
         script: "kafka-configs.sh",
-        summary: "Describe or change the configuration of topics, brokers, users and clients",
+        summary: "Describe or change the configuration of topics, groups, brokers, users and clients",
         classes: &["kafka.admin.ConfigCommand"],
         command: configs::options::Options::command,
         run: |args| Box::pin(configs::run(args)),

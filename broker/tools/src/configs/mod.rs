@@ -1,4 +1,4 @@
-//! `kafka-configs`: shows and changes the configurations of topics, brokers and their loggers, the quotas of users,
+//! `kafka-configs`: shows and changes the configurations of topics, groups, brokers and their loggers, the quotas of users,
 //! clients and addresses, and the passwords of users (Java: `ConfigCommand` of 2.7 and 3.9).
 #![allow(
     clippy::disallowed_methods,
@@ -26,6 +26,7 @@ pub(super) use self::options::Options;
 use self::options::{Entities, Kind};
 use self::resource::Resource;
 use crate::errors::Failure;
+use crate::groups::admin::Admin;
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse, split_list};
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
@@ -96,6 +97,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
     let kind = entities.kind();
     let resource = match kind {
         Kind::Topic => Resource::Topic,
+        Kind::Group => Resource::Group,
         Kind::Broker => Resource::Broker,
         Kind::BrokerLogger => Resource::BrokerLogger,
         Kind::User | Kind::Client | Kind::Ip if options.alter => {
@@ -160,6 +162,11 @@ async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>,
         names.sort();
         return Ok(names);
     }
+    if kind == Kind::Group {
+        let mut admin = Admin::new(cluster.clone(), API_TIMEOUT);
+        let groups = admin.list_all(&[], &[]).await?.into_iter();
+        return Ok(groups.map(|group| group.group_id.to_string()).collect());
+    }
     let ids = cluster
         .brokers()
         .iter()
@@ -168,7 +175,7 @@ async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>,
 }
 
 /// Java: `ConfigEntry.ConfigSource`, by its number.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 9] = [
     "UNKNOWN",
     "DYNAMIC_TOPIC_CONFIG",
     "DYNAMIC_BROKER_CONFIG",
@@ -177,6 +184,7 @@ const SOURCES: [&str; 8] = [
     "DEFAULT_CONFIG",
     "DYNAMIC_BROKER_LOGGER_CONFIG",
     "DYNAMIC_CLIENT_METRICS_CONFIG",
+    "DYNAMIC_GROUP_CONFIG",
 ];
 
 fn source_name(number: i8) -> &'static str {
@@ -191,6 +199,7 @@ fn is_own(config: &DescribeConfigsResourceResult, resource: Resource, name: &str
         Resource::Topic => source == "DYNAMIC_TOPIC_CONFIG",
         Resource::Broker if name.is_empty() => source == "DYNAMIC_DEFAULT_BROKER_CONFIG",
         Resource::Broker => source == "DYNAMIC_BROKER_CONFIG",
+        Resource::Group => source == "DYNAMIC_GROUP_CONFIG",
         Resource::BrokerLogger => true,
     }
 }

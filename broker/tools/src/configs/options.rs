@@ -16,9 +16,10 @@ pub(super) enum Kind {
     Ip,
     BrokerLogger,
     ClientMetrics,
+    Group,
 }
 
-const KINDS: [(&str, Kind); 7] = [
+const KINDS: [(&str, Kind); 8] = [
     ("topics", Kind::Topic),
     ("clients", Kind::Client),
     ("users", Kind::User),
@@ -26,6 +27,7 @@ const KINDS: [(&str, Kind); 7] = [
     ("ips", Kind::Ip),
     ("broker-loggers", Kind::BrokerLogger),
     ("client-metrics", Kind::ClientMetrics),
+    ("groups", Kind::Group),
 ];
 
 impl fmt::Display for Kind {
@@ -49,10 +51,10 @@ options! {
         all: bool = flag("With --describe, also print the keys that have their defaults"),
         entity_type: Vec<String> = takes_value(
             "TYPE",
-            "Type of the entity: topics, brokers, broker-loggers, users, clients or ips. users and clients may be \
+            "Type of the entity: topics, groups, brokers, broker-loggers, users, clients or ips. users and clients may be \
              combined",
         ),
-        entity_name: Vec<String> = takes_value("NAME", "Name of the topic, user or client, IP address, or id of the broker"),
+        entity_name: Vec<String> = takes_value("NAME", "Name of the topic, group, user or client, IP address, or id of the broker"),
         entity_default: bool = flag(
             "Select the default for all brokers, users, clients or IP addresses that have no value of their own",
         ).clears_option("entity-name"),
@@ -65,6 +67,7 @@ options! {
         delete_config: Vec<String> = takes_value("KEY,...", "Keys to reset to their defaults")
             .only_with(&["alter"]),
         topic: Option<String> = takes_value("TOPIC", "Select this topic"),
+        group: Option<String> = takes_value("GROUP", "Select this group"),
         client: Option<String> = takes_value("ID", "Select this client"),
         user: Option<String> = takes_value("USER", "Select this user"),
         broker: Option<String> = takes_value("ID", "Select this broker"),
@@ -99,6 +102,7 @@ impl Options {
     fn shorthand_entities(&self) -> Vec<(Kind, String)> {
         let names = [
             (Kind::Topic, &self.topic),
+            (Kind::Group, &self.group),
             (Kind::Client, &self.client),
             (Kind::User, &self.user),
             (Kind::Broker, &self.broker),
@@ -217,7 +221,10 @@ impl Options {
                 _ => Ok(entities),
             };
         }
-        let has_defaults = !matches!(kind, Kind::Topic | Kind::BrokerLogger | Kind::ClientMetrics);
+        let has_defaults = !matches!(
+            kind,
+            Kind::Topic | Kind::Group | Kind::BrokerLogger | Kind::ClientMetrics
+        );
         if has_defaults && names.is_empty() {
             return Err(
                 "an entity-name or default entity must be specified with --alter of users, clients, brokers or ips"

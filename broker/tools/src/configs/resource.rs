@@ -1,4 +1,4 @@
-//! Configurations of topics, brokers and loggers, as brokers describe and change them.
+//! Configurations of topics, groups, brokers and loggers, as brokers describe and change them.
 
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -21,6 +21,7 @@ pub(crate) enum Resource {
     Topic = 2,
     Broker = 4,
     BrokerLogger = 8,
+    Group = 32,
 }
 
 /// A broker's own configuration is that broker's to tell and to change.
@@ -30,7 +31,9 @@ async fn connect_to_owner(
     name: &str,
 ) -> Result<Connection, CallError> {
     match name.parse() {
-        Ok(id) if resource != Resource::Topic => cluster.connect_broker(id).await,
+        Ok(id) if matches!(resource, Resource::Broker | Resource::BrokerLogger) => {
+            cluster.connect_broker(id).await
+        }
         _ => cluster.connect_any().await,
     }
 }

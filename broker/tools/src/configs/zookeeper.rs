@@ -30,6 +30,10 @@ pub(super) async fn execute(
             "ZooKeeper knows nothing of {kind}: they need --bootstrap-server"
         )));
     }
+    if kind == Kind::Group {
+        let why = "groups need --bootstrap-server: a broker checks their values against its bounds";
+        return Err(End::Refused(why.into()));
+    }
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
     let timeout = znodes::CONNECT_TIMEOUT;
     let (client, _events) = znodes::connect_with(tls_file, hosts, timeout, refusal).await?;

@@ -95,6 +95,7 @@ pub(super) struct Formatter {
     timestamp: bool,
     partition: bool,
     offset: bool,
+    delivery: bool,
     headers: bool,
     key: bool,
     value: bool,
@@ -108,11 +109,12 @@ pub(super) struct Formatter {
 }
 
 /// The properties that a formatter reads.
-pub(super) const KEYS: [&str; 13] = [
+pub(super) const KEYS: [&str; 14] = [
     "print.timestamp",
     "print.key",
     "print.offset",
     "print.partition",
+    "print.delivery",
     "print.headers",
     "print.value",
     "key.separator",
@@ -188,6 +190,7 @@ impl Formatter {
             timestamp: flag("print.timestamp", false),
             partition: flag("print.partition", false),
             offset: flag("print.offset", false),
+            delivery: flag("print.delivery", false),
             headers: flag("print.headers", false),
             key: flag("print.key", false),
             value: flag("print.value", true),
@@ -221,6 +224,7 @@ impl Formatter {
             self.timestamp,
             self.partition,
             self.offset,
+            self.delivery,
             self.headers,
             self.key,
             self.value,
@@ -239,8 +243,12 @@ impl Formatter {
                 },
                 1 => out.extend_from_slice(format!("Partition:{}", message.partition).as_bytes()),
                 2 => out.extend_from_slice(format!("Offset:{}", record.offset).as_bytes()),
-                3 => self.write_headers(message, out)?,
-                4 => self.write_field(self.key_deserializer, record.key, out)?,
+                3 => match message.delivery_count {
+                    Some(count) => out.extend_from_slice(format!("Delivery:{count}").as_bytes()),
+                    None => out.extend_from_slice(b"Delivery:NOT_PRESENT"),
+                },
+                4 => self.write_headers(message, out)?,
+                5 => self.write_field(self.key_deserializer, record.key, out)?,
                 _ => self.write_field(self.value_deserializer, record.value, out)?,
             }
             let more = columns[at + 1..].contains(&true);
@@ -321,6 +329,7 @@ mod tests {
             topic: &Str::from_static("t"),
             partition: 1,
             timestamp_type: Some(TimestampType::CreateTime),
+            delivery_count: None,
             record,
         };
         let mut out = Vec::new();

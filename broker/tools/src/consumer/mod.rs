@@ -8,6 +8,7 @@
 mod formatter;
 mod old_group;
 pub(super) mod options;
+pub(super) mod share;
 mod zookeeper;
 
 use std::collections::HashMap;
@@ -167,12 +168,24 @@ fn write_stdout(out: &mut Vec<u8>) -> bool {
 
 fn build_formatter(options: &Options) -> Result<Formatter, Failure> {
     let file = options.formatter_config.as_deref();
-    let mut set = Settings::load_as_written(file, "property", &options.property)?;
+    let set = Settings::load_as_written(file, "property", &options.property)?;
+    let class = options.formatter.as_deref();
+    let deserializers = [&options.key_deserializer, &options.value_deserializer];
+    let properties = formatter_properties(set, class, deserializers)?;
+    Formatter::new(class, &properties, options.zookeeper.is_some())
+}
+
+/// The properties that the formatter `class` reads, with the flags for the deserializers of keys and values.
+fn formatter_properties(
+    mut set: Settings,
+    class: Option<&str>,
+    deserializers: [&Option<String>; 2],
+) -> Result<HashMap<String, String>, Failure> {
     let mut properties = HashMap::new();
-    for (key, class) in [
-        ("key.deserializer", &options.key_deserializer),
-        ("value.deserializer", &options.value_deserializer),
-    ] {
+    for (key, class) in ["key.deserializer", "value.deserializer"]
+        .into_iter()
+        .zip(deserializers)
+    {
         if let Some(class) = class.as_ref().filter(|c| !c.is_empty()) {
             properties.insert(key.to_owned(), class.clone());
         }
@@ -182,13 +195,12 @@ fn build_formatter(options: &Options) -> Result<Formatter, Failure> {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
-    let class = options.formatter.as_deref();
     let sums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
     if let Some(topic) = set.get("topic").filter(|_| sums) {
         properties.insert("topic".to_owned(), topic.to_owned());
     }
     set.finish()?;
-    Formatter::new(class, &properties, options.zookeeper.is_some())
+    Ok(properties)
 }
 
 async fn build_consumer(options: &Options) -> Result<Consumer, Failure> {

@@ -2,6 +2,7 @@
 
 mod checks;
 mod deletions;
+mod group_protocols;
 mod servers;
 mod stores;
 #[cfg(test)]

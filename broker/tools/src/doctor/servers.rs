@@ -90,6 +90,7 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
     kafka.unreachable = closed.map(|(id, _)| *id).collect();
     add_settings(&mut cluster, &mut kafka).await?;
     add_log_dirs(&mut cluster, &mut kafka).await;
+    super::group_protocols::add_group_protocols(&mut cluster, &mut kafka).await;
     add_hidden_topics(&mut cluster, &mut kafka).await?;
     add_record_times(&mut cluster, &mut kafka).await?;
     Ok(kafka)

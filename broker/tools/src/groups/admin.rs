@@ -1,16 +1,18 @@
-//! Requests of `kafka-consumer-groups` to brokers: groups and their members, offsets (Java: the
+//! Requests of the group tools to brokers: groups and their members, offsets (Java: the
 //! group part of `KafkaAdminClient`). Prints nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use proto::kafka::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use proto::kafka::messages::delete_groups::DeleteGroupsRequest;
 use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
+use proto::kafka::{ErrorCode, Request, Str};
 use proto_client::kafka_client::offsets::{
     Committer, TopicPartition, commit, fetch_committed, list_offsets,
 };
@@ -18,7 +20,7 @@ use proto_client::kafka_client::{CallError, Cluster, Connection};
 
 use crate::errors::{Failure, format_exception};
 
-pub(super) struct Admin {
+pub(crate) struct Admin {
     cluster: Cluster,
     timeout: Duration,
 }
@@ -35,12 +37,23 @@ fn to_failure(error: ErrorCode) -> Failure {
 }
 
 impl Admin {
-    pub(super) fn new(cluster: Cluster, timeout: Duration) -> Self {
+    pub(crate) fn new(cluster: Cluster, timeout: Duration) -> Self {
         Self { cluster, timeout }
     }
 
     /// Groups of consumers on all brokers, of these states and types.
     pub(super) async fn list(
+        &mut self,
+        states: &[String],
+        types: &[String],
+    ) -> Result<Vec<ListedGroup>, Failure> {
+        let mut groups = self.list_all(states, types).await?;
+        groups.retain(|g| g.protocol_type.is_empty() || g.protocol_type == "consumer");
+        Ok(groups)
+    }
+
+    /// Groups of any protocol type on all brokers, of these states and types.
+    pub(crate) async fn list_all(
         &mut self,
         states: &[String],
         types: &[String],
@@ -86,13 +99,7 @@ impl Admin {
         loop {
             let response = broker.call_with_version(version, &request).await?;
             match response.error_code {
-                ErrorCode::NONE => {
-                    let consumers = |g: &ListedGroup| {
-                        g.protocol_type.is_empty() || g.protocol_type == "consumer"
-                    };
-                    let all = response.groups.into_iter();
-                    return Ok(all.filter(consumers).collect());
-                }
+                ErrorCode::NONE => return Ok(response.groups),
                 error if error.is_retriable() && waited < self.timeout => {
                     tokio::time::sleep(step).await;
                     waited += step;
@@ -122,16 +129,103 @@ impl Admin {
         if described.error_code.is_some() {
             return Err(to_failure(described.error_code));
         }
+        Ok(Description {
+            group: described,
+            coordinator: self.describe_broker(&coordinator).await?,
+        })
+    }
+
+    /// Returns `host:port  (id)`.
+    pub(super) async fn describe_broker(
+        &mut self,
+        coordinator: &Connection,
+    ) -> Result<String, Failure> {
         self.cluster.fetch_metadata(Some(&[])).await?;
         let brokers = self.cluster.brokers().iter();
         let id = brokers
             .filter(|b| format!("{}:{}", b.host, b.port) == coordinator.address())
             .map(|b| b.node_id)
             .next();
-        Ok(Description {
-            group: described,
-            coordinator: format!("{}  ({})", coordinator.address(), id.unwrap_or(-1)),
-        })
+        Ok(format!("{}  ({})", coordinator.address(), id.unwrap_or(-1)))
+    }
+
+    /// Sends a request to a group's coordinator, and again while the answer's `error` is retriable.
+    pub(super) async fn call_coordinator<R: Request>(
+        &mut self,
+        group: &str,
+        request: &R,
+        error: fn(&R::Response) -> Option<ErrorCode>,
+    ) -> Result<R::Response, Failure> {
+        let (mut waited, step) = (Duration::ZERO, Duration::from_millis(100));
+        loop {
+            let response = self.coordinator(group).await?.call(request).await?;
+            if waited >= self.timeout || !error(&response).is_some_and(ErrorCode::is_retriable) {
+                return Ok(response);
+            }
+            tokio::time::sleep(step).await;
+            waited += step;
+        }
+    }
+
+    /// Describes a group with `group.protocol=consumer`. Returns `None` for any other group.
+    pub(super) async fn describe_incremental(
+        &mut self,
+        group: &str,
+    ) -> Result<Option<consumer_group_describe::DescribedGroup>, Failure> {
+        if self
+            .coordinator(group)
+            .await?
+            .version_of::<ConsumerGroupDescribeRequest>()
+            .is_err()
+        {
+            return Ok(None);
+        }
+        let request = ConsumerGroupDescribeRequest {
+            group_ids: vec![group.into()],
+            ..ConsumerGroupDescribeRequest::default()
+        };
+        let response =
+            self.call_coordinator(group, &request, |r| r.groups.first().map(|g| g.error_code));
+        let Some(found) = response.await?.groups.pop() else {
+            return Ok(None);
+        };
+        match found.error_code {
+            ErrorCode::NONE => Ok(Some(found)),
+            // DescribeGroups knows these cases.
+            ErrorCode::GROUP_ID_NOT_FOUND
+            | ErrorCode::UNSUPPORTED_VERSION
+            | ErrorCode::INVALID_GROUP_ID => Ok(None),
+            error => Err(to_failure(error)),
+        }
+    }
+
+    /// The leader epochs of a group's committed offsets.
+    pub(super) async fn committed_leader_epochs(
+        &mut self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, i32>, Failure> {
+        /// The last version that asks for one group.
+        const VERSION: i16 = 7;
+        let request = OffsetFetchRequest {
+            group_id: group.into(),
+            topics: None,
+            ..OffsetFetchRequest::default()
+        };
+        let response = self
+            .coordinator(group)
+            .await?
+            .call_with_version(VERSION, &request)
+            .await?;
+        let epochs = response.topics.iter().flat_map(|topic| {
+            let partitions = topic.partitions.iter();
+            partitions.map(|one| {
+                (
+                    (topic.name.clone(), one.partition_index),
+                    one.committed_leader_epoch,
+                )
+            })
+        });
+        Ok(epochs.collect())
     }
 
     pub(super) async fn committed_offsets(

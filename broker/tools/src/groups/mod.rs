@@ -4,11 +4,14 @@
 //! Rows are in the order of topic and partition, each on a line of its own (Java 3.9: in the
 //! order of a hash table, some without line ends).
 
-mod admin;
+pub(crate) mod admin;
+mod incremental;
 mod old;
 pub(super) mod options;
 mod plan;
 mod reset;
+pub(super) mod share;
+mod table;
 mod time;
 mod view;
 
@@ -179,6 +182,12 @@ async fn selected_groups(
 
 async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     for group in selected_groups(admin, options).await? {
+        if let Some(found) = admin.describe_incremental(&group).await? {
+            let coordinator = admin.coordinator(&group).await?;
+            let coordinator = admin.describe_broker(&coordinator).await?;
+            incremental::describe(admin, options, &found, &coordinator).await?;
+            continue;
+        }
         let description = admin.describe(&group).await?;
         let found = &description.group;
         let members = &found.members;
@@ -197,7 +206,11 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
                 );
             }
         } else {
-            let rows = offset_rows(admin, &group, &description).await?;
+            let owners = members.iter().map(|m| {
+                let names: [&str; 3] = [&m.member_id, &m.client_host, &m.client_id];
+                (partitions_of(&m.member_assignment), names)
+            });
+            let rows = offset_rows(admin, &group, owners.collect()).await?;
             if print_state_note(&group, &found.group_state, !rows.is_empty()) {
                 print!("{}", view::format_offsets(&group, &rows));
             }
@@ -219,20 +232,14 @@ fn print_state_note(group: &str, state: &str, some: bool) -> bool {
     state != "Dead" && some
 }
 
-/// Members with the most partitions first, then the partitions that no member reads.
+/// Members with the most partitions first, then the partitions that no member reads. `shares` has the partitions of each
+/// member, with its id, host and client id.
 async fn offset_rows(
     admin: &mut Admin,
     group: &str,
-    description: &Description,
+    mut shares: Vec<(Vec<TopicPartition>, [&str; 3])>,
 ) -> Result<Vec<OffsetRow>, Failure> {
     let committed = admin.committed_offsets(group).await?;
-    let mut shares: Vec<_> = description
-        .group
-        .members
-        .iter()
-        .map(|m| (partitions_of(&m.member_assignment), m))
-        .filter(|(partitions, _)| !partitions.is_empty())
-        .collect();
     shares.sort_by_key(|(partitions, _)| std::cmp::Reverse(partitions.len()));
     let assigned: BTreeSet<TopicPartition> = shares.iter().flat_map(|(p, _)| p.clone()).collect();
     let all: BTreeSet<&TopicPartition> = assigned.iter().chain(committed.keys()).collect();
@@ -246,9 +253,8 @@ async fn offset_rows(
         client_id: client_id.to_owned(),
     };
     let mut rows = Vec::new();
-    for (mut partitions, m) in shares {
+    for (mut partitions, who) in shares {
         partitions.sort();
-        let who: [&str; 3] = [&m.member_id, &m.client_host, &m.client_id];
         rows.extend(partitions.iter().map(|p| row(p, who)));
     }
     let unread = committed.keys().filter(|p| !assigned.contains(p));

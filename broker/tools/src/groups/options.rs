@@ -38,7 +38,7 @@ options! {
         to_current: bool = flag("Reset to the committed offset"),
         shift_by: Option<i64> = takes_value("COUNT", "Add this number to the committed offset. It may be negative"),
         members: bool = flag("Describe the members"),
-        verbose: bool = flag("With --members, also print their partitions"),
+        verbose: bool = flag("With --members, also print their partitions. Of a group with group.protocol=consumer, also print epochs"),
         offsets: bool = flag("Describe the offsets. This is the default of --describe"),
         state: Option<String> = may_take(
             "STATES",
@@ -66,7 +66,7 @@ pub(super) enum Action {
     DeleteOffsets,
 }
 
-const ACTIONS: [(&str, Action); 5] = [
+pub(super) const ACTIONS: [(&str, Action); 5] = [
     ("list", Action::List),
     ("describe", Action::Describe),
     ("delete", Action::Delete),

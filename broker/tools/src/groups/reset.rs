@@ -30,7 +30,10 @@ pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Fail
         }
     }
     for group in groups {
-        let state = admin.describe(&group).await?.group.group_state;
+        let state = match admin.describe_incremental(&group).await? {
+            Some(found) => found.group_state,
+            None => admin.describe(&group).await?.group.group_state,
+        };
         if !matches!(state.as_str(), "Empty" | "Dead") {
             print_error(&format!(
                 "Assignments can only be reset if the group '{group}' is inactive, but the current \
@@ -86,8 +89,16 @@ async fn selected_partitions(
     if options.all_topics {
         return Ok(admin.committed_offsets(group).await?.into_keys().collect());
     }
+    named_partitions(admin, &options.topic).await
+}
+
+/// The partitions that the values of `--topic` name.
+pub(super) async fn named_partitions(
+    admin: &mut Admin,
+    topics: &[String],
+) -> Result<Vec<TopicPartition>, Failure> {
     let mut partitions = Vec::new();
-    for argument in &options.topic {
+    for argument in topics {
         let (topic, named) = parse_topic_argument(argument)?;
         match named {
             Some(named) => {
@@ -150,7 +161,7 @@ async fn plan_offsets(
     Ok(offsets)
 }
 
-async fn offsets_at_time(
+pub(super) async fn offsets_at_time(
     admin: &mut Admin,
     scope: &[TopicPartition],
     time: i64,

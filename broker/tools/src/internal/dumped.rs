@@ -5,6 +5,9 @@ use bytes::Bytes;
 use proto::kafka::internal::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE, TopicPartition,
 };
+use proto::kafka::internal::member_state::{
+    CONSUMER_PROTOCOL_PREFIX, MemberState, SHARE_PROTOCOL, TopicPartitions,
+};
 use proto::kafka::internal::offsets::{GroupMetadataValue, OffsetCommitValue, OffsetsKey};
 use proto::kafka::internal::transactions::{TransactionLogKey, TransactionLogValue};
 use proto::kafka::internal::{StoredError, from_versioned};
@@ -64,15 +67,22 @@ fn offsets_or_error(
     Ok((key, Some(numbered("version", value, data))))
 }
 
+/// Whether a record is that of a share group, or of a group with `group.protocol=consumer`.
+pub(super) fn is_of_new_protocol(stored: &GroupMetadataValue) -> bool {
+    let protocol = stored.protocol.as_deref().unwrap_or_default();
+    protocol.starts_with(CONSUMER_PROTOCOL_PREFIX) || protocol == SHARE_PROTOCOL
+}
+
 /// With the fields of consumers in the place of their bytes.
-fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
-    let is_of_consumers = stored.protocol_type == PROTOCOL_TYPE;
+pub(super) fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
+    let has_states = is_of_new_protocol(stored);
+    let is_of_consumers = has_states || stored.protocol_type == PROTOCOL_TYPE;
     group_json_with(version, stored, |field, bytes| {
         let read = match field {
             _ if !is_of_consumers => None,
             MemberField::Subscription => from_versioned(bytes)
                 .ok()
-                .map(|read| subscription_json(version_or_none(bytes), &read)),
+                .map(|read| subscription_json(version_or_none(bytes), &read, has_states)),
             MemberField::Assignment => from_versioned(bytes)
                 .ok()
                 .map(|read| assignment_json(&read)),
@@ -81,10 +91,21 @@ fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
     })
 }
 
-fn subscription_json(version: i16, stored: &ConsumerProtocolSubscription) -> String {
+fn subscription_json(
+    version: i16,
+    stored: &ConsumerProtocolSubscription,
+    has_state: bool,
+) -> String {
+    let user_data = stored.user_data.as_ref();
+    let state = user_data
+        .filter(|_| has_state)
+        .and_then(|bytes| from_versioned(bytes).ok());
     let mut fields = vec![
         ("topics", json_array(stored.topics.iter().map(json_string))),
-        ("userData", user_data_json(stored.user_data.as_ref())),
+        match state {
+            Some(state) => ("memberState", member_state_json(&state)),
+            None => ("userData", user_data_json(user_data)),
+        },
     ];
     if version >= 1 {
         fields.push(("ownedPartitions", partitions_json(&stored.owned_partitions)));
@@ -96,6 +117,37 @@ fn subscription_json(version: i16, stored: &ConsumerProtocolSubscription) -> Str
         fields.push(("rackId", json_string_or_null(stored.rack_id.as_ref())));
     }
     json_object(&fields)
+}
+
+fn member_state_json(state: &MemberState) -> String {
+    let numbers = |all: &[i32]| json_array(all.iter().map(i32::to_string));
+    let topics = |all: &[TopicPartitions]| {
+        json_array(all.iter().map(|topic| {
+            json_object(&[
+                ("topicId", format!("\"{}\"", topic.topic_id)),
+                ("partitions", numbers(&topic.partitions)),
+                ("epochs", numbers(&topic.epochs)),
+            ])
+        }))
+    };
+    let classic = state.classic.as_ref();
+    let protocols = classic.map(|classic| json_array(classic.protocols.iter().map(json_string)));
+    json_object(&[
+        ("epoch", state.epoch.to_string()),
+        ("previousEpoch", state.previous_epoch.to_string()),
+        ("sessionTimeoutMs", state.session_timeout_ms.to_string()),
+        ("rack", json_string_or_null(state.rack.as_ref())),
+        ("namedTopics", state.named_topics.to_string()),
+        ("pattern", json_string_or_null(state.pattern.as_ref())),
+        ("assignor", json_string_or_null(state.assignor.as_ref())),
+        (
+            "classicProtocols",
+            protocols.unwrap_or_else(|| "null".to_owned()),
+        ),
+        ("assigned", topics(&state.assigned)),
+        ("revoking", topics(&state.revoking)),
+        ("target", topics(&state.target)),
+    ])
 }
 
 fn assignment_json(stored: &ConsumerProtocolAssignment) -> String {

@@ -303,7 +303,10 @@ fn offset_json(version: i16, stored: &OffsetCommitValue) -> String {
 }
 
 fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
-    group_json_with(version, stored, |_, bytes| json_base64(bytes))
+    match dumped::is_of_new_protocol(stored) {
+        true => dumped::group_json(version, stored),
+        false => group_json_with(version, stored, |_, bytes| json_base64(bytes)),
+    }
 }
 
 /// Field of a member's protocol bytes.

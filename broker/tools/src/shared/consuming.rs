@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use proto::java::text::is_word;
 use proto::kafka::Str;
 use proto_client::kafka_client::cluster::parse_addresses;
 use proto_client::kafka_client::consumer::{Consumer, ConsumerOptions, Reset, Subscription};
 use proto_client::kafka_client::fetcher::FetchOptions;
 use proto_client::kafka_client::membership::{GroupOptions, Membership};
 use proto_client::kafka_client::reports::REPORT_AFTER;
+use proto_client::kafka_client::share_consumer::{ShareConsumer, ShareOptions};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 
 use super::settings::Settings;
@@ -86,6 +88,24 @@ pub(crate) fn consumer_options(
 
 fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Failure> {
     let instance_id = set.get("group.instance.id").map(Str::from);
+    let is_incremental = match set.get("group.protocol").unwrap_or("classic") {
+        name if is_word(name, "consumer") => true,
+        name if is_word(name, "classic") => false,
+        other => {
+            return Err(Failure(format!(
+                "Invalid value {other} for configuration group.protocol: String must be one of (case insensitive): \
+                 CLASSIC, CONSUMER"
+            )));
+        }
+    };
+    let remote_assignor = is_incremental.then(|| set.get("group.remote.assignor").map(Str::from));
+    for key in ["session.timeout.ms", "heartbeat.interval.ms"] {
+        if is_incremental && set.get(key).is_some() {
+            tracing::warn!(
+                "{key} has no effect with group.protocol=consumer: the broker has group.consumer.{key}"
+            );
+        }
+    }
     let mut time = |key, unset| -> Result<Duration, Failure> {
         let set = set.flag_or_key_duration(key, None)?;
         Ok(set.unwrap_or(Duration::from_millis(unset)))
@@ -97,6 +117,8 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
         max_poll_interval: time("max.poll.interval.ms", 300_000)?,
         heartbeat_interval: time("heartbeat.interval.ms", 3000)?,
         retry_backoff: time("retry.backoff.ms", 100)?,
+        is_incremental,
+        remote_assignor: remote_assignor.flatten(),
     })
 }
 
@@ -121,4 +143,37 @@ pub(crate) async fn connect(
     cluster.check().await?;
     let membership = group.map(|group| Membership::new(Cluster::new(addresses, client), group));
     Ok(Consumer::new(cluster, membership, subscription, options))
+}
+
+/// A member of the share group `group`. Nothing of the settings may be left.
+pub(crate) async fn connect_to_share_group(
+    mut set: Settings,
+    (servers, client_id): (&str, &str),
+    group: &str,
+    topic: &str,
+) -> Result<ShareConsumer, Failure> {
+    for key in ["auto.offset.reset", "isolation.level"] {
+        if set.get(key).is_some() {
+            return Err(Failure(format!(
+                "{key} cannot be set when using a share group: set the group's share.{key} with kafka-configs.sh"
+            )));
+        }
+    }
+    let mut client = client_options(&mut set, client_id)?;
+    let options = ShareOptions {
+        group: group.into(),
+        topic: topic.into(),
+        fetch: fetch_options(&mut set)?,
+        max_records: set.parse_value("max.poll.records")?.unwrap_or(500).max(1),
+    };
+    set.get("bootstrap.servers");
+    client.security = set.finish()?;
+    let addresses = parse_addresses(servers)?;
+    let mut cluster = Cluster::new(addresses.clone(), client.clone());
+    cluster.check().await?;
+    Ok(ShareConsumer::new(
+        cluster,
+        Cluster::new(addresses, client),
+        options,
+    ))
 }

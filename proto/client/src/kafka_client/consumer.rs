@@ -1,5 +1,5 @@
 //! A consumer: which partitions are its own, where it begins to read, what it has handed out and
-//! committed (Java: `KafkaConsumer` with the classic protocol).
+//! committed (Java: `KafkaConsumer`).
 #![allow(
     clippy::disallowed_methods,
     reason = "a driver: heartbeats and commits go by the clock"
@@ -231,7 +231,7 @@ impl Consumer {
         if self.joined && is_free && now >= self.next_heartbeat {
             if let Some(membership) = &self.membership {
                 self.errands.spawn(membership.heartbeat());
-                self.next_heartbeat = now + membership.options().heartbeat_interval;
+                self.next_heartbeat = now + membership.heartbeat_interval();
             }
         }
         if !self.joined && !self.known.is_empty() {
@@ -340,11 +340,15 @@ impl Consumer {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
+        let mut kept = self.fetcher.positions().clone();
         self.fetcher.assign(BTreeMap::new());
         self.unplaced.clear();
         let assigned = membership.join(&topics).await?;
-        let heartbeat = membership.options().heartbeat_interval;
-        if assigned.is_empty() {
+        let heartbeat = membership.heartbeat_interval();
+        let must_confirm = membership.must_confirm();
+        kept.retain(|partition, _| membership.has_kept(partition));
+        // In the new protocol the partitions arrive later, when other members have given them up.
+        if assigned.is_empty() && !membership.options().is_incremental {
             let topics: Vec<&str> = self.known.keys().map(Str::as_str).collect();
             let line = format!(
                 "this consumer gets no records: other members of its group have all partitions of {}. It gets some \
@@ -353,14 +357,19 @@ impl Consumer {
             );
             warn_once!(&mut self.reported, line);
         }
-        let positions = self.starting_positions(&assigned).await?;
-        self.committed.clone_from(&positions);
+        let added = assigned.iter().filter(|at| !kept.contains_key(at));
+        let mut positions = self
+            .starting_positions(&added.cloned().collect::<Vec<_>>())
+            .await?;
+        self.committed.retain(|at, _| kept.contains_key(at));
+        self.committed.extend(positions.clone());
+        positions.extend(kept);
         self.fetcher.assign(positions);
         let now = Instant::now();
         self.assigned = Some(assigned);
         self.rebalancing += now - begun;
         self.joined = true;
-        self.next_heartbeat = now + heartbeat;
+        self.next_heartbeat = if must_confirm { now } else { now + heartbeat };
         self.next_commit = now + self.options.auto_commit.unwrap_or(heartbeat);
         Ok(())
     }
@@ -549,7 +558,7 @@ impl Consumer {
                     refused.iter().any(|(_, e)| e.is_retriable())
                 }
                 CoordinatorCall::Commit(_, Err(error)) => error.is_retriable(),
-                CoordinatorCall::Heartbeat(_) => false,
+                CoordinatorCall::Heartbeat(_) | CoordinatorCall::IncrementalHeartbeat(_) => false,
             };
             let _ = self.apply_coordinator_reply(done);
             if !may_pass || begun.elapsed() >= CLOSE_TIMEOUT {
@@ -588,6 +597,9 @@ impl Consumer {
         membership.set_cluster(cluster);
         match errand {
             CoordinatorCall::Heartbeat(answer) => self.joined &= membership.is_member(answer)?,
+            CoordinatorCall::IncrementalHeartbeat(answer) => {
+                self.joined &= membership.is_reconciled(answer)?
+            }
             CoordinatorCall::Commit(offsets, Ok(refused)) if refused.is_empty() => {
                 self.committed.extend(offsets);
             }

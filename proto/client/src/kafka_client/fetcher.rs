@@ -48,7 +48,7 @@ impl Default for FetchOptions {
 pub const LEADER_LOOKUP_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The most that one batch may grow to when it is decompressed.
-const MAX_BATCH: usize = 1 << 30;
+pub(super) const MAX_BATCH: usize = 1 << 30;
 
 /// A record, where it stands, and what its timestamp means.
 #[derive(Debug)]
@@ -57,6 +57,8 @@ pub struct Delivered<'a> {
     pub partition: i32,
     /// `None` for records of the format before timestamps
     pub timestamp_type: Option<TimestampType>,
+    /// `None` outside share groups
+    pub delivery_count: Option<i16>,
     pub record: Record<'a>,
 }
 
@@ -334,7 +336,7 @@ impl Fetcher {
     }
 }
 
-fn decode_error(partition: &TopicPartition, reason: String) -> FetchError {
+pub(super) fn decode_error(partition: &TopicPartition, reason: String) -> FetchError {
     FetchError::Unreadable {
         topic: partition.0.clone(),
         partition: partition.1,
@@ -420,6 +422,7 @@ fn deliver_records(
                     topic: &fetched.partition.0,
                     partition: fetched.partition.1,
                     timestamp_type: stamp,
+                    delivery_count: None,
                     record,
                 });
                 if flow.is_break() {

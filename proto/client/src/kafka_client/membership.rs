@@ -1,5 +1,5 @@
 //! Membership of a consumer in a group: join, share out when it leads, heartbeat, leave (Java:
-//! `AbstractCoordinator`, `ConsumerCoordinator`; the classic protocol). Never fetches records.
+//! `AbstractCoordinator`, `ConsumerCoordinator`). `incremental` has the state of the new protocol. Never fetches records.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -12,6 +12,9 @@ use proto::kafka::internal::consumer_protocol::{
     TopicPartition as Share,
 };
 use proto::kafka::internal::{from_versioned_or_later, to_versioned};
+use proto::kafka::messages::consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+};
 use proto::kafka::messages::heartbeat::HeartbeatRequest;
 use proto::kafka::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
@@ -19,12 +22,13 @@ use proto::kafka::messages::join_group::{
 use proto::kafka::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use proto::kafka::messages::metadata::MetadataResponse;
 use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Request, Str};
 use tokio::time::sleep;
 
 use super::assignor::{Subscriber, assign_range};
 use super::cluster::Cluster;
 use super::connection::{CallError, Connection};
+use super::incremental::{IncrementalMember, JOIN, LEAVE, LEAVE_STATIC};
 use super::offsets::{Committer, TopicPartition, commit};
 use super::reports::Reported;
 
@@ -41,6 +45,10 @@ pub struct GroupOptions {
     pub max_poll_interval: Duration,
     pub heartbeat_interval: Duration,
     pub retry_backoff: Duration,
+    /// `group.protocol=consumer`: the coordinator assigns the partitions, and sets the session timeout and the heartbeat interval
+    pub is_incremental: bool,
+    /// `group.remote.assignor`
+    pub remote_assignor: Option<Str>,
 }
 
 /// Why a group can't be taken part in.
@@ -59,6 +67,14 @@ pub enum GroupError {
 }
 
 impl GroupError {
+    pub(super) fn refused(group: &Str, error: ErrorCode, message: Option<Str>) -> Self {
+        Self::Refused {
+            group: group.clone(),
+            error,
+            message: message.map(|text| text.to_string()).unwrap_or_default(),
+        }
+    }
+
     /// Whether it may be over soon: a coordinator is away, or not found yet.
     pub fn is_retriable(&self) -> bool {
         match self {
@@ -73,6 +89,7 @@ impl GroupError {
 #[derive(Debug)]
 pub enum CoordinatorCall {
     Heartbeat(Result<ErrorCode, GroupError>),
+    IncrementalHeartbeat(Result<ConsumerGroupHeartbeatResponse, GroupError>),
     /// the offsets, and those that were refused
     Commit(
         BTreeMap<TopicPartition, i64>,
@@ -93,6 +110,24 @@ async fn find(
     })
 }
 
+/// Sends a request of the new protocols to the group's coordinator, if it has one now.
+pub(super) async fn call_coordinator<R: Request>(
+    cluster: &mut Cluster,
+    group: &Str,
+    request: &R,
+) -> Result<R::Response, GroupError> {
+    let coordinator = find(cluster, group, Duration::ZERO).await?;
+    if let Err(error) = coordinator.version_of::<R>() {
+        let message = Some(error.to_string().into());
+        return Err(GroupError::refused(
+            group,
+            ErrorCode::UNSUPPORTED_VERSION,
+            message,
+        ));
+    }
+    Ok(coordinator.call(request).await?)
+}
+
 #[derive(Debug)]
 pub struct Membership {
     /// its own connections: a join may wait for minutes, a fetch must not wait behind it
@@ -102,6 +137,8 @@ pub struct Membership {
     generation: i32,
     /// as the group's leader: how many partitions each topic had when they were shared out
     shared: BTreeMap<Str, i32>,
+    /// `None` in the classic protocol
+    incremental: Option<IncrementalMember>,
 }
 
 fn partition_counts(metadata: &MetadataResponse) -> BTreeMap<Str, i32> {
@@ -120,7 +157,11 @@ fn millis(duration: Duration) -> i32 {
 impl Membership {
     /// `cluster`: connections of its own.
     pub fn new(cluster: Cluster, options: GroupOptions) -> Self {
+        let interval = options.heartbeat_interval;
         Self {
+            incremental: options
+                .is_incremental
+                .then(|| IncrementalMember::new(interval)),
             cluster,
             options,
             member_id: Str::EMPTY,
@@ -131,7 +172,29 @@ impl Membership {
 
     /// Whether the group still knows this member. Otherwise its commits would count as an outsider's.
     pub fn is_known(&self) -> bool {
-        self.generation >= 0
+        match &self.incremental {
+            Some(member) => member.epoch > JOIN,
+            None => self.generation >= 0,
+        }
+    }
+
+    pub fn heartbeat_interval(&self) -> Duration {
+        let member = self.incremental.as_ref();
+        member.map_or(self.options.heartbeat_interval, |member| member.interval)
+    }
+
+    /// Whether the coordinator waits for a heartbeat that confirms the result of the last [`Self::join`].
+    pub fn must_confirm(&self) -> bool {
+        self.incremental
+            .as_ref()
+            .is_some_and(|member| member.has_changed)
+    }
+
+    /// Whether the last [`Self::join`] has left a partition with this member without an interruption.
+    pub fn has_kept(&self, partition: &TopicPartition) -> bool {
+        self.incremental
+            .as_ref()
+            .is_some_and(|member| member.kept.contains(partition))
     }
 
     /// As the group's leader: whether topics have other partitions than were shared out. Members that do not lead rely on
@@ -155,11 +218,15 @@ impl Membership {
     }
 
     fn committer(&self) -> Committer {
+        let (member_id, generation) = match &self.incremental {
+            Some(member) => (member.id.clone(), member.epoch),
+            None => (self.member_id.clone(), self.generation),
+        };
         Committer {
             group: self.options.group.clone(),
-            member_id: self.member_id.clone(),
+            member_id,
             instance_id: self.options.instance_id.clone(),
-            generation: self.generation,
+            generation,
         }
     }
 
@@ -169,6 +236,10 @@ impl Membership {
 
     /// Joins, again until it holds, and returns the partitions that are ours.
     pub async fn join(&mut self, topics: &[Str]) -> Result<Vec<TopicPartition>, GroupError> {
+        if let Some(member) = &mut self.incremental {
+            member.topics = topics.to_vec();
+            return self.join_incrementally(topics).await;
+        }
         let mut reported = Reported::default();
         loop {
             let coordinator = match self.find_coordinator().await {
@@ -199,6 +270,76 @@ impl Membership {
             if error != ErrorCode::MEMBER_ID_REQUIRED {
                 sleep(self.options.retry_backoff).await;
             }
+        }
+    }
+
+    /// Joins if the group does not know this member, and takes over the coordinator's last assignment.
+    async fn join_incrementally(
+        &mut self,
+        topics: &[Str],
+    ) -> Result<Vec<TopicPartition>, GroupError> {
+        let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
+        let mut reported = Reported::default();
+        loop {
+            match self.try_join_incrementally(&names).await {
+                Ok(Some(assigned)) => return Ok(assigned),
+                Ok(None) => {}
+                Err(error) if error.is_retriable() => warn_once!(&mut reported, error.to_string()),
+                Err(error) => return Err(error),
+            }
+            sleep(self.options.retry_backoff).await;
+        }
+    }
+
+    async fn try_join_incrementally(
+        &mut self,
+        topics: &[&str],
+    ) -> Result<Option<Vec<TopicPartition>>, GroupError> {
+        if let Some(request) = self.incremental_heartbeat().filter(|_| !self.is_known()) {
+            self.find_coordinator().await?;
+            let answer = call_coordinator(&mut self.cluster, &request.group_id, &request).await?;
+            self.is_reconciled(Ok(answer))?;
+        }
+        let metadata = self.cluster.fetch_metadata(Some(topics)).await?;
+        let member = self
+            .incremental
+            .as_mut()
+            .filter(|member| member.epoch > JOIN);
+        Ok(member.map(|member| member.take_assignment(&metadata)))
+    }
+
+    /// The next heartbeat. `None` in the classic protocol.
+    fn incremental_heartbeat(&self) -> Option<ConsumerGroupHeartbeatRequest> {
+        Some(
+            self.incremental
+                .as_ref()?
+                .heartbeat(ConsumerGroupHeartbeatRequest {
+                    group_id: self.options.group.clone(),
+                    instance_id: self.options.instance_id.clone(),
+                    rebalance_timeout_ms: millis(self.options.max_poll_interval),
+                    server_assignor: self.options.remote_assignor.clone(),
+                    ..ConsumerGroupHeartbeatRequest::default()
+                }),
+        )
+    }
+
+    /// Whether the member continues as it is after this answer; otherwise it has to call [`Self::join`].
+    pub fn is_reconciled(
+        &mut self,
+        answer: Result<ConsumerGroupHeartbeatResponse, GroupError>,
+    ) -> Result<bool, GroupError> {
+        let Some(member) = &mut self.incremental else {
+            return Ok(true);
+        };
+        let taken = answer.and_then(|answer| {
+            let taken = member.on_answer(&answer);
+            taken.map_err(|error| {
+                GroupError::refused(&self.options.group, error, answer.error_message)
+            })
+        });
+        match taken {
+            Err(error) if !error.is_retriable() => Err(error),
+            _ => Ok(member.is_reconciled()),
         }
     }
 
@@ -335,8 +476,12 @@ impl Membership {
             group_instance_id: self.options.instance_id.clone(),
             ..HeartbeatRequest::default()
         };
-        let mut cluster = self.cluster.clone();
+        let (incremental, mut cluster) = (self.incremental_heartbeat(), self.cluster.clone());
         async move {
+            if let Some(request) = incremental {
+                let answer = call_coordinator(&mut cluster, &request.group_id, &request).await;
+                return (cluster, CoordinatorCall::IncrementalHeartbeat(answer));
+            }
             let ask = async {
                 let coordinator = find(&mut cluster, &request.group_id, Duration::ZERO).await?;
                 Ok(coordinator.call(&request).await?.error_code)
@@ -393,6 +538,14 @@ impl Membership {
 
     /// Leaves, so that the others need not wait for the session to end. A static member stays.
     pub async fn leave(&mut self) {
+        if let Some(mut request) = self.incremental_heartbeat().filter(|_| self.is_known()) {
+            request.member_epoch = if request.instance_id.is_some() {
+                LEAVE_STATIC
+            } else {
+                LEAVE
+            };
+            let _ = call_coordinator(&mut self.cluster, &request.group_id, &request).await;
+        }
         if self.member_id.is_empty() || self.options.instance_id.is_some() {
             return;
         }

@@ -11,6 +11,8 @@
 //! | `fetcher` | records of given partitions |
 //! | `consumer` | a member of a group, or a reader of one partition |
 //! | `membership` | join, heartbeat, leave |
+//! | `incremental` | the state of a member with `group.protocol=consumer` |
+//! | `share_consumer` | a member of a share group |
 //! | `partitioner` | which partition a key belongs to |
 //! | `reports` | messages for a user who waits |
 //! | `producer` | batches of one topic, sent and repeated |
@@ -33,12 +35,14 @@ pub mod connection;
 pub mod consumer;
 pub mod fetcher;
 mod hold;
+mod incremental;
 mod login;
 pub mod membership;
 pub mod offsets;
 pub mod partitioner;
 pub mod producer;
 pub mod reports;
+pub mod share_consumer;
 pub mod transactions;
 
 pub use cluster::Cluster;

@@ -219,6 +219,10 @@ pub struct Kafka {
     pub log_dirs: Vec<LogDir>,
     /// registered brokers that take no connection from this machine
     pub unreachable: BTreeSet<i32>,
+    /// brokers that do not serve the group protocols of Kafka 4
+    pub classic_brokers: Vec<i32>,
+    /// running groups that use those protocols; asked for only if there is such a broker
+    pub new_protocol_groups: Vec<String>,
     /// the ACLs do not allow the doctor to describe the cluster, or these topics
     pub is_cluster_forbidden: bool,
     pub forbidden_topics: BTreeSet<String>,

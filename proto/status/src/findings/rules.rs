@@ -95,6 +95,7 @@ rules! {
     Leaderless: Some("leaderless"), Some("no-leader");
     BelowMinimum: None, Some("below-minimum");
     UnderReplicated: Some("isr"), Some("under-replicated");
+    GroupProtocol: Some("group-protocol"), Some("group-protocol");
     FutureRecord: Some("future"), None;
     Deletion: Some("deletion"), None;
     Restart: Some("restart"), None;

@@ -7,15 +7,16 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::config::group::GroupProtocol;
 use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
 use proto::kafka::Str;
 use proto::kafka::internal::consumer_protocol::{ConsumerProtocolAssignment, PROTOCOL_TYPE};
 use proto::kafka::internal::from_versioned_or_later;
 use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
-use proto::kafka::messages::list_groups::ListGroupsRequest;
+use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
 use proto_client::kafka_client::Connection;
-use proto_status::findings::Level;
+use proto_status::findings::{Finding, Level, group_protocols};
 use proto_status::page::kafka::Cluster;
 use proto_status::page::{Cell, Page, Query, Subject, Table};
 use tokio::task::JoinSet;
@@ -24,6 +25,7 @@ use tokio::time::timeout;
 use super::cluster::{ANSWER_TIMEOUT, Asker};
 use super::{LATEST, Offsets, is_up};
 use crate::coordinator::partition_for;
+use crate::service::Broker;
 
 /// Groups of one coordinator that are described.
 const MAX_GROUPS: usize = 1000;
@@ -34,6 +36,7 @@ const OFFSET_FETCH_VERSION: i16 = 7;
 
 struct Group {
     described: DescribedGroup,
+    listed: ListedGroup,
     coordinator: i32,
     committed: BTreeMap<TopicPartition, i64>,
 }
@@ -51,6 +54,14 @@ impl Group {
     fn lag_of(&self, at: &TopicPartition, ends: &Offsets) -> Option<i64> {
         let (end, _) = ends.get(at)?;
         Some(end.saturating_sub(*self.committed.get(at)?).max(0))
+    }
+
+    /// Brokers before Kafka 3.8 name no type.
+    fn type_cell(&self) -> Cell {
+        match self.listed.group_type.as_str() {
+            "" => Cell::text("classic"),
+            name => Cell::text(&name.to_lowercase()),
+        }
     }
 
     fn state_cell(&self) -> Cell {
@@ -113,6 +124,14 @@ impl Groups {
         }
     }
 
+    /// The warning about running groups whose protocol a registered broker does not serve.
+    pub(super) fn protocol_finding(&self, broker: &Broker) -> Option<Finding> {
+        let running = self.all.iter().map(|group| &group.listed);
+        let running = running.filter(|group| group_protocols::uses_new_protocol(group));
+        let names: Vec<String> = running.map(|group| group.group_id.to_string()).collect();
+        group_protocols::finding(&broker.brokers_without(GroupProtocol::Consumer), &names)
+    }
+
     /// Adds the table of all groups, or of those that read `topic`: the largest lag first.
     pub(super) fn add_to(&self, query: &Query, page: &mut Page, topic: Option<&str>) {
         let reads = |group: &&Group| {
@@ -132,9 +151,10 @@ impl Groups {
                 Cell::count(group.described.members.len()),
                 Cell::number(lag),
                 Cell::broker(group.coordinator),
+                group.type_cell(),
             ]
         };
-        let columns = &["Group", "State", "Members", "Lag", "Coordinator"];
+        let columns = &["Group", "State", "Members", "Lag", "Coordinator", "Type"];
         page.add(Table::new(
             query,
             ("groups", "Groups"),
@@ -164,17 +184,17 @@ async fn describe(
     let connection = asker.connect(coordinator).await?;
     let mut request = DescribeGroupsRequest::default();
     let mut is_whole = true;
+    let listed = connection.call(&ListGroupsRequest::default()).await.ok()?;
     match name {
         Some(name) => request.groups.push(name),
         None => {
-            let listed = connection.call(&ListGroupsRequest::default()).await.ok()?;
             is_whole = listed.error_code.is_none() && listed.groups.len() <= MAX_GROUPS;
             request.groups.extend(
                 listed
                     .groups
-                    .into_iter()
+                    .iter()
                     .take(MAX_GROUPS)
-                    .map(|group| group.group_id),
+                    .map(|group| group.group_id.clone()),
             );
         }
     }
@@ -185,7 +205,12 @@ async fn describe(
         if described.error_code.is_some() {
             is_whole = false;
         } else if described.group_state.as_str() != "Dead" {
+            let own = listed
+                .groups
+                .iter()
+                .find(|one| one.group_id == described.group_id);
             groups.push(Group {
+                listed: own.cloned().unwrap_or_default(),
                 described,
                 coordinator,
                 committed: BTreeMap::new(),
@@ -297,6 +322,7 @@ pub(super) async fn group_page(
         ("Lag", Cell::number(group.lag(ends, None))),
         ("Members", Cell::count(members.len())),
         ("Coordinator", Cell::broker(group.coordinator)),
+        ("Type", group.type_cell()),
     ];
     let row = |at: usize| {
         let member = &members[at];

@@ -163,6 +163,7 @@ impl StatusPage {
                 .iter()
                 .filter_map(|server| server.finding(&servers, "")),
         );
+        page.findings.extend(groups.protocol_finding(broker));
         page.add(ensemble::server_table(query, &servers));
         page.add(cluster.unhealthy_table(query));
         groups.add_to(query, &mut page, None);

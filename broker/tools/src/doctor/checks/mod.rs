@@ -29,6 +29,7 @@ pub(super) const CHECKS: &[Check] = &[
     topics::check_min_isr_one,
     topics::check_leaderless,
     topics::check_isr,
+    super::group_protocols::check_group_protocols,
     topics::check_future_timestamps,
     topics::check_stuck_deletions,
     restart::check_restart,

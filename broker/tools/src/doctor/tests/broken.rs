@@ -27,6 +27,15 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "has its data in /old",
     ),
     (
+        "group-protocol",
+        |f| {
+            if let Some(Ok(kafka)) = &mut f.kafka {
+                (kafka.classic_brokers, kafka.new_protocol_groups) = (vec![2], vec!["app".into()]);
+            }
+        },
+        "Broker 2 does not serve group.protocol=consumer",
+    ),
+    (
         "factor",
         |f| line(f, Kind::Broker, "default.replication.factor", "4"),
         "is 4, and the cluster has 3 brokers",

@@ -1,0 +1,296 @@
+//! `kafka-share-groups`: lists, describes and deletes share groups, and sets and deletes their start offsets (Java:
+//! `ShareGroupCommand` of 4.3). A command that fails ends with the exit code 1, where Java's ends with 0.
+
+pub(crate) mod options;
+mod requests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::list_groups::ListedGroup;
+use proto::kafka::messages::share_group_describe::{DescribedGroup, Member};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+
+use self::options::{ABOUT, Options};
+use super::admin::Admin;
+use super::options::Action;
+use super::print_error;
+use super::reset::{named_partitions, offsets_at_time};
+use super::table::{format_known, format_partitions, format_table};
+use super::time::parse_date_time;
+use crate::errors::{Failure, format_exception};
+use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
+
+const TOOL: Tool = Tool {
+    about: ABOUT,
+    alone: Some(ABOUT),
+    bad_value: on_standard_error,
+};
+
+pub(crate) async fn run(args: Vec<String>) -> i32 {
+    let options: Options = match parse(&TOOL, args) {
+        Ok(options) => options,
+        Err(code) => return code,
+    };
+    let action = match options.check() {
+        Ok(action) => action,
+        Err(why) => return on_standard_error(&why),
+    };
+    execute(&options, action).await.unwrap_or_else(|failure| {
+        print_error(&format!(
+            "Executing share group command failed due to {failure}"
+        ));
+        1
+    })
+}
+
+/// Returns the exit code.
+async fn execute(options: &Options, action: Action) -> Result<i32, Failure> {
+    let timeout = Duration::from_millis(options.timeout.unwrap_or(30_000));
+    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
+    let admin = &mut Admin::new(client.connect().await?, timeout);
+    let group = options.group.first().map_or("", String::as_str);
+    match action {
+        Action::List => list(admin, options).await,
+        Action::Describe => describe(admin, options).await,
+        Action::Delete => delete(admin, options).await,
+        Action::ResetOffsets => reset_offsets(admin, options, group).await,
+        Action::DeleteOffsets => delete_offsets(admin, &options.topic, group).await,
+    }
+}
+
+async fn share_groups(admin: &mut Admin, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
+    let mut groups = admin.list_all(states, &[]).await?;
+    groups.retain(|group| group.group_type.eq_ignore_ascii_case("share"));
+    Ok(groups)
+}
+
+async fn selected_groups(
+    admin: &mut Admin,
+    options: &Options,
+) -> Result<BTreeSet<String>, Failure> {
+    if !options.all_groups {
+        return Ok(options.group.iter().cloned().collect());
+    }
+    let all = share_groups(admin, &[]).await?.into_iter();
+    Ok(all.map(|group| group.group_id.to_string()).collect())
+}
+
+async fn list(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
+    let groups = share_groups(admin, &options.states().map_err(Failure)?).await?;
+    if options.state.is_none() {
+        groups
+            .iter()
+            .for_each(|group| println!("{}", group.group_id));
+        return Ok(0);
+    }
+    let rows = groups
+        .iter()
+        .map(|group| [group.group_id.to_string(), group.group_state.to_string()]);
+    print!(
+        "{}",
+        format_table([("GROUP", 15, true), ("STATE", 0, true)], rows).trim_start()
+    );
+    Ok(0)
+}
+
+async fn describe(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
+    let mut code = 0;
+    for id in selected_groups(admin, options).await? {
+        let Some(group) = requests::describe(admin, &id).await? else {
+            print_error(&format!("Share group '{id}' does not exist."));
+            code = 1;
+            continue;
+        };
+        if !options.members && options.state.is_none() {
+            print_offsets(admin, &id, options.verbose).await?;
+            continue;
+        }
+        if group.members.is_empty() {
+            eprintln!("\nShare group '{id}' has no active members.");
+        }
+        if options.state.is_some() {
+            let coordinator = admin.coordinator(&id).await?;
+            print_state(
+                &group,
+                admin.describe_broker(&coordinator).await?,
+                options.verbose,
+            );
+        } else if !group.members.is_empty() {
+            print_members(&group, options.verbose);
+        }
+    }
+    Ok(code)
+}
+
+async fn print_offsets(admin: &mut Admin, group: &str, verbose: bool) -> Result<(), Failure> {
+    let offsets = requests::offsets(admin, group).await?;
+    if offsets.is_empty() {
+        println!("\nShare group '{group}' has no offset information.");
+        return Ok(());
+    }
+    let columns = [
+        ("GROUP", 15, true),
+        ("TOPIC", 15, true),
+        ("PARTITION", 10, true),
+        ("LEADER-EPOCH", 13, verbose),
+        ("START-OFFSET", 13, true),
+        ("LAG", 0, true),
+    ];
+    let rows = offsets.iter().map(|((topic, index), one)| {
+        [
+            group.to_owned(),
+            topic.to_string(),
+            index.to_string(),
+            format_known(one.leader_epoch),
+            format_known(one.start_offset),
+            format_known(one.lag),
+        ]
+    });
+    print!("{}", format_table(columns, rows));
+    Ok(())
+}
+
+fn print_state(group: &DescribedGroup, coordinator: String, verbose: bool) {
+    let columns = [
+        ("GROUP", 15, true),
+        ("COORDINATOR (ID)", 25, true),
+        ("STATE", 15, true),
+        ("GROUP-EPOCH", 12, verbose),
+        ("ASSIGNMENT-EPOCH", 17, verbose),
+        ("#MEMBERS", 0, true),
+    ];
+    let row = [
+        group.group_id.to_string(),
+        coordinator,
+        group.group_state.to_string(),
+        group.group_epoch.to_string(),
+        group.assignment_epoch.to_string(),
+        group.members.len().to_string(),
+    ];
+    print!("{}", format_table(columns, [row]));
+}
+
+fn print_members(group: &DescribedGroup, verbose: bool) {
+    let columns = [
+        ("GROUP", 15, true),
+        ("CONSUMER-ID", 15, true),
+        ("HOST", 15, true),
+        ("CLIENT-ID", 15, true),
+        ("#PARTITIONS", 12, true),
+        ("MEMBER-EPOCH", 13, verbose),
+        ("ASSIGNMENT", 0, true),
+    ];
+    let mut members: Vec<&Member> = group.members.iter().collect();
+    members.sort_by_key(|member| &member.member_id);
+    let rows = members.iter().map(|member| {
+        let topics = member.assignment.topic_partitions.iter();
+        let all = topics.flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|index| (topic.topic_name.clone(), *index))
+        });
+        let assigned: Vec<TopicPartition> = all.collect();
+        [
+            group.group_id.to_string(),
+            member.member_id.to_string(),
+            member.client_host.to_string(),
+            member.client_id.to_string(),
+            assigned.len().to_string(),
+            member.member_epoch.to_string(),
+            format_partitions(&assigned),
+        ]
+    });
+    print!("{}", format_table(columns, rows));
+}
+
+async fn delete(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
+    // DeleteGroups deletes a group of any kind.
+    let known = share_groups(admin, &[]).await?;
+    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    for id in selected_groups(admin, options).await? {
+        let why = match known.iter().any(|group| *group.group_id == *id) {
+            false => {
+                format!("java.lang.IllegalArgumentException: Group '{id}' is not a share group.")
+            }
+            true => match admin.delete(&id).await? {
+                ErrorCode::NONE => {
+                    deleted.push(format!("'{id}'"));
+                    continue;
+                }
+                ErrorCode::NON_EMPTY_GROUP => {
+                    format!(
+                        "org.apache.kafka.common.errors.GroupNotEmptyException: Share group '{id}' is not EMPTY."
+                    )
+                }
+                error => format_exception(error),
+            },
+        };
+        failed.push(format!("* Group '{id}' could not be deleted due to: {why}"));
+    }
+    let deleted = deleted.join(", ");
+    if failed.is_empty() {
+        println!("Deletion of requested share groups ({deleted}) was successful.");
+        return Ok(0);
+    }
+    print_error("Deletion of some share groups failed:");
+    println!("{}", failed.join("\n"));
+    if !deleted.is_empty() {
+        println!("\nThese share groups were deleted successfully: {deleted}");
+    }
+    Ok(1)
+}
+
+async fn reset_offsets(admin: &mut Admin, options: &Options, group: &str) -> Result<i32, Failure> {
+    let described = requests::describe(admin, group).await?;
+    if described.is_some_and(|group| !group.members.is_empty()) {
+        return Ok(on_standard_error(&format!(
+            "Share group '{group}' is not empty."
+        )));
+    }
+    let partitions = match options.topic.is_empty() {
+        true => requests::offsets(admin, group).await?.into_keys().collect(),
+        false => named_partitions(admin, &options.topic).await?,
+    };
+    let offsets = match &options.to_datetime {
+        Some(text) => offsets_at_time(admin, &partitions, parse_date_time(text)?).await?,
+        None if options.to_earliest => admin.offsets_at(&partitions, EARLIEST).await?,
+        None => admin.offsets_at(&partitions, LATEST).await?,
+    };
+    if options.execute && !offsets.is_empty() {
+        requests::alter_offsets(admin, group, &offsets).await?;
+    }
+    let columns = [
+        ("GROUP", 15, true),
+        ("TOPIC", 15, true),
+        ("PARTITION", 10, true),
+        ("NEW-OFFSET", 0, true),
+    ];
+    let rows = offsets.iter().map(|((topic, index), offset)| {
+        [
+            group.to_owned(),
+            topic.to_string(),
+            index.to_string(),
+            offset.to_string(),
+        ]
+    });
+    print!("{}", format_table(columns, rows));
+    Ok(0)
+}
+
+async fn delete_offsets(admin: &mut Admin, topics: &[String], group: &str) -> Result<i32, Failure> {
+    let results = requests::delete_offsets(admin, group, topics).await?;
+    let code = i32::from(results.values().any(Result::is_err));
+    let rows = results.into_iter().map(|(topic, result)| match result {
+        Ok(()) => [topic, "Successful".to_owned()],
+        Err(why) => [topic, format!("Error: {why}")],
+    });
+    print!(
+        "{}",
+        format_table([("TOPIC", 15, true), ("STATUS", 0, true)], rows)
+    );
+    Ok(code)
+}

@@ -67,7 +67,13 @@ const NO_KEYS: &[&str] = &[
     "allow.everyone.if.no.acl.found",
     "authorizer.zookeeper.",
     "config.providers",
+    "group.instance.id",
+    "group.protocol",
+    "group.remote.assignor",
+    "heartbeat.interval.ms",
+    "partition.assignment.strategy",
     "security.protocol",
+    "session.timeout.ms",
     "super.users",
     "zookeeper.client",
     "zookeeper.ssl.",
@@ -300,7 +306,8 @@ fn keys_that_pages_name_exist() {
     let is_known = |name: &str| {
         let any = name.trim_end_matches('*');
         let of_broker = broker_common::config::keys::broker_key(name).is_some()
-            || broker_common::config::keys::topic_key(name).is_some();
+            || broker_common::config::keys::topic_key(name).is_some()
+            || broker_common::config::keys::group_key(name).is_some();
         of_broker
             || zk_server::config::keys::find(name).is_some()
             || zk_server::config::keys::all().any(|key| key.name.trim_end_matches('*') == any)

@@ -8,6 +8,7 @@ mod kafka_tools_dark;
 mod kafka_tools_lines;
 mod kafka_tools_load;
 mod kafka_tools_moves;
+mod new_groups;
 mod status_page;
 mod why;
 mod zkcli;

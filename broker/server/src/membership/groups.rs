@@ -1,12 +1,15 @@
 //! The settings of groups in /config/groups, and the group protocols that the registrations in /brokers/ids announce.
 
+use broker_common::config::group::GroupProtocol;
 use broker_common::quota::text::decode;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::quotas::{self, Names};
 use broker_common::zk::{access, paths};
 use proto_client::zk_client::{Error, ZkClient};
-use tracing::{error, info};
+use proto_status::findings::group_protocols;
+use tracing::{error, info, warn};
 
+use crate::group::effect::GroupKind;
 use crate::service::Broker;
 
 /// Reads the settings of all groups.
@@ -60,6 +63,23 @@ async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Er
             info.map(|info| info.group_protocols).unwrap_or_default(),
         ))
     });
+    let before = broker.brokers_without(GroupProtocol::Consumer);
     broker.set_registered_protocols(brokers.collect());
+    let mut joined = broker.brokers_without(GroupProtocol::Consumer);
+    joined.retain(|id| !before.contains(id));
+    warn_of_running_groups(broker, &joined);
     Ok(())
+}
+
+/// Names this coordinator's running groups of the new protocols, which the brokers that have `joined` do not serve.
+fn warn_of_running_groups(broker: &Broker, joined: &[i32]) {
+    let Some(groups) = broker.groups.get().filter(|_| !joined.is_empty()) else {
+        return;
+    };
+    let (_, mut running) = groups.with_machine(|coordinator, _| coordinator.list(&[]));
+    running.retain(|group| group.kind != GroupKind::Classic && !matches!(group.state, "Empty" | "Dead"));
+    let names: Vec<String> = running.iter().map(|group| group.group_id.to_string()).collect();
+    if let Some(finding) = group_protocols::finding(joined, &names) {
+        warn!("{}. Replace that broker, or {}", finding.sentence, finding.command);
+    }
 }

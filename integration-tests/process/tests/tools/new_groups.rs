@@ -10,6 +10,7 @@ use harness::broker::{AS_KAFKA_3_9, BrokerConfig, RawKafka, create_on};
 use harness::proc::{Finished, Port, Process, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig, http_get};
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
+use proto::kafka::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use proto::kafka::messages::incremental_alter_configs::{
@@ -246,15 +247,17 @@ fn first_heartbeat_has_interval(broker: &BrokerConfig, group: &str, interval_ms:
 }
 
 #[test]
-fn configuration_of_a_group_needs_rights_on_that_group() {
+fn group_is_described_and_configured_only_with_its_rights() {
     const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = zookeeper.connect_string();
     for rights in [
-        "127.0.0.1 --operation All --cluster",
+        "127.0.0.1 --operation All --cluster --topic * --group *",
         "127.0.0.2 --operation All --cluster",
         "127.0.0.2 --operation Read --group read",
+        "127.0.0.2 --operation Describe --group seen",
+        "127.0.0.3 --operation Describe --group seen --topic t",
         "127.0.0.2 --operation DescribeConfigs --group described",
         "127.0.0.2 --operation AlterConfigs --group altered",
     ] {
@@ -280,6 +283,21 @@ fn configuration_of_a_group_needs_rights_on_that_group() {
         describe_and_alter(&mut client, "altered"),
         [allowed, allowed]
     );
+
+    create_topic(&broker, 1);
+    let describe = |host: u8, group: &str| {
+        let request = ConsumerGroupDescribeRequest {
+            group_ids: vec![group.into()],
+            ..Default::default()
+        };
+        let mut client = RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
+        client.call(1, &request).unwrap().groups.remove(0)
+    };
+    first_heartbeat_has_interval(&broker, "seen", 5000);
+    assert_eq!(describe(3, "seen").members.len(), 1);
+    assert_eq!(describe(3, "other").error_code, refused);
+    let hidden = describe(2, "seen");
+    assert_eq!((hidden.error_code, hidden.members.len()), (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0));
 }
 
 /// The error codes of DescribeConfigs and IncrementalAlterConfigs for a group.

@@ -40,10 +40,6 @@ impl<'a> ShareMember<'a> {
         member: Option<&'a str>,
     ) -> Result<Self, Refusal> {
         let invalid = |why| Refusal::new(ErrorCode::INVALID_REQUEST, why);
-        if !call.broker.config().new_group_protocols_enable {
-            let why = "The broker has new.group.protocols.enable=false.";
-            return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
-        }
         let group = group.filter(|id| (1..=i16::MAX as usize).contains(&id.len()));
         let group = group.ok_or_else(|| invalid("The request has no valid group id."))?;
         if !call.authorize(Operation::Read, ResourceType::Group, group) {

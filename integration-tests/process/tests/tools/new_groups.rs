@@ -290,14 +290,18 @@ fn group_is_described_and_configured_only_with_its_rights() {
             group_ids: vec![group.into()],
             ..Default::default()
         };
-        let mut client = RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
+        let mut client =
+            RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
         client.call(1, &request).unwrap().groups.remove(0)
     };
     first_heartbeat_has_interval(&broker, "seen", 5000);
     assert_eq!(describe(3, "seen").members.len(), 1);
     assert_eq!(describe(3, "other").error_code, refused);
     let hidden = describe(2, "seen");
-    assert_eq!((hidden.error_code, hidden.members.len()), (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0));
+    assert_eq!(
+        (hidden.error_code, hidden.members.len()),
+        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0)
+    );
 }
 
 /// The error codes of DescribeConfigs and IncrementalAlterConfigs for a group.

@@ -218,7 +218,7 @@ impl Shares {
             ErrorCode::FENCED_LEADER_EPOCH => "The state is from a later leader of the partition",
             ErrorCode::UNSUPPORTED_VERSION => "The group's coordinator does not serve share groups",
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => "Brokers need ClusterAction on the cluster",
-            _ => "The group's coordinator needs its replicas of __consumer_offsets",
+            _ => "Check the group's coordinator, and its replicas of __consumer_offsets",
         };
         let now_ms = self.clock.uptime_ms();
         if now_ms >= self.quiet_until_ms.load(Ordering::Relaxed) {

@@ -245,7 +245,13 @@ impl Window {
             State::Available(_) => Ok(State::Ended),
             other => Ok(other.clone()),
         };
-        self.change_ranges(&gaps, end) == Ok(true)
+        let start = self.start;
+        let is_changed = self.change_ranges(&gaps, end) == Ok(true);
+        if self.start > start && limit < slice.offsets.end {
+            // the limit has moved with the start offset
+            self.skip_gaps(slice);
+        }
+        is_changed
     }
 
     /// Reserves available records of `slice` for a member.

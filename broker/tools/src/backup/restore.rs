@@ -24,6 +24,11 @@ use super::suspended::{self, Suspended};
 use super::{Options, connect, describe, resume};
 use crate::shared::settings::parse_key_values;
 
+/// Remedies for a group that has refused its offsets. A line for each partition follows.
+const GROUP_ADVICE: &str = "Stop its consumers, save these lines as FILE, and run kafka-consumer-groups.sh with --group, \
+    --reset-offsets --from-file FILE and --execute:";
+const SHARE_GROUP_ADVICE: &str = "Stop its consumers, and run kafka-share-groups.sh with --group, --topic, --reset-offsets \
+    --to-earliest and --execute. It then gets all records again, also those before its start offsets in the backup:";
 struct Plan<'a> {
     topic: &'a Topic,
     /// of the new topic
@@ -399,24 +404,17 @@ impl Plan<'_> {
                     *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
                 }
             }
-            let (result, tool) = match self.topic.share_groups.contains(group) {
+            let (result, advice) = match self.topic.share_groups.contains(group) {
                 true => (
                     brokers.set_start_offsets(group, &offsets).await,
-                    "kafka-share-groups.sh",
+                    SHARE_GROUP_ADVICE,
                 ),
-                false => (
-                    brokers.commit(group, &offsets).await,
-                    "kafka-consumer-groups.sh",
-                ),
+                false => (brokers.commit(group, &offsets).await, GROUP_ADVICE),
             };
             match result {
                 Ok(()) => println!("Committed the offsets of the group {group:?}."),
                 Err(why) => {
-                    eprintln!(
-                        "The group {group:?} does not have its offsets: {why}\nStop its consumers, save these lines \
-                         as FILE, and run {tool} with --group, --reset-offsets --from-file FILE \
-                         and --execute:"
-                    );
+                    eprintln!("The group {group:?} does not have its offsets: {why}\n{advice}");
                     for ((topic, partition), offset) in offsets {
                         eprintln!("{topic},{partition},{offset}");
                     }

@@ -27,6 +27,9 @@ mod elect_leaders;
 mod end_txn;
 mod fetch;
 mod find_coordinator;
+mod group_configs;
+mod group_describe;
+mod group_heartbeat;
 mod groups;
 mod heartbeat;
 mod init_producer_id;
@@ -50,6 +53,12 @@ mod reassignments;
 mod records;
 mod refusals;
 mod sasl;
+mod share_acknowledge;
+mod share_acquire;
+mod share_fetch;
+mod share_offsets;
+mod share_session;
+mod share_state;
 mod sync_group;
 mod throttle;
 mod topics;
@@ -282,8 +291,17 @@ static APIS: &[Api] = &[
     api!(DescribeDelegationToken, delegation_tokens::describe, Resources),
     api!(UpdateFeatures, kraft::update_features, Alter),
     api!(Envelope, kraft::envelope, Nothing),
-    api!(ConsumerGroupHeartbeat, kraft::heartbeat, Nothing),
-    api!(ConsumerGroupDescribe, kraft::describe_groups, Nothing),
+    api!(ConsumerGroupHeartbeat, group_heartbeat::handle_consumer, Resources),
+    api!(ConsumerGroupDescribe, group_describe::handle_consumer, Resources),
+    api!(ShareGroupHeartbeat, group_heartbeat::handle_share, Resources),
+    api!(ShareGroupDescribe, group_describe::handle_share, Resources),
+    api!(ShareFetch, share_fetch::handle, Resources),
+    api!(ShareAcknowledge, share_acknowledge::handle, Resources),
+    api!(ReadShareGroupState, share_state::read, ClusterAction),
+    api!(WriteShareGroupState, share_state::write, ClusterAction),
+    api!(DescribeShareGroupOffsets, share_offsets::describe, Resources),
+    api!(AlterShareGroupOffsets, share_offsets::alter, Resources),
+    api!(DeleteShareGroupOffsets, share_offsets::delete, Resources),
 ];
 
 /// Calls the handler if the client has one of the operations on the cluster.
@@ -324,8 +342,23 @@ fn decode_and_handle<R: Request>(
 }
 
 /// The APIs and versions that are served, for ApiVersions.
-fn served_apis() -> impl Iterator<Item = (ApiKey, VersionRange)> {
-    APIS.iter().map(|api| (api.key, api.versions))
+fn served_apis(broker: &Broker) -> impl Iterator<Item = (ApiKey, VersionRange)> {
+    APIS.iter()
+        .filter_map(|api| Some((api.key, api.served_versions(broker)?)))
+}
+
+impl Api {
+    /// With `new.group.protocols.enable=false` the versions are those of Kafka 3.9. `None`: the API is not served.
+    fn served_versions(&self, broker: &Broker) -> Option<VersionRange> {
+        let is_new = self.key as i16 >= ApiKey::ConsumerGroupHeartbeat as i16;
+        match self.key {
+            _ if !is_new || broker.config().new_group_protocols_enable => Some(self.versions),
+            ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe => {
+                Some(VersionRange { min: 0, max: 0 })
+            }
+            _ => None,
+        }
+    }
 }
 
 fn find(key: ApiKey) -> Option<&'static Api> {
@@ -339,6 +372,8 @@ pub(crate) fn may_overlap(previous: i16, next: i16) -> bool {
     match ApiKey::try_from(previous) {
         Ok(ApiKey::Fetch | ApiKey::ListOffsets) => true,
         Ok(ApiKey::Produce) => next == previous,
+        // they take effect before their handlers return
+        Ok(ApiKey::ReadShareGroupState | ApiKey::WriteShareGroupState) => true,
         _ => false,
     }
 }
@@ -358,7 +393,8 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         }
     };
     let api = find(header.api_key);
-    if api.is_none_or(|api| !api.versions.contains(header.api_version)) {
+    let versions = api.and_then(|api| api.served_versions(broker));
+    if versions.is_none_or(|versions| !versions.contains(header.api_version)) {
         if header.api_key == ApiKey::ApiVersions {
             return api_versions::answer_unsupported_version(broker, header.correlation_id);
         }
@@ -432,13 +468,11 @@ mod tests {
             ApiKey::SaslAuthenticate,
             // refused to all
             ApiKey::Envelope,
-            ApiKey::ConsumerGroupHeartbeat,
-            ApiKey::ConsumerGroupDescribe,
         ];
         assert_eq!(free, expected);
         let of_brokers = APIS.iter().filter(|api| {
             matches!(api.needs, Needs::Cluster(operations) if operations.contains(&Operation::ClusterAction))
         });
-        assert_eq!(of_brokers.count(), 7);
+        assert_eq!(of_brokers.count(), 9);
     }
 }

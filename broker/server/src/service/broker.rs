@@ -29,7 +29,9 @@ use tracing::warn;
 
 use super::access_control::AccessControl;
 use super::connections::Connections;
+use super::group_support::GroupSupport;
 use super::shared_lease::SharedLease;
+use super::shares::LazyShares;
 use super::token_store::TokenStore;
 use crate::controller::request::ControllerRequest;
 use crate::group::Groups;
@@ -49,6 +51,7 @@ pub struct Broker {
     /// notified at every change of `config`
     reconfigured: watch::Sender<()>,
     topic_overrides: ArcSwap<BTreeMap<String, TopicOverrides>>,
+    pub(super) group_support: GroupSupport,
     /// czxid of the registration; -1 before the first
     epoch: AtomicI64,
     /// of the first registration of this process
@@ -84,6 +87,7 @@ pub struct Broker {
     /// the same
     pub transactions: OnceLock<Arc<Transactions>>,
     pub(crate) txn_connections: Connections,
+    pub(super) shares: LazyShares,
     /// a log line has named why groups wait for their topic
     pub(crate) logged_why_groups_wait: AtomicBool,
     /// the same of transactions
@@ -113,6 +117,7 @@ impl Broker {
             conversions: Conversions::default(),
             acceptors: Mutex::default(),
             quotas: initial_quotas(&config),
+            group_support: GroupSupport::new(&config),
             access: config.access.as_ref().map(AccessControl::new),
             scram_users: Mutex::default(),
             tokens: config.token_rules().map(TokenStore::new),
@@ -138,6 +143,7 @@ impl Broker {
             groups: OnceLock::new(),
             transactions: OnceLock::new(),
             txn_connections: Connections::default(),
+            shares: LazyShares::new(),
             logged_why_groups_wait: AtomicBool::new(false),
             logged_why_transactions_wait: AtomicBool::new(false),
             logged_why_topics_wait: AtomicBool::new(false),
@@ -151,6 +157,7 @@ impl Broker {
     pub fn without_zookeeper(id: i32, config: KafkaConfig, shards: Shards) -> Self {
         let (membership, _) = mpsc::channel(1);
         let this = Self::new(id, "test".into(), config, (shards, None), membership);
+        this.set_registered_protocols(BTreeMap::new());
         this.registered.open();
         this.cluster_known.open();
         this
@@ -446,6 +453,7 @@ impl Broker {
             let gone = gone.collect();
             groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
         }
+        self.shares.on_metadata(&image, self.id);
         self.update_cluster_known();
         UpdateMetadataResponse::default()
     }

@@ -6,6 +6,7 @@
 //! | `access_control` | the ACLs in force |
 //! | `token_store` | the delegation tokens |
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
+//! | `group_support` | the settings of groups, and the group protocols of the registered brokers |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
@@ -13,6 +14,8 @@
 //! | `lost_logs` | partitions whose logs are on no disk here |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
+//! | `shares`, `share_states` | the driver of share groups, and its calls to their coordinators |
+//! | `end_offsets` | the ends of logs, from their leaders |
 //! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
@@ -22,12 +25,16 @@ pub(crate) mod broker_watch;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
+pub(crate) mod end_offsets;
 pub(crate) mod full_disk;
+mod group_support;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
 mod metadata_report;
+pub(crate) mod share_states;
 pub(crate) mod shared_lease;
+pub(crate) mod shares;
 mod token_store;
 mod txn_markers;
 mod txn_verification;

@@ -23,7 +23,7 @@ _kafka__configs.sh() {
 
     case "${cmd}" in
         kafka__configs.sh)
-            opts="--bootstrap-server --bootstrap-controller --zookeeper --command-config --alter --describe --all --entity-type --entity-name --entity-default --add-config --add-config-file --delete-config --topic --client --user --broker --broker-logger --ip --client-defaults --user-defaults --broker-defaults --ip-defaults --zk-tls-config-file --help --version"
+            opts="--bootstrap-server --bootstrap-controller --zookeeper --command-config --alter --describe --all --entity-type --entity-name --entity-default --add-config --add-config-file --delete-config --topic --group --client --user --broker --broker-logger --ip --client-defaults --user-defaults --broker-defaults --ip-defaults --zk-tls-config-file --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -109,6 +109,13 @@ _kafka__configs.sh() {
                     return 0
                     ;;
                 --topic)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --group)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

@@ -19,12 +19,13 @@ _kafka-configs.sh() {
 '*--bootstrap-controller=[Controllers to connect to. Only clusters in KRaft mode have them]:SERVERS:' \
 '*--zookeeper=[ZooKeeper servers to connect to, as in Kafka up to 2.8\: host\:port\[/chroot\], separated by commas]:SERVERS:' \
 '*--command-config=[Property file for the connection]:FILE:_files' \
-'*--entity-type=[Type of the entity\: topics, brokers, broker-loggers, users, clients or ips. users and clients may be combined]:TYPE:' \
-'*--entity-name=[Name of the topic, user or client, IP address, or id of the broker]:NAME:' \
+'*--entity-type=[Type of the entity\: topics, groups, brokers, broker-loggers, users, clients or ips. users and clients may be combined]:TYPE:' \
+'*--entity-name=[Name of the topic, group, user or client, IP address, or id of the broker]:NAME:' \
 '*--add-config=[Keys to set. Put brackets around a value with commas\: k1=v1,k2=\[v1,v2\]]:KEY=VALUE,...:' \
 '*--add-config-file=[Property file with the keys to set]:FILE:_files' \
 '*--delete-config=[Keys to reset to their defaults]:KEY,...:' \
 '*--topic=[Select this topic]:TOPIC:' \
+'*--group=[Select this group]:GROUP:' \
 '*--client=[Select this client]:ID:' \
 '*--user=[Select this user]:USER:' \
 '*--broker=[Select this broker]:ID:' \

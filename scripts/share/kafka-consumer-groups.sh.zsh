@@ -42,7 +42,7 @@ _kafka-consumer-groups.sh() {
 '*--to-latest[Reset to the latest offset]' \
 '*--to-current[Reset to the committed offset]' \
 '*--members[Describe the members]' \
-'*--verbose[With --members, also print their partitions]' \
+'*--verbose[With --members, also print their partitions. Of a group with group.protocol=consumer, also print epochs]' \
 '*--offsets[Describe the offsets. This is the default of --describe]' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \

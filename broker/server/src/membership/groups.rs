@@ -77,9 +77,17 @@ fn warn_of_running_groups(broker: &Broker, joined: &[i32]) {
         return;
     };
     let (_, mut running) = groups.with_machine(|coordinator, _| coordinator.list(&[]));
-    running.retain(|group| group.kind != GroupKind::Classic && !matches!(group.state, "Empty" | "Dead"));
-    let names: Vec<String> = running.iter().map(|group| group.group_id.to_string()).collect();
+    running.retain(|group| {
+        group.kind != GroupKind::Classic && !matches!(group.state, "Empty" | "Dead")
+    });
+    let names: Vec<String> = running
+        .iter()
+        .map(|group| group.group_id.to_string())
+        .collect();
     if let Some(finding) = group_protocols::finding(joined, &names) {
-        warn!("{}. Replace that broker, or {}", finding.sentence, finding.command);
+        warn!(
+            "{}. Replace that broker, or {}",
+            finding.sentence, finding.command
+        );
     }
 }

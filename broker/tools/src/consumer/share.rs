@@ -178,7 +178,9 @@ async fn print_messages(
         });
         if !write_stdout(&mut out) {
             consumer.discard_acknowledgements();
-            break;
+            return Err(Failure::new(
+                "the last records were not printed, and return to the group",
+            ));
         }
         unprintable.map_or(Ok(()), Err)?;
         if drained.map_err(failed)?.is_break() {

@@ -7,6 +7,7 @@ mod scala;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use broker_common::share_state::StoredShareState;
 use bytes::Bytes;
 use proto::java::text::hash_code;
 use proto::kafka::Str;
@@ -295,11 +296,41 @@ fn offset_json(version: i16, stored: &OffsetCommitValue) -> String {
         fields.push(("leaderEpoch", stored.leader_epoch.to_string()));
     }
     fields.push(("metadata", json_string(&stored.metadata)));
+    if let Some(share) = StoredShareState::parse(stored.offset, &stored.metadata) {
+        fields.push(("shareState", share_state_json(&share)));
+    }
     fields.push(("commitTimestamp", stored.commit_timestamp.to_string()));
     if version == 1 {
         fields.push(("expireTimestamp", stored.expire_timestamp.to_string()));
     }
     json_object(&fields)
+}
+
+/// The state that the metadata of a share group's offset encodes.
+fn share_state_json(stored: &StoredShareState) -> String {
+    let mut next = stored.state.start_offset;
+    let runs = stored.state.runs.iter().map(|run| {
+        let first = next;
+        next += run.len;
+        let mut fields = vec![
+            ("firstOffset", first.to_string()),
+            ("lastOffset", (next - 1).to_string()),
+        ];
+        match run.delivery_count {
+            Some(count) => fields.extend([
+                ("state", "\"available\"".to_owned()),
+                ("deliveryCount", count.to_string()),
+            ]),
+            None => fields.push(("state", "\"ended\"".to_owned())),
+        }
+        json_object(&fields)
+    });
+    json_object(&[
+        ("topicId", format!("\"{}\"", stored.topic_id)),
+        ("leaderEpoch", stored.leader_epoch.to_string()),
+        ("stateEpoch", stored.state_epoch.to_string()),
+        ("records", json_array(runs)),
+    ])
 }
 
 fn group_json(version: i16, stored: &GroupMetadataValue) -> String {

@@ -290,14 +290,18 @@ fn group_is_described_and_configured_only_with_its_rights() {
             group_ids: vec![group.into()],
             ..Default::default()
         };
-        let mut client = RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
+        let mut client =
+            RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
         client.call(1, &request).unwrap().groups.remove(0)
     };
     first_heartbeat_has_interval(&broker, "seen", 5000);
     assert_eq!(describe(3, "seen").members.len(), 1);
     assert_eq!(describe(3, "other").error_code, refused);
     let hidden = describe(2, "seen");
-    assert_eq!((hidden.error_code, hidden.members.len()), (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0));
+    assert_eq!(
+        (hidden.error_code, hidden.members.len()),
+        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0)
+    );
 }
 
 /// The error codes of DescribeConfigs and IncrementalAlterConfigs for a group.
@@ -535,6 +539,10 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
     let dumped = dump_offsets_topic(broker);
     assert!(dumped.contains(r#""protocol":"kip932-simple""#), "{dumped}");
 
+    let released =
+        r#""records":[{"firstOffset":0,"lastOffset":0,"state":"available","deliveryCount":1}"#;
+    assert!(dumped.contains(released), "{dumped}");
+
     // A record that cannot be printed stays in the queue.
     let as_numbers = "--value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
     assert_eq!(
@@ -599,4 +607,35 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
         tool(broker, "kafka-consumer-groups --list").success(),
         "old\n"
     );
+}
+
+#[test]
+fn member_past_the_size_of_its_group_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        &QUICK[..],
+        &["group.consumer.max.size=1", "group.share.max.size=1"],
+    ]
+    .concat();
+    let broker = &BrokerConfig::new(
+        &dir.path().join("b"),
+        0,
+        &zookeeper.connect_string(),
+        &lines,
+    );
+    let _broker = broker.start();
+    create_topic(broker, 1);
+    append(broker, 0, &["record"]);
+    configure(broker, "jobs", "share.auto.offset.reset=earliest");
+    let lines = [
+        &format!("{NEW_CONSUMER} --group app"),
+        "kafka-console-share-consumer --topic t --group jobs",
+    ];
+    for (at, line) in lines.into_iter().enumerate() {
+        let first = spawn(broker, line, &dir.path().join(at.to_string()));
+        wait_until("the first member", || first.log().contains("record\n"));
+        let refused = tool(broker, line).stderr;
+        assert!(refused.contains("GROUP_MAX_SIZE_REACHED"), "{refused}");
+    }
 }

@@ -88,7 +88,10 @@ fn groups(side: &mut Side) {
         group_id: "g".into(),
         ..Default::default()
     };
-    each(side, "", 0..=0, heartbeat, |_| {});
+    // only ours names the key that is off
+    each(side, "", 0..=0, heartbeat, |answer| {
+        answer.error_message = None;
+    });
     let describe = |_| ConsumerGroupDescribeRequest {
         group_ids: vec!["g".into(), "h".into()],
         ..Default::default()

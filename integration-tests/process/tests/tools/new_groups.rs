@@ -332,7 +332,7 @@ fn describe_and_alter(client: &mut RawKafka, group: &str) -> [ErrorCode; 2] {
 fn new_requests(broker: &BrokerConfig) -> BTreeMap<i16, i16> {
     let mut client = RawKafka::connect(broker.addr()).unwrap();
     let listed = client
-        .call(3, &ApiVersionsRequest::default())
+        .call(2, &ApiVersionsRequest::default())
         .unwrap()
         .api_keys;
     let new = listed.iter().filter(|api| api.api_key >= 68);

@@ -292,7 +292,7 @@ fn each_api_refuses_what_apaches_broker_refuses() {
         .map(|(key, _)| key)
         .collect();
     let mut client = RawKafka::connect(config.addr()).unwrap();
-    let served = client.call(3, &ApiVersionsRequest::default()).unwrap();
+    let served = client.call(2, &ApiVersionsRequest::default()).unwrap();
     let served = served.api_keys.iter().map(|api| api.api_key);
     // Java closes the connection
     let missing = served.filter(|key| !asked.contains(key) && *key != ApiKey::Envelope as i16);

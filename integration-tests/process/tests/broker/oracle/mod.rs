@@ -190,7 +190,7 @@ struct Versions {
 impl Versions {
     fn of(addr: SocketAddr) -> Self {
         let mut broker = RawKafka::connect(addr).unwrap();
-        let answer = broker.call(3, &ApiVersionsRequest::default()).unwrap();
+        let answer = broker.call(2, &ApiVersionsRequest::default()).unwrap();
         let range = |api: &ApiVersion| (api.api_key, api.min_version..=api.max_version);
         let mut versions = Self {
             listed: answer.api_keys.iter().map(range).collect(),
@@ -209,6 +209,13 @@ impl Versions {
     }
 }
 
+/// Whether a request has no story here: two that brokers send to their controller, and a commit into ZooKeeper.
+fn is_left_out(api: i16, version: i16) -> bool {
+    let of_brokers = [ApiKey::AlterPartition, ApiKey::AllocateProducerIds];
+    of_brokers.iter().any(|key| *key as i16 == api)
+        || (api, version) == (ApiKey::OffsetCommit as i16, 0)
+}
+
 /// Requests that our broker lists and no test sent to both.
 fn never_asked(ours: &Versions, theirs: &Versions) -> Vec<String> {
     let mut missing = Vec::new();
@@ -216,7 +223,7 @@ fn never_asked(ours: &Versions, theirs: &Versions) -> Vec<String> {
         let of_both = |version| ours.was_asked(api, version) && theirs.was_asked(api, version);
         let versions: Vec<i16> = listed
             .clone()
-            .filter(|version| !of_both(*version))
+            .filter(|version| !of_both(*version) && !is_left_out(api, *version))
             .collect();
         if !versions.is_empty() {
             let key = ApiKey::ALL.iter().find(|key| **key as i16 == api);

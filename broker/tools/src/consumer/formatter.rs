@@ -345,7 +345,7 @@ mod tests {
         let all = KEYS[..6].iter().map(|k| (*k, "true")).collect::<Vec<_>>();
         assert_eq!(
             shown(&all, None, Some(b"v")),
-            "CreateTime:9\tPartition:1\tOffset:3\tNO_HEADERS\tnull\tv\n"
+            "CreateTime:9\tPartition:1\tOffset:3\tDelivery:NOT_PRESENT\tNO_HEADERS\tnull\tv\n"
         );
         let key_only = [("print.key", "true"), ("print.value", "false")];
         assert_eq!(shown(&key_only, Some(b"k"), Some(b"v")), "k\n");

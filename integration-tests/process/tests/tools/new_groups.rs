@@ -332,7 +332,7 @@ fn describe_and_alter(client: &mut RawKafka, group: &str) -> [ErrorCode; 2] {
 fn new_requests(broker: &BrokerConfig) -> BTreeMap<i16, i16> {
     let mut client = RawKafka::connect(broker.addr()).unwrap();
     let listed = client
-        .call(3, &ApiVersionsRequest::default())
+        .call(2, &ApiVersionsRequest::default())
         .unwrap()
         .api_keys;
     let new = listed.iter().filter(|api| api.api_key >= 68);
@@ -539,6 +539,10 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
     let dumped = dump_offsets_topic(broker);
     assert!(dumped.contains(r#""protocol":"kip932-simple""#), "{dumped}");
 
+    let released =
+        r#""records":[{"firstOffset":0,"lastOffset":0,"state":"available","deliveryCount":1}"#;
+    assert!(dumped.contains(released), "{dumped}");
+
     // A record that cannot be printed stays in the queue.
     let as_numbers = "--value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
     assert_eq!(
@@ -603,4 +607,35 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
         tool(broker, "kafka-consumer-groups --list").success(),
         "old\n"
     );
+}
+
+#[test]
+fn member_past_the_size_of_its_group_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        &QUICK[..],
+        &["group.consumer.max.size=1", "group.share.max.size=1"],
+    ]
+    .concat();
+    let broker = &BrokerConfig::new(
+        &dir.path().join("b"),
+        0,
+        &zookeeper.connect_string(),
+        &lines,
+    );
+    let _broker = broker.start();
+    create_topic(broker, 1);
+    append(broker, 0, &["record"]);
+    configure(broker, "jobs", "share.auto.offset.reset=earliest");
+    let lines = [
+        &format!("{NEW_CONSUMER} --group app"),
+        "kafka-console-share-consumer --topic t --group jobs",
+    ];
+    for (at, line) in lines.into_iter().enumerate() {
+        let first = spawn(broker, line, &dir.path().join(at.to_string()));
+        wait_until("the first member", || first.log().contains("record\n"));
+        let refused = tool(broker, line).stderr;
+        assert!(refused.contains("GROUP_MAX_SIZE_REACHED"), "{refused}");
+    }
 }

@@ -130,7 +130,7 @@ impl ModernGroup {
         has_moved
     }
 
-    /// The same member may join again: the reply to its first heartbeat may have been lost.
+    /// Lets the owner itself join again: the reply to its first heartbeat may have been lost.
     fn check_instance_is_free(&self, id: &str, instance_id: Option<&str>) -> Result<(), Refusal> {
         let Some(instance_id) = instance_id else {
             return Ok(());

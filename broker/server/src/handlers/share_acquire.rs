@@ -286,7 +286,13 @@ impl Acquisition {
                 }),
                 Err(LogError::OffsetOutOfRange { start, end, .. }) => {
                     call.broker.shares().with(|state, now_ms| {
-                        (state.leader).on_out_of_range(now_ms, &self.session, led.key, start..end);
+                        (state.leader).on_out_of_range(
+                            now_ms,
+                            &self.session,
+                            led.key,
+                            read_offset,
+                            start..end,
+                        );
                     });
                 }
                 Err(error) => {

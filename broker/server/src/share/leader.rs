@@ -292,16 +292,18 @@ impl ShareLeader {
         });
     }
 
-    /// Reports that a read was outside of `log`. The group continues at the log's start or end.
+    /// Reports that a read at `offset` was outside of `log`. The group continues at the log's start or end, unless it has
+    /// moved on since that read.
     pub fn on_out_of_range(
         &mut self,
         now_ms: u64,
         id: &SessionId,
         key: PartitionKey,
+        offset: i64,
         log: Range<i64>,
     ) {
         self.update(now_ms, &id.group, key, |partition, ctx| {
-            partition.clamp(log.start, log.end, ctx);
+            partition.clamp(offset, log.start, log.end, ctx);
         });
     }
 

@@ -173,8 +173,12 @@ impl SharePartition {
         }
     }
 
-    /// Fits the window into the offsets that the log has.
-    pub(super) fn clamp(&mut self, log_start: i64, log_end: i64, ctx: &mut Context) {
+    /// Fits the window into the offsets that the log had for a read at `offset`.
+    pub(super) fn clamp(&mut self, offset: i64, log_start: i64, log_end: i64, ctx: &mut Context) {
+        // Another member has done so meanwhile, and may have acknowledged records after `log_end`.
+        if self.current_position() != Position::At(offset) {
+            return;
+        }
         let clamp =
             |window: &mut Window| window.truncate_to(log_end) | window.advance_to(log_start);
         if self.window.as_mut().is_some_and(clamp) {

@@ -337,12 +337,22 @@ fn group_follows_the_start_and_the_end_of_the_log() {
     let a = rig.open("a");
     rig.take(&a, about(1));
     rig.ack(&a, 6..10, ACCEPT).unwrap();
-    rig.leader.on_out_of_range(0, &a, KEY, 2..8);
+    rig.leader.on_out_of_range(0, &a, KEY, 10, 2..8);
     assert_eq!(rig.position(&a), Position::At(8));
     assert_eq!(rig.stored(), (2, "a4X2".into()));
     assert_eq!(rig.ack(&a, 0..6, ACCEPT), Ok(()));
-    rig.leader.on_out_of_range(0, &a, KEY, 2..5);
+    rig.leader.on_out_of_range(0, &a, KEY, 8, 2..5);
     assert_eq!(rig.position(&a), Position::At(5));
+}
+
+#[test]
+fn late_result_of_a_read_before_the_log_moves_nothing_back() {
+    let mut rig = Rig::new(&[10]);
+    let a = rig.open("a");
+    rig.take(&a, about(1));
+    rig.ack(&a, 0..10, ACCEPT).unwrap();
+    rig.leader.on_out_of_range(0, &a, KEY, 0, 2..5);
+    assert_eq!(rig.position(&a), Position::At(10));
 }
 
 #[test]

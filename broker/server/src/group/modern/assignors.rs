@@ -3,7 +3,7 @@
 //! Each assignor returns its own result unchanged. So a new coordinator can compute the targets again to check them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap, HashMap};
+use std::collections::{BTreeSet, BinaryHeap, HashMap, HashSet};
 
 use proto::kafka::Uuid;
 
@@ -93,15 +93,18 @@ fn even_out(targets: &mut [Partitions], topics: &HashMap<Uuid, &Topic>) -> bool 
     let mut by_load: BTreeSet<(usize, usize)> =
         targets.iter().map(Partitions::len).zip(0..).collect();
     let mut has_moved = false;
+    // pairs of which the first has nothing for the second
+    let mut unrelated = HashSet::new();
     // A member that can give nothing stays out of this round.
     while let Some((load, donor)) = by_load.pop_last() {
         let mut receivers = by_load.iter().take_while(|(other, _)| other + 1 < load);
         let found = receivers.find_map(|&(other, receiver)| {
-            Some((
-                other,
-                receiver,
-                partition_for(receiver, &targets[donor], topics)?,
-            ))
+            if unrelated.contains(&(donor, receiver)) {
+                return None;
+            }
+            let partition = partition_for(receiver, &targets[donor], topics);
+            unrelated.extend(partition.is_none().then_some((donor, receiver)));
+            Some((other, receiver, partition?))
         });
         if let Some((other, receiver, partition)) = found {
             targets[donor].remove(&partition);
@@ -276,6 +279,23 @@ mod tests {
                 targets = next;
             }
         }
+    }
+
+    /// It would take minutes if each move tried all topics for each unrelated member.
+    #[test]
+    fn uniform_passes_over_members_of_other_topics() {
+        let topic = |n: u128, subscribers| Topic {
+            id: Uuid(n.to_be_bytes()),
+            partitions: 10,
+            subscribers,
+        };
+        let topics = |readers: Vec<usize>| -> Vec<Topic> {
+            let shared = (1..=500).map(|n| topic(n, readers.clone()));
+            shared.chain([topic(501, (2..102).collect())]).collect()
+        };
+        let before = uniform(&topics(vec![0]), &refs(&vec![Partitions::new(); 102]));
+        let after = uniform(&topics(vec![0, 1]), &refs(&before));
+        assert_eq!((after[0].len(), after[1].len()), (2500, 2500));
     }
 
     #[test]

@@ -30,6 +30,9 @@ use crate::coordinator::{KeyValue, Machine, Partitions, Stored};
 /// Bytes that all members together may bring along.
 pub(super) const MEMBERS_MAX: usize = 256 << 20;
 
+/// Factor by which a subscription with short names grows when it is parsed.
+const PARSED_GROWTH: usize = 16;
+
 /// Every group of the partitions of `__consumer_offsets` that this broker leads.
 pub struct GroupCoordinator {
     pub(super) ctx: GroupContext,
@@ -124,6 +127,10 @@ impl GroupCoordinator {
     fn has_room_for(&mut self, request: &JoinRequest) -> bool {
         let size = classic::member::size(&request.client_id, &request.protocols);
         let group = self.groups.get(request.group_id.as_str());
+        // A consumer group keeps each name of a subscription by itself.
+        let size = group
+            .and_then(Group::modern)
+            .map_or(size, |_| size * PARSED_GROWTH);
         match group.and_then(|group| group.bytes_held_by(&request.member_id)) {
             Some(held) => size <= held || self.reserve(size - held),
             None => self.reserve(size + request.group_id.len()),

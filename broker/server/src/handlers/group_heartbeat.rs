@@ -338,10 +338,6 @@ fn submit<M: Message + Send + 'static>(
     if request.epoch == JOIN_EPOCH {
         request.cluster_refusal = call.broker.refusal_of(protocol);
     }
-    if request.topics.is_some() || request.pattern.is_some() {
-        let limit = call.broker.topic_config(OFFSETS_TOPIC).max_message_bytes;
-        request.max_record_bytes = usize::try_from(limit).unwrap_or(0);
-    }
     let reply = groups.submit_request(|coordinator, now, token| {
         coordinator.group_heartbeat(now, token, &request)
     });

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::ErrorCode;
 
-use super::member::{MEMBER_BYTES, PARTITION_BYTES, TOPIC_BYTES};
 use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal};
 use super::state::ModernGroup;
-use crate::group::coordinator::{GroupCoordinator, MEMBERS_MAX};
+use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::{GroupKind, Now, Reply, Token};
 use crate::group::state::{Group, Membership};
 
@@ -71,43 +70,6 @@ impl GroupCoordinator {
         converted.replace(classic, ctx);
         group.membership = Membership::Modern(converted);
         Ok(())
-    }
-
-    /// Counts the memory of a new member, or of a member's further topics.
-    fn reserve_memory(&mut self, request: &HeartbeatRequest) -> Result<(), Refusal> {
-        if request.topics.is_none() && request.pattern.is_none() {
-            return Ok(());
-        }
-        let group = self
-            .groups
-            .get(request.group_id.as_str())
-            .and_then(Group::modern);
-        let member = group.and_then(|group| group.members.get(request.member_id.as_str()));
-        let added = request
-            .subscribed()
-            .filter(|name| member.is_none_or(|one| !one.subscribes_to(name)));
-        let partitions = |name: &str| {
-            self.ctx
-                .topics
-                .topic(name)
-                .map_or(0, |topic| topic.partitions.len())
-        };
-        let mut size: usize = added
-            .map(|name| name.len() + TOPIC_BYTES + partitions(name) * PARTITION_BYTES)
-            .sum();
-        if member.is_none() {
-            let texts = [&request.group_id, &request.member_id, &request.client_id].into_iter();
-            let texts = texts.chain(&request.instance_id).chain(&request.rack);
-            size += MEMBER_BYTES + texts.map(|text| text.len()).sum::<usize>();
-        }
-        if size == 0 || self.reserve(size) {
-            return Ok(());
-        }
-        let message = format!(
-            "The members of all groups on this broker may take {} MiB of memory.",
-            MEMBERS_MAX >> 20
-        );
-        Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
     /// The member's pattern, if its topics may have changed. The caller resolves it, and adds it to the next heartbeat.

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use broker_storage::metadata::ClusterImage;
 use proto::kafka::ErrorCode;
 
 use super::member::Member;
@@ -18,10 +17,6 @@ use crate::group::effect::{GroupKind, Reply, Token};
 
 /// Time after which a pattern is resolved again without a change of the metadata. ACLs may have changed.
 const PATTERN_REFRESH_MS: u64 = 30_000;
-/// Upper bounds of the bytes that the record needs, in addition to texts.
-const STORED_MEMBER_BYTES: usize = 128;
-const STORED_TOPIC_BYTES: usize = 64;
-const STORED_PARTITION_BYTES: usize = 16;
 
 impl ModernGroup {
     pub(super) fn heartbeat(
@@ -75,7 +70,7 @@ impl ModernGroup {
         } else {
             check_epoch(self.sender(id, instance_id)?, request)?;
         }
-        self.reserve_record(request, &ctx.topics)?;
+        self.reserve_record(request, 0, &ctx.topics)?;
         let is_new = request.epoch == JOIN_EPOCH && self.admit(id, instance_id, ctx);
         let unknown = || Refusal::from(ErrorCode::UNKNOWN_MEMBER_ID);
         let member = self.members.get_mut(id).ok_or_else(unknown)?;
@@ -170,63 +165,6 @@ impl ModernGroup {
         Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
-    /// Refuses a member or a subscription with which the group's record could not be stored.
-    fn reserve_record(
-        &mut self,
-        request: &HeartbeatRequest,
-        metadata: &ClusterImage,
-    ) -> Result<(), Refusal> {
-        if request.topics.is_none() && request.pattern.is_none() {
-            return Ok(());
-        }
-        let successor_of = || self.static_member(request.instance_id.as_deref()?);
-        let member = self
-            .members
-            .get(request.member_id.as_str())
-            .or_else(successor_of);
-        let mut growth = match member {
-            Some(_) => 0,
-            None => {
-                let texts =
-                    [&request.member_id, &request.client_id, &request.client_host].into_iter();
-                let texts = texts.chain(&request.instance_id).chain(&request.rack);
-                STORED_MEMBER_BYTES + texts.map(|text| text.len()).sum::<usize>()
-            }
-        };
-        if let Some(pattern) = &request.pattern {
-            growth += pattern
-                .text
-                .len()
-                .saturating_sub(member.map_or(0, |one| one.pattern.text.len()));
-        }
-        for name in request
-            .subscribed()
-            .filter(|name| member.is_none_or(|one| !one.subscribes_to(name)))
-        {
-            let partitions = metadata
-                .topic(name)
-                .map_or(0, |topic| topic.partitions.len());
-            growth += name.len() + 2;
-            if partitions > 0 && !self.subscribes_to(name) {
-                growth += name.len() + STORED_TOPIC_BYTES + partitions * STORED_PARTITION_BYTES;
-            } else if partitions > 0
-                && (self.kind == GroupKind::Share || partitions > self.members.len())
-            {
-                growth += name.len() + STORED_TOPIC_BYTES + STORED_PARTITION_BYTES;
-            }
-        }
-        let (needed, limit) = (self.writes.record_bytes + growth, request.max_record_bytes);
-        if growth > 0 && needed > limit {
-            let message = format!(
-                "With this subscription the group's record needs {needed} bytes, and max.message.bytes of the topic \
-                 __consumer_offsets is {limit}."
-            );
-            return Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
-        }
-        self.writes.record_bytes = needed;
-        Ok(())
-    }
-
     /// Makes sure that the group has the member. A static member takes the place and the partitions of its predecessor.
     /// Returns whether the group has grown.
     pub(super) fn admit(
@@ -274,14 +212,6 @@ fn check_epoch(member: &Member, request: &HeartbeatRequest) -> Result<(), Refusa
         request.epoch, member.epoch
     );
     Err(Refusal::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
-}
-
-impl HeartbeatRequest {
-    /// The topics that the request names or matches.
-    pub(super) fn subscribed(&self) -> impl Iterator<Item = &Arc<str>> {
-        let matched = self.pattern.iter().flat_map(|pattern| &pattern.topics);
-        self.topics.iter().flatten().chain(matched)
-    }
 }
 
 /// Returns whether the value has changed.

@@ -3,6 +3,7 @@
 //!
 //! A classic member moves towards its target with each JoinGroup. Its generation is its epoch, and no member leads.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use broker_storage::metadata::ClusterImage;
@@ -15,10 +16,13 @@ use proto::kafka::internal::consumer_protocol::{
 use proto::kafka::internal::{from_versioned_or_later, version_of};
 
 use super::heartbeat::set_if_given;
+use super::limits::MAX_RECORD_BYTES;
 use super::member::{Classic, Member};
-use super::requests::{Partition, Partitions, Pattern, Refusal};
+use super::requests::{
+    HeartbeatRequest, JOIN_EPOCH, Partition, Partitions, Pattern, Refusal, TopicNames,
+};
 use super::state::ModernGroup;
-use super::stored::to_shared_str;
+use super::stored::{record_bytes, to_shared_str};
 use crate::group::classic::{self, ClassicGroup, GroupState};
 use crate::group::context::GroupContext;
 use crate::group::effect::{
@@ -88,6 +92,10 @@ impl ModernGroup {
         }
         for member in classic.members.values() {
             group.insert(Member::upgrade(member, classic, &ctx.topics).map_err(refusal)?);
+        }
+        group.writes.record_bytes = record_bytes(&group.to_stored(&ctx.topics));
+        if group.writes.record_bytes > MAX_RECORD_BYTES {
+            return Err(refusal("its subscriptions are too large"));
         }
         group.note_change_of_all();
         Ok(group)
@@ -172,6 +180,39 @@ impl ModernGroup {
         };
         self.check_size(&id, instance_id, ctx)
             .map_err(|refusal| refusal.error)?;
+        let topics: TopicNames = subscription.topics.iter().map(to_shared_str).collect();
+        let as_heartbeat = HeartbeatRequest {
+            instance_id: instance_id.map(Into::into),
+            client_id: request.client_id.as_str().into(),
+            rack: subscription.rack_id.clone(),
+            topics: Some(topics.clone()),
+            ..HeartbeatRequest::new(
+                self.kind,
+                Default::default(),
+                id.as_str().into(),
+                JOIN_EPOCH,
+            )
+        };
+        let known = self
+            .members
+            .get(id.as_str())
+            .and_then(|one| one.classic.as_ref());
+        let known_bytes: usize = known
+            .iter()
+            .flat_map(|one| &one.protocols)
+            .map(|name| name.len() + 2)
+            .sum();
+        let name_bytes: usize = request
+            .protocols
+            .iter()
+            .map(|(name, _)| name.len() + 2)
+            .sum();
+        let reserved = self.reserve_record(
+            &as_heartbeat,
+            name_bytes.saturating_sub(known_bytes),
+            &ctx.topics,
+        );
+        reserved.map_err(|refusal| refusal.error)?;
         if request.member_id.is_empty() && request.require_known_member_id {
             ctx.reply_join(token, &id, ErrorCode::MEMBER_ID_REQUIRED);
             return Ok(());
@@ -196,7 +237,6 @@ impl ModernGroup {
         member.assignor = None;
         let had_pattern = set_if_given(&mut member.pattern.topics, Some(Default::default()));
         member.pattern = Pattern::default();
-        let topics = subscription.topics.iter().map(to_shared_str).collect();
         if set_if_given(&mut member.named_topics, Some(topics)) || had_pattern || is_new {
             let what = if is_new {
                 "joined with the classic protocol"
@@ -244,15 +284,16 @@ impl ModernGroup {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
         let policy = ctx.config.migration_policy;
-        let is_common = |name: &Arc<str>| {
-            let others = self
-                .members
-                .values()
-                .filter(|one| *one.id != *request.member_id);
-            others
-                .filter_map(|one| one.classic.as_ref())
-                .all(|classic| classic.protocols.contains(name))
-        };
+        let others = self
+            .members
+            .values()
+            .filter(|one| *one.id != *request.member_id);
+        let others: Vec<&Classic> = others.filter_map(|one| one.classic.as_ref()).collect();
+        let mut supporters: HashMap<&str, usize> = HashMap::new();
+        for name in others.iter().flat_map(|classic| &classic.protocols) {
+            *supporters.entry(name).or_default() += 1;
+        }
+        let is_common = |name: &str| supporters.get(name).copied().unwrap_or(0) == others.len();
         let is_accepted = (policy.allows_upgrade() || policy.allows_downgrade())
             && request.protocol_type == PROTOCOL_TYPE
             && request.protocols.iter().any(|(name, _)| is_common(name));

@@ -18,6 +18,7 @@
 //! | `state`, `member` | one group; one member, and its steps towards its target |
 //! | `heartbeat` | joining, staying and leaving |
 //! | `sessions` | deadlines of members |
+//! | `limits` | the size of a group's record, and the memory of members |
 //! | `assignors` | the targets |
 //! | `patterns` | regular expressions in subscriptions |
 //! | `mixed` | classic members in a consumer group, and the conversion in both directions |
@@ -28,6 +29,7 @@ mod assignors;
 pub mod describe;
 mod door;
 mod heartbeat;
+mod limits;
 mod member;
 mod mixed;
 pub(crate) mod patterns;

@@ -69,8 +69,6 @@ pub struct HeartbeatRequest {
     pub is_full: bool,
     /// why the cluster accepts no further group of this kind
     pub cluster_refusal: Option<String>,
-    /// `max.message.bytes` of `__consumer_offsets`, if the request has a subscription
-    pub max_record_bytes: usize,
 }
 
 impl HeartbeatRequest {
@@ -93,7 +91,6 @@ impl HeartbeatRequest {
             owned: None,
             is_full: false,
             cluster_refusal: None,
-            max_record_bytes: 1 << 20,
         }
     }
 }

@@ -170,18 +170,17 @@ impl ModernGroup {
             }
             Err(error) => {
                 writes.paused_until_ms = writes.paused_until_ms.max(ctx.now.mono_ms + RETRY_MS);
-                let refusal = write_refusal(error, writes.record_bytes);
                 if !std::mem::replace(&mut writes.has_failed, true) {
-                    let why = refusal
-                        .message
-                        .clone()
-                        .unwrap_or_else(|| format!("{error}."));
                     ctx.log(
                         &self.id,
-                        format!("its record could not be stored, and is retried: {why}"),
+                        format!("its record could not be stored, and is retried: {error}"),
                     );
                 }
-                self.refuse_waiting(&refusal, ctx);
+                let error = match commit_error(error) {
+                    ErrorCode::INVALID_COMMIT_OFFSET_SIZE => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                    error => error,
+                };
+                self.refuse_waiting(&error.into(), ctx);
             }
         }
         self.write_changes(ctx);
@@ -211,17 +210,5 @@ impl Waiting {
             _ => Reply::Heartbeat(Err(refusal)),
         };
         ctx.reply(self.token, reply);
-    }
-}
-
-fn write_refusal(error: ErrorCode, record_bytes: usize) -> Refusal {
-    match commit_error(error) {
-        ErrorCode::INVALID_COMMIT_OFFSET_SIZE => Refusal::new(
-            ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            format!(
-                "The group's record has {record_bytes} bytes. Raise max.message.bytes of the topic __consumer_offsets."
-            ),
-        ),
-        error => error.into(),
     }
 }

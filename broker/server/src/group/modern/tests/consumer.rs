@@ -209,7 +209,7 @@ fn group_refuses_members_past_its_limits() {
         ..Config::default()
     });
     w.ask(&join("a")).unwrap();
-    let topics = (0..5000).map(|n| format!("{n:0240}").into()).collect();
+    let topics = (0..40_000).map(|n| format!("{n:0240}").into()).collect();
     let oversized = HeartbeatRequest {
         topics: Some(topics),
         ..join("b")
@@ -218,6 +218,28 @@ fn group_refuses_members_past_its_limits() {
     w.ask(&join("b")).unwrap();
     assert_eq!(w.ask(&join("c")), Err(ErrorCode::GROUP_MAX_SIZE_REACHED));
     w.ask(&join("b")).unwrap();
+}
+
+#[test]
+fn racks_of_later_heartbeats_count_for_the_limits() {
+    let mut w = World::new(Config::default());
+    w.holds_appends = true;
+    let members: Vec<String> = (0..300).map(|n| n.to_string()).collect();
+    for member in &members {
+        w.send(&join(member));
+    }
+    let rack: proto::kafka::Str = "r".repeat(32_000).into();
+    let mut refused = members.iter().zip(2..).map(|(member, epoch)| {
+        let token = w.send(&HeartbeatRequest {
+            rack: Some(rack.clone()),
+            ..beat(member, epoch)
+        });
+        w.reply(token)
+    });
+    assert_eq!(
+        refused.find_map(|reply| reply),
+        Some(Err(ErrorCode::GROUP_MAX_SIZE_REACHED))
+    );
 }
 
 #[test]

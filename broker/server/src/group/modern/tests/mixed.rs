@@ -149,6 +149,24 @@ fn classic_member_that_does_not_join_again_is_removed() {
 }
 
 #[test]
+fn classic_member_that_cannot_be_stored_is_refused() {
+    let mut w = World::with_two_members();
+    let long_id = JoinRequest {
+        client_id: "c".repeat(32_767),
+        ..classic_join("", &[])
+    };
+    assert_eq!(w.join_classic(long_id).error, ErrorCode::INVALID_REQUEST);
+    let mut many_names = classic_join("", &[]);
+    let names = (0..300).map(|n| (format!("{n:030000}").into(), Bytes::new()));
+    many_names.protocols.extend(names);
+    assert_eq!(
+        w.join_classic(many_names).error,
+        ErrorCode::GROUP_MAX_SIZE_REACHED
+    );
+    assert_eq!(w.ask(&beat("a", 3)), Ok((3, None)));
+}
+
+#[test]
 fn join_refuses_the_protocols_that_mark_a_record() {
     let mut w = World::new(Config::default());
     for name in ["kip848-range", "kip932-simple"] {

@@ -1,0 +1,139 @@
+//! Limits on the size of a group's record, and on the memory of members. A request past one changes nothing.
+
+use std::sync::Arc;
+
+use broker_storage::metadata::ClusterImage;
+use proto::kafka::ErrorCode;
+
+use super::member::{MEMBER_BYTES, Member, PARTITION_BYTES, TOPIC_BYTES};
+use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal};
+use super::state::ModernGroup;
+use crate::group::coordinator::{GroupCoordinator, MEMBERS_MAX};
+use crate::group::effect::GroupKind;
+use crate::group::state::Group;
+
+/// A group of this size writes every eight seconds. A slower one would let the requests of its members time out.
+pub(super) const MAX_RECORD_BYTES: usize = 8 << 20;
+/// The longest text of a record.
+const MAX_ID_BYTES: usize = i16::MAX as usize;
+/// Upper bounds of the bytes that the record needs, in addition to texts.
+const STORED_MEMBER_BYTES: usize = 128;
+const STORED_TOPIC_BYTES: usize = 64;
+const STORED_PARTITION_BYTES: usize = 16;
+
+impl HeartbeatRequest {
+    /// The topics that the request names or matches, and that the member does not have.
+    fn added_topics(&self, member: Option<&Member>) -> impl Iterator<Item = &Arc<str>> {
+        let matched = self.pattern.iter().flat_map(|pattern| &pattern.topics);
+        let all = self.topics.iter().flatten().chain(matched);
+        all.filter(move |name| member.is_none_or(|one| !one.subscribes_to(name)))
+    }
+
+    /// Bytes by which the member's texts grow, without its topics.
+    fn added_text_bytes(&self, member: Option<&Member>) -> usize {
+        let before = member.map_or([0; 5], |one| {
+            let [instance_id, rack] =
+                [&one.instance_id, &one.rack].map(|text| text.as_deref().map_or(0, str::len));
+            [
+                one.id.len(),
+                one.client_id.len(),
+                one.pattern.text.len(),
+                instance_id,
+                rack,
+            ]
+        });
+        let [instance_id, rack] =
+            [&self.instance_id, &self.rack].map(|text| text.as_deref().map_or(0, str::len));
+        let pattern = self
+            .pattern
+            .as_ref()
+            .map_or(0, |pattern| pattern.text.len());
+        let after = [
+            self.member_id.len(),
+            self.client_id.len(),
+            pattern,
+            instance_id,
+            rack,
+        ];
+        after
+            .into_iter()
+            .zip(before)
+            .map(|(after, before)| after.saturating_sub(before))
+            .sum()
+    }
+}
+
+impl ModernGroup {
+    /// Refuses a member or a subscription with which the record would be too large. `extra_bytes` are not in `request`.
+    pub(super) fn reserve_record(
+        &mut self,
+        request: &HeartbeatRequest,
+        extra_bytes: usize,
+        metadata: &ClusterImage,
+    ) -> Result<(), Refusal> {
+        if request.member_id.len() > MAX_ID_BYTES {
+            return Err(ErrorCode::INVALID_REQUEST.into());
+        }
+        let predecessor = || self.static_member(request.instance_id.as_deref()?);
+        let member = self
+            .members
+            .get(request.member_id.as_str())
+            .or_else(predecessor);
+        let mut growth = extra_bytes + request.added_text_bytes(member);
+        growth += member.map_or(STORED_MEMBER_BYTES, |_| 0);
+        for name in request.added_topics(member) {
+            let partitions = metadata
+                .topic(name)
+                .map_or(0, |topic| topic.partitions.len());
+            let gets_partitions = self.kind == GroupKind::Share || partitions > self.members.len();
+            growth += name.len() + 2;
+            if partitions > 0 && !self.subscribes_to(name) {
+                growth += name.len() + STORED_TOPIC_BYTES + partitions * STORED_PARTITION_BYTES;
+            } else if partitions > 0 && gets_partitions {
+                growth += name.len() + STORED_TOPIC_BYTES + STORED_PARTITION_BYTES;
+            }
+        }
+        if growth > 0 && self.writes.record_bytes + growth > MAX_RECORD_BYTES {
+            let message = format!(
+                "The subscriptions and assignments of a group may take {} MiB. Divide its topics among several groups.",
+                MAX_RECORD_BYTES >> 20
+            );
+            return Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        }
+        self.writes.record_bytes += growth;
+        Ok(())
+    }
+}
+
+impl GroupCoordinator {
+    /// Counts the memory of a new member, or of a member's further topics and longer texts.
+    pub(super) fn reserve_memory(&mut self, request: &HeartbeatRequest) -> Result<(), Refusal> {
+        let group = self
+            .groups
+            .get(request.group_id.as_str())
+            .and_then(Group::modern);
+        let member = group.and_then(|group| group.members.get(request.member_id.as_str()));
+        if member.is_none() && request.epoch != JOIN_EPOCH {
+            return Ok(());
+        }
+        let topic_bytes = |name: &Arc<str>| {
+            let partitions = self
+                .ctx
+                .topics
+                .topic(name)
+                .map_or(0, |topic| topic.partitions.len());
+            name.len() + TOPIC_BYTES + partitions * PARTITION_BYTES
+        };
+        let size = member.map_or(MEMBER_BYTES + request.group_id.len(), |_| 0)
+            + request.added_text_bytes(member)
+            + request.added_topics(member).map(topic_bytes).sum::<usize>();
+        if size == 0 || self.reserve(size) {
+            return Ok(());
+        }
+        let message = format!(
+            "The members of all groups on this broker may take {} MiB of memory.",
+            MEMBERS_MAX >> 20
+        );
+        Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    }
+}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes docs/status-page.png: the status page of a broker, in a cluster of three with a few topics and a group.
+# Makes docs/status-page.png: the status page of a broker, in a cluster of three with a few topics and groups. Takes four minutes.
 # The servers run in namespaces of their own, so the picture has no name or path of this machine.
 set -euo pipefail
 
@@ -60,6 +60,17 @@ save_page() { # folder
   tool console-consumer --topic orders --group billing --from-beginning > /dev/null &
   wait_for page_has status.json stable
   wait_for page_has status.json '"lag": 0'
+  # Three minutes of traffic for the curves, and a group that reads too slowly.
+  local second
+  for second in {1..180}; do
+    seq -f "%0200.0f" $((40 + second % 70 + second / 4))
+    sleep 1
+  done | tool console-producer --topic orders &
+  for second in {1..3}; do
+    tool console-consumer --topic orders --group reports --max-messages 3000 > /dev/null 2>&1
+    sleep 50
+  done
+  wait $!
   wait_for page_has status.json '"level": "ok"'
   # Without its script the page stays as it is.
   curl -fsS --noproxy '*' -o "$1/index.html" http://localhost:7071/ -o "$1/status.css" http://localhost:7071/status.css

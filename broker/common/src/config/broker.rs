@@ -169,6 +169,7 @@ fields! {
     max_incremental_fetch_session_cache_slots: i32 = "max.incremental.fetch.session.cache.slots",
     metrics_http_host: String = "metrics.http.host",
     metrics_http_port: Option<i32> = "metrics.http.port",
+    metrics_http_records: String = "metrics.http.records",
     metrics_http_status: String = "metrics.http.status",
     num_io_threads: i32 = "num.io.threads",
     num_network_threads: i32 = "num.network.threads",

@@ -255,6 +255,7 @@ impl Fetch {
             None => Arc::default(),
         };
         for (one, Found { result, is_idle }) in results {
+            let offsets_per_byte = result.as_ref().map_or(0.0, |plan| plan.offsets_per_byte);
             let answer = match result {
                 Ok(plan) => self.partition_data(&mut budget, &one, plan).await,
                 Err(e) => self.read_error_data(&one, &e),
@@ -262,7 +263,8 @@ impl Fetch {
             let topic = one.topic.as_deref().unwrap_or_default();
             let ours = answer.error_code == ErrorCode::UNKNOWN_SERVER_ERROR;
             let bytes = answer.records.len() as u64;
-            stats.record_fetch(topic, bytes, self.follower.is_some(), ours);
+            let records = (bytes as f64 * f64::from(offsets_per_byte)).round() as u64;
+            stats.record_fetch(topic, (records, bytes), self.follower.is_some(), ours);
             if let Some((follower, _)) = self.follower {
                 self.count(topic, one.partition, answer.records.len());
                 let adding = (!reassigned.is_empty())

@@ -15,9 +15,11 @@ use proto::kafka::messages::describe_log_dirs::{
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use proto::kafka::{ErrorCode, Str};
+use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
 use super::{Call, Handled};
+use crate::service::inquiry;
 
 /// Longest name that a file system takes.
 const MAX_FILE_NAME_BYTES: usize = 255;
@@ -26,6 +28,14 @@ const COPY_SUFFIX_BYTES: usize = 40;
 
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
+        let is_inquiry = !request.unknown_tags.is_empty() && call.is_from_broker();
+        if let Some(asked) = is_inquiry.then(|| Inquiry::from_tags(&request.unknown_tags)).flatten() {
+            let reply = inquiry::reply(&call.broker, &asked).await;
+            return call.answer(&DescribeLogDirsResponse {
+                unknown_tags: reply.map(|reply| reply.to_tags()).unwrap_or_default(),
+                ..DescribeLogDirsResponse::default()
+            });
+        }
         let wanted = request.topics.map(|topics| {
             let each = topics.iter().flat_map(|topic| {
                 let partitions = topic.partitions.iter();

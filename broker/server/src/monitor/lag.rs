@@ -1,4 +1,4 @@
-//! Lag of the groups that this broker coordinates. Computed when Prometheus asks: the leaders of the partitions
+//! Lag of the groups that this broker coordinates. Computed for Prometheus and for the curves: the leaders of the partitions
 //! are asked for the ends of their logs, one request each.
 #![allow(
     clippy::disallowed_methods,
@@ -80,8 +80,14 @@ impl LagReader {
                 return lags.clone();
             }
         }
+        let lags = Arc::new(self.measure(broker).await);
+        *last = Some((broker.uptime_ms(), lags.clone()));
+        lags
+    }
+
+    pub(super) async fn measure(&self, broker: &Arc<Broker>) -> Vec<GroupLag> {
         let Some(groups) = broker.groups.get() else {
-            return Arc::default();
+            return Vec::new();
         };
         // offsets before ends: no group is ahead of its topic
         let progress =
@@ -100,8 +106,6 @@ impl LagReader {
                 }
             }
         }
-        let lags = Arc::new(lags);
-        *last = Some((broker.uptime_ms(), lags.clone()));
         lags
     }
 

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto_status::http::{Limits, Request, Response, serve};
+use proto_status::page::Audience;
 use tracing::{info, warn};
 
-use super::export;
 use super::lag::LagReader;
 use super::status::StatusPage;
-use crate::service::Broker;
+use super::{export, sampler};
+use crate::service::{Broker, inquiry};
 
 /// Serves `/metrics` and the status page from now on, until the runtime ends.
 pub(crate) async fn start(broker: &Arc<Broker>) {
@@ -19,6 +20,10 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     let Some(port) = config.metrics_http_port else {
         return;
     };
+    // The pages of other brokers show the curves of one whose port is taken.
+    if inquiry::audience(broker) != Audience::Off {
+        tokio::spawn(sampler::run(broker.clone()));
+    }
     let port = u16::try_from(port).unwrap_or(0);
     let host = config.metrics_http_host.as_str();
     let place = config.settings.location_of("metrics.http.port");

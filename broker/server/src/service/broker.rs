@@ -24,6 +24,7 @@ use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrRe
 use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
 use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto_security::tls::Acceptor;
+use proto_status::page::curves::Curves;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tracing::warn;
 
@@ -62,6 +63,7 @@ pub struct Broker {
     /// registered, and the controller is elected, with all its work done where it is this broker
     has_joined: AtomicBool,
     pub metrics: Arc<Metrics>,
+    pub(crate) curves: Curves,
     pub replicas: ReplicaManager,
     shards: Shards,
     pub fetch_sessions: FetchSessions,
@@ -132,6 +134,7 @@ impl Broker {
             cluster_known: Latch::default(),
             has_joined: AtomicBool::new(false),
             metrics: Arc::default(),
+            curves: Curves::default(),
             shards: shards.clone(),
             replicas: ReplicaManager::new(BrokerId(id), shards, logs),
             zk: ZkAccess::default(),

@@ -14,6 +14,7 @@
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
 //! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
+//! | `inquiry` | the history and the curves, for the status page of any broker |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
 mod access_control;
@@ -23,6 +24,7 @@ mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
 pub(crate) mod full_disk;
+pub(crate) mod inquiry;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
@@ -36,7 +38,7 @@ mod write_markers;
 
 pub use access_control::AccessControl;
 pub use broker::Broker;
-pub(crate) use connections::Connections;
+pub(crate) use connections::{Connections, Unreachable};
 pub(crate) use token_store::{StoredToken, TokenStore};
 pub(crate) use txn_verification::verify;
 pub(crate) use write_markers::write_markers;

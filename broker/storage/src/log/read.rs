@@ -44,6 +44,8 @@ pub struct ReadPlan {
     pub first_entry_incomplete: bool,
     /// size of the first batch, for a caller with a smaller budget left
     pub first_batch_len: usize,
+    /// the mean of the segment's rest that the reader may see. The bytes are sent unread, so this estimates their records
+    pub offsets_per_byte: f32,
     /// for read_committed: aborted transactions that touch these bytes
     pub aborted: Option<Vec<AbortedTxn>>,
     /// these bytes are not of the newest segment that the reader may see: more follow at once
@@ -129,6 +131,7 @@ impl Log {
             copy: None,
             first_entry_incomplete: false,
             first_batch_len: 0,
+            offsets_per_byte: 0.0,
             aborted: (isolation == Isolation::TxnCommitted).then(Vec::new),
             more_segments: false,
             down_conversion: self.config.down_conversion,
@@ -195,6 +198,8 @@ impl Log {
             plan.first_batch_len = first.size;
             let next = self.segments.get(at + 1);
             plan.more_segments = next.is_some_and(|next| next.base_offset < bound);
+            let offsets = next.map_or(bound, |next| next.base_offset.min(bound)) - offset;
+            plan.offsets_per_byte = offsets as f32 / end.saturating_sub(first.position).max(1) as f32;
             let segment = &mut self.segments[at];
             plan.in_memory = segment.is_in_recent_appends(first.position);
             if plan.len > 0 {

@@ -13,6 +13,8 @@ pub struct TopicMeters {
     pub messages_in: Counter,
     pub bytes_in: Counter,
     pub bytes_out: Counter,
+    /// an estimate, for the status page
+    pub records_out: Counter,
     pub produce_requests: Counter,
     pub failed_produce_requests: Counter,
     pub fetch_requests: Counter,
@@ -104,12 +106,15 @@ impl BrokerTopicStats {
     }
 
     /// A read for a consumer, or for another replica.
-    pub fn record_fetch(&self, topic: &str, bytes: u64, of_follower: bool, our_fault: bool) {
+    pub fn record_fetch(&self, topic: &str, (records, bytes): (u64, u64), of_follower: bool, our_fault: bool) {
         self.count(topic, |meters| {
             meters.fetch_requests.add(1);
             match of_follower {
                 true => meters.replication_bytes_out.add(bytes),
-                false => meters.bytes_out.add(bytes),
+                false => {
+                    meters.bytes_out.add(bytes);
+                    meters.records_out.add(records);
+                }
             }
             meters.failed_fetch_requests.add(u64::from(our_fault));
         });
@@ -171,8 +176,8 @@ mod tests {
         stats.record_produce("a", appended);
         stats.record_produce("b", ProduceOutcome::Refused { our_fault: true });
         stats.record_produce("a", ProduceOutcome::TooLarge(9));
-        stats.record_fetch("a", 70, false, false);
-        stats.record_fetch("a", 7, true, false);
+        stats.record_fetch("a", (1, 70), false, false);
+        stats.record_fetch("a", (1, 7), true, false);
         let all = stats.all();
         assert_eq!((all.messages_in.get(), all.bytes_in.get()), (3, 100));
         assert_eq!(all.failed_produce_requests.get(), 1);

@@ -8,8 +8,7 @@ use proto_runtime::format::text::format_thousands;
 use proto_runtime::join_bounded::join_bounded;
 
 use super::commands::{on_host, ping_command};
-use super::model::{Cell, Table};
-use super::query::Query;
+use super::{Cell, Query, Table};
 use crate::findings::{Finding, Level, Rule, rules};
 
 /// Time for one server to answer.
@@ -76,6 +75,8 @@ pub struct Server {
     pub since_ms: Option<i64>,
     /// its last message in an election
     pub heard_ms: Option<i64>,
+    /// the reason why the handshake or the login with this running server fails
+    pub refusal: Option<String>,
 }
 
 impl Server {
@@ -140,6 +141,10 @@ impl Server {
                 let problem = format!("{problem}{effect}");
                 (Rule::ServerDown, problem, "sudo systemctl start zookeeper")
             }
+            _ if self.refusal.is_some() => {
+                let problem = "runs, but the handshake or the login fails".to_owned();
+                (Rule::ServerNotServing, problem, "zkDoctor.sh")
+            }
             State::NotServing | State::ReadOnly => {
                 let problem = "runs, but is not in sync with a leader".to_owned();
                 (Rule::ServerNotServing, problem, "zkDoctor.sh")
@@ -159,7 +164,8 @@ impl Server {
             false => on_host(Some(&self.host), command),
         };
         let sentence = format!("ZooKeeper server {} {problem}.", self.name());
-        let finding = rule.warning(sentence, command).about(&self.key());
+        let mut finding = rule.warning(sentence, command).about(&self.key());
+        finding.why.clone_from(&self.refusal);
         Some(finding.with_since(self.since_ms))
     }
 
@@ -228,6 +234,7 @@ pub fn server_table(query: &Query, servers: &[Server]) -> Table {
             Cell::Text(machine),
             match server.state {
                 State::Down if server.is_silent => Cell::State(Level::Error, "unreachable"),
+                _ if server.refusal.is_some() => Cell::State(Level::Warning, "refused"),
                 state => state.cell(),
             },
             Cell::number(server.txn_lag(servers)),

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::model::{Cell, Page, Table};
-use super::query::Query;
-use super::shared::Shared;
+use super::{Cell, Page, Query, Shared, Table};
 use crate::history::{self, Answer, Entry, Question};
 
 /// Events that the list of recent ones has.
@@ -16,6 +14,10 @@ const ANSWER_LIFETIME: Duration = Duration::from_secs(30);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// An event explains a state that began within this time of it.
 const MAX_REASON_DISTANCE_MS: u64 = 60_000;
+/// Two servers' entries within this time are about the same change.
+const MAX_REFERRAL_DISTANCE_MS: i64 = 10_000;
+/// A smaller difference of two clocks may be the time of the reply.
+const MIN_CLOCK_DIFFERENCE_MS: u64 = 2000;
 
 /// The answers that pages show.
 #[derive(Debug)]
@@ -72,11 +74,46 @@ pub fn add_recent(query: &Query, page: &mut Page, events: &[Entry]) {
         ("events", "Recent events on this server"),
         events,
     ));
+    page.marks = (events.to_vec(), "events");
+}
+
+/// Moves the entries of a server whose clock is `ahead_ms` ahead to the clock of this one.
+pub fn correct_clock(events: &mut [Entry], ahead_ms: i64) {
+    if ahead_ms.unsigned_abs() >= MIN_CLOCK_DIFFERENCE_MS {
+        for entry in events {
+            entry.at_ms = entry.at_ms.saturating_sub(ahead_ms);
+            entry.first_ms = entry.first_ms.saturating_sub(ahead_ms);
+        }
+    }
+}
+
+/// Whether `entry` has the reason for which `referral` names its server.
+fn explains(entry: &Entry, referral: &Entry) -> bool {
+    let from_ms = entry.first_ms.saturating_sub(MAX_REFERRAL_DISTANCE_MS);
+    let to_ms = entry.at_ms.saturating_add(MAX_REFERRAL_DISTANCE_MS);
+    referral.ask.as_ref() == Some(&entry.server)
+        && entry.kind == referral.kind
+        && (from_ms..=to_ms).contains(&referral.at_ms)
+}
+
+/// Replaces the entries that refer to another server by the reasons among the `fetched` ones. With `adds_all` the other
+/// fetched entries are added too.
+pub fn resolve_referrals(events: &mut Vec<Entry>, mut fetched: Vec<Entry>, adds_all: bool) {
+    fetched.retain(|entry| {
+        entry.ask.is_none() && (adds_all || events.iter().any(|own| explains(entry, own)))
+    });
+    events.retain(|own| !fetched.iter().any(|entry| explains(entry, own)));
+    for mut entry in fetched {
+        entry.sentence = format!("{} (Recorded by {}.)", entry.sentence, entry.server);
+        let at = events.iter().rposition(|own| own.at_ms <= entry.at_ms);
+        events.insert(at.map_or(0, |at| at + 1), entry);
+    }
 }
 
 /// Adds the events and the notes of an answer.
 pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
     page.add(event_table(query, ("history", "History"), &answer.events));
+    page.marks = (answer.events.clone(), "history");
     let row = |at: usize| vec![Cell::text(&answer.notes[at])];
     page.add(Table::new(
         query,
@@ -94,4 +131,29 @@ fn event_table(query: &Query, name: (&'static str, &'static str), events: &[Entr
         vec![Cell::Time(entry.at_ms), Cell::Text(entry.text())]
     };
     Table::new(query, name, &["Time", "Event"], events.len(), &row)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Kind;
+
+    #[test]
+    fn referral_is_replaced_only_by_its_reason() {
+        let referral = |at_ms| {
+            let mut entry = Entry::new(at_ms, "broker 1", Kind::Leader, "Ask broker 2.");
+            entry.ask = Some("broker 2".to_owned());
+            entry
+        };
+        let mut events = vec![referral(100_000), referral(200_000)];
+        let ahead_ms = 3_600_000;
+        let mut fetched = vec![
+            Entry::new(ahead_ms + 99_000, "broker 2", Kind::Leader, "It died."),
+            Entry::new(ahead_ms + 200_000, "broker 2", Kind::Isr, "It lags."),
+        ];
+        correct_clock(&mut fetched, ahead_ms);
+        resolve_referrals(&mut events, fetched, false);
+        let sentences: Vec<_> = events.iter().map(|entry| &*entry.sentence).collect();
+        assert_eq!(sentences, ["It died. (Recorded by broker 2.)", "Ask broker 2."]);
+    }
 }

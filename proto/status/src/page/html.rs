@@ -5,9 +5,11 @@ use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::format::text::{format_age, format_clock, format_size, format_thousands};
 
-use super::model::{Cell, Page, Table};
-use super::query::Query;
-use super::site::Site;
+use super::chart::render_charts;
+use super::query::Sort;
+use super::records::render_records;
+use super::table::field_name;
+use super::{Branch, Cell, Page, Query, Site, Subject, Table};
 use crate::findings::{Finding, Level};
 
 /// Seconds between reloads in a browser without JavaScript.
@@ -19,17 +21,24 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
         "" => level_label(level).to_owned(),
         title => escape::line(title).into_owned(),
     };
-    let here = query.href(false);
+    let href = |is_paused| {
+        let query = query.clone();
+        Query { is_paused, ..query }.href()
+    };
+    let here = href(false);
+    // Records would move while they are read, and each reload would read the logs.
+    let can_update = !matches!(query.subject, Subject::Records(_));
+    let service = &site.address.service;
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (title) " · " (site.service) " " (site.server) }
+                title { (title) " · " (service) " " (site.server) }
                 link rel="stylesheet" href="status.css";
                 link rel="icon" href={ "status.svg?" (level.name()) };
-                @if !query.is_paused {
+                @if can_update && !query.is_paused {
                     script src="status.js" defer {}
                     noscript { meta http-equiv="refresh" content=(RELOAD_SECONDS); }
                 }
@@ -37,21 +46,27 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
             body {
                 header {
                     a.brand href="?" {
-                        strong { (site.service) }
+                        strong { (service) }
                         span { (site.server) " on " (escape::line(&site.host)) }
                     }
                     nav {
                         @for (text, href) in site.menu {
                             a href=(href) aria-current=[(*href == here).then_some("page")] { (text) }
                         }
+                        @if let Some((service, href)) = site.neighbour_link(query, &Subject::Overview) {
+                            a.neighbour href=(href) { (service) }
+                        }
                     }
+                    @if can_update { (render_search(query)) }
                 }
                 p id="stale" role="alert" hidden {}
-                main { (render_content(page, now_ms)) }
+                main { (render_content(query, page, now_ms)) }
                 footer {
                     span id="time" { "As of " (format_clock(now_ms, now_ms)) " " (LocalTime::from_millis(now_ms).zone) }
-                    a href=(query.href(!query.is_paused)) {
-                        @if query.is_paused { "Resume updates" } @else { "Pause updates" }
+                    @if can_update {
+                        a href=(href(!query.is_paused)) {
+                            @if query.is_paused { "Resume updates" } @else { "Pause updates" }
+                        }
                     }
                     a href={ "status.json" (here) } { "JSON" }
                 }
@@ -59,6 +74,41 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
         }
     };
     markup.into_string()
+}
+
+/// The form is outside of `main`, so that an update keeps the typed text.
+fn render_search(query: &Query) -> Markup {
+    let hint = match query.subject {
+        Subject::Znode(_) => "Search below this znode",
+        _ => "Search this page",
+    };
+    let table = query.table.as_deref().filter(|_| query.subject == Subject::Overview);
+    html! {
+        form role="search" {
+            @for (name, value) in query.subject.parameter().into_iter().chain(table.map(|id| ("table", id))) {
+                input type="hidden" name=(name) value=(escape::line(value));
+            }
+            input type="search" name="search" placeholder=(hint) aria-label=(hint)
+                value=(escape::line(query.search.as_deref().unwrap_or_default()));
+        }
+    }
+}
+
+fn render_branch(branch: &Branch) -> Markup {
+    let more = branch.child_count.unwrap_or(0).saturating_sub(branch.children.len());
+    let is_open = !branch.children.is_empty();
+    html! {
+        li.open[is_open].closed[!is_open && more > 0] {
+            a href=(branch.href) aria-current=[branch.is_current.then_some("page")] { (escape::line(&branch.name)) }
+            @if !is_open && more > 0 { " " small { (format_thousands(more as i64)) } }
+            @if is_open {
+                ul {
+                    @for child in &branch.children { (render_branch(child)) }
+                    @if more > 0 { li { a href=(branch.href) { small { "and " (format_thousands(more as i64)) " more" } } } }
+                }
+            }
+        }
+    }
 }
 
 fn level_label(level: Level) -> &'static str {
@@ -83,7 +133,8 @@ pub(super) fn favicon(level: &str) -> String {
     )
 }
 
-fn render_content(page: &Page, now_ms: i64) -> Markup {
+fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
+    let (events, events_table) = &page.marks;
     html! {
         @if !page.title.is_empty() {
             div.title {
@@ -93,9 +144,16 @@ fn render_content(page: &Page, now_ms: i64) -> Markup {
                     }
                 }
                 h1 { (escape::line(&page.title)) }
-                @if let Some(href) = &page.history_href { a href=(href) { "History" } }
+                @if !page.tabs.is_empty() {
+                    p.tabs {
+                        @for (text, href) in &page.tabs {
+                            a href=(href) aria-current=[(*href == query.subject.href()).then_some("page")] { (text) }
+                        }
+                    }
+                }
             }
         }
+        @if let Some(root) = &page.tree { nav.card id="tree" aria-label="Znodes" { ul { (render_branch(root)) } } }
         @if let Some((level, sentence)) = page.verdict() {
             section id="verdict" class=(level.name()) {
                 span.label { (level_label(level)) }
@@ -128,13 +186,17 @@ fn render_content(page: &Page, now_ms: i64) -> Markup {
                 }
             }
         }
+        @if !page.charts.is_empty() {
+            (render_charts(&page.charts, (events, &format!("#{events_table}")), now_ms))
+        }
+        @if let Some(listing) = &page.records { (render_records(query, listing, now_ms)) }
         @if let Some(data) = &page.data {
             section.card {
                 h2 { "Data" }
                 pre { @for line in data.lines() { (escape::line(&line.replace('\t', "    "))) "\n" } }
             }
         }
-        @for one in &page.tables { (render_table(one, now_ms)) }
+        @for one in &page.tables { (render_table(query, one, now_ms)) }
     }
 }
 
@@ -155,7 +217,25 @@ fn render_details(finding: &Finding, now_ms: i64) -> Markup {
     }
 }
 
-fn render_table(table: &Table, now_ms: i64) -> Markup {
+/// The head of a column: a link that sorts by it, or reverses the order. Numbers begin with the largest.
+fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>) -> Markup {
+    let mut sorted = query.for_table(table.id, 1);
+    let field = field_name(name);
+    let current = sorted.sort.take().filter(|sort| sort.field == field);
+    let current = current.map(|sort| sort.is_descending);
+    sorted.sort = Some(Sort {
+        field,
+        is_descending: current.map_or(class == Some("number"), |is_descending| !is_descending),
+    });
+    let order = current.map(|is_descending| if is_descending { "descending" } else { "ascending" });
+    html! {
+        th scope="col" class=[class] aria-sort=[order] {
+            @if table.total > 1 { a href={ (sorted.href()) "#" (table.id) } { (name) } } @else { (name) }
+        }
+    }
+}
+
+fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
     let cells = |column: usize| table.rows.iter().filter_map(move |row| row.get(column));
     // A column without any value is left out.
     let is_shown = |column: &usize| cells(*column).any(|cell| !matches!(cell, Cell::Unknown));
@@ -184,7 +264,7 @@ fn render_table(table: &Table, now_ms: i64) -> Markup {
                 caption { (table.title) " " span.count { (number(table.total)) } }
                 thead { tr {
                     @for (column, class) in &columns {
-                        th scope="col" class=[class] { (table.columns[*column]) }
+                        (render_heading(query, table, table.columns[*column], *class))
                     }
                 } }
                 tbody {

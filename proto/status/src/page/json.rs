@@ -1,14 +1,17 @@
-//! A page as JSON. The name of a column or a fact becomes a field: `In sync` is `in_sync`.
+//! A page as JSON.
 
 use serde_json::{Map, Value, json};
 
-use super::model::{Cell, Page, Table};
-use super::site::Site;
+use super::chart::Chart;
+use super::curves::STEP_MS;
+use super::records::records_json;
+use super::table::field_name;
+use super::{Cell, Page, Query, Site, Table};
 use crate::findings::Finding;
 
 const FORMAT_VERSION: u32 = 1;
 
-pub(super) fn render_page(site: &Site, page: &Page, now_ms: i64) -> String {
+pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> String {
     let verdict = page.verdict();
     let facts = page.facts.iter();
     let facts: Map<_, _> = facts.map(|(name, cell)| field_json(name, cell)).collect();
@@ -16,9 +19,9 @@ pub(super) fn render_page(site: &Site, page: &Page, now_ms: i64) -> String {
     let tables: Map<_, _> = tables
         .map(|one| (one.id.to_owned(), table_json(one)))
         .collect();
-    let value = json!({
+    let mut value = json!({
         "version": FORMAT_VERSION,
-        "service": site.service,
+        "service": site.address.service,
         "server": site.server,
         "host": site.host,
         "time_ms": now_ms,
@@ -30,7 +33,19 @@ pub(super) fn render_page(site: &Site, page: &Page, now_ms: i64) -> String {
         "data": page.data,
         "tables": Value::Object(tables),
     });
+    if query.wants_curves {
+        value["curves"] = page.charts.iter().map(chart_json).collect();
+    }
+    if let Some(listing) = &page.records {
+        value["records"] = records_json(query, listing);
+    }
     format!("{value:#}\n")
+}
+
+fn chart_json(chart: &Chart) -> (String, Value) {
+    let lines = chart.lines.iter();
+    let lines: Map<_, _> = lines.map(|(name, values)| (name.clone(), json!(values))).collect();
+    (field_name(chart.title), json!({ "step_ms": STEP_MS, "lines": lines }))
 }
 
 fn finding_json(finding: &Finding) -> Value {
@@ -68,5 +83,5 @@ fn field_json(name: &str, cell: &Cell) -> (String, Value) {
         }
         Cell::Disk { free, total } => json!({ "free": free, "total": total }),
     };
-    (name.to_lowercase().replace(' ', "_"), value)
+    (field_name(name), value)
 }

@@ -1,6 +1,8 @@
 //! A Kafka cluster on the page: its findings, and the tables of brokers, topics and partitions. A broker fills it in from
 //! its metadata, zk-server from znodes.
 
+mod tables;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -9,11 +11,11 @@ use proto_runtime::process::disk_space::Shortage;
 
 use super::commands::{on_host, ping_command};
 use super::ensemble::Server;
-use super::model::{Cell, Page, Table};
-use super::query::{Query, Subject};
+use super::{Cell, Page, Query, Subject, Table};
 use crate::findings::rules::{Health, is_disk_low};
 use crate::findings::{Finding, Level, Rule};
 use crate::history::Question;
+use tables::{is_internal, partition_table};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum BrokerState {
@@ -34,6 +36,8 @@ pub struct Broker {
     /// beginning of the state, in milliseconds since 1970
     pub since_ms: Option<i64>,
     pub log_dirs: Vec<LogDir>,
+    /// the reason why the handshake or the login with a silent broker has failed
+    pub refusal: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -180,13 +184,16 @@ impl Cluster {
             let partitions = topic.partitions.iter();
             all.extend(partitions.map(|one| (name.as_str(), one, topic.health(one))));
         }
-        all.sort_by_key(|(topic, _, health)| (Reverse(*health), topic.starts_with("__")));
+        all.sort_by_key(|(topic, _, health)| (Reverse(*health), is_internal(topic)));
         all
     }
 
     fn state_cell(&self, id: i32, broker: &Broker) -> Cell {
         match broker.state {
             BrokerState::Down => Cell::State(Level::Error, "down"),
+            BrokerState::Silent if broker.refusal.is_some() => {
+                Cell::State(Level::Warning, "refused")
+            }
             BrokerState::Silent => Cell::State(Level::Warning, "no answer"),
             BrokerState::Up if self.controller == Some(id) => Cell::State(Level::Ok, "controller"),
             BrokerState::Up => Cell::State(Level::Neutral, "up"),
@@ -269,37 +276,6 @@ impl Cluster {
         let mut rated = self.partitions_by_health();
         rated.retain(|(.., health)| *health != Health::InSync);
         partition_table(query, ("trouble", "Partitions with problems"), &rated, None)
-    }
-
-    /// All topics: those with problems first, internal ones last.
-    pub fn topic_table(&self, query: &Query) -> Table {
-        let topics = self.topics.iter();
-        let mut topics: Vec<_> = topics
-            .map(|(name, topic)| (name, topic, topic.worst_health()))
-            .collect();
-        topics.sort_by_key(|(name, _, health)| (Reverse(*health), name.starts_with("__")));
-        let columns = &[
-            "Topic",
-            "State",
-            "Partitions",
-            "Replicas",
-            "Size",
-            "With replicas",
-        ];
-        let row = |at: usize| {
-            let (name, topic, health) = topics[at];
-            let replicas = topic.partitions.iter().map(|one| one.replicas.len()).min();
-            let (once, all) = topic.sizes();
-            vec![
-                Cell::topic(name),
-                health.cell(),
-                Cell::count(topic.partitions.len()),
-                replicas.map_or(Cell::Unknown, Cell::count),
-                Cell::bytes(once),
-                Cell::bytes(all),
-            ]
-        };
-        Table::new(query, ("topics", "Topics"), columns, topics.len(), &row)
     }
 
     pub fn broker_page(&self, query: &Query, id: &str, servers: &[Server]) -> Page {
@@ -457,6 +433,11 @@ fn broker_findings(
     };
     match broker.state {
         BrokerState::Up => {}
+        BrokerState::Silent if broker.refusal.is_some() => {
+            let sentence = format!("Broker {name} runs, but the handshake or the login fails.");
+            let command = "kafka-doctor.sh".to_owned();
+            add(Level::Warning, Rule::BrokerSilent, sentence, command);
+        }
         BrokerState::Silent => {
             let sentence = format!("Broker {name} is registered, but does not answer.");
             add(
@@ -520,6 +501,8 @@ fn broker_findings(
     }
     if broker.state == BrokerState::Down {
         findings[0].since_ms = broker.since_ms;
+    } else if broker.state == BrokerState::Silent {
+        findings[0].why.clone_from(&broker.refusal);
     }
     findings
 }
@@ -563,38 +546,6 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
         findings.push(finding);
     }
     findings
-}
-
-/// Partitions of several topics, with the size of their replica on `broker` if one is given.
-fn partition_table(
-    query: &Query,
-    name: (&'static str, &'static str),
-    rated: &[Rated<'_>],
-    broker: Option<i32>,
-) -> Table {
-    let columns = &[
-        "Topic",
-        "Partition",
-        "State",
-        "Leader",
-        "Replicas",
-        "Changed",
-        "Size",
-    ];
-    let row = |at: usize| {
-        let (topic, partition, health) = rated[at];
-        let size = partition.sizes.iter().find(|(id, _)| Some(*id) == broker);
-        vec![
-            Cell::topic(topic),
-            Cell::Number(partition.index.into()),
-            health.cell(),
-            Cell::broker(partition.leader),
-            partition.replicas_cell(),
-            Cell::time(partition.changed_ms),
-            Cell::bytes(size.map(|(_, bytes)| *bytes)),
-        ]
-    };
-    Table::new(query, name, columns, rated.len(), &row)
 }
 
 #[cfg(test)]

@@ -1,30 +1,42 @@
 //! The status page of both services. A service fills in a [`Page`] for a [`Query`]; [`Site`] checks access and sends it
-//! as HTML or JSON. Nothing runs between requests.
+//! as HTML or JSON. Between requests a server only records its [`curves`].
 //!
 //! | file | content |
 //! | --- | --- |
 //! | `site` | paths, access, headers |
 //! | `query` | the subject of a page and its links |
-//! | `model` | facts and tables |
+//! | `model`, `table` | facts, and tables with search and order |
 //! | `html`, `json` | the two forms of a page |
 //! | `commands` | the commands of findings |
 //! | `shared` | one computation for all viewers |
+//! | `neighbour` | the page of the other service on this machine |
+//! | [`curves`], [`chart`] | the values of the last hour, and their drawing |
 //! | [`ensemble`] | ZooKeeper's servers |
 //! | [`events`] | the history |
+//! | [`inquiry`] | questions to other brokers |
 //! | [`kafka`] | brokers, topics and partitions |
+//! | [`records`] | the records of a topic |
 
+pub mod chart;
 mod commands;
+pub mod curves;
 pub mod ensemble;
 pub mod events;
 mod html;
+pub mod inquiry;
 mod json;
 pub mod kafka;
 mod model;
+mod neighbour;
 mod query;
+pub mod records;
 mod shared;
 mod site;
+mod table;
 
-pub use model::{Cell, Page, Table};
-pub use query::{Query, Subject};
+pub use model::{Branch, Cell, Page};
+pub use neighbour::Address;
+pub use query::{Query, Subject, Viewer};
 pub use shared::Shared;
 pub use site::{Audience, Route, Site};
+pub use table::Table;

@@ -1,12 +1,11 @@
-//! The content of one page: findings, facts and tables. HTML and JSON are both made from it.
+//! The content of one page: findings, facts, curves, records and tables. HTML and JSON are both made from it.
 
-use super::query::{Query, Subject};
+use super::chart::Chart;
+use super::query::Subject;
+use super::records::Listing;
+use super::table::Table;
 use crate::findings::{Finding, Level};
-
-/// Rows of a table on one page.
-const PAGE_ROWS: usize = 100;
-/// Rows of a table on the overview.
-const OVERVIEW_ROWS: usize = 10;
+use crate::history::Entry;
 
 /// One value of a table or a fact.
 #[derive(Debug, Clone)]
@@ -64,60 +63,17 @@ impl Cell {
     }
 }
 
-/// The rows of a list that one page shows.
-#[derive(Debug, Clone)]
-pub struct Table {
-    pub(super) id: &'static str,
-    pub(super) title: &'static str,
-    pub(super) columns: &'static [&'static str],
-    pub(super) rows: Vec<Vec<Cell>>,
-    /// rows of the list before the first one here
-    pub(super) skipped: usize,
-    /// rows of the list
-    pub(super) total: usize,
-    /// text and target of the links to further rows
-    pub(super) links: Vec<(&'static str, String)>,
-}
-
-impl Table {
-    /// Calls `row` for the rows that `query` selects from a list of `total`.
-    pub fn new(
-        query: &Query,
-        (id, title): (&'static str, &'static str),
-        columns: &'static [&'static str],
-        total: usize,
-        row: &dyn Fn(usize) -> Vec<Cell>,
-    ) -> Self {
-        let is_selected = query.table.as_deref() == Some(id);
-        let is_preview = query.subject == Subject::Overview && !is_selected;
-        let rows = if is_preview { OVERVIEW_ROWS } else { PAGE_ROWS };
-        let pages = total.div_ceil(rows).max(1);
-        let page = if is_selected {
-            query.page.min(pages)
-        } else {
-            1
-        };
-        let mut links = Vec::new();
-        if page > 1 {
-            links.push(("Previous", query.href_of(id, page - 1)));
-        }
-        if page < pages {
-            links.push(match is_preview {
-                true => ("Show all", query.href_of(id, 1)),
-                false => ("Next", query.href_of(id, page + 1)),
-            });
-        }
-        let skipped = (page - 1) * rows;
-        Self {
-            id,
-            title,
-            columns,
-            rows: (skipped..total.min(skipped + rows)).map(row).collect(),
-            skipped,
-            total,
-            links,
-        }
-    }
+/// One entry of a tree.
+#[derive(Debug, Clone, Default)]
+pub struct Branch {
+    pub name: String,
+    pub href: String,
+    /// `None`: the number is not public
+    pub child_count: Option<usize>,
+    /// the children that are shown
+    pub children: Vec<Branch>,
+    /// the subject of the page
+    pub is_current: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -126,8 +82,9 @@ pub struct Page {
     pub title: String,
     /// text and target of the links to the pages above this one
     pub parents: Vec<(String, String)>,
-    /// the link to the history, where the page does not include it
-    pub history_href: Option<String>,
+    /// text and target of the links to the other pages of the same subject
+    pub tabs: Vec<(&'static str, String)>,
+    pub tree: Option<Branch>,
     /// the verdict if there is no finding
     pub summary: Option<String>,
     pub findings: Vec<Finding>,
@@ -136,7 +93,13 @@ pub struct Page {
     pub facts: Vec<(&'static str, Cell)>,
     /// the content of a znode
     pub data: Option<String>,
+    pub charts: Vec<Chart>,
+    /// the events that the charts mark, and the id of their table
+    pub(super) marks: (Vec<Entry>, &'static str),
+    pub records: Option<Listing>,
     pub tables: Vec<Table>,
+    /// the viewer may not see the subject
+    pub is_forbidden: bool,
     /// the subject does not exist
     pub is_missing: bool,
 }
@@ -162,6 +125,13 @@ impl Page {
     pub fn add(&mut self, table: Table) {
         if table.total > 0 {
             self.tables.push(table);
+        }
+    }
+
+    /// Adds a chart, unless it has no lines.
+    pub fn add_chart(&mut self, chart: Chart) {
+        if !chart.lines.is_empty() {
+            self.charts.push(chart);
         }
     }
 

@@ -31,7 +31,7 @@ impl<T: Send + Sync + 'static> Shared<T> {
     }
 
     /// As [`Self::get`], with one result for each key.
-    pub(super) async fn get_keyed(&self, key: String, compute: impl Future<Output = T>) -> Arc<T> {
+    pub async fn get_keyed(&self, key: String, compute: impl Future<Output = T>) -> Arc<T> {
         let mut last = self.last.lock().await;
         last.retain(|_, (at, _)| at.elapsed() < self.lifetime);
         if let Some(result) = last.get(&key).and_then(|(_, result)| result.upgrade()) {

@@ -2,13 +2,15 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::os::unix::net::UnixDatagram;
 use std::sync::{Mutex, PoisonError};
 
 use hyper::Method;
 use proto::escape;
 
 use super::model::Page;
-use super::query::{Query, Subject};
+use super::neighbour::Address;
+use super::query::{Query, Subject, Viewer};
 use super::{html, json};
 use crate::findings::Rule;
 use crate::history::{Answer, Question};
@@ -25,10 +27,13 @@ const PATHS: [&str; 7] = [
 ];
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+    connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 
 /// After this time without a viewer a finding counts as new: it may have ended and begun again.
 const MAX_UNWATCHED_MS: i64 = 60_000;
+
+/// Time after which the page of the other service is looked for again.
+const NEIGHBOUR_LIFETIME_MS: u64 = 2000;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -57,7 +62,7 @@ pub enum Route {
     /// a refusal or a static file
     Done(Response),
     /// the service fills in a page, for [`Site::respond`]
-    Page(Query),
+    Page(Box<Query>),
     /// the service answers a question, for [`Site::why_response`]
     Why(Question),
 }
@@ -65,8 +70,10 @@ pub enum Route {
 /// The status page of one server.
 #[derive(Debug)]
 pub struct Site {
-    /// `ZooKeeper` or `Kafka`
-    pub(super) service: &'static str,
+    pub(super) address: Address,
+    _announcement: Option<UnixDatagram>,
+    /// the page of the other service, and the time when it was looked for
+    neighbour: Mutex<(i64, Option<Address>)>,
     /// `broker 1`
     pub(super) server: String,
     pub(super) host: String,
@@ -75,7 +82,6 @@ pub struct Site {
     audience: Audience,
     /// the key that sets `audience`
     key: &'static str,
-    port: u16,
     noticed: Mutex<Noticed>,
 }
 
@@ -88,19 +94,20 @@ struct Noticed {
 
 impl Site {
     pub fn new(
-        (service, server): (&'static str, String),
+        (address, server): (Address, String),
         menu: &'static [(&'static str, &'static str)],
         (key, audience): (&'static str, Audience),
-        port: u16,
     ) -> Self {
+        let announcement = (audience != Audience::Off).then(|| address.announce());
         Self {
-            service,
+            address,
+            _announcement: announcement.flatten(),
+            neighbour: Mutex::default(),
             server,
             host: proto_runtime::net::names::host_name(),
             menu,
             audience,
             key,
-            port,
             noticed: Mutex::default(),
         }
     }
@@ -137,19 +144,44 @@ impl Site {
             },
             _ => {
                 let is_json = path == "/status.json";
-                Some(Route::Page(Query::parse(&request.query, is_json)))
+                let mut query = Query::parse(&request.query, is_json);
+                let host = request.host.as_deref().and_then(host_without_port);
+                query.viewer = Viewer { is_local, host };
+                Some(Route::Page(Box::new(query)))
             }
         }
     }
 
+    fn neighbour(&self) -> Option<Address> {
+        let now_ms = proto_runtime::process::clock::now_ms();
+        let mut known = self.neighbour.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.0.abs_diff(now_ms) >= NEIGHBOUR_LIFETIME_MS {
+            *known = (now_ms, self.address.find_neighbour());
+        }
+        known.1.clone()
+    }
+
+    /// Returns the name of the other service on this machine, and the link to its page for the viewer of `query`.
+    pub fn neighbour_link(&self, query: &Query, subject: &Subject) -> Option<(String, String)> {
+        let (other, host) = (self.neighbour()?, query.viewer.host.as_ref()?);
+        let (scheme, port, subject) = (other.scheme(), other.port, subject.href());
+        let href = format!("{scheme}://{host}:{port}/status{subject}");
+        Some((other.service, href))
+    }
+
+    /// The command that forwards the pages of this machine to another one.
+    pub fn tunnel_command(&self) -> String {
+        let ports = [Some(self.address.port), self.neighbour().map(|other| other.port)];
+        let forwards = ports.into_iter().flatten();
+        let forwards: String = forwards.map(|port| format!("-L {port}:localhost:{port} ")).collect();
+        format!("ssh {forwards}{}", escape::name_or(&self.host, "HOST"))
+    }
+
     fn remote_access_message(&self) -> String {
-        let Self {
-            host, key, port, ..
-        } = self;
+        let (tunnel, key, port) = (self.tunnel_command(), self.key, self.address.port);
         format!(
             "The status page opens only on its own machine, under the name localhost. From another machine run\n\n    \
-             ssh -L {port}:localhost:{port} {host}\n\nand open localhost:{port}. With {key}=all it opens for every \
-             client that reaches this port.\n"
+             {tunnel}\n\nand open localhost:{port}. With {key}=all it opens for every client that reaches this port.\n"
         )
     }
 
@@ -169,17 +201,29 @@ impl Site {
             if let Some(id) = &query.table {
                 page.facts.clear();
                 page.tables.retain(|table| table.id == id);
-                if page.tables.is_empty() {
+                if page.tables.is_empty() && query.search.is_none() {
                     page.notes.push("The list is empty.".to_owned());
                 }
             }
         }
-        let status = if page.is_missing { 404 } else { 200 };
+        let is_list = page.records.is_none() && !page.is_missing && !page.is_forbidden;
+        if let Some(text) = query.search.as_ref().filter(|_| is_list) {
+            page.facts.clear();
+            page.data = None;
+            if page.tables.is_empty() {
+                page.notes.push(format!("Nothing here contains '{text}'."));
+            }
+        }
+        let status = match (page.is_forbidden, page.is_missing) {
+            (true, _) => 403,
+            (_, true) => 404,
+            _ => 200,
+        };
         with_security_headers(match query.is_json {
             true => Response::new(
                 status,
                 "application/json",
-                escape::json(&json::render_page(self, &page, now_ms)).into_owned(),
+                escape::json(&json::render_page(self, query, &page, now_ms)).into_owned(),
             ),
             false => {
                 let html = html::render_page(self, query, &page, now_ms);
@@ -202,6 +246,16 @@ impl Site {
             noticed.first_ms.insert(key, first_ms);
         }
     }
+}
+
+/// Returns the name or the address in the header `Host`, unless it has characters that neither can have.
+fn host_without_port(host: &str) -> Option<String> {
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        _ => host,
+    };
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._[]:".contains(&byte);
+    (!name.is_empty() && name.bytes().all(is_legal)).then(|| name.to_ascii_lowercase())
 }
 
 /// Adds the headers that keep other sites and caches away from the content.

@@ -67,8 +67,9 @@ pub async fn serve(port: Port, net: Arc<Net>) {
         acceptor,
         plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
     });
-    let page = Arc::new(StatusPage::new(&net));
-    proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
+    let page = Arc::new(StatusPage::new(&net, https.is_some() && !is_unified));
+    let (sampled, sampler) = (net.clone(), page.clone());
+    let serving = proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
         let (net, page) = (net.clone(), page.clone());
         async move {
             // The list of commands keeps its path, also where `admin.commandURL` is `/`.
@@ -79,8 +80,8 @@ pub async fn serve(port: Port, net: Arc<Net>) {
                 None => answer(request, &net).await,
             }
         }
-    })
-    .await;
+    });
+    tokio::join!(serving, sampler.record_curves(&sampled));
 }
 
 /// Commands that are answered while no server runs.

@@ -104,6 +104,8 @@ pub(super) const KEYS: &[Key] = &[
         "Address that metrics.http.port is bound on. A key of this broker alone.").internal(),
     key("metrics.http.port", Int, None, Between(0, 65535), Low, ReadOnly, Ours, Effective,
         "Port where Prometheus gets metrics, at /metrics, under the names of the JMX exporter. Unset: none. A key of this broker alone.").internal(),
+    key("metrics.http.records", Str, Some("local"), OneOfIgnoreCase(&["local", "all", "off"]), Low, ReadOnly, Ours, Effective,
+        "Clients of the status page that see records: those of this machine, all, or none. None with an authorizer. A key of this broker alone.").internal(),
     key("metrics.http.status", Str, Some("local"), OneOfIgnoreCase(&["local", "all", "off"]), Low, ReadOnly, Ours, Effective,
         "Clients that get the status page at metrics.http.port: those of this machine, all, or none. A key of this broker alone.").internal(),
     key("metrics.num.samples", Int, Some("2"), AtLeast(1), Low, ReadOnly, Both, Tuning,

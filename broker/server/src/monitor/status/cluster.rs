@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use super::{Offsets, is_up};
 use crate::monitor::lag;
-use crate::service::{Broker, Connections};
+use crate::service::{Broker, Connections, Unreachable};
 
 /// Time for a broker, or for ZooKeeper, to answer.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -134,12 +134,13 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
     )
     .await;
     for (id, answer) in answers.join_all().await {
-        let answer = answer.ok().flatten();
+        let answer = answer.unwrap_or(Err(None));
         let dirs = answer.iter().flatten();
         let dirs: Vec<LogDir> = dirs.map(|dir| add_log_dir(&mut cluster, id, dir)).collect();
         let broker = cluster.brokers.entry(id).or_default();
         broker.log_dirs = dirs;
-        if answer.is_none() {
+        if let Err(refusal) = answer {
+            broker.refusal = refusal;
             (broker.state, broker.since_ms) = (BrokerState::Silent, None);
         }
     }
@@ -183,17 +184,21 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
     cluster
 }
 
-/// Returns `None` if the broker does not answer, and no directories if it is too old for the request.
-async fn log_dirs(asker: &Asker, id: i32) -> Option<Vec<DescribeLogDirsResult>> {
-    let connection = asker.connect(id).await?;
+/// Returns no directories if the broker is too old for the request. The error has the reason of a failed handshake or login.
+async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, Option<String>> {
+    let connection = asker.connections.get_or_connect(&asker.broker, id).await;
+    let connection = connection.map_err(|error| match error {
+        Unreachable::Call(error) if error.is_final() => Some(format!("{error}.")),
+        _ => None,
+    })?;
     if connection.version_of::<DescribeLogDirsRequest>().is_err() {
-        return Some(Vec::new());
+        return Ok(Vec::new());
     }
     let request = DescribeLogDirsRequest {
         topics: None,
         ..DescribeLogDirsRequest::default()
     };
-    Some(connection.call(&request).await.ok()?.results)
+    Ok(connection.call(&request).await.map_err(|_| None)?.results)
 }
 
 /// Adds the sizes of a directory's logs to their partitions.

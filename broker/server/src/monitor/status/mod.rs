@@ -1,9 +1,13 @@
 //! The status page of a broker: brokers, partitions, groups and topics of the whole cluster, and ZooKeeper's servers. Other
 //! brokers are asked with the requests that Kafka's tools use, so they may be Apache's.
 
+mod charts;
 mod cluster;
 mod groups;
+mod peers;
 mod reasons;
+mod records;
+mod settings;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,10 +22,13 @@ use proto_status::http::{Request, Response};
 use proto_status::page::ensemble::{self, Server, State};
 use proto_status::page::events::{self, Answers};
 use proto_status::page::kafka::{BrokerState, Cluster};
-use proto_status::page::{Audience, Cell, Page, Query, Route, Shared, Site, Subject};
+use proto_status::page::{Address, Cell, Page, Query, Route, Shared, Site, Subject};
 
-use crate::service::{Broker, Connections, why};
+use crate::service::{Broker, Connections, inquiry, why};
+use charts::Charts;
 use cluster::{Asker, Memberships};
+use reasons::Reasons;
+use records::Records;
 
 const MENU: &[(&str, &str)] = &[
     ("Overview", "?"),
@@ -48,15 +55,23 @@ pub(super) struct StatusPage {
     groups: Shared<groups::Groups>,
     zookeeper: Shared<Vec<Server>>,
     answers: Answers,
+    charts: Charts,
+    records: Records,
 }
 
 impl StatusPage {
     pub(super) fn new(broker: &Arc<Broker>, port: u16) -> Self {
-        let audience =
-            Audience::parse(&broker.config().metrics_http_status).unwrap_or(Audience::Off);
-        let name = ("Kafka", format!("broker {}", broker.id));
+        let connect = ConnectString::parse(&broker.config().zookeeper_connect);
+        let servers = connect.map(|connect| connect.servers).unwrap_or_default();
+        let address = Address {
+            service: "Kafka".to_owned(),
+            port,
+            is_https: false,
+            client_ports: servers.iter().map(|server| server.port).collect(),
+        };
+        let access = ("metrics.http.status", inquiry::audience(broker));
         Self {
-            site: Site::new(name, MENU, ("metrics.http.status", audience), port),
+            site: Site::new((address, format!("broker {}", broker.id)), MENU, access),
             asker: Asker {
                 broker: broker.clone(),
                 connections: Arc::new(Connections::new("status")),
@@ -66,6 +81,8 @@ impl StatusPage {
             groups: Shared::new(LIFETIME),
             zookeeper: Shared::new(LIFETIME),
             answers: Answers::default(),
+            charts: Charts::default(),
+            records: Records::default(),
         }
     }
 
@@ -87,7 +104,12 @@ impl StatusPage {
             }
             Route::Page(query) => {
                 let mut page = self.page(&query).await;
-                self.add_history(&query, &mut page).await;
+                let cluster = self.cached_cluster().await;
+                if query.shows_curves() && !page.is_missing {
+                    let sources = (&self.asker, &*cluster);
+                    self.charts.add_to(&mut page, &query.subject, sources).await;
+                }
+                self.add_history(&query, &cluster, &mut page).await;
                 self.site.respond(&query, page)
             }
         }
@@ -100,7 +122,9 @@ impl StatusPage {
                 let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
                 cluster.broker_page(query, id, &servers)
             }
-            Subject::Topic(name) => self.topic_page(query, name).await,
+            Subject::Topic(name) | Subject::Records(name) | Subject::Settings(name) => {
+                self.topic_tab(query, name).await
+            }
             Subject::Group(name) => {
                 groups::group_page(query, &self.asker, &*self.cached_cluster().await, name).await
             }
@@ -111,16 +135,45 @@ impl StatusPage {
         }
     }
 
-    async fn add_history(&self, query: &Query, page: &mut Page) {
-        let broker = &self.asker.broker;
-        reasons::add_causes(&mut page.findings, broker, &self.answers).await;
+    async fn topic_tab(&self, query: &Query, name: &str) -> Page {
+        let cluster = self.cached_cluster().await;
+        let mut page = match (&query.subject, cluster.topics.get(name)) {
+            (Subject::Records(_), Some(topic)) => {
+                let sources = (&self.asker, &*cluster);
+                self.records.page((&self.site, query), sources, (name, topic)).await
+            }
+            (Subject::Settings(_), Some(_)) => {
+                settings::settings_page(query, &self.asker.broker, name).await
+            }
+            _ => self.topic_page(query, name).await,
+        };
+        if !page.is_missing {
+            page.tabs = vec![
+                ("State", Subject::Topic(name.to_owned()).href()),
+                ("Records", Subject::Records(name.to_owned()).href()),
+                ("Settings", Subject::Settings(name.to_owned()).href()),
+            ];
+        }
+        page
+    }
+
+    async fn add_history(&self, query: &Query, cluster: &Cluster, page: &mut Page) {
+        let reasons = Reasons {
+            asker: &self.asker,
+            cluster,
+            answers: &self.answers,
+        };
+        reasons.add_causes(&mut page.findings).await;
         let question = match &query.subject {
             Subject::Topic(name) => Question::Topic(name.clone(), None),
             Subject::Group(name) => Question::Group(name.clone()),
-            Subject::Overview => return events::add_recent(query, page, &events::recent()),
+            Subject::Overview | Subject::Broker(_) => {
+                let recent = reasons.answer(&Question::Recent).await;
+                return events::add_recent(query, page, &recent.events);
+            }
             _ => return,
         };
-        let mut answer = Answer::clone(&*reasons::answer(broker, &self.answers, &question).await);
+        let mut answer = Answer::clone(&*reasons.answer(&question).await);
         // The tables have the leaders and replicas already.
         answer
             .notes

@@ -1,41 +1,99 @@
-//! The reasons on the status page, from this broker's history.
+//! The reasons on the status page: from this broker's history, and from the brokers that its events refer to.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use proto_runtime::process::clock::now_ms;
 use proto_status::findings::{Finding, Rule};
 use proto_status::history::{Answer, Entry, Kind, Question};
 use proto_status::page::events::{self, Answers};
+use proto_status::page::inquiry::Inquiry;
+use proto_status::page::kafka::Cluster;
 
-use crate::service::{Broker, why};
+use super::cluster::Asker;
+use super::{is_up, peers};
+use crate::service::why;
 
-pub(super) async fn answer(broker: &Broker, answers: &Answers, question: &Question) -> Arc<Answer> {
-    answers
-        .get(question, events::newest_ms(), why::answer(broker, question))
-        .await
+pub(super) struct Reasons<'a> {
+    pub(super) asker: &'a Asker,
+    pub(super) cluster: &'a Cluster,
+    pub(super) answers: &'a Answers,
 }
 
-/// Adds to each finding the event that caused it.
-pub(super) async fn add_causes(findings: &mut [Finding], broker: &Broker, answers: &Answers) {
-    for finding in findings {
-        let since_ms = finding.since_ms;
-        let reason = |events: &[Entry], is_cause: &dyn Fn(&Entry) -> bool| {
-            let newest = events.iter().rfind(|entry| is_cause(entry));
-            let current = newest.filter(|entry| events::is_near(entry, since_ms));
-            current.map(|entry| entry.sentence.clone())
-        };
-        if let Some(question) = &finding.question {
-            let kind = if finding.rule == Rule::Leaderless {
-                Kind::Leader
-            } else {
-                Kind::Isr
+impl Reasons<'_> {
+    pub(super) async fn answer(&self, question: &Question) -> Arc<Answer> {
+        let search = async {
+            let mut answer = match question {
+                Question::Recent => Answer::new(events::recent()),
+                _ => why::answer(&self.asker.broker, question).await,
             };
-            let answer = answer(broker, answers, question).await;
-            finding.why = reason(&answer.events, &|entry| entry.kind == kind);
-        } else if finding.rule == Rule::BrokerDown {
-            let name = format!("broker {} ", finding.about);
-            finding.why = reason(&events::recent(), &|entry| {
-                entry.kind == Kind::Broker && entry.sentence.contains(&name)
-            });
+            self.add_answers_of_others(question, &mut answer).await;
+            answer
+        };
+        self.answers.get(question, events::newest_ms(), search).await
+    }
+
+    /// The other brokers that have recorded reasons. Any broker may have coordinated a group.
+    fn brokers_to_ask(&self, question: &Question, answer: &Answer) -> Vec<i32> {
+        let referred = |entry: &Entry| entry.ask.as_ref()?.strip_prefix("broker ")?.parse().ok();
+        let mut ids: BTreeSet<i32> = answer.events.iter().filter_map(referred).collect();
+        match question {
+            Question::Group(_) => ids.extend(self.cluster.brokers.keys()),
+            Question::Topic(name, _) => {
+                let topic = self.cluster.topics.get(name).into_iter();
+                let partitions = topic.flat_map(|topic| &topic.partitions);
+                ids.extend(partitions.map(|one| one.leader).chain(self.cluster.controller));
+            }
+            _ => {}
+        }
+        ids.retain(|id| *id != self.asker.broker.id && is_up(self.cluster, *id));
+        ids.into_iter().collect()
+    }
+
+    async fn add_answers_of_others(&self, question: &Question, answer: &mut Answer) {
+        let pairs = question.to_pairs().into_iter();
+        let inquiry = Inquiry::Why(pairs.map(|(name, value)| (name.to_owned(), value)).collect());
+        let asked_ms = now_ms();
+        let ids = self.brokers_to_ask(question, answer);
+        let replies = peers::inquire(self.asker, ids, &inquiry).await;
+        let has_replica = answer.notes.iter().any(|note| note.starts_with("On broker "));
+        let mut fetched = Vec::new();
+        for mut reply in replies.into_iter().filter_map(|(_, reply)| reply) {
+            events::correct_clock(&mut reply.answer.events, reply.now_ms.saturating_sub(asked_ms));
+            fetched.append(&mut reply.answer.events);
+            // Only a replica knows why it keeps its segments.
+            for note in &reply.answer.notes {
+                if !has_replica && note.starts_with("On broker ") {
+                    answer.add_note(note);
+                }
+            }
+        }
+        events::resolve_referrals(&mut answer.events, fetched, *question != Question::Recent);
+    }
+
+    /// Adds to each finding the event that caused it.
+    pub(super) async fn add_causes(&self, findings: &mut [Finding]) {
+        for finding in findings {
+            let since_ms = finding.since_ms;
+            let reason = |events: &[Entry], is_cause: &dyn Fn(&Entry) -> bool| {
+                let newest = events.iter().rfind(|entry| is_cause(entry));
+                let current = newest.filter(|entry| events::is_near(entry, since_ms));
+                current.map(|entry| entry.sentence.clone())
+            };
+            if let Some(question) = &finding.question {
+                let kind = if finding.rule == Rule::Leaderless {
+                    Kind::Leader
+                } else {
+                    Kind::Isr
+                };
+                let answer = self.answer(question).await;
+                finding.why = reason(&answer.events, &|entry| entry.kind == kind);
+            } else if finding.rule == Rule::BrokerDown {
+                let name = format!("broker {} ", finding.about);
+                finding.why = reason(&events::recent(), &|entry| {
+                    entry.kind == Kind::Broker && entry.sentence.contains(&name)
+                });
+            }
         }
     }
 }

@@ -25,6 +25,7 @@ const OWN: &[&str] = &[
     "zookeeper.connect",
     "metrics.http.host",
     "metrics.http.port",
+    "metrics.http.records",
     "metrics.http.status",
     "broker.id.former",
     "failover.lease.ms",

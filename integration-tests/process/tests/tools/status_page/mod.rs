@@ -3,6 +3,8 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod browser;
+mod cluster;
+mod refusals;
 
 use std::net::SocketAddr;
 
@@ -165,13 +167,24 @@ fn page_of_zk_server_guards_access_and_znodes() {
         "znode=/private",
         "znode=/config/users/bob",
         "largest",
+        "znode=/&search=name",
+        "znode=/private&search=name",
+        "znode=/config&search=bob",
     ] {
         for path in ["/", "/status.json"] {
             let page = html(addr, &format!("{path}?{query}")).replace("role=\"alert\" hidden", "");
+            let page = page.replace("type=\"hidden\"", "");
             assert!(path != "/" || !page.contains("<img"), "{page}");
             assert!(!page.contains("hidden"), "{page}");
         }
     }
+    // A client may read an open znode whose path it knows, but not list its siblings.
+    create(&mut client, "/private/known", b"", &open);
+    let page = html(addr, "/?znode=/private/known");
+    assert!(page.contains(">known</a>") && !page.contains("hidden-name"));
+    let found = status(addr, "znode=/&search=MANY/20&table=matches&sort=-path");
+    assert_eq!(column(&found, "matches", "path")[..2], ["/many/204", "/many/203"]);
+    assert_eq!(found["tables"]["matches"]["total"], 5);
     let shared = status(addr, "znode=/shared/");
     assert_eq!(column(&shared, "acl", "id"), ["anyone", "bob"]);
     assert!(shared["data"].as_str().unwrap().starts_with("ff ff "));

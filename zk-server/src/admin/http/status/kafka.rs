@@ -113,7 +113,7 @@ fn read_broker(tree: &PublicTree, id: NodeId) -> Broker {
         address: of_endpoint().or_else(of_version_1),
         rack: value["rack"].as_str().map(str::to_owned),
         since_ms: changed_ms,
-        log_dirs: Vec::new(),
+        ..Broker::default()
     }
 }
 

@@ -1,5 +1,7 @@
 //! The status page of zk-server: the ensemble, the znodes that `world` may read, and a Kafka cluster among them.
 
+mod branches;
+mod charts;
 mod kafka;
 mod reasons;
 mod servers;
@@ -11,8 +13,9 @@ use std::time::Duration;
 
 use proto_status::findings::{Level, Rule, rules};
 use proto_status::http::{Request, Response};
+use proto_status::page::curves::Curves;
 use proto_status::page::events::{self, Answers};
-use proto_status::page::{Cell, Page, Query, Route, Shared, Site, Subject, ensemble};
+use proto_status::page::{Address, Audience, Cell, Page, Query, Route, Shared, Site, Subject, ensemble};
 
 use crate::net::Net;
 use kafka::{Addresses, Kafka};
@@ -39,29 +42,40 @@ pub(super) struct StatusPage {
     kafka: Shared<Option<Kafka>>,
     largest: Shared<Option<znodes::Largest>>,
     answers: Answers,
+    curves: Curves,
     broker_addresses: Mutex<Addresses>,
 }
 
 impl StatusPage {
-    pub(super) fn new(net: &Net) -> Self {
+    pub(super) fn new(net: &Net, is_https: bool) -> Self {
         let config = &net.config;
         let name = match config.server_id.filter(|_| config.members.distributed) {
             Some(id) => format!("server {id}"),
             None => "server".to_owned(),
         };
         let access = ("admin.status", config.admin.status);
+        let client_ports = [net.bound.get(), net.secure_bound.get()];
+        let address = Address {
+            service: "ZooKeeper".to_owned(),
+            port: net.admin_port.unwrap_or(0),
+            is_https,
+            client_ports: client_ports.into_iter().flatten().collect(),
+        };
         Self {
-            site: Site::new(
-                ("ZooKeeper", name),
-                MENU,
-                access,
-                net.admin_port.unwrap_or(0),
-            ),
+            site: Site::new((address, name), MENU, access),
             servers: Shared::new(CLUSTER_LIFETIME),
             kafka: Shared::new(CLUSTER_LIFETIME),
             largest: Shared::new(LARGEST_LIFETIME),
             answers: Answers::default(),
+            curves: Curves::default(),
             broker_addresses: Mutex::default(),
+        }
+    }
+
+    /// Never returns, unless the page is off.
+    pub(super) async fn record_curves(&self, net: &Net) {
+        if net.config.admin.status != Audience::Off {
+            charts::record(&self.curves, net).await;
         }
     }
 
@@ -107,9 +121,24 @@ impl StatusPage {
                 None => Page::missing(format!("Broker {id}"), NO_KAFKA),
             },
             Subject::Topic(name) => match &*self.cached_kafka(net).await {
-                Some(kafka) => kafka.cluster.topic_page(query, name, &|_| [None; 3]),
+                Some(kafka) => {
+                    let mut page = kafka.cluster.topic_page(query, name, &|_| [None; 3]);
+                    let tabs = [
+                        ("Records", Subject::Records(name.clone())),
+                        ("Settings", Subject::Settings(name.clone())),
+                    ];
+                    for (text, subject) in tabs.into_iter().filter(|_| !page.is_missing) {
+                        let link = self.site.neighbour_link(query, &subject);
+                        page.tabs.extend(link.map(|(_, href)| (text, href)));
+                    }
+                    page
+                }
                 None => Page::missing(format!("Topic {name}"), NO_KAFKA),
             },
+            Subject::Records(name) | Subject::Settings(name) => Page::missing(
+                format!("Topic {name}"),
+                "Records and settings are on the status page of a broker.",
+            ),
             Subject::Group(name) => Page::missing(
                 format!("Group {name}"),
                 "Groups are on the status page of a broker.",
@@ -156,6 +185,9 @@ impl StatusPage {
         }
         page.add(ensemble::server_table(query, &servers.all));
         add_own_state(net, &mut page);
+        if query.shows_curves() {
+            charts::add_charts(&self.curves, net, &mut page);
+        }
         if let Some(kafka) = &*kafka {
             let Kafka {
                 chroot, cluster, ..

@@ -1,8 +1,9 @@
 //! The servers of the ensemble: their answers to `srvr`, corrected by what this server knows from its own connections. A
-//! client port that is closed to this server is therefore not a finding.
+//! client port that is closed to this server is therefore not a finding. A server whose election port answers is not down.
 
 use proto::quorum::PeerState;
 use proto_runtime::format::text::format_count;
+use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
 use proto_status::findings::{Finding, Rule};
 use proto_status::page::ensemble::{self, Server, State};
@@ -12,6 +13,7 @@ use crate::config::QuorumServer;
 use crate::election::links::Contact;
 use crate::ids::ServerId;
 use crate::net::Net;
+use crate::net::election::Probed;
 use crate::peer::PeerStatus;
 use crate::quorum::View;
 use crate::zab::leader::LearnerStatus;
@@ -52,6 +54,7 @@ impl Servers {
         all.sort_by_key(|server| server.id);
         ensemble::query_servers(&mut all).await;
         fill_from_own_view(net, &mut all);
+        probe_missing(net, &mut all).await;
         Self {
             all,
             view: Some(view),
@@ -78,11 +81,12 @@ impl Servers {
             return Vec::new();
         };
         let is_down = |server: &&Server| server.state == State::Down;
+        let is_refused = |server: &&Server| server.refusal.is_some();
         let is_voter = |server: &Server| server.id.is_some_and(|id| view.is_voter(ServerId(id)));
         let running = self
             .all
             .iter()
-            .filter(|server| is_voter(server) && !is_down(server));
+            .filter(|server| is_voter(server) && !is_down(server) && !is_refused(server));
         let running: Vec<_> = running
             .filter_map(|server| server.id.map(ServerId))
             .collect();
@@ -90,8 +94,13 @@ impl Servers {
         let has_leader = self.leader().is_some();
         if !has_leader {
             let down: Vec<String> = self.all.iter().filter(is_down).map(Server::name).collect();
+            let refused: Vec<String> = self.all.iter().filter(is_refused).map(Server::name).collect();
             let cause = match down.as_slice() {
                 _ if view.is_quorum(&running) => "an election is under way".to_owned(),
+                _ if !refused.is_empty() => format!(
+                    "the handshake or the login with server {} fails",
+                    refused.join(" and server ")
+                ),
                 [] => "too few servers answer".to_owned(),
                 [one] => format!("server {one} is down"),
                 several => format!("servers {} are down", several.join(" and ")),
@@ -105,7 +114,7 @@ impl Servers {
         for server in self
             .all
             .iter()
-            .filter(|server| has_leader || is_down(server))
+            .filter(|server| has_leader || is_down(server) || is_refused(server))
         {
             let effect = match is_at_limit && is_voter(server) {
                 true => ": one more loss stops all writes",
@@ -193,6 +202,49 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
         server.since_ms = contact.and_then(|one| Some(wall_ms(one.failing.as_ref()?.0)));
         server.heard_ms = contact.and_then(|one| one.last_message_at).map(wall_ms);
     }
+}
+
+/// Corrects the servers that seem down although they run, and finds the reason why a running one has no connection.
+async fn probe_missing(net: &Net, all: &mut [Server]) {
+    let Some(ensemble) = net.core.ensemble() else {
+        return;
+    };
+    let contacts = ensemble.election.contacts();
+    let has_leader = all.iter().any(|server| server.state == State::Leader);
+    let is_led_here = all.iter().any(|one| one.state == State::Leader && one.id == net.config.server_id);
+    let mut probes = Vec::new();
+    for server in all.iter_mut() {
+        let contact = contacts.iter().find(|one| Some(one.server.0) == server.id);
+        let is_missing = |contact: &&Contact| match server.state {
+            State::Down => true,
+            State::NotServing | State::ReadOnly | State::Running => !contact.connected,
+            _ => false,
+        };
+        let Some(contact) = contact.filter(is_missing) else {
+            continue;
+        };
+        let election = &ensemble.election;
+        probes.push(async move {
+            server.refusal = match election.probe(&contact.addresses).await {
+                Probed::Absent => return,
+                // The system accepts connections for a paused process.
+                Probed::Listening if server.is_silent => return,
+                Probed::Refused(reason) => Some(format!("{reason}.")),
+                // A server without a leader dials the others all the time, with its login.
+                Probed::Listening => {
+                    let failing = contact.failing.as_ref().filter(|_| !has_leader);
+                    let login = failing.filter(|(_, why)| why.contains("login by SASL"));
+                    login.map(|(_, why)| format!("{why}."))
+                }
+            };
+            server.is_silent = false;
+            if server.state == State::Down {
+                let is_outside = is_led_here || server.refusal.is_some();
+                server.state = if is_outside { State::NotServing } else { State::Running };
+            }
+        });
+    }
+    join_bounded(probes).await;
 }
 
 /// The connections of this server to the others.

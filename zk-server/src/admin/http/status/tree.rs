@@ -56,10 +56,16 @@ impl PublicTree {
     /// Returns the names and ids of the children, or none if `world` may not read the parent.
     pub(super) fn children(&self, parent: NodeId) -> impl Iterator<Item = (&str, NodeId)> {
         let children = self.node(parent).map(|_| self.arena.children(parent));
-        children.into_iter().flatten().map(|id| {
-            let name = std::str::from_utf8(self.arena.get(id).name());
-            (name.unwrap_or("\u{fffd}"), id)
-        })
+        children.into_iter().flatten().map(|id| (self.name_of(id), id))
+    }
+
+    /// The name of a znode that the viewer has named, or whose parent is public.
+    pub(super) fn name_of(&self, id: NodeId) -> &str {
+        std::str::from_utf8(self.arena.get(id).name()).unwrap_or("\u{fffd}")
+    }
+
+    pub(super) fn parent(&self, id: NodeId) -> Option<NodeId> {
+        self.arena.parent(id)
     }
 
     /// Finds the znode at `path` below `top`, through the lists of children.

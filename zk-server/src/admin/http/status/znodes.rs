@@ -9,6 +9,7 @@ use proto::zk::stat::Stat;
 use proto_runtime::format::text::format_size;
 use proto_status::page::{Cell, Page, Query, Subject, Table};
 
+use super::branches;
 use super::tree::{PublicTree, needs_login};
 use crate::auth::acl::format_permissions;
 use crate::net::Net;
@@ -72,7 +73,11 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
         Some((_, None)) => Page::missing(path.to_owned(), "This znode does not exist."),
         Some((tree, Some(found))) => {
             let (query, path) = (query.clone(), path.to_owned());
-            let work = move || describe(&query, &tree, &path, &found);
+            let work = move || {
+                let mut page = describe(&query, &tree, &path, &found);
+                page.tree = Some(branches::tree_around(&tree, found.id));
+                page
+            };
             tokio::task::spawn_blocking(work).await.unwrap_or_default()
         }
     };
@@ -116,7 +121,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         page.facts.push(("Session", Cell::Link(session, href)));
     }
     let history = format!("{}&table=history", Subject::Znode(path.to_owned()).href());
-    page.history_href = Some(history);
+    page.tabs.push(("History", history));
     match node.data().unwrap_or_default() {
         [] => {}
         _ if SECRET_PATHS.iter().any(|part| path.contains(part)) => {
@@ -126,18 +131,15 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         }
         data => page.data = Some(preview_data(data)),
     }
+    if let Some(text) = &query.search {
+        branches::add_matches(query, &mut page, tree, (found.id, text));
+        return page;
+    }
     let mut children: Vec<_> = tree.children(found.id).collect();
     children.sort_unstable();
     let row = |at: usize| {
         let (name, id) = children[at];
-        let node = tree.node(id);
-        vec![
-            link_cell(name, &tree.path_of(id)),
-            node.map_or(Cell::text("protected"), |_| Cell::Unknown),
-            Cell::bytes(node.map(|node| node.data_len() as u64)),
-            Cell::number(node.map(|node| node.children().into())),
-            node.map_or(Cell::Unknown, |node| time_cell(node.stat().mtime)),
-        ]
+        znode_row(tree, name, id)
     };
     let columns = &["Name", "Access", "Size", "Children", "Changed"];
     page.add(Table::new(
@@ -169,6 +171,18 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         &row,
     ));
     page
+}
+
+/// The name, the access, the size, the children and the time of change. A protected znode has only the first two.
+pub(super) fn znode_row(tree: &PublicTree, name: &str, id: NodeId) -> Vec<Cell> {
+    let node = tree.node(id);
+    vec![
+        link_cell(name, &tree.path_of(id)),
+        node.map_or(Cell::text("protected"), |_| Cell::Unknown),
+        Cell::bytes(node.map(|node| node.data_len() as u64)),
+        Cell::number(node.map(|node| node.children().into())),
+        node.map_or(Cell::Unknown, |node| time_cell(node.stat().mtime)),
+    ]
 }
 
 /// The znodes that a server creates itself have the time 0.

@@ -1,0 +1,106 @@
+//! The charts of the cluster, a broker, a topic and a group, from the curves that each broker has recorded.
+
+use std::time::Duration;
+
+use proto_runtime::format::text::format_first_names;
+use proto_status::page::chart::{Chart, MAX_LINES, Unit};
+use proto_status::page::curves::{self, Curve, Measure};
+use proto_status::page::inquiry::Inquiry;
+use proto_status::page::kafka::Cluster;
+use proto_status::page::{Page, Shared, Subject};
+
+use super::cluster::Asker;
+use super::{is_up, peers};
+
+/// Viewers share the curves for this time.
+const LIFETIME: Duration = Duration::from_secs(3);
+
+/// The curves of each broker that was asked; `None` for one without a reply.
+type ByBroker = Vec<(i32, Option<Vec<Curve>>)>;
+
+pub(super) struct Charts(Shared<ByBroker>);
+
+impl Default for Charts {
+    fn default() -> Self {
+        Self(Shared::new(LIFETIME))
+    }
+}
+
+impl Charts {
+    pub(super) async fn add_to(
+        &self,
+        page: &mut Page,
+        subject: &Subject,
+        (asker, cluster): (&Asker, &Cluster),
+    ) {
+        let mut ids: Vec<i32> = cluster.brokers.keys().copied().collect();
+        let inquiry = match subject {
+            Subject::Overview => Inquiry::BrokerCurves,
+            Subject::Broker(wanted) => {
+                ids.retain(|id| wanted.parse() == Ok(*id));
+                Inquiry::BrokerCurves
+            }
+            Subject::Topic(name) => Inquiry::TopicCurves(name.clone()),
+            Subject::Group(name) => Inquiry::GroupCurves(name.clone()),
+            _ => return,
+        };
+        let (up, absent): (Vec<i32>, Vec<i32>) = ids.iter().partition(|id| is_up(cluster, **id));
+        let fetch = async {
+            let replies = peers::inquire(asker, up, &inquiry).await.into_iter();
+            let mut all: ByBroker = replies
+                .map(|(id, reply)| (id, reply.map(|reply| reply.curves)))
+                .collect();
+            // A broker that records has its free disk from its start on.
+            if inquiry == Inquiry::BrokerCurves {
+                for (_, curves) in &mut all {
+                    curves.take_if(|curves| curves.is_empty());
+                }
+            }
+            all.extend(absent.into_iter().map(|id| (id, None)));
+            all
+        };
+        add_charts(page, &self.0.get_keyed(subject.href(), fetch).await);
+    }
+}
+
+fn add_charts(page: &mut Page, all: &ByBroker) {
+    let of = |measure: Measure| {
+        let each = all.iter().flat_map(|(id, curves)| curves.iter().flatten().map(move |one| (*id, one)));
+        each.filter(move |(_, curve)| curve.measure == measure)
+    };
+    let merged = |measure, join| curves::merge(of(measure).map(|(_, curve)| curve.clone()), join);
+    let traffic = |measures: [Measure; 2]| {
+        let line = |(name, measure): (&str, Measure)| {
+            let sum = merged(measure, |a, b| a + b).pop()?;
+            Some((name.to_owned(), sum.values))
+        };
+        ["in", "out"].into_iter().zip(measures).filter_map(line).collect()
+    };
+    // A group whose coordinator has moved has a part of its curve on each broker.
+    let lags = curves::highest(merged(Measure::Lag, f32::max), MAX_LINES).into_iter();
+    let mut disks: Vec<_> = of(Measure::FreeDisk).collect();
+    if disks.len() > MAX_LINES {
+        let current = |curve: &Curve| curve.values.iter().flatten().next_back().map(|free| *free as u64);
+        disks.sort_by_key(|(_, curve)| current(curve));
+        disks.truncate(MAX_LINES);
+    }
+    let disks = disks.into_iter();
+    let charts: [(_, _, Vec<_>); 4] = [
+        ("Records per second", Unit::Count, traffic([Measure::RecordsIn, Measure::RecordsOut])),
+        ("Bytes per second", Unit::Bytes, traffic([Measure::BytesIn, Measure::BytesOut])),
+        ("Lag", Unit::Count, lags.map(|curve| (curve.subject, curve.values)).collect()),
+        (
+            "Free disk",
+            Unit::Bytes,
+            disks.map(|(id, curve)| (format!("broker {id}"), curve.values.clone())).collect(),
+        ),
+    ];
+    for (title, unit, lines) in charts {
+        page.add_chart(Chart { title, unit, lines });
+    }
+    let missing = all.iter().filter(|(_, curves)| curves.is_none());
+    let names = format_first_names(missing.map(|(id, _)| format!("broker {id}")));
+    if !names.is_empty() && !page.charts.is_empty() {
+        page.notes.push(format!("The curves do not include {names}."));
+    }
+}

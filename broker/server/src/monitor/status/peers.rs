@@ -1,0 +1,36 @@
+//! Inquiries to the registered brokers of this cluster. Their addresses come from the metadata alone.
+
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
+use proto_runtime::join_bounded::join_bounded;
+use proto_status::page::inquiry::{Inquiry, Reply};
+use tokio::time::timeout;
+
+use super::cluster::{ANSWER_TIMEOUT, Asker};
+use crate::service::inquiry;
+
+/// Asks these brokers concurrently. Apache's broker has no reply, and neither has one whose page is off.
+pub(super) async fn inquire(
+    asker: &Asker,
+    ids: Vec<i32>,
+    inquiry: &Inquiry,
+) -> Vec<(i32, Option<Reply>)> {
+    let mut asked = Vec::new();
+    for id in &ids {
+        asked.push(timeout(ANSWER_TIMEOUT, inquire_one(asker, *id, inquiry)));
+    }
+    let replies = join_bounded(asked).await.into_iter();
+    let replies = replies.map(|reply| reply.ok().flatten());
+    ids.into_iter().zip(replies).collect()
+}
+
+async fn inquire_one(asker: &Asker, id: i32, inquiry: &Inquiry) -> Option<Reply> {
+    if id == asker.broker.id {
+        return inquiry::reply(&asker.broker, inquiry).await;
+    }
+    let request = DescribeLogDirsRequest {
+        topics: Some(Vec::new()),
+        unknown_tags: inquiry.to_tags(),
+    };
+    let response = asker.connect(id).await?.call(&request).await.ok()?;
+    Reply::from_tags(&response.unknown_tags)
+}

@@ -1,0 +1,69 @@
+//! The viewers that may read records. The page has no login, and reads with the broker's own rights.
+
+use std::net::IpAddr;
+
+use broker_common::config::KafkaConfig;
+use proto_status::page::{Audience, Viewer};
+
+const KEY: &str = "metrics.http.records";
+
+pub(super) const HAS_AUTHORIZER: &str = "The cluster has an authorizer, so the page shows no records. Read them with \
+    kafka-console-consumer.sh and your own login.";
+
+/// The error is a sentence for the viewer. `tunnel` is the command that makes a viewer local.
+pub(super) fn check(config: &KafkaConfig, viewer: &Viewer, tunnel: &str) -> Result<(), String> {
+    if config.access.is_some() {
+        return Err(HAS_AUTHORIZER.to_owned());
+    }
+    let mut protocols = config.listeners.iter().map(|listener| listener.protocol);
+    let is_open = protocols.any(|protocol| !protocol.has_tls() && !protocol.has_sasl());
+    match Audience::parse(&config.metrics_http_records).unwrap_or(Audience::Off) {
+        Audience::Off => Err(format!("The page shows no records: {KEY}=off.")),
+        _ if !is_open && !config.settings.is_set(KEY) => Err(format!(
+            "Each listener of this broker has TLS or a login, so the page shows no records. With {KEY}=local it shows \
+             them to every user of this machine."
+        )),
+        _ if viewer.is_local => Ok(()),
+        Audience::Local => Err(format!(
+            "The page shows records only on its own machine, under the name localhost. From another machine run \
+             {tunnel}, or set {KEY}=all for every client that reaches this port."
+        )),
+        Audience::All => {
+            let advertised = config.advertised_listeners.iter();
+            let mut own: Vec<String> = advertised.map(|listener| listener.host.clone()).collect();
+            own.push(proto_runtime::net::names::host_name());
+            match viewer.host.as_ref().is_some_and(|host| is_own_name(host, &own)) {
+                true => Ok(()),
+                false => Err(
+                    "The page shows records only under an address of this machine, its name, or a host of \
+                     advertised.listeners."
+                        .to_owned(),
+                ),
+            }
+        }
+    }
+}
+
+/// Whether no other site can have this name. A site that points its own name at this machine could read the page in the
+/// browser of its visitor.
+fn is_own_name(host: &str, own: &[String]) -> bool {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || !host.trim_end_matches(".local").contains('.')
+        || own.iter().any(|name| name.eq_ignore_ascii_case(host))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_other_sites_are_not_own() {
+        let own = ["Kafka.example.org".to_owned()];
+        for host in ["192.0.2.1", "[::1]", "pi-node13", "pi-node13.local", "kafka.example.org"] {
+            assert!(is_own_name(host, &own), "{host}");
+        }
+        for host in ["example.org", "192.0.2.1.example.org", "kafka.example.org.example.net"] {
+            assert!(!is_own_name(host, &own), "{host}");
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Replies to the status page of any broker, this one included: the history and the curves of this broker.
+
+use proto_runtime::process::clock::now_ms;
+use proto_status::history::Question;
+use proto_status::page::Audience;
+use proto_status::page::chart::MAX_LINES;
+use proto_status::page::curves::{Measure, STEP_MS};
+use proto_status::page::inquiry::{Inquiry, Reply};
+
+use super::{Broker, why};
+
+/// The measures of each topic, and of the broker.
+pub(crate) const TRAFFIC: [Measure; 4] = [
+    Measure::RecordsIn,
+    Measure::RecordsOut,
+    Measure::BytesIn,
+    Measure::BytesOut,
+];
+
+/// The clients that get the page of this broker.
+pub(crate) fn audience(broker: &Broker) -> Audience {
+    Audience::parse(&broker.config().metrics_http_status).unwrap_or(Audience::Off)
+}
+
+/// Returns `None` if the page is off, or the question is not understood.
+pub(crate) async fn reply(broker: &Broker, inquiry: &Inquiry) -> Option<Reply> {
+    if audience(broker) == Audience::Off {
+        return None;
+    }
+    let mut reply = Reply::default();
+    let (curves, step) = (&broker.curves, broker.uptime_ms() / STEP_MS);
+    let read = |measures: &[Measure], subject: &str| -> Vec<_> {
+        let each = measures.iter();
+        each.filter_map(|measure| curves.read(step, *measure, subject))
+            .collect()
+    };
+    match inquiry {
+        Inquiry::Why(pairs) => {
+            reply.answer = why::answer(broker, &Question::parse(pairs).ok()?).await;
+        }
+        Inquiry::BrokerCurves => {
+            reply.curves = read(&TRAFFIC, "");
+            reply.curves.extend(read(&[Measure::FreeDisk], ""));
+            let lags = curves.read_highest(step, Measure::Lag, MAX_LINES);
+            reply.curves.extend(lags);
+        }
+        Inquiry::TopicCurves(topic) => reply.curves = read(&TRAFFIC, topic),
+        Inquiry::GroupCurves(group) => reply.curves = read(&[Measure::Lag], group),
+    }
+    reply.now_ms = now_ms();
+    Some(reply)
+}

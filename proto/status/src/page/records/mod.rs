@@ -1,0 +1,42 @@
+//! The records of a topic on the page. A broker reads them.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `selection` | the records that a URL asks for |
+//! | `field` | keys, values and headers as text |
+//! | `render` | HTML and JSON |
+
+mod field;
+mod render;
+mod selection;
+
+pub use field::{Field, Format};
+pub(super) use render::{records_json, render_records};
+pub use selection::{Selection, Start, Wanted};
+
+#[derive(Debug, Clone)]
+pub struct Record {
+    pub partition: i32,
+    pub offset: i64,
+    /// milliseconds since 1970; negative in format 0
+    pub timestamp: i64,
+    pub key: Option<Field>,
+    pub value: Option<Field>,
+    /// the first ones of `header_count`
+    pub headers: Vec<(Field, Option<Field>)>,
+    pub header_count: usize,
+    /// the state of its transaction, unless that is known to be committed
+    pub transaction: Option<&'static str>,
+}
+
+/// The records of one page, in its order.
+#[derive(Debug, Clone, Default)]
+pub struct Listing {
+    /// partitions of the topic
+    pub partitions: usize,
+    pub records: Vec<Record>,
+    /// if one partition is shown and has older records: the offset that they are below
+    pub older: Option<i64>,
+    /// if it has newer ones: the offset where they begin
+    pub newer: Option<i64>,
+}

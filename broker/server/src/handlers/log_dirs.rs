@@ -29,7 +29,10 @@ const COPY_SUFFIX_BYTES: usize = 40;
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
         let is_inquiry = !request.unknown_tags.is_empty() && call.is_from_broker();
-        if let Some(asked) = is_inquiry.then(|| Inquiry::from_tags(&request.unknown_tags)).flatten() {
+        if let Some(asked) = is_inquiry
+            .then(|| Inquiry::from_tags(&request.unknown_tags))
+            .flatten()
+        {
             let reply = inquiry::reply(&call.broker, &asked).await;
             return call.answer(&DescribeLogDirsResponse {
                 unknown_tags: reply.map(|reply| reply.to_tags()).unwrap_or_default(),

@@ -199,7 +199,8 @@ impl Log {
             let next = self.segments.get(at + 1);
             plan.more_segments = next.is_some_and(|next| next.base_offset < bound);
             let offsets = next.map_or(bound, |next| next.base_offset.min(bound)) - offset;
-            plan.offsets_per_byte = offsets as f32 / end.saturating_sub(first.position).max(1) as f32;
+            plan.offsets_per_byte =
+                offsets as f32 / end.saturating_sub(first.position).max(1) as f32;
             let segment = &mut self.segments[at];
             plan.in_memory = segment.is_in_recent_appends(first.position);
             if plan.len > 0 {

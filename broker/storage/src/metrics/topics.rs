@@ -106,7 +106,13 @@ impl BrokerTopicStats {
     }
 
     /// A read for a consumer, or for another replica.
-    pub fn record_fetch(&self, topic: &str, (records, bytes): (u64, u64), of_follower: bool, our_fault: bool) {
+    pub fn record_fetch(
+        &self,
+        topic: &str,
+        (records, bytes): (u64, u64),
+        of_follower: bool,
+        our_fault: bool,
+    ) {
         self.count(topic, |meters| {
             meters.fetch_requests.add(1);
             match of_follower {

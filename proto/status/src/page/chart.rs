@@ -91,7 +91,8 @@ fn path(values: &[Option<f32>], span: usize, top: f32) -> String {
 /// The position and the text of each mark.
 fn marks(events: &[Entry], span_ms: i64, now_ms: i64) -> Vec<(f32, String)> {
     let mut by_place: BTreeMap<i64, Vec<&Entry>> = BTreeMap::new();
-    let x = |entry: &Entry| WIDTH - now_ms.saturating_sub(entry.at_ms) as f32 * WIDTH / span_ms as f32;
+    let x =
+        |entry: &Entry| WIDTH - now_ms.saturating_sub(entry.at_ms) as f32 * WIDTH / span_ms as f32;
     // Each segment that retention deletes is an event.
     for entry in events.iter().filter(|entry| entry.kind != Kind::Retention) {
         if (0.0..=WIDTH).contains(&x(entry)) {
@@ -196,7 +197,11 @@ mod tests {
     #[test]
     fn close_events_share_a_mark_and_old_ones_have_none() {
         let entry = |at_ms| Entry::new(at_ms, "broker 1", Kind::Leader, "Moved.");
-        let marks = marks(&[entry(5), entry(820_100), entry(820_200)], 360_000, 1_000_000);
+        let marks = marks(
+            &[entry(5), entry(820_100), entry(820_200)],
+            360_000,
+            1_000_000,
+        );
         assert_eq!(marks.len(), 1);
         assert_eq!((marks[0].0.round(), marks[0].1.lines().count()), (180.0, 2));
     }

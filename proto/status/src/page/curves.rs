@@ -59,7 +59,8 @@ pub fn highest(mut curves: Vec<Curve>, count: usize) -> Vec<Curve> {
 pub fn merge(curves: impl Iterator<Item = Curve>, join: fn(f32, f32) -> f32) -> Vec<Curve> {
     let mut merged: Vec<Curve> = Vec::new();
     for mut curve in curves {
-        let is_same = |one: &&mut Curve| one.measure == curve.measure && one.subject == curve.subject;
+        let is_same =
+            |one: &&mut Curve| one.measure == curve.measure && one.subject == curve.subject;
         let Some(known) = merged.iter_mut().find(is_same) else {
             merged.push(curve);
             continue;
@@ -116,14 +117,19 @@ impl Series {
     }
 
     fn peak(&self) -> f32 {
-        self.runs.iter().map(|(_, value)| *value).fold(0.0, f32::max)
+        self.runs
+            .iter()
+            .map(|(_, value)| *value)
+            .fold(0.0, f32::max)
     }
 
     fn values(&self, step: u64) -> Vec<Option<f32>> {
         let missed = (step + 1).saturating_sub(self.end).min(MAX_STEPS) as u16;
         let runs = self.runs.iter().copied().chain([(missed, f32::NAN)]);
         let each = runs.flat_map(|(count, value)| std::iter::repeat_n(value, count.into()));
-        let mut values: Vec<_> = each.map(|value| value.is_finite().then_some(value)).collect();
+        let mut values: Vec<_> = each
+            .map(|value| value.is_finite().then_some(value))
+            .collect();
         values.drain(..values.len().saturating_sub(MAX_STEPS as usize));
         values
     }
@@ -201,7 +207,8 @@ impl<const N: usize> Growth<N> {
         let before = std::mem::replace(&mut self.0, counters.iter().cloned().collect());
         let grown = counters.into_iter().map(|(subject, now)| {
             let before = before.get(&subject).unwrap_or(&[0; N]);
-            let grown = std::array::from_fn(|at| now[at].checked_sub(before[at]).unwrap_or(now[at]));
+            let grown =
+                std::array::from_fn(|at| now[at].checked_sub(before[at]).unwrap_or(now[at]));
             (subject, grown)
         });
         grown.collect()
@@ -230,7 +237,10 @@ mod tests {
         for (step, value) in [(7, 1.0), (8, 1.0), (8, 9.0), (10, 2.0)] {
             curves.record(step, Measure::Lag, [("g", value)]);
         }
-        assert_eq!(read(11).unwrap(), [Some(1.0), Some(1.0), None, Some(2.0), None]);
+        assert_eq!(
+            read(11).unwrap(),
+            [Some(1.0), Some(1.0), None, Some(2.0), None]
+        );
         for step in 11..1000u16 {
             curves.record(step.into(), Measure::Lag, [("g", step.into())]);
         }
@@ -245,7 +255,11 @@ mod tests {
         let curves = Curves::default();
         let names: Vec<String> = (0..2 * MAX_TOPICS).map(|n| n.to_string()).collect();
         for step in 0..2 * MAX_STEPS {
-            curves.record(step, Measure::BytesIn, names.iter().map(|name| (&**name, 0.0)));
+            curves.record(
+                step,
+                Measure::BytesIn,
+                names.iter().map(|name| (&**name, 0.0)),
+            );
         }
         assert!(runs(&curves) <= 4 * (MAX_TOPICS + 1));
         curves.record(2 * MAX_STEPS, Measure::BytesIn, [("busy", 5.0)]);
@@ -260,7 +274,10 @@ mod tests {
             subject: String::new(),
             values: values.to_vec(),
         };
-        let all = [curve(&[Some(1.0), None]), curve(&[None, Some(2.0), Some(3.0)])];
+        let all = [
+            curve(&[Some(1.0), None]),
+            curve(&[None, Some(2.0), Some(3.0)]),
+        ];
         let merged = merge(all.into_iter(), |a, b| a + b);
         assert_eq!(merged, [curve(&[None, Some(3.0), Some(3.0)])]);
     }

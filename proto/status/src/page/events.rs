@@ -154,6 +154,9 @@ mod tests {
         correct_clock(&mut fetched, ahead_ms);
         resolve_referrals(&mut events, fetched, false);
         let sentences: Vec<_> = events.iter().map(|entry| &*entry.sentence).collect();
-        assert_eq!(sentences, ["It died. (Recorded by broker 2.)", "Ask broker 2."]);
+        assert_eq!(
+            sentences,
+            ["It died. (Recorded by broker 2.)", "Ask broker 2."]
+        );
     }
 }

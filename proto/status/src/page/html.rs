@@ -82,7 +82,10 @@ fn render_search(query: &Query) -> Markup {
         Subject::Znode(_) => "Search below this znode",
         _ => "Search this page",
     };
-    let table = query.table.as_deref().filter(|_| query.subject == Subject::Overview);
+    let table = query
+        .table
+        .as_deref()
+        .filter(|_| query.subject == Subject::Overview);
     html! {
         form role="search" {
             @for (name, value) in query.subject.parameter().into_iter().chain(table.map(|id| ("table", id))) {
@@ -95,7 +98,10 @@ fn render_search(query: &Query) -> Markup {
 }
 
 fn render_branch(branch: &Branch) -> Markup {
-    let more = branch.child_count.unwrap_or(0).saturating_sub(branch.children.len());
+    let more = branch
+        .child_count
+        .unwrap_or(0)
+        .saturating_sub(branch.children.len());
     let is_open = !branch.children.is_empty();
     html! {
         li.open[is_open].closed[!is_open && more > 0] {
@@ -227,7 +233,13 @@ fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>)
         field,
         is_descending: current.map_or(class == Some("number"), |is_descending| !is_descending),
     });
-    let order = current.map(|is_descending| if is_descending { "descending" } else { "ascending" });
+    let order = current.map(|is_descending| {
+        if is_descending {
+            "descending"
+        } else {
+            "ascending"
+        }
+    });
     html! {
         th scope="col" class=[class] aria-sort=[order] {
             @if table.total > 1 { a href={ (sorted.href()) "#" (table.id) } { (name) } } @else { (name) }

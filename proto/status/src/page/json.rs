@@ -44,8 +44,13 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
 
 fn chart_json(chart: &Chart) -> (String, Value) {
     let lines = chart.lines.iter();
-    let lines: Map<_, _> = lines.map(|(name, values)| (name.clone(), json!(values))).collect();
-    (field_name(chart.title), json!({ "step_ms": STEP_MS, "lines": lines }))
+    let lines: Map<_, _> = lines
+        .map(|(name, values)| (name.clone(), json!(values)))
+        .collect();
+    (
+        field_name(chart.title),
+        json!({ "step_ms": STEP_MS, "lines": lines }),
+    )
 }
 
 fn finding_json(finding: &Finding) -> Value {

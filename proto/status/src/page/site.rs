@@ -154,7 +154,10 @@ impl Site {
 
     fn neighbour(&self) -> Option<Address> {
         let now_ms = proto_runtime::process::clock::now_ms();
-        let mut known = self.neighbour.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self
+            .neighbour
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if known.0.abs_diff(now_ms) >= NEIGHBOUR_LIFETIME_MS {
             *known = (now_ms, self.address.find_neighbour());
         }
@@ -171,9 +174,14 @@ impl Site {
 
     /// The command that forwards the pages of this machine to another one.
     pub fn tunnel_command(&self) -> String {
-        let ports = [Some(self.address.port), self.neighbour().map(|other| other.port)];
+        let ports = [
+            Some(self.address.port),
+            self.neighbour().map(|other| other.port),
+        ];
         let forwards = ports.into_iter().flatten();
-        let forwards: String = forwards.map(|port| format!("-L {port}:localhost:{port} ")).collect();
+        let forwards: String = forwards
+            .map(|port| format!("-L {port}:localhost:{port} "))
+            .collect();
         format!("ssh {forwards}{}", escape::name_or(&self.host, "HOST"))
     }
 

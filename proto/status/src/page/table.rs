@@ -142,7 +142,12 @@ mod tests {
     use super::*;
 
     fn names(parameters: &[(&str, &str)]) -> Vec<String> {
-        let all = [("b", Some(1)), ("10", None), ("Ab", Some(30)), ("9", Some(4))];
+        let all = [
+            ("b", Some(1)),
+            ("10", None),
+            ("Ab", Some(30)),
+            ("9", Some(4)),
+        ];
         let pairs = parameters.iter();
         let pairs: Vec<_> = pairs.map(|(a, b)| (a.to_string(), b.to_string())).collect();
         let row = |at: usize| vec![Cell::text(all[at].0), Cell::number(all[at].1)];

@@ -69,18 +69,19 @@ pub async fn serve(port: Port, net: Arc<Net>) {
     });
     let page = Arc::new(StatusPage::new(&net, https.is_some() && !is_unified));
     let (sampled, sampler) = (net.clone(), page.clone());
-    let serving = proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
-        let (net, page) = (net.clone(), page.clone());
-        async move {
-            // The list of commands keeps its path, also where `admin.commandURL` is `/`.
-            let base = net.config.admin.command_url.trim_end_matches('/');
-            let is_list = request.path.trim_end_matches('/') == base;
-            match page.route(&request).filter(|_| !is_list) {
-                Some(route) => page.answer(route, &net).await,
-                None => answer(request, &net).await,
+    let serving =
+        proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
+            let (net, page) = (net.clone(), page.clone());
+            async move {
+                // The list of commands keeps its path, also where `admin.commandURL` is `/`.
+                let base = net.config.admin.command_url.trim_end_matches('/');
+                let is_list = request.path.trim_end_matches('/') == base;
+                match page.route(&request).filter(|_| !is_list) {
+                    Some(route) => page.answer(route, &net).await,
+                    None => answer(request, &net).await,
+                }
             }
-        }
-    });
+        });
     tokio::join!(serving, sampler.record_curves(&sampled));
 }
 

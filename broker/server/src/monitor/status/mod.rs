@@ -140,7 +140,9 @@ impl StatusPage {
         let mut page = match (&query.subject, cluster.topics.get(name)) {
             (Subject::Records(_), Some(topic)) => {
                 let sources = (&self.asker, &*cluster);
-                self.records.page((&self.site, query), sources, (name, topic)).await
+                self.records
+                    .page((&self.site, query), sources, (name, topic))
+                    .await
             }
             (Subject::Settings(_), Some(_)) => {
                 settings::settings_page(query, &self.asker.broker, name).await

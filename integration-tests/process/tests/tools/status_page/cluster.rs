@@ -34,7 +34,11 @@ impl Broker {
         let config = BrokerConfig::new(&dir.join(format!("broker{id}")), id, connect, &lines);
         let process = config.start();
         wait_until("the page", || process.log().contains("Serving metrics"));
-        Self { config, web, process }
+        Self {
+            config,
+            web,
+            process,
+        }
     }
 
     fn page(&self) -> SocketAddr {
@@ -56,7 +60,12 @@ impl Broker {
     }
 
     /// Appends one batch of values with their times, each with a key and a header.
-    fn append(&self, (topic, partition): (&str, i32), compression: Compression, values: &[(i64, &[u8])]) {
+    fn append(
+        &self,
+        (topic, partition): (&str, i32),
+        compression: Compression,
+        values: &[(i64, &[u8])],
+    ) {
         let mut batch = BatchBuilder::new(BatchOptions {
             compression,
             ..BatchOptions::default()
@@ -66,7 +75,12 @@ impl Broker {
                 key: b"trace",
                 value: Some(&[0, 1]),
             };
-            batch.append(RECORD_MS + ms, Some(b"k"), Some(value), [header].into_iter());
+            batch.append(
+                RECORD_MS + ms,
+                Some(b"k"),
+                Some(value),
+                [header].into_iter(),
+            );
         }
         let mut request = produce(topic, -1, batch.build().unwrap());
         request.topic_data[0].partition_data[0].index = partition;
@@ -90,7 +104,9 @@ impl Broker {
     fn values(&self, query: &str) -> Vec<String> {
         let page = self.records(query);
         let records = page["records"].as_array().unwrap().iter();
-        records.map(|one| one["value"]["text"].as_str().unwrap().to_owned()).collect()
+        records
+            .map(|one| one["value"]["text"].as_str().unwrap().to_owned())
+            .collect()
     }
 }
 
@@ -101,12 +117,21 @@ fn numbered(numbers: impl Iterator<Item = i64>) -> Vec<String> {
 /// Writes the even numbers up to 200 to partition 0 of `orders`, and the odd ones to partition 1.
 fn fill_orders(leaders: [&Broker; 2]) {
     leaders[0].create("orders", &[&[1], &[2]]);
-    let codecs = [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
+    let codecs = [
+        Compression::None,
+        Compression::Gzip,
+        Compression::Snappy,
+        Compression::Lz4,
+        Compression::Zstd,
+    ];
     for (partition, leader) in (0..).zip(leaders) {
         let numbers: Vec<i64> = (partition.into()..200).step_by(2).collect();
         for (numbers, codec) in numbers.chunks(20).zip(codecs) {
             let texts = numbered(numbers.iter().copied());
-            let values = numbers.iter().zip(&texts).map(|(ms, text)| (*ms, text.as_bytes()));
+            let values = numbers
+                .iter()
+                .zip(&texts)
+                .map(|(ms, text)| (*ms, text.as_bytes()));
             leader.append(("orders", partition), codec, &values.collect::<Vec<_>>());
         }
     }
@@ -125,8 +150,14 @@ fn records_are_found_on_any_leader_and_stay_text() {
     assert_eq!(one.values("orders"), numbered((150..200).rev()));
     let older = "orders&partition=1&before=50";
     assert_eq!(one.values(older), numbered((1..100).step_by(2).rev()));
-    assert_eq!(one.values("orders&partition=1&offset=97"), numbered([195, 197, 199].into_iter()));
-    assert_eq!(one.values(&format!("orders&time={}", RECORD_MS + 7)), numbered(7..57));
+    assert_eq!(
+        one.values("orders&partition=1&offset=97"),
+        numbered([195, 197, 199].into_iter())
+    );
+    assert_eq!(
+        one.values(&format!("orders&time={}", RECORD_MS + 7)),
+        numbered(7..57)
+    );
     assert_eq!(one.values("orders&search=N13."), ["n13."]);
     wait_until("the link", || {
         html(one.page(), "/?records=orders&partition=1").contains(&older.replace('&', "&amp;"))
@@ -145,12 +176,23 @@ fn records_are_found_on_any_leader_and_stay_text() {
 
     // Broker 1 has no replica of this topic.
     one.create("odd", &[&[2]]);
-    let (text, large, huge) = (format!("{MARKUP}\x1b\u{202e}"), [b'x'; 300_000], vec![0; 17 << 20]);
+    let (text, large, huge) = (
+        format!("{MARKUP}\x1b\u{202e}"),
+        [b'x'; 300_000],
+        vec![0; 17 << 20],
+    );
     let values = [(0, text.as_bytes()), (1, br#"{"a":1.10}"#), (2, &large)];
     two.append(("odd", 0), Compression::None, &values);
     two.append(("odd", 0), Compression::Zstd, &[(3, &huge)]);
     let page = one.records("odd&offset=0");
-    assert!(page["notes"][0].as_str().unwrap().contains("decompress to more than"), "{}", page["notes"]);
+    assert!(
+        page["notes"][0]
+            .as_str()
+            .unwrap()
+            .contains("decompress to more than"),
+        "{}",
+        page["notes"]
+    );
     assert_eq!(page["records"][0]["value"]["text"], text);
     assert_eq!(page["records"][0]["headers"][0]["value"]["text"], "00 01");
     assert_eq!(page["records"][2]["value"]["cut"], 300_000 - 2048);
@@ -165,7 +207,9 @@ fn records_are_found_on_any_leader_and_stay_text() {
     wait_until("the settings", || {
         let page = status(one.page(), "settings=odd");
         let own = &page["tables"]["settings"]["rows"][0];
-        own["setting"] == "max.message.bytes" && own["value"] == "3000000" && own["set_by"] == "topic"
+        own["setting"] == "max.message.bytes"
+            && own["value"] == "3000000"
+            && own["set_by"] == "topic"
     });
 
     two.records("orders");
@@ -173,7 +217,11 @@ fn records_are_found_on_any_leader_and_stay_text() {
         for (headers, by_default, if_open) in [
             ("Host: localhost:7071\r\n", "200", "200"),
             ("Host: pi-node13:7071\r\n", "403", "200"),
-            ("Host: localhost\r\nX-Forwarded-For: 192.0.2.1\r\n", "403", "200"),
+            (
+                "Host: localhost\r\nX-Forwarded-For: 192.0.2.1\r\n",
+                "403",
+                "200",
+            ),
             ("Host: rebound.example.org\r\n", "403", "403"),
             ("", "403", "403"),
         ] {
@@ -195,12 +243,17 @@ fn records_are_found_on_any_leader_and_stay_text() {
         });
     }
     let three = Broker::start(dir.path(), 3, &connect, &["metrics.http.records=off"]);
-    wait_until("the refusal", || html(three.page(), "/?records=orders").contains("metrics.http.records=off"));
+    wait_until("the refusal", || {
+        html(three.page(), "/?records=orders").contains("metrics.http.records=off")
+    });
 }
 
 /// The sum of a line's values, times the seconds of a step.
 fn area(page: &Value, chart: &str, line: &str) -> f64 {
-    let values = page["curves"][chart]["lines"][line].as_array().into_iter().flatten();
+    let values = page["curves"][chart]["lines"][line]
+        .as_array()
+        .into_iter()
+        .flatten();
     values.filter_map(Value::as_f64).sum::<f64>() * 10.0
 }
 
@@ -212,14 +265,18 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     };
     let admin = Port::reserve();
     let config = ZkConfig::new(&dir.path().join("zk"));
-    let config = admin_lines(&admin).iter().fold(config, |config, line| config.line(line));
+    let config = admin_lines(&admin)
+        .iter()
+        .fold(config, |config, line| config.line(line));
     let zookeeper = config.start_ours();
     // The first broker is the controller. The pages are those of the second.
-    let [one, two, mut three] = [1, 2, 3].map(|id| Broker::start(dir.path(), id, &zookeeper.connect_string(), &[]));
+    let [one, two, mut three] =
+        [1, 2, 3].map(|id| Broker::start(dir.path(), id, &zookeeper.connect_string(), &[]));
     fill_orders([&one, &two]);
     let mut consumer = RawKafka::connect(one.config.addr()).unwrap();
     assert_eq!(consumer.read_to_end("orders", 0).len(), 100);
-    let brokers = [(1, &one), (2, &two), (3, &three)].map(|(id, broker)| (id, broker.config.addr()));
+    let brokers =
+        [(1, &one), (2, &two), (3, &three)].map(|(id, broker)| (id, broker.config.addr()));
     commit(&mut Client::new(&brokers.into()), "orders");
     for query in ["curves", "curves&topic=orders"] {
         // A step of a busy machine is longer, so its rate counts for less than it should.
@@ -227,24 +284,37 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
             let page = status(two.page(), query);
             let records = |line| area(&page, "records_per_second", line);
             assert!(records("in") < 400.0 && records("out") < 200.0, "{page}");
-            records("in") > 0.0 && records("out") > 0.0 && area(&page, "bytes_per_second", "out") > 0.0
+            records("in") > 0.0
+                && records("out") > 0.0
+                && area(&page, "bytes_per_second", "out") > 0.0
         });
     }
     wait_until("the lag", || {
         let lags = status(two.page(), "curves")["curves"]["lag"]["lines"][MARKUP].take();
-        lags.as_array().is_some_and(|lags| lags.contains(&json!(99.0)))
+        lags.as_array()
+            .is_some_and(|lags| lags.contains(&json!(99.0)))
     });
-    wait_until("ZooKeeper's latency", || area(&status(admin.addr(), "curves"), "latency", "writes") > 0.0);
+    wait_until("ZooKeeper's latency", || {
+        area(&status(admin.addr(), "curves"), "latency", "writes") > 0.0
+    });
 
     one.create("moved", &[&[3, 1]]);
-    wait_until("the first leader", || column(&status(two.page(), "topic=moved"), "partitions", "leader") == ["3"]);
+    wait_until("the first leader", || {
+        column(&status(two.page(), "topic=moved"), "partitions", "leader") == ["3"]
+    });
     three.process.stop();
     for (query, table) in [("topic=moved", "history"), ("table=events", "events")] {
         wait_until("the controller's reason", || {
             let events = column(&status(two.page(), query), table, "event");
-            let mut moves = events.iter().filter_map(Value::as_str).filter(|text| text.contains("moved-0"));
-            moves.clone().any(|text| text.ends_with("(Recorded by broker 1.)"))
-                && !moves.any(|text| text.contains("took the leadership") && text.contains("Ask broker"))
+            let mut moves = events
+                .iter()
+                .filter_map(Value::as_str)
+                .filter(|text| text.contains("moved-0"));
+            moves
+                .clone()
+                .any(|text| text.ends_with("(Recorded by broker 1.)"))
+                && !moves
+                    .any(|text| text.contains("took the leadership") && text.contains("Ask broker"))
         });
     }
 
@@ -254,18 +324,26 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     assert_eq!(browser.evaluate(marks), true);
     assert!(!browser.text("#topics").contains("__consumer_offsets"));
     browser.click("1 internal topic");
-    wait_until("the rows", || browser.text("#topics").contains("__consumer_offsets"));
+    wait_until("the rows", || {
+        browser.text("#topics").contains("__consumer_offsets")
+    });
     browser.click("Partitions");
-    wait_until("the order", || browser.text("#topics td") == "__consumer_offsets");
+    wait_until("the order", || {
+        browser.text("#topics td") == "__consumer_offsets"
+    });
 
     // The forms need no JavaScript of the page.
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": true }));
     let submit = |selector: &str, text: &str| {
         let input = format!("document.querySelector('{selector}')");
-        browser.evaluate(&format!("({input}.value = '{text}', {input}.form.submit())"));
+        browser.evaluate(&format!(
+            "({input}.value = '{text}', {input}.form.submit())"
+        ));
     };
     submit("header [name=search]", "ORD");
-    wait_until("the search", || browser.text("#topics tbody").starts_with("orders"));
+    wait_until("the search", || {
+        browser.text("#topics tbody").starts_with("orders")
+    });
     assert!(!browser.text("#topics").contains("moved"));
     browser.click("orders");
     browser.click("Records");
@@ -280,20 +358,28 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": false }));
 
     browser.click("ZooKeeper");
-    wait_until("ZooKeeper's page", || browser.text("#curves").contains("Latency"));
+    wait_until("ZooKeeper's page", || {
+        browser.text("#curves").contains("Latency")
+    });
     browser.click("Znodes");
     for name in ["brokers", "topics", "orders"] {
         browser.click(name);
         wait_until(name, || browser.text("#tree [aria-current]") == name);
     }
     browser.click("Kafka");
-    wait_until("a broker's page", || browser.text(".brand strong") == "Kafka");
+    wait_until("a broker's page", || {
+        browser.text(".brand strong") == "Kafka"
+    });
     assert_eq!(browser.messages(), json!([]));
 
     let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
     browser.emulate("setDeviceMetricsOverride", &phone);
-    let pages = ["records=orders&format=hex", "settings=orders", ""].map(|query| (two.page(), query));
-    for (page, query) in pages.into_iter().chain([(admin.addr(), "znode=/brokers/topics/orders")]) {
+    let pages =
+        ["records=orders&format=hex", "settings=orders", ""].map(|query| (two.page(), query));
+    for (page, query) in pages
+        .into_iter()
+        .chain([(admin.addr(), "znode=/brokers/topics/orders")])
+    {
         browser.open(&format!("http://{page}/?{query}"));
         let overflows = "[...document.querySelectorAll('html, .card')].some(e => e.scrollWidth > e.clientWidth)";
         assert_eq!(browser.evaluate(overflows), false, "{query}");

@@ -183,7 +183,10 @@ fn page_of_zk_server_guards_access_and_znodes() {
     let page = html(addr, "/?znode=/private/known");
     assert!(page.contains(">known</a>") && !page.contains("hidden-name"));
     let found = status(addr, "znode=/&search=MANY/20&table=matches&sort=-path");
-    assert_eq!(column(&found, "matches", "path")[..2], ["/many/204", "/many/203"]);
+    assert_eq!(
+        column(&found, "matches", "path")[..2],
+        ["/many/204", "/many/203"]
+    );
     assert_eq!(found["tables"]["matches"]["total"], 5);
     let shared = status(addr, "znode=/shared/");
     assert_eq!(column(&shared, "acl", "id"), ["anyone", "bob"]);

@@ -26,7 +26,8 @@ fn wait_refusal(page: SocketAddr, id: usize, reason: &str) {
     wait_until(reason, || {
         let all = findings(page);
         let is_refused = |one: &Value| {
-            one["about"] == id.to_string() && one["why"].as_str().is_some_and(|why| why.contains(reason))
+            one["about"] == id.to_string()
+                && one["why"].as_str().is_some_and(|why| why.contains(reason))
         };
         all.iter().any(is_refused) && all.iter().all(|one| one["id"] != "server-down")
     });
@@ -40,7 +41,10 @@ fn server_with_a_refused_certificate_is_not_down() {
         let file = authority.certify("server", "/CN=server", "DNS:localhost,IP:127.0.0.1", 9);
         format!("ssl.quorum.keyStore.location={}", file.display())
     };
-    let trust = format!("ssl.quorum.trustStore.location={}", trusted.path("ca.pem").display());
+    let trust = format!(
+        "ssl.quorum.trustStore.location={}",
+        trusted.path("ca.pem").display()
+    );
     let ensemble = Ensemble::local(dir.path(), 3, 0).line("sslQuorum=true");
     let (mut ensemble, admin) = with_pages(ensemble.line(&store(&trusted)).line(&trust));
     ensemble.own_line(3, &store(&other));
@@ -50,7 +54,9 @@ fn server_with_a_refused_certificate_is_not_down() {
     for (page, about) in [(1, 3), (2, 3), (3, 1)] {
         wait_refusal(admin[page - 1].addr(), about, "certificate");
     }
-    let finding = wait_finding(admin[2].addr(), "no-quorum", |one| one["sentence"].to_string().contains("handshake"));
+    let finding = wait_finding(admin[2].addr(), "no-quorum", |one| {
+        one["sentence"].to_string().contains("handshake")
+    });
     assert_eq!(finding["level"], "error");
     ensemble.kill(3);
     wait_finding(admin[0].addr(), "server-down", |one| one["about"] == "3");
@@ -59,7 +65,10 @@ fn server_with_a_refused_certificate_is_not_down() {
 #[test]
 fn server_that_refuses_a_login_is_not_down() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, module) = (dir.path().join("jaas"), "org.apache.zookeeper.server.auth.DigestLoginModule required");
+    let (file, module) = (
+        dir.path().join("jaas"),
+        "org.apache.zookeeper.server.auth.DigestLoginModule required",
+    );
     let text = format!(
         "QuorumServer {{ {module} user_zk=\"secret\"; }};\nQuorumLearner {{ {module} username=\"zk\" password=\"typo\"; }};\n"
     );
@@ -98,6 +107,11 @@ fn broker_that_refuses_a_login_is_not_silent() {
     let first = start(1, &ports[0]);
     wait_until("the page", || first.log().contains("Serving metrics"));
     let _second = start(2, &ports[1]);
-    let finding = wait_finding(web.addr(), "broker-silent", |one| one["about"] == "2" && one["why"].is_string());
-    assert!(finding["sentence"].as_str().unwrap().contains("runs, but"), "{finding}");
+    let finding = wait_finding(web.addr(), "broker-silent", |one| {
+        one["about"] == "2" && one["why"].is_string()
+    });
+    assert!(
+        finding["sentence"].as_str().unwrap().contains("runs, but"),
+        "{finding}"
+    );
 }

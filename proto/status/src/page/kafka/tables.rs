@@ -43,7 +43,8 @@ impl Cluster {
         let (folded, mut topics): (Vec<_>, Vec<_>) =
             self.topics.iter().partition(|(name, _)| is_folded(name));
         let folded: Vec<&Topic> = folded.into_iter().map(|(_, topic)| topic).collect();
-        topics.sort_by_cached_key(|(name, topic)| (Reverse(topic.worst_health()), is_internal(name)));
+        topics
+            .sort_by_cached_key(|(name, topic)| (Reverse(topic.worst_health()), is_internal(name)));
         let columns = &[
             "Topic",
             "State",
@@ -100,7 +101,11 @@ pub(super) fn partition_table(
             let health = folded.iter().map(|one| one.2).max();
             let sizes = folded.iter().filter_map(|one| size(one.1));
             vec![
-                unfold_cell(query, name.0, format_count(folded.len(), "internal partition")),
+                unfold_cell(
+                    query,
+                    name.0,
+                    format_count(folded.len(), "internal partition"),
+                ),
                 Cell::Unknown,
                 health.unwrap_or(Health::InSync).cell(),
                 Cell::Unknown,
@@ -110,5 +115,11 @@ pub(super) fn partition_table(
             ]
         }
     };
-    Table::new(query, name, columns, rated.len() + folded.len().min(1), &row)
+    Table::new(
+        query,
+        name,
+        columns,
+        rated.len() + folded.len().min(1),
+        &row,
+    )
 }

@@ -32,13 +32,18 @@ fn closed_branch(tree: &PublicTree, id: NodeId) -> Branch {
 fn open_branch(tree: &PublicTree, id: NodeId, way: Option<(NodeId, Branch)>) -> Branch {
     let (on_way, way) = way.unzip();
     let mut first = BinaryHeap::new();
-    for child in tree.children(id).filter(|(_, child)| Some(*child) != on_way) {
+    for child in tree
+        .children(id)
+        .filter(|(_, child)| Some(*child) != on_way)
+    {
         first.push(child);
         if first.len() > MAX_BRANCHES {
             first.pop();
         }
     }
-    let closed = first.into_iter().map(|(_, child)| closed_branch(tree, child));
+    let closed = first
+        .into_iter()
+        .map(|(_, child)| closed_branch(tree, child));
     let mut branch = closed_branch(tree, id);
     branch.children = closed.chain(way).collect();
     branch.children.sort_by(|a, b| a.name.cmp(&b.name));
@@ -75,7 +80,8 @@ pub(super) fn add_matches(
                 continue;
             };
             if found.len() == MAX_MATCHES {
-                page.notes.push(format!("The search ends after {MAX_MATCHES} znodes."));
+                page.notes
+                    .push(format!("The search ends after {MAX_MATCHES} znodes."));
                 break 'walk;
             }
             found.push((path, id));
@@ -84,5 +90,11 @@ pub(super) fn add_matches(
     found.sort_unstable();
     let row = |at: usize| znode_row(tree, &found[at].0, found[at].1);
     let columns = &["Path", "Access", "Size", "Children", "Changed"];
-    page.add(Table::new(query, ("matches", "Znodes"), columns, found.len(), &row));
+    page.add(Table::new(
+        query,
+        ("matches", "Znodes"),
+        columns,
+        found.len(),
+        &row,
+    ));
 }

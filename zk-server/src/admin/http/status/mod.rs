@@ -15,7 +15,9 @@ use proto_status::findings::{Level, Rule, rules};
 use proto_status::http::{Request, Response};
 use proto_status::page::curves::Curves;
 use proto_status::page::events::{self, Answers};
-use proto_status::page::{Address, Audience, Cell, Page, Query, Route, Shared, Site, Subject, ensemble};
+use proto_status::page::{
+    Address, Audience, Cell, Page, Query, Route, Shared, Site, Subject, ensemble,
+};
 
 use crate::net::Net;
 use kafka::{Addresses, Kafka};

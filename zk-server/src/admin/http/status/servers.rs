@@ -94,7 +94,12 @@ impl Servers {
         let has_leader = self.leader().is_some();
         if !has_leader {
             let down: Vec<String> = self.all.iter().filter(is_down).map(Server::name).collect();
-            let refused: Vec<String> = self.all.iter().filter(is_refused).map(Server::name).collect();
+            let refused: Vec<String> = self
+                .all
+                .iter()
+                .filter(is_refused)
+                .map(Server::name)
+                .collect();
             let cause = match down.as_slice() {
                 _ if view.is_quorum(&running) => "an election is under way".to_owned(),
                 _ if !refused.is_empty() => format!(
@@ -211,7 +216,9 @@ async fn probe_missing(net: &Net, all: &mut [Server]) {
     };
     let contacts = ensemble.election.contacts();
     let has_leader = all.iter().any(|server| server.state == State::Leader);
-    let is_led_here = all.iter().any(|one| one.state == State::Leader && one.id == net.config.server_id);
+    let is_led_here = all
+        .iter()
+        .any(|one| one.state == State::Leader && one.id == net.config.server_id);
     let mut probes = Vec::new();
     for server in all.iter_mut() {
         let contact = contacts.iter().find(|one| Some(one.server.0) == server.id);
@@ -240,7 +247,11 @@ async fn probe_missing(net: &Net, all: &mut [Server]) {
             server.is_silent = false;
             if server.state == State::Down {
                 let is_outside = is_led_here || server.refusal.is_some();
-                server.state = if is_outside { State::NotServing } else { State::Running };
+                server.state = if is_outside {
+                    State::NotServing
+                } else {
+                    State::Running
+                };
             }
         });
     }

@@ -56,7 +56,10 @@ impl PublicTree {
     /// Returns the names and ids of the children, or none if `world` may not read the parent.
     pub(super) fn children(&self, parent: NodeId) -> impl Iterator<Item = (&str, NodeId)> {
         let children = self.node(parent).map(|_| self.arena.children(parent));
-        children.into_iter().flatten().map(|id| (self.name_of(id), id))
+        children
+            .into_iter()
+            .flatten()
+            .map(|id| (self.name_of(id), id))
     }
 
     /// The name of a znode that the viewer has named, or whose parent is public.

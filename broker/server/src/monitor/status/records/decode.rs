@@ -59,7 +59,10 @@ impl Filter {
         let has_text = |text: &String| {
             let headers = record.headers.iter();
             let headers = headers.flat_map(|header| [Some(header.key), header.value]);
-            let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
+            let mut fields = [record.key, record.value]
+                .into_iter()
+                .chain(headers)
+                .flatten();
             let is_text = |part: &[u8]| part.eq_ignore_ascii_case(text.as_bytes());
             fields.any(|field| field.windows(text.len().max(1)).any(is_text))
         };
@@ -107,7 +110,10 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
     let (mut aborting, mut scratch) = (HashSet::new(), Vec::new());
     for batch in Batches::new(bytes).map_while(Result::ok) {
         let header = batch.header;
-        while let Some(abort) = aborts.last().filter(|one| one.first_offset <= header.last_offset()) {
+        while let Some(abort) = aborts
+            .last()
+            .filter(|one| one.first_offset <= header.last_offset())
+        {
             aborting.insert(abort.producer_id);
             aborts.pop();
         }
@@ -154,7 +160,9 @@ fn copy(
         timestamp: record.timestamp,
         key: record.key.map(field),
         value: record.value.map(|bytes| Field::new(bytes, cut.value_bytes)),
-        headers: headers.map(|one| (field(one.key), one.value.map(field))).collect(),
+        headers: headers
+            .map(|one| (field(one.key), one.value.map(field)))
+            .collect(),
         header_count: record.headers.len(),
         transaction,
     }
@@ -200,7 +208,13 @@ mod tests {
             cut: Cut::IN_LIST,
         };
         let records = decode(&data, &filter, MAX_BATCH_BYTES).records;
-        let states: Vec<_> = records.iter().map(|one| (one.offset, one.transaction)).collect();
-        assert_eq!(states, [(0, Some("aborted")), (2, None), (4, Some("undecided"))]);
+        let states: Vec<_> = records
+            .iter()
+            .map(|one| (one.offset, one.transaction))
+            .collect();
+        assert_eq!(
+            states,
+            [(0, Some("aborted")), (2, None), (4, Some("undecided"))]
+        );
     }
 }

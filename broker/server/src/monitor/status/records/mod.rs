@@ -55,7 +55,11 @@ impl Records {
         (name, topic): (&str, &Topic),
     ) -> Page {
         let mut page = Page::titled(format!("Topic {name}"));
-        let allowed = access::check(&asker.broker.config(), &query.viewer, &site.tunnel_command());
+        let allowed = access::check(
+            &asker.broker.config(),
+            &query.viewer,
+            &site.tunnel_command(),
+        );
         if let Err(refusal) = allowed {
             return forbidden(page, refusal);
         }
@@ -121,11 +125,14 @@ impl Reading<'_> {
         all.retain(|one| wanted.partition.is_none_or(|index| index == one.index));
         if all.is_empty() {
             let count = format_count(self.topic.partitions.len(), "partition");
-            self.notes.push(format!("This topic has only {count}, counted from 0."));
+            self.notes
+                .push(format!("This topic has only {count}, counted from 0."));
         }
         let is_cut = all.len() > MAX_TOPIC_PARTITIONS;
         all.truncate(MAX_TOPIC_PARTITIONS);
-        let names = all.iter().map(|one| TopicPartition::new(self.name, one.index));
+        let names = all
+            .iter()
+            .map(|one| TopicPartition::new(self.name, one.index));
         let names: Vec<TopicPartition> = names.collect();
         let fetch = |timestamp| self.asker.fetch_offsets(self.cluster, &names, timestamp);
         let (firsts, ends) = (fetch(EARLIEST).await, fetch(LATEST).await);
@@ -138,7 +145,9 @@ impl Reading<'_> {
             let inside = |offset: i64| offset.max(log.start).min(log.end);
             let offsets = match wanted.start {
                 Start::Before(end) => log.start..inside(end),
-                Start::Offset(one) if wanted.is_single => inside(one)..inside(one.saturating_add(1)),
+                Start::Offset(one) if wanted.is_single => {
+                    inside(one)..inside(one.saturating_add(1))
+                }
                 Start::Offset(start) => inside(start)..log.end,
                 Start::Time(_) => match by_time.get(at)?.0 {
                     ..0 => log.end..log.end,
@@ -146,7 +155,12 @@ impl Reading<'_> {
                 },
             };
             let at = at.clone();
-            Some(Part { at, leader, log, offsets })
+            Some(Part {
+                at,
+                leader,
+                log,
+                offsets,
+            })
         };
         let (mut parts, mut unanswered) = (Vec::new(), Vec::new());
         for (at, known) in names.iter().zip(all) {
@@ -157,7 +171,9 @@ impl Reading<'_> {
         }
         if !unanswered.is_empty() {
             let names = format_first_names(unanswered.into_iter());
-            self.notes.push(format!("The records of {names} are missing: no leader has answered."));
+            self.notes.push(format!(
+                "The records of {names} are missing: no leader has answered."
+            ));
         }
         if self.is_one_partition(wanted) {
             return parts;
@@ -165,7 +181,9 @@ impl Reading<'_> {
         parts.retain(|part| !part.offsets.is_empty());
         if is_cut || parts.len() > MAX_READ_PARTITIONS {
             parts.truncate(MAX_READ_PARTITIONS);
-            self.notes.push("Only the first partitions are read: name one to see its records.".to_owned());
+            self.notes.push(
+                "Only the first partitions are read: name one to see its records.".to_owned(),
+            );
         }
         parts
     }
@@ -207,9 +225,16 @@ impl Reading<'_> {
             text,
             count: if wanted.is_single { 1 } else { PAGE_RECORDS },
             keeps_last: matches!(wanted.start, Start::Before(_)),
-            cut: if wanted.is_single { Cut::SINGLE } else { Cut::IN_LIST },
+            cut: if wanted.is_single {
+                Cut::SINGLE
+            } else {
+                Cut::IN_LIST
+            },
         };
-        let (began_ms, budget) = (self.asker.broker.uptime_ms(), MAX_READ_BYTES / parts.len().max(1));
+        let (began_ms, budget) = (
+            self.asker.broker.uptime_ms(),
+            MAX_READ_BYTES / parts.len().max(1),
+        );
         let (mut failed, mut stopped) = (Vec::new(), Vec::new());
         for part in parts {
             let is_late = self.asker.broker.uptime_ms() - began_ms > MAX_READ_MS;
@@ -235,10 +260,15 @@ impl Reading<'_> {
             };
             if let Some((offset, error)) = reader.skipped {
                 let (offset, at) = (format_thousands(offset), &part.at);
-                self.notes.push(format!("The batch up to offset {offset} of {at} is left out: {error}."));
+                self.notes.push(format!(
+                    "The batch up to offset {offset} of {at} is left out: {error}."
+                ));
             }
             if records.len() < filter.count && searched != part.offsets {
-                let (first, last) = (format_thousands(searched.start), format_thousands(searched.end - 1));
+                let (first, last) = (
+                    format_thousands(searched.start),
+                    format_thousands(searched.end - 1),
+                );
                 stopped.push(format!("{} from offset {first} to {last}", part.at));
             }
             let is_one_partition = self.is_one_partition(wanted);
@@ -248,7 +278,9 @@ impl Reading<'_> {
                 listing.older = Some(searched.start).filter(|start| *start > part.log.start);
                 listing.newer = Some(searched.end).filter(|end| *end < part.log.end);
             } else {
-                listing.records.sort_by_key(|one| (one.timestamp, one.partition, one.offset));
+                listing
+                    .records
+                    .sort_by_key(|one| (one.timestamp, one.partition, one.offset));
             }
             let excess = listing.records.len().saturating_sub(filter.count);
             match filter.keeps_last {
@@ -261,11 +293,14 @@ impl Reading<'_> {
         }
         if let Some((_, why)) = failed.first() {
             let names = format_first_names(failed.iter().map(|(at, _)| at.to_string()));
-            self.notes.push(format!("The records of {names} are missing: {why}."));
+            self.notes
+                .push(format!("The records of {names} are missing: {why}."));
         }
         if !stopped.is_empty() {
             let parts = format_first_names(stopped.into_iter());
-            self.notes.push(format!("One page reads a limited amount. This one has read {parts}."));
+            self.notes.push(format!(
+                "One page reads a limited amount. This one has read {parts}."
+            ));
         }
         if self.listing.records.is_empty() && self.notes.is_empty() {
             self.notes.push("No record was found.".to_owned());

@@ -6,12 +6,12 @@
 //! | --- | --- |
 //! | `accept` | binding the port; identifying the peer before a connection counts as a server's |
 //! | `dial` | connecting to a server |
-//! | `probe` | whether a server without a connection runs, for the status page |
+//! | `port_check` | whether a server without a connection runs, for the status page |
 //! | `wire` | a connection that is kept: one newest message out, notifications in |
 
 mod accept;
 mod dial;
-mod probe;
+mod port_check;
 mod wire;
 
 use std::collections::{BTreeMap, HashMap};
@@ -36,7 +36,7 @@ use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::HostWarnings;
 use crate::quorum::View;
 use crate::threads::clock::Clock;
-pub use probe::Probed;
+pub use port_check::PortState;
 use wire::Slot;
 
 /// Settings of the election port.

@@ -59,7 +59,8 @@ impl Charts {
             all.extend(absent.into_iter().map(|id| (id, None)));
             all
         };
-        add_charts(page, &self.0.get_keyed(subject.href(), fetch).await);
+        let all = self.0.get_keyed(subject.href(), fetch).await;
+        add_charts(page, &all);
     }
 }
 

@@ -13,7 +13,7 @@ use crate::config::QuorumServer;
 use crate::election::links::Contact;
 use crate::ids::ServerId;
 use crate::net::Net;
-use crate::net::election::Probed;
+use crate::net::election::PortState;
 use crate::peer::PeerStatus;
 use crate::quorum::View;
 use crate::zab::leader::LearnerStatus;
@@ -54,7 +54,7 @@ impl Servers {
         all.sort_by_key(|server| server.id);
         ensemble::query_servers(&mut all).await;
         fill_from_own_view(net, &mut all);
-        probe_missing(net, &mut all).await;
+        check_missing(net, &mut all).await;
         Self {
             all,
             view: Some(view),
@@ -210,7 +210,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
 }
 
 /// Corrects the servers that seem down although they run, and finds the reason why a running one has no connection.
-async fn probe_missing(net: &Net, all: &mut [Server]) {
+async fn check_missing(net: &Net, all: &mut [Server]) {
     let Some(ensemble) = net.core.ensemble() else {
         return;
     };
@@ -219,7 +219,7 @@ async fn probe_missing(net: &Net, all: &mut [Server]) {
     let is_led_here = all
         .iter()
         .any(|one| one.state == State::Leader && one.id == net.config.server_id);
-    let mut probes = Vec::new();
+    let mut checks = Vec::new();
     for server in all.iter_mut() {
         let contact = contacts.iter().find(|one| Some(one.server.0) == server.id);
         let is_missing = |contact: &&Contact| match server.state {
@@ -231,14 +231,14 @@ async fn probe_missing(net: &Net, all: &mut [Server]) {
             continue;
         };
         let election = &ensemble.election;
-        probes.push(async move {
-            server.refusal = match election.probe(&contact.addresses).await {
-                Probed::Absent => return,
+        checks.push(async move {
+            server.refusal = match election.check_port(&contact.addresses).await {
+                PortState::Absent => return,
                 // The system accepts connections for a paused process.
-                Probed::Listening if server.is_silent => return,
-                Probed::Refused(reason) => Some(format!("{reason}.")),
+                PortState::Listening if server.is_silent => return,
+                PortState::Refused(reason) => Some(format!("{reason}.")),
                 // A server without a leader dials the others all the time, with its login.
-                Probed::Listening => {
+                PortState::Listening => {
                     let failing = contact.failing.as_ref().filter(|_| !has_leader);
                     let login = failing.filter(|(_, why)| why.contains("login by SASL"));
                     login.map(|(_, why)| format!("{why}."))
@@ -255,7 +255,7 @@ async fn probe_missing(net: &Net, all: &mut [Server]) {
             }
         });
     }
-    join_bounded(probes).await;
+    join_bounded(checks).await;
 }
 
 /// The connections of this server to the others.

@@ -1,4 +1,4 @@
-//! Finds out whether a server without a connection runs. The probe sends no initial message, so it does not disturb an
+//! Finds out whether a server without a connection runs. The check sends no initial message, so it does not disturb an
 //! election.
 
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::ElectionNet;
 use crate::net::peer_tls;
 
 /// Time for the look-up and the connection, and again for the handshake.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 /// A proxy without a server behind it closes the connection within this time. So does a server that refuses a certificate.
 const CLOSE_WAIT: Duration = Duration::from_millis(150);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Probed {
+pub enum PortState {
     /// no process listens on the election port, or the machine does not answer
     Absent,
     Listening,
@@ -27,24 +27,24 @@ pub enum Probed {
 }
 
 impl ElectionNet {
-    /// Probes the first of a server's addresses that accepts a connection.
-    pub async fn probe(&self, addresses: &[Address]) -> Probed {
+    /// Checks the first of a server's addresses that accepts a connection.
+    pub async fn check_port(&self, addresses: &[Address]) -> PortState {
         for address in addresses {
-            if let Ok(Some(stream)) = timeout(PROBE_TIMEOUT, connect(address)).await {
+            if let Ok(Some(stream)) = timeout(STEP_TIMEOUT, connect(address)).await {
                 return self.greet(address, stream).await;
             }
         }
-        Probed::Absent
+        PortState::Absent
     }
 
-    async fn greet(&self, address: &Address, stream: TcpStream) -> Probed {
+    async fn greet(&self, address: &Address, stream: TcpStream) -> PortState {
         if timeout(CLOSE_WAIT, stream.peek(&mut [0])).await.is_ok() {
-            return Probed::Absent;
+            return PortState::Absent;
         }
         let Some(tls) = self.settings.tls.as_deref() else {
-            return Probed::Listening;
+            return PortState::Listening;
         };
-        let secured = peer_tls::secure_outgoing(Some(tls), &address.host, stream, PROBE_TIMEOUT);
+        let secured = peer_tls::secure_outgoing(Some(tls), &address.host, stream, STEP_TIMEOUT);
         let error = match secured.await {
             // With TLS 1.3 the other side judges this one's certificate after the handshake.
             Ok(mut duplex) => {
@@ -53,8 +53,8 @@ impl ElectionNet {
             }
             Err(error) => Some(error).filter(|error| error.kind() != std::io::ErrorKind::TimedOut),
         };
-        error.map_or(Probed::Listening, |error| {
-            Probed::Refused(format!("{address}: {error}"))
+        error.map_or(PortState::Listening, |error| {
+            PortState::Refused(format!("{address}: {error}"))
         })
     }
 }

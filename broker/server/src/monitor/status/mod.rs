@@ -203,10 +203,8 @@ impl StatusPage {
         let broker = &self.asker.broker;
         let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
         let groups = self.cached_groups(&cluster).await;
-        let mut page = Page {
-            summary: Some(cluster.summary()),
-            ..Page::default()
-        };
+        let mut page = Page::default();
+        page.summary = Some(cluster.summary());
         if !broker.zk.is_connected() {
             let sentence = "This broker has no connection to ZooKeeper: its view of the cluster may be outdated.";
             page.findings

@@ -10,7 +10,7 @@ mod access;
 mod decode;
 mod reader;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -215,10 +215,9 @@ impl Reading<'_> {
     async fn read(&mut self, wanted: Wanted, text: Option<String>) -> Result<(), HasAuthorizer> {
         let parts = self.locate(wanted).await;
         let mut connections = BTreeMap::new();
-        for part in &parts {
-            if !connections.contains_key(&part.leader) {
-                connections.insert(part.leader, self.connect(part.leader).await?);
-            }
+        let leaders: BTreeSet<i32> = parts.iter().map(|part| part.leader).collect();
+        for leader in leaders {
+            connections.insert(leader, self.connect(leader).await?);
         }
         let mut filter = Filter {
             offsets: 0..0,

@@ -149,7 +149,7 @@ fn records_are_found_on_any_leader_and_stay_text() {
 
     assert_eq!(one.values("orders"), numbered((150..200).rev()));
     let older = "orders&partition=1&before=50";
-    assert_eq!(one.values(older), numbered((1..100).step_by(2).rev()));
+    assert_eq!(one.values(older), numbered((1..100).rev().step_by(2)));
     assert_eq!(
         one.values("orders&partition=1&offset=97"),
         numbered([195, 197, 199].into_iter())

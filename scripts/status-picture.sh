@@ -96,7 +96,7 @@ unshare --map-root-user --net --uts --mount --pid --fork --kill-child --mount-pr
 
 flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update
   --disable-sync --no-proxy-server '--host-resolver-rules=MAP * ~NOTFOUND' "--user-data-dir=$work/profile"
-  --hide-scrollbars --disable-lcd-text '--window-size=960,985')
+  --hide-scrollbars --disable-lcd-text '--window-size=960,672')
 # Chromium does not start as root with its sandbox.
 [ "$(id -u)" != 0 ] || flags+=(--no-sandbox)
 chromium "${flags[@]}" "--screenshot=$work/page.png" "file://$work/index.html" 2> "$work/chromium.log" || {

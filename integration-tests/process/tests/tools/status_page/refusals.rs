@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use harness::broker::BrokerConfig;
 use harness::certificates::Authority;
 use harness::proc::{Port, wait_until};
-use harness::zk::{Ensemble, Kind, ZkConfig};
+use harness::zk::{Ensemble, Kind, ZkConfig, http_get};
 use serde_json::Value;
 
 use super::{admin_lines, findings, wait_finding};
@@ -23,10 +23,12 @@ fn with_pages(mut ensemble: Ensemble) -> (Ensemble, [Port; 3]) {
 
 /// Waits until a page has the reason for which it has no connection to a server, and calls none down.
 fn wait_refusal(page: SocketAddr, id: usize, reason: &str) {
+    wait_until("the page", || http_get(page, "/status.css", &[]).status == 200);
+    let about = id.to_string();
     wait_until(reason, || {
         let all = findings(page);
         let is_refused = |one: &Value| {
-            one["about"] == id.to_string()
+            one["about"] == about
                 && one["why"].as_str().is_some_and(|why| why.contains(reason))
         };
         all.iter().any(is_refused) && all.iter().all(|one| one["id"] != "server-down")
@@ -51,9 +53,10 @@ fn server_with_a_refused_certificate_is_not_down() {
     for id in ensemble.ids() {
         ensemble.start(id, Kind::Ours);
     }
-    for (page, about) in [(1, 3), (2, 3), (3, 1)] {
-        wait_refusal(admin[page - 1].addr(), about, "certificate");
+    for page in &admin[..2] {
+        wait_refusal(page.addr(), 3, "its certificate CN=server");
     }
+    wait_refusal(admin[2].addr(), 1, "received fatal alert");
     let finding = wait_finding(admin[2].addr(), "no-quorum", |one| {
         one["sentence"].to_string().contains("handshake")
     });

@@ -334,11 +334,11 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
 
     // The forms need no JavaScript of the page.
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": true }));
+    // A second submission would cancel the first one.
     let submit = |selector: &str, text: &str| {
         let input = format!("document.querySelector('{selector}')");
-        browser.evaluate(&format!(
-            "({input}.value = '{text}', {input}.form.submit())"
-        ));
+        let send = format!("{input}.value = '{text}', window.isSent = true, {input}.form.submit()");
+        browser.evaluate(&format!("window.isSent || ({send})"));
     };
     submit("header [name=search]", "ORD");
     wait_until("the search", || {
@@ -349,8 +349,10 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     browser.click("Records");
     wait_until("the form", || !browser.text("#selection").is_empty());
     wait_until("the record", || {
-        let is_found = browser.text("#records .value") == "n42.";
-        if !is_found && !browser.text("#selection").is_empty() {
+        let is_searched = browser.evaluate("location.search.includes('n42.')") == true;
+        let is_found = is_searched && browser.text("#records .value") == "n42.";
+        // A busy leader may have answered too late.
+        if !is_found && !browser.text("#records").is_empty() {
             submit("#selection [name=search]", "n42.");
         }
         is_found

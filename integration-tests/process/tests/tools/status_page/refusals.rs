@@ -23,13 +23,14 @@ fn with_pages(mut ensemble: Ensemble) -> (Ensemble, [Port; 3]) {
 
 /// Waits until a page has the reason for which it has no connection to a server, and calls none down.
 fn wait_refusal(page: SocketAddr, id: usize, reason: &str) {
-    wait_until("the page", || http_get(page, "/status.css", &[]).status == 200);
+    wait_until("the page", || {
+        http_get(page, "/status.css", &[]).status == 200
+    });
     let about = id.to_string();
     wait_until(reason, || {
         let all = findings(page);
         let is_refused = |one: &Value| {
-            one["about"] == about
-                && one["why"].as_str().is_some_and(|why| why.contains(reason))
+            one["about"] == about && one["why"].as_str().is_some_and(|why| why.contains(reason))
         };
         all.iter().any(is_refused) && all.iter().all(|one| one["id"] != "server-down")
     });

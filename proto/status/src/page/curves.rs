@@ -188,12 +188,13 @@ impl Curves {
         let curves = self.lock();
         let mut all: Vec<_> = curves.get(&measure).into_iter().flatten().collect();
         all.sort_by_cached_key(|(_, series)| std::cmp::Reverse(series.peak().to_bits()));
-        let curve = |(subject, series): (&Box<str>, &Series)| Curve {
+        all.truncate(count);
+        let highest = all.into_iter().map(|(subject, series)| Curve {
             measure,
             subject: subject.to_string(),
             values: series.values(step),
-        };
-        all.into_iter().take(count).map(curve).collect()
+        });
+        highest.collect()
     }
 }
 

@@ -151,7 +151,11 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
         // after a failure the records are available again, and the next fetch waits for the coordinator
         if await_confirmation(delivery.confirmation).await.is_ok() {
             let (topics, bytes) = (&call.broker.metrics.topics, delivery.records.len());
-            topics.record_fetch(&delivery.at.topic, bytes as u64, false, false);
+            let ranges = delivery.acquired.iter();
+            let records = ranges
+                .map(|one| one.offsets.end.abs_diff(one.offsets.start))
+                .sum();
+            topics.record_fetch(&delivery.at.topic, (records, bytes as u64), false, false);
             let data = partitions.entry(delivery.key);
             data.records = delivery.records;
             data.acquired_records = delivery.acquired.iter().map(to_wire_range).collect();

@@ -17,6 +17,7 @@
 //! | `shares`, `share_states` | the driver of share groups, and its calls to their coordinators |
 //! | `end_offsets` | the ends of logs, from their leaders |
 //! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
+//! | `inquiry` | the history and the curves, for the status page of any broker |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
 mod access_control;
@@ -28,6 +29,7 @@ pub mod coordinators;
 pub(crate) mod end_offsets;
 pub(crate) mod full_disk;
 mod group_support;
+pub(crate) mod inquiry;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
@@ -43,7 +45,7 @@ mod write_markers;
 
 pub use access_control::AccessControl;
 pub use broker::Broker;
-pub(crate) use connections::Connections;
+pub(crate) use connections::{Connections, Unreachable};
 pub(crate) use token_store::{StoredToken, TokenStore};
 pub(crate) use txn_verification::verify;
 pub(crate) use write_markers::write_markers;

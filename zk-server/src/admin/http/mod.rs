@@ -67,20 +67,22 @@ pub async fn serve(port: Port, net: Arc<Net>) {
         acceptor,
         plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
     });
-    let page = Arc::new(StatusPage::new(&net));
-    proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
-        let (net, page) = (net.clone(), page.clone());
-        async move {
-            // The list of commands keeps its path, also where `admin.commandURL` is `/`.
-            let base = net.config.admin.command_url.trim_end_matches('/');
-            let is_list = request.path.trim_end_matches('/') == base;
-            match page.route(&request).filter(|_| !is_list) {
-                Some(route) => page.answer(route, &net).await,
-                None => answer(request, &net).await,
+    let page = Arc::new(StatusPage::new(&net, https.is_some() && !is_unified));
+    let (sampled, sampler) = (net.clone(), page.clone());
+    let serving =
+        proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
+            let (net, page) = (net.clone(), page.clone());
+            async move {
+                // The list of commands keeps its path, also where `admin.commandURL` is `/`.
+                let base = net.config.admin.command_url.trim_end_matches('/');
+                let is_list = request.path.trim_end_matches('/') == base;
+                match page.route(&request).filter(|_| !is_list) {
+                    Some(route) => page.answer(route, &net).await,
+                    None => answer(request, &net).await,
+                }
             }
-        }
-    })
-    .await;
+        });
+    tokio::join!(serving, sampler.record_curves(&sampled));
 }
 
 /// Commands that are answered while no server runs.

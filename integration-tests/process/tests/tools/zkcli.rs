@@ -415,3 +415,39 @@ fn pasted_characters_are_named() {
     let data = "\n\u{201c}x\u{201d}\n";
     assert!(finished.stdout.contains(data), "{}", finished.stdout);
 }
+
+#[test]
+fn path_with_a_pasted_blank_is_created_only_in_quotes() {
+    let (_dir, server) = start(None);
+    let commands = "create /a\u{a0}x\ncreate -e /b\u{202f}x\ncreate '/c\u{a0}x'\nls /\n";
+    let finished = our_cli(
+        &["-noprompt", "-server", &server.connect_string()],
+        commands,
+    );
+    assert_eq!(finished.stderr.matches("nothing was created").count(), 2);
+    assert!(
+        finished.stdout.contains("[c\u{a0}x, zookeeper]"),
+        "{finished:?}"
+    );
+}
+
+#[test]
+fn version_as_the_last_word_is_compared() {
+    let (_dir, server) = start(None);
+    let commands = "create /a old\ncreate /b\ndelete /a 5\nset /a new 5\nsetAcl /a world:anyone:r 5\ndelete /a /b\n\
+                    delete /b 0\nget /a\nls /\n";
+    let finished = our_cli(
+        &["-noprompt", "-server", &server.connect_string()],
+        commands,
+    );
+    let refusals = finished.stderr.matches("version No is not valid : /a");
+    assert_eq!(refusals.count(), 3, "{finished:?}");
+    assert!(
+        finished.stderr.contains("delete takes one path"),
+        "{finished:?}"
+    );
+    assert!(
+        finished.stdout.contains("old\n[a, zookeeper]"),
+        "{finished:?}"
+    );
+}

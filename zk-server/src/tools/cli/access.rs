@@ -66,7 +66,7 @@ pub(super) async fn get_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
 pub(super) async fn set_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 2)?;
     let acl = parse_acl(&args[1]);
-    let version = parsed.number("v")?.unwrap_or(-1);
+    let version = parsed.version(args.get(2))?;
     if parsed.has("R") {
         let set = async |path: &str| {
             if let Err(error) = zk.set_acl(path, &acl, version).await {

@@ -21,10 +21,6 @@ const MAX_TTL: i64 = 0x00ff_ffff_ffff;
 
 type Done = Result<(), Failure>;
 
-fn version_option(parsed: &Parsed) -> Result<i32, Failure> {
-    Ok(parsed.number("v")?.unwrap_or(-1))
-}
-
 fn create_mode(parsed: &Parsed) -> Result<(CreateMode, i64), Failure> {
     let [e, s, c, t] = ["e", "s", "c", "t"].map(|option| parsed.has(option));
     let fail = |message: &str| Err(Failure::new(message));
@@ -88,12 +84,19 @@ pub(super) async fn create(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
 
 pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 1)?;
+    let is_version = |word: &String| word.parse::<i32>().is_ok();
+    if args.len() > 2 || !args[1..].iter().all(is_version) {
+        return Err(Failure::new(format!(
+            "delete takes one path, and nothing was deleted: {}",
+            command.usage_text()
+        )));
+    }
     if args.len() > 1 {
         err!(
             "'delete path [version]' has been deprecated. Please use 'delete [-v version] path' instead."
         );
     }
-    Ok(zk.delete(&args[0], version_option(parsed)?).await?)
+    Ok(zk.delete(&args[0], parsed.version(args.get(1))?).await?)
 }
 
 pub(super) async fn delete_all(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
@@ -121,7 +124,7 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
         args[1].as_bytes()
     };
     let stat = zk
-        .set_data(&args[0], Some(data), version_option(parsed)?)
+        .set_data(&args[0], Some(data), parsed.version(args.get(2))?)
         .await?;
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));

@@ -17,6 +17,12 @@ impl Parsed {
         };
         self.value(option).map(parse).transpose()
     }
+
+    /// Returns the expected version: that of `-v`, or else `last`, a last word in the form of 3.4 that is a number.
+    pub(super) fn version(&self, last: Option<&String>) -> Result<i32, Failure> {
+        let of_word = last.and_then(|word| word.parse().ok());
+        Ok(self.number("v")?.or(of_word).unwrap_or(-1))
+    }
 }
 
 /// Parses `words`, the command's name first. The error is the text that Java prints.

@@ -293,10 +293,12 @@ impl Shell {
     }
 
     fn process_command(&mut self, words: &[String]) -> Flow {
-        if let Some(warning) = stray_in_path(words) {
+        let line = self.history.last().map_or("", String::as_str);
+        let checked = refuse_joined_path(words, line);
+        if let Some(warning) = stray_in_path(words).filter(|_| checked.is_ok()) {
             err!("{warning}");
         }
-        match self.dispatch_command(words) {
+        match checked.and_then(|()| self.dispatch_command(words)) {
             Ok(Flow::Exit) => Flow::Exit,
             Ok(Flow::Continue) => {
                 self.exit_code = 0;
@@ -459,6 +461,33 @@ fn stray_character_hint(words: &[String]) -> String {
         let at = stray.position;
         format!("\n\"{word}\" has {stray} as its character {at}: if you pasted it, type it again")
     })
+}
+
+/// Refuses to create a path with a character that looks like the blank before the data, unless `line` has it in quotes.
+fn refuse_joined_path(words: &[String], line: &str) -> Result<(), Failure> {
+    let is_create = words.first().is_some_and(|name| name == "create");
+    let path = words.iter().find(|word| is_create && word.starts_with('/'));
+    let is_quoted = |path: &&String| {
+        ['"', '\'']
+            .iter()
+            .any(|quote| line.contains(&format!("{quote}{path}{quote}")))
+    };
+    let Some(path) = path.filter(|path| !is_quoted(path)) else {
+        return Ok(());
+    };
+    let mut characters = path.chars().zip(1..);
+    let Some((character, position)) = characters.find(|(c, _)| c.is_whitespace() && !c.is_ascii())
+    else {
+        return Ok(());
+    };
+    let stray = Stray {
+        character,
+        position,
+    };
+    Err(Failure::new(format!(
+        "The path {path} has {stray} as its character {position}, and nothing was created: type a blank there. To keep the \
+         character, write the path in quotes at the prompt"
+    )))
 }
 
 /// Warns about an invisible character in a path, which is valid but differs from what it looks like.

@@ -7,6 +7,8 @@ use std::sync::OnceLock;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::process::console::env_var;
+
 /// A moment, taken apart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalTime {
@@ -29,14 +31,27 @@ const MONTHS: [&str; 12] = [
 ];
 const DAYS: [&str; 7] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
 
+/// Returns the time zone of `TZ`, or else that of the system.
+pub fn system_zone() -> &'static TimeZone {
+    static ZONE: OnceLock<TimeZone> = OnceLock::new();
+    ZONE.get_or_init(|| {
+        let zone = TimeZone::try_system().ok();
+        let zone = zone.or_else(|| zone_without_rules(&env_var("TZ")?));
+        zone.unwrap_or(TimeZone::UTC)
+    })
+}
+
+/// Reads `CET-1CEST`, which names a summer time without its dates. They are the C library's then, as for `date`.
+fn zone_without_rules(text: &str) -> Option<TimeZone> {
+    let names = text.trim_start_matches(':').trim_end_matches(',');
+    let with_rules = TimeZone::posix(&format!("{names},M3.2.0,M11.1.0"));
+    with_rules.or_else(|_| TimeZone::posix(names)).ok()
+}
+
 impl LocalTime {
     /// `millis` since 1970, in the system's time zone.
     pub fn from_millis(millis: i64) -> Self {
-        static ZONE: OnceLock<TimeZone> = OnceLock::new();
-        Self::in_zone(
-            ZONE.get_or_init(|| TimeZone::try_system().unwrap_or(TimeZone::UTC)),
-            millis,
-        )
+        Self::in_zone(system_zone(), millis)
     }
 
     fn in_zone(zone: &TimeZone, millis: i64) -> Self {
@@ -141,5 +156,15 @@ mod tests {
         );
         let brazil = TimeZone::posix("<-03>3").unwrap();
         assert_eq!(date(&brazil, 0), "Wed Dec 31 21:00:00 GMT-03:00 1969");
+    }
+
+    #[test]
+    fn zone_without_rules_has_a_summer_time() {
+        for text in ["CET-1CEST", ":CET-1CEST", "CET-1CEST-2"] {
+            let zone = zone_without_rules(text).unwrap();
+            assert_eq!(at(&zone, 1_795_266_384_000).offset_s, 3600, "{text}");
+            assert_eq!(at(&zone, 1_780_000_000_000).offset_s, 7200, "{text}");
+        }
+        assert!(zone_without_rules("No/Where").is_none());
     }
 }

@@ -26,8 +26,9 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-use jiff::Zoned;
+use jiff::Timestamp;
 use nix::sys::stat::{Mode, umask};
+use proto_runtime::format::local_time::system_zone;
 use proto_runtime::process::progress;
 
 use crate::config;
@@ -46,7 +47,8 @@ pub use arguments::command;
 const INVALID_INVOCATION: u8 = 2;
 
 pub fn run(args: &[String]) -> ExitCode {
-    let (action, options) = match arguments::parse(args, &Zoned::now()) {
+    let now = Timestamp::now().to_zoned(system_zone().clone());
+    let (action, options) = match arguments::parse(args, &now) {
         Ok(parsed) => parsed,
         Err(UsageError::Clap(error)) => {
             // The reader may be gone.

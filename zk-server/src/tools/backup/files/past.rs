@@ -2,15 +2,12 @@
 //!
 //! Only the subtree and its ancestors are kept in memory.
 
-use std::sync::LazyLock;
-
-use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use proto::zk::acl::Acl;
 use proto::zk::client::OwnedAcl;
 use proto::zk::stat::StatPersisted;
 use proto::zk::txn::TxnHeader;
-use proto_runtime::format::local_time::LocalTime;
+use proto_runtime::format::local_time::{LocalTime, system_zone};
 use proto_runtime::process::progress::{self, Unit};
 
 use super::transactions::{Transactions, find_boundary, operations, unreadable_error};
@@ -59,10 +56,10 @@ impl Moment {
 
 /// Formats milliseconds since 1970 as local time, in a form that `--at` reads. A time that occurs twice gets its offset.
 pub fn format_time(time_ms: i64) -> String {
-    static ZONE: LazyLock<TimeZone> = LazyLock::new(TimeZone::system);
+    let zone = system_zone();
     let local = LocalTime::from_millis(time_ms).to_string();
-    let zoned = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(ZONE.clone()));
-    let is_repeated = |zoned: &Zoned| ZONE.to_ambiguous_timestamp(zoned.datetime()).is_ambiguous();
+    let zoned = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(zone.clone()));
+    let is_repeated = |zoned: &Zoned| zone.to_ambiguous_timestamp(zoned.datetime()).is_ambiguous();
     let offset = zoned.ok().filter(is_repeated);
     let offset = offset.map(|zoned| zoned.strftime("%:z").to_string());
     local.replace(',', ".") + &offset.unwrap_or_default()

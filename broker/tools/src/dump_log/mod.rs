@@ -97,7 +97,12 @@ fn base_offset_of(path: &Path) -> Result<i64, Stop> {
     path.metadata().map_err(file_error(path))?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let number = name.split('.').next().unwrap_or_default();
-    let wrong = |_| Stop::File(Failure(format!("For input string: \"{number}\"")));
+    let wrong = |_| {
+        let example = format!("{:020}{}", 0, &name[number.len()..]);
+        Stop::File(Failure(format!(
+            "{name} is not named after its first offset: give it the name that it had in its partition, such as {example}"
+        )))
+    };
     number.parse().map_err(wrong)
 }
 
@@ -159,4 +164,18 @@ fn absolute(path: &Path) -> String {
         .unwrap_or_else(|_| path.into())
         .display()
         .to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_without_an_offset_in_its_name_gets_an_example() {
+        let file = tempfile::Builder::new().prefix("backup").suffix(".log").tempfile().unwrap();
+        let Err(Stop::File(Failure(message))) = base_offset_of(file.path()) else {
+            panic!("the name has no offset");
+        };
+        assert!(message.ends_with("such as 00000000000000000000.log"), "{message}");
+    }
 }

@@ -43,7 +43,10 @@ pub struct ConfigError {
 
 /// Values are read by hand, so that the error about one can name its line.
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(
+    default,
+    expecting = "a key, a colon, a blank and a value: level: debug"
+)]
 struct File {
     levels: BTreeMap<String, Scalar>,
     #[serde(flatten)]
@@ -254,7 +257,8 @@ fn invalid_value_error(yaml: &str, keys: &[&str], value: &str, why: &str) -> Con
 
 /// The parser's message, with the line in front of it.
 fn parse_error(error: &serde_yaml::Error) -> ConfigError {
-    let why = error.to_string();
+    let example = "expected an indented line for each target, such as zk_server::net: debug";
+    let why = error.to_string().replace("expected a map", example);
     let line = error.location().map(|location| location.line());
     ConfigError { line, why }
 }
@@ -346,5 +350,17 @@ mod tests {
         std::fs::create_dir(&file).unwrap();
         let why = LogConfig::read(&file).unwrap_err();
         assert!(why.contains("logging.yaml cannot be read: "), "{why}");
+    }
+
+    #[test]
+    fn line_in_another_syntax_gets_an_example() {
+        for (text, example) in [
+            ("level=debug", "level: debug"),
+            ("level:debug", "level: debug"),
+            ("levels: debug", "zk_server::net: debug"),
+        ] {
+            let error = LogConfig::from_yaml(text).unwrap_err().to_string();
+            assert!(error.contains(example), "{error}");
+        }
     }
 }

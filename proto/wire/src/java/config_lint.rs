@@ -55,13 +55,54 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
     if !has_comment && !has_quotes {
         all.extend(separator_warning(key, &seen, shape));
     }
+    // A folder that begins with a variable has a warning of its own.
+    let is_explained = (shape == Shape::Folders || key.ends_with("Dir")) && is_for_a_shell(value);
+    if let Some(variable) = find_shell_variable(value).filter(|_| !is_explained) {
+        all.push(format!(
+            "no shell reads this file, so {variable} is not replaced: write its value"
+        ));
+    }
     all
+}
+
+/// Returns the first `$NAME` or `${NAME}` in capitals. Providers' variables, `$1` and nested classes have other forms.
+fn find_shell_variable(value: &str) -> Option<&str> {
+    value.match_indices('$').find_map(|(start, _)| {
+        let has_braces = value[start..].starts_with("${");
+        let rest = &value[start + 1 + usize::from(has_braces)..];
+        let after = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
+        let name = &rest[..rest.len() - after.len()];
+        let is_name = name.starts_with(|c: char| c.is_ascii_uppercase())
+            && !name.contains(|c: char| c.is_ascii_lowercase());
+        let end = value.len() - after.len() + usize::from(has_braces);
+        (is_name && (!has_braces || after.starts_with('}'))).then(|| &value[start..end])
+    })
 }
 
 /// Whether a list stands in brackets, as YAML has it. An address of IPv6 stands in its own.
 fn is_in_brackets(list: &str) -> bool {
     let inner = list.strip_prefix('[').and_then(|l| l.strip_suffix(']'));
     inner.is_some_and(|inner| !inner.contains(']') && inner.parse::<Ipv6Addr>().is_err())
+}
+
+/// Returns the text that belongs between the beginning of a list and its next word. A blank may have split an address.
+fn separator_between(key: &str, list: &str, word: &str) -> &'static str {
+    let is_port =
+        |text: &str| text.starts_with(|c: char| c.is_ascii_digit()) && !text.contains(['.', ':']);
+    let has_servers = key.contains("connect");
+    let is_continued = list.ends_with(':')
+        || list.ends_with("://")
+        || word == ":"
+        || word.starts_with("://")
+        || word.strip_prefix(':').is_some_and(is_port)
+        || has_servers && word.starts_with('/');
+    if list.is_empty() || is_continued {
+        ""
+    } else if has_servers && is_port(word) {
+        ":"
+    } else {
+        ","
+    }
 }
 
 fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
@@ -76,12 +117,9 @@ fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
         Shape::Words => parts.any(|part| part.contains([';', ' ', '\t'])).then(|| {
             let words = value.split([',', ';', ' ', '\t']);
             let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-            // a port alone belongs to the name before it
             let mut right = String::new();
             for word in words {
-                let is_port = word.bytes().all(|b| b.is_ascii_digit()) && key.contains("connect");
-                let between = if is_port { ":" } else { "," };
-                right += if right.is_empty() { "" } else { between };
+                right += separator_between(key, &right, word);
                 right += word;
             }
             format!("commas separate the parts of {key}: write {right}")
@@ -408,6 +446,41 @@ mod tests {
                 number,
                 "{key}={text}"
             );
+        }
+    }
+
+    #[test]
+    fn example_for_an_address_with_a_blank_is_valid() {
+        for (line, right) in [
+            ("zookeeper.connect=a: 2181", "a:2181"),
+            ("zookeeper.connect=a :2181 b : 2181", "a:2181,b:2181"),
+            ("zookeeper.connect=a 2181 /kafka", "a:2181/kafka"),
+            ("listeners=SSL: //a: 9093", "SSL://a:9093"),
+            ("listeners=SSL:// a:9093", "SSL://a:9093"),
+        ] {
+            let warning = of(line, Shape::Words);
+            assert!(warning.ends_with(&format!("write {right}")), "{warning}");
+        }
+    }
+
+    #[test]
+    fn variable_of_a_shell_is_named() {
+        for (value, variable) in [("${ID}", "${ID}"), ("SSL://$MY_HOST:1", "$MY_HOST")] {
+            let warning = of(&format!("a={value}"), Shape::One);
+            assert!(
+                warning.contains(&format!("so {variable} is not")),
+                "{warning}"
+            );
+        }
+        for value in [
+            "${env:ID}",
+            "${ENV:ID}",
+            "RULE:^(.*)$/$1/L",
+            "a.B$Inner",
+            "$",
+            "${",
+        ] {
+            assert_eq!(of(&format!("a={value}"), Shape::One), "");
         }
     }
 }

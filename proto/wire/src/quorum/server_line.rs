@@ -2,7 +2,7 @@
 //! several addresses with `|` between them (Java: `QuorumPeer.QuorumServer`). Names are not resolved here.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use super::config::ConfigTextError;
 use crate::java::properties::Place;
@@ -53,7 +53,10 @@ impl QuorumServer {
         place: &Place,
         multi_address: bool,
     ) -> Result<Self, ConfigTextError> {
-        let bad = |what: &str| ConfigTextError(format!("{place}: server.{id}={text} {what}."));
+        let bad = |what: &str| {
+            let what = missing_brackets_hint(text).unwrap_or_else(|| what.to_owned());
+            ConfigTextError(format!("{place}: server.{id}={text} {what}."))
+        };
         // What ends in a separator has nothing behind it, here and below, as in Java.
         let mut parts = text.trim_end_matches(';').split(';');
         let addresses = parts.next().unwrap_or_default();
@@ -140,6 +143,24 @@ impl fmt::Display for QuorumServer {
 }
 
 type ServerAddress = (String, u16, u16);
+
+/// Returns the correction of a line that has an IPv6 address without brackets.
+fn missing_brackets_hint(text: &str) -> Option<String> {
+    text.split(';').enumerate().find_map(|(index, part)| {
+        part.split('|').find_map(|address| {
+            let has_role = address.rsplit(':').next().and_then(Role::parse).is_some();
+            let ports = if index == 0 { 2 } else { 1 };
+            let host = address
+                .rsplitn(ports + usize::from(has_role) + 1, ':')
+                .last()?;
+            host.parse::<Ipv6Addr>().ok()?;
+            let rest = &address[host.len()..];
+            Some(format!(
+                "has an IPv6 address without brackets: write [{host}]{rest}"
+            ))
+        })
+    })
+}
 
 /// `host:port:port[:role]`
 fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
@@ -262,6 +283,21 @@ mod tests {
         ] {
             let error = parse(text).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn ipv6_address_without_brackets_gets_an_example() {
+        for (line, right) in [
+            ("::1:2888:3888", "[::1]:2888:3888"),
+            (
+                "fd00::7:2888:3888:observer;2181",
+                "[fd00::7]:2888:3888:observer",
+            ),
+            ("a:2888:3888;::1:2181", "[::1]:2181"),
+        ] {
+            let error = parse(line).unwrap_err();
+            assert!(error.ends_with(&format!("write {right}.")), "{error}");
         }
     }
 }

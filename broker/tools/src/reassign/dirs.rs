@@ -55,8 +55,10 @@ impl Place {
             );
             return (line, false);
         };
+        // A broker accepts `/a/` and `/a//b` for the directories that it reports as `/a` and `/a/b`.
+        let is_wanted = |dir: &str| std::path::Path::new(dir) == std::path::Path::new(wanted);
         match &self.future {
-            Some(future) if future == wanted => (
+            Some(future) if is_wanted(future) => (
                 format!("Reassignment of replica {replica} is still in progress."),
                 false,
             ),
@@ -66,7 +68,7 @@ impl Place {
                 ),
                 false,
             ),
-            None if current == wanted => (
+            None if is_wanted(current) => (
                 format!("Reassignment of replica {replica} completed successfully."),
                 true,
             ),
@@ -238,6 +240,7 @@ mod tests {
                 "Partition t-3 on broker 7 is being moved to log dir /c instead of /b.",
                 false,
             ),
+            ("/b/", "", "Reassignment of replica t-3-7 completed", true),
             (
                 "/b",
                 "",

@@ -92,6 +92,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     let mut others = config.settings.warnings();
     others.extend(config.chroot_warning());
     others.extend(config.selector_warning());
+    others.extend(config.cleaner_warning());
     others.extend(localhost_warning(config));
     others.extend(jvm::ignored_option_notes(
         jvm::variables().filter_map(variable),

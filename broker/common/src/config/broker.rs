@@ -367,6 +367,16 @@ impl KafkaConfig {
         TopicConfig::new(&self.settings, overrides).unwrap_or_else(|_| self.topic_defaults.clone())
     }
 
+    /// Returns a warning about a cleaner without threads. Apache's broker does not start with it.
+    pub fn cleaner_warning(&self) -> Option<String> {
+        (self.log_cleaner_enable && self.log_cleaner_threads == 0).then(|| {
+            format!(
+                "{}: log.cleaner.threads=0: no topic is compacted, and __consumer_offsets grows without a limit: set it to 1",
+                self.settings.location_of("log.cleaner.threads")
+            )
+        })
+    }
+
     /// A chroot after each server, of which there is one, at the end: Apache takes all from the
     /// first slash on.
     pub fn chroot_warning(&self) -> Option<String> {
@@ -670,5 +680,12 @@ mod tests {
             config.connections_per_host().unwrap(),
             [("a", 1), ("::1", 2)]
         );
+    }
+
+    #[test]
+    fn cleaner_without_threads_gives_a_warning() {
+        let warning = |line| config(line).unwrap().cleaner_warning();
+        assert!(warning("log.cleaner.threads=0").is_some());
+        assert_eq!(warning(""), None);
     }
 }

@@ -608,6 +608,9 @@ fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refused> {
             continue;
         };
         let problem = match name {
+            CLEANER if new < 1 && new != old => {
+                "Log cleaner threads should be at least 1".to_owned()
+            }
             CLEANER if new < old / 2 => format!(
                 "Log cleaner threads cannot be reduced to less than half the current value {old}"
             ),

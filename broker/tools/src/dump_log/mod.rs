@@ -172,10 +172,17 @@ mod tests {
 
     #[test]
     fn file_without_an_offset_in_its_name_gets_an_example() {
-        let file = tempfile::Builder::new().prefix("backup").suffix(".log").tempfile().unwrap();
+        let file = tempfile::Builder::new()
+            .prefix("backup")
+            .suffix(".log")
+            .tempfile()
+            .unwrap();
         let Err(Stop::File(Failure(message))) = base_offset_of(file.path()) else {
             panic!("the name has no offset");
         };
-        assert!(message.ends_with("such as 00000000000000000000.log"), "{message}");
+        assert!(
+            message.ends_with("such as 00000000000000000000.log"),
+            "{message}"
+        );
     }
 }

@@ -194,6 +194,9 @@ fn quotas_of_all_tools_count() {
     let shown = configs(["--zookeeper", &connect], "--describe --entity-type users");
     let limit = "Configs for default user-principal are producer_byte_rate=1000000000";
     assert!(shown.contains(limit), "{shown}");
+    // A user without a password is not an error.
+    let shown = configs(["--bootstrap-server", &bootstrap], "--describe --user ann");
+    assert!(!shown.contains("Error"), "{shown}");
 
     configs(
         ["--zookeeper", &connect],

@@ -87,8 +87,10 @@ fn is_in_brackets(list: &str) -> bool {
 
 /// Returns the text that belongs between the beginning of a list and its next word. A blank may have split an address.
 fn separator_between(key: &str, list: &str, word: &str) -> &'static str {
-    let is_port =
-        |text: &str| text.starts_with(|c: char| c.is_ascii_digit()) && !text.contains(['.', ':']);
+    let is_port = |text: &str| {
+        let before_chroot = text.split('/').next().unwrap_or_default();
+        before_chroot.parse::<u32>().is_ok()
+    };
     let has_servers = key.contains("connect");
     let is_continued = list.ends_with(':')
         || list.ends_with("://")

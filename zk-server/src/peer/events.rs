@@ -20,8 +20,8 @@ pub enum PeerEvent {
     Observing { leader: ServerId, took_us: u64 },
     /// From here on clients are served.
     Serving { epoch: Epoch },
-    /// A role is over; a new election follows.
-    Abandoned { reason: String },
+    /// A role is over; a new election follows. Its leader, or its quorum, had been silent for `silent_us`.
+    Abandoned { reason: String, silent_us: u64 },
     /// The leader offers an operator's snapshot, taken at `taken`, to the others as its history.
     Offers { at: Zxid, taken: Zxid },
     /// An operator's snapshot is the ensemble's state from here on: a quorum has it in its files.

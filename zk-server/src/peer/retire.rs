@@ -56,7 +56,12 @@ impl Peer {
 
     pub(super) fn retire(&mut self, reason: String, out: &mut Vec<PeerOutput>) {
         self.end_restore(&reason);
-        self.events.push(PeerEvent::Abandoned { reason });
+        let silent_us = match &self.role {
+            Role::Learning(learner) => learner.leader_silence_us(self.now),
+            Role::Leading(leader) => leader.quorum_silence_us(self.now),
+            Role::Looking(_) | Role::Retiring(_) => 0,
+        };
+        self.events.push(PeerEvent::Abandoned { reason, silent_us });
         let serves = matches!(self.db_owner, DatabaseOwner::Serving(_));
         if !serves {
             let began_us = self.looking_since_us + self.election_us.unwrap_or(0);

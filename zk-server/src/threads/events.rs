@@ -128,7 +128,7 @@ fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
                 report_writes_begin(leader.me());
             }
         }
-        PeerEvent::Abandoned { reason } => {
+        PeerEvent::Abandoned { reason, .. } => {
             tracing::warn!(
                 "Shutting down the role in the ensemble, a new election follows: {reason}"
             );

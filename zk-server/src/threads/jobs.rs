@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use proto_status::history::{self, Event, Kind};
+
 use super::core::Core;
 use super::disk_space::DiskSpace;
 use super::log::{LogQueue, Purges, SnapshotSender, Taken, millis};
@@ -102,9 +104,15 @@ impl Jobs {
         let folder = change.folder.display();
         let free = proto_runtime::process::disk_space::format_megabytes(change.free);
         let Some(shortage) = change.shortage else {
-            tracing::info!("The disk of {folder} has room again: {free} are free");
-            return;
+            let sentence = format!("The disk of {folder} has room again: {free} are free");
+            tracing::info!("{sentence}");
+            return history::record(Event::new(Kind::Disk, &format!("{sentence}.")));
         };
+        let sentence = format!(
+            "The disk of {folder} is full: {free} are free, and {shortage}. Writes that need more room are refused, in an \
+             ensemble once no quorum has room."
+        );
+        history::record(Event::new(Kind::Disk, &sentence));
         tracing::error!(
             "The disk of {folder} is nearly full: {free} are free, and {shortage} (diskMinFreeBytes). \
              Writes that need more room get SystemError, in an ensemble once no quorum has room. All else goes on. Make \

@@ -15,7 +15,7 @@ pub(super) struct LeaderReport {
     elected: Option<ServerId>,
     /// leader and epoch in which this server served last
     served: Option<(ServerId, Epoch)>,
-    /// reason and time of the end of that role
+    /// reason for the end of that role, and the time since which its clients wait
     ended: Option<(String, u64)>,
     /// learners that serve under this leader
     learners: BTreeSet<ServerId>,
@@ -36,7 +36,7 @@ impl LeaderReport {
             }
             PeerEvent::Serving { epoch } => return self.leader_change_line(*epoch, now_us, name),
             // A role in which it never served explains nothing.
-            PeerEvent::Abandoned { reason } if self.ended.is_none() => {
+            PeerEvent::Abandoned { reason, silent_us } if self.ended.is_none() => {
                 let (leader, _) = self.served?;
                 let reason = reason.trim_end_matches('.');
                 let what = match leader == me {
@@ -44,7 +44,7 @@ impl LeaderReport {
                     false => format!("lost its leader, server {leader}: {reason}"),
                 };
                 let sentence = format!("Server {me} {what}.");
-                self.ended = Some((sentence.clone(), now_us));
+                self.ended = Some((sentence.clone(), now_us.saturating_sub(*silent_us)));
                 self.learners.clear();
                 return Some(sentence);
             }
@@ -89,5 +89,31 @@ impl LeaderReport {
         Some(format!(
             "{is}, in epoch 0x{epoch:x}, {change}. {reason} Its clients waited {waited}."
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_before_a_failover_counts_into_the_wait() {
+        let mut report = LeaderReport::default();
+        let mut on = |event, seconds: u64| {
+            report.on_event(&event, (ServerId(1), seconds * 1_000_000), &|id| {
+                id.to_string()
+            })
+        };
+        let following = |id| PeerEvent::Following {
+            leader: ServerId(id),
+            took_us: 0,
+        };
+        on(following(3), 0);
+        on(PeerEvent::Serving { epoch: Epoch(1) }, 0);
+        let (reason, silent_us) = ("silent".to_owned(), 10_000_000);
+        on(PeerEvent::Abandoned { reason, silent_us }, 60);
+        on(following(2), 61);
+        let sentence = on(PeerEvent::Serving { epoch: Epoch(2) }, 62).unwrap();
+        assert!(sentence.ends_with("Its clients waited 12 s."), "{sentence}");
     }
 }

@@ -25,6 +25,7 @@ pub(super) enum Absence {
     /// since before this controller began
     Unregistered,
     DirFailed,
+    DiskFull,
     Reassigned,
 }
 
@@ -144,6 +145,36 @@ impl Controller {
         }
     }
 
+    /// Records a state that a broker has written itself. A registered broker begins a leader epoch only to leave an ISR
+    /// because its disk is full (`full_disk.rs`).
+    pub(super) fn record_withdrawal(&mut self, tp: &TopicPartition, next: &LeaderAndIsr) {
+        let partition = self.context.partition(tp);
+        let known = partition.and_then(|known| Some((known, &known.leadership.as_ref()?.state)));
+        let Some((partition, now)) = known else {
+            return;
+        };
+        if next.leader_epoch == now.leader_epoch || [now.leader, next.leader].contains(&NO_LEADER) {
+            return;
+        }
+        let has_left = |id: &&BrokerId| {
+            !next.isr.contains(id) && self.absence_reason(**id, partition).is_none()
+        };
+        let mut changes = Vec::new();
+        for id in now.isr.iter().filter(has_left) {
+            changes.push(Change::LeftIsr(*id, Absence::DiskFull));
+            changes.extend((*id == now.leader).then_some(Change::Leader {
+                from: now.leader,
+                to: next.leader,
+                cause: Cause::Absent(Absence::DiskFull),
+                is_unclean: false,
+            }));
+        }
+        for change in changes {
+            let partitions = self.changes.done.entry(change).or_default();
+            partitions.add(&tp.topic, tp.partition);
+        }
+    }
+
     /// Notes the causes of a state that is about to be written. A leader explains the ISRs that it proposes itself.
     pub(super) fn note_proposed(&mut self, tp: &TopicPartition, next: &LeaderAndIsr) {
         let partition = self.context.partition(tp);
@@ -191,6 +222,7 @@ impl Absence {
                 format!("broker {broker} had left ZooKeeper before this controller was elected")
             }
             Self::DirFailed => format!("a log directory of broker {broker} failed"),
+            Self::DiskFull => format!("the disk of broker {broker} is full"),
             Self::Reassigned => format!("a reassignment took the replica from broker {broker}"),
         }
     }

@@ -548,6 +548,7 @@ impl Controller {
             let is_new = known
                 .is_some_and(|known| known.as_ref().is_none_or(|known| known.version < version));
             if is_new && !self.deletions.contains(&tp.topic) {
+                self.record_withdrawal(&tp, &state);
                 self.apply_leadership(&tp, state, version, false, out);
             }
         }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use broker_common::ids::BrokerId;
 use proto_runtime::process::disk_space::{DiskState, Shortage, Volume, format_megabytes};
+use proto_status::history::{self, Event, Kind};
 
 use super::manager::Dirs;
 use crate::log::LogError;
@@ -169,6 +170,14 @@ impl SpaceWatch {
                 format_megabytes(volume.free_bytes)
             ),
         }
+        let (name, free) = (dir.display(), format_megabytes(volume.free_bytes));
+        let sentence = match state.shortage() {
+            Some(shortage) => format!(
+                "The disk of {name} is full: {free} are free, and {shortage}. Its replicas take no further records."
+            ),
+            None => format!("The disk of {name} has room again: {free} are free."),
+        };
+        history::record(Event::new(Kind::Disk, &sentence));
         let all = self.dirs.iter();
         let full = all.filter_map(|(dir, watched)| Some((dir.clone(), watched.state.shortage()?)));
         self.full.set(full.collect());

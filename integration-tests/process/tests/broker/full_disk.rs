@@ -24,6 +24,7 @@ use proto::kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use proto::records::{BatchBuilder, BatchOptions};
+use proto_status::history::{self, Question};
 
 /// Settings of clusters in which only a full disk changes an ISR.
 const LINES: [&str; 4] = [
@@ -249,6 +250,17 @@ fn three_full_disks_refuse_producers_until_there_is_room() {
         why,
         Some(&*format!("{apaches} the disk of broker 0 is full"))
     );
+    let history = |id: usize| {
+        let asked = Question::Topic("t".into(), Some(0));
+        let entries = history::read(&brokers[id].disk, &asked, 100).unwrap();
+        entries
+            .into_iter()
+            .map(|entry| entry.sentence)
+            .collect::<String>()
+    };
+    wait_until("the reasons in the history", || {
+        history(1).contains("logs is full: ") && history(0).contains("is full.")
+    });
     // the first follower is a complete copy, and no writes depend on its absence
     wait_for_isr(&addrs, "t", &[0, 1, 2]);
     assert_eq!(brokers[0].client().read_to_end("t", 0).len(), 1);

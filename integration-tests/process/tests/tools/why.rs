@@ -280,6 +280,45 @@ fn members_explain_their_leader_and_refer_to_each_other() {
 }
 
 #[test]
+fn wait_of_clients_includes_the_silence_of_a_leader() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0).line("syncLimit=10");
+    let leader = ensemble.start_all(&[Kind::Ours; 3]);
+    ensemble.pause(leader);
+    // The first follower that gives up does so because of the silence. The other one may follow its vote.
+    let mut times = None;
+    wait_until("a follower's reason", || {
+        let mut answers = ensemble.ids().filter(|id| *id != leader);
+        times = answers.find_map(|id| {
+            let answer = why(&dir.path().join(format!("zk{id}")), &["--leader"]).stdout;
+            let line = answer
+                .lines()
+                .find(|line| line.contains("silent for ") && line.contains("waited "))?;
+            let words_after = |mark| {
+                line.rsplit_once(mark)
+                    .unwrap()
+                    .1
+                    .split(' ')
+                    .collect::<Vec<_>>()
+            };
+            let (silent, waited) = (words_after("silent for "), words_after("waited "));
+            let unit_ms = match waited[1] {
+                "ms." => 1.0,
+                "s." => 1000.0,
+                _ => 60_000.0,
+            };
+            Some((
+                silent[0].parse::<f64>().unwrap(),
+                (waited[0].parse::<f64>().unwrap() + 1.0) * unit_ms,
+            ))
+        });
+        times.is_some()
+    });
+    let (silent_ms, rounded_up_ms) = times.unwrap();
+    assert!(rounded_up_ms >= silent_ms, "{times:?}");
+}
+
+#[test]
 fn brokers_explain_leaders_isrs_deletions_and_the_controller() {
     let dir = tempfile::tempdir().unwrap();
     let lines = [

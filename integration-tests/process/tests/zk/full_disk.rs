@@ -89,6 +89,14 @@ fn nearly_full_disk_refuses_only_what_needs_more_room() {
     assert!(mntr.contains("zk_disk_full\t1\n"), "{mntr}");
     assert!(mntr.contains("zk_disk_free_bytes\t"), "{mntr}");
     assert_eq!(server.process.log().matches("is nearly full: ").count(), 1);
+    let history = server
+        .process
+        .path(&config.data_dir().join(proto_status::history::FILE));
+    wait_until("the reason in the history", || {
+        std::fs::read_to_string(&history)
+            .unwrap()
+            .contains(" is full: ")
+    });
 
     // Sessions, ephemerals, deletions, changes of the same size, and what a deletion has made room for.
     let mut reader = ZkClient::connect(config.addr(), SESSION_MS).unwrap();

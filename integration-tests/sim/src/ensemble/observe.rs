@@ -55,7 +55,7 @@ impl World {
                         server.sync_target = sync_target;
                     }
                 }
-                PeerEvent::Abandoned { reason } => {
+                PeerEvent::Abandoned { reason, .. } => {
                     self.coverage.happened("role abandoned");
                     if reason.starts_with("zxid lower 32 bits have rolled over") {
                         self.coverage.happened("zxids of an epoch used up");

@@ -36,6 +36,8 @@ pub enum Kind {
     Retention,
     /// deletion of a topic
     Deletion,
+    /// a disk became full, or has room again
+    Disk,
     /// a kind of a later version
     #[serde(other)]
     Other,

@@ -82,7 +82,7 @@ impl<'a> Matches<'a> {
             let listed = &line.about.partitions;
             if listed.contains(topic, *partition) {
                 listed.name_in(&mut line.event.sentence, topic, *partition);
-            } else {
+            } else if line.about.is_truncated {
                 line.event.sentence +=
                     " (Not all partitions were recorded: this one may not be among them.)";
             }

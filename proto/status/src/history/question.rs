@@ -1,5 +1,7 @@
 //! Questions to the history, as URLs and tools put them, and the answers.
 
+use std::collections::VecDeque;
+
 use proto::escape;
 use proto_runtime::format::text::format_name;
 use serde::{Deserialize, Serialize};
@@ -99,12 +101,14 @@ impl Question {
             Self::Znode(_) => false,
             Self::Leader => matches!(
                 kind,
-                Kind::Ensemble | Kind::Start | Kind::Stop | Kind::Stall
+                Kind::Ensemble | Kind::Start | Kind::Stop | Kind::Stall | Kind::Disk
             ),
             Self::Controller => matches!(kind, Kind::Controller | Kind::Start | Kind::Stop),
             Self::Group(group) => subjects.group.as_ref() == Some(group),
             Self::Topic(topic, partition) => {
-                subjects.is_truncated || subjects.partitions.contains(topic, *partition)
+                kind == Kind::Disk
+                    || subjects.is_truncated
+                    || subjects.partitions.contains(topic, *partition)
             }
         }
     }
@@ -153,17 +157,28 @@ impl Answer {
         }
     }
 
-    /// Adds the events and notes of another answer. Events stay in the order of their times.
+    /// Adds the events and notes of another answer. The events of each keep their order, also where a clock went back. The
+    /// times decide only between the two answers.
     pub fn merge(&mut self, other: Self) {
-        for entry in other.events {
-            let mut events = self.events.iter_mut();
-            match events.find(|known| known.is_same_event(&entry)) {
-                Some(known) if known.count < entry.count => *known = entry,
-                Some(_) => {}
-                None => self.events.push(entry),
+        let (mut own, mut others) = (std::mem::take(&mut self.events), other.events);
+        drop_outdated(&mut own, &others);
+        drop_outdated(&mut others, &own);
+        let (mut own, mut others) = (VecDeque::from(own), VecDeque::from(others));
+        while let (Some(first), Some(second)) = (own.front(), others.front()) {
+            // An event of both answers follows all that precede it in either.
+            let shared = others.iter().position(|one| one.is_same_event(first));
+            let is_own_next = match (shared, own.iter().any(|one| one.is_same_event(second))) {
+                (None, false) => first.at_ms <= second.at_ms,
+                (_, is_second_shared) => is_second_shared,
+            };
+            if is_own_next {
+                self.events.extend(own.pop_front());
+                shared.and_then(|index| others.remove(index));
+            } else {
+                self.events.extend(others.pop_front());
             }
         }
-        self.events.sort_by_key(|entry| entry.at_ms);
+        self.events.extend(own.into_iter().chain(others));
         for note in &other.notes {
             self.add_note(note);
         }
@@ -172,4 +187,12 @@ impl Answer {
     pub fn to_json(&self) -> String {
         escape::json(&serde_json::to_string(self).unwrap_or_default()).into_owned()
     }
+}
+
+/// Removes the entries of which `others` has counted further repeats.
+fn drop_outdated(entries: &mut Vec<Entry>, others: &[Entry]) {
+    entries.retain(|entry| {
+        let is_later = |other: &Entry| other.count > entry.count && other.is_same_event(entry);
+        !others.iter().any(is_later)
+    });
 }

@@ -150,3 +150,39 @@ fn questions_are_parsed_or_refused() {
         assert!(parse(wrong).is_err(), "{wrong:?}");
     }
 }
+
+/// Merges answers whose events are letters with their times.
+fn merged(answers: &[&[(&str, i64)]]) -> String {
+    let mut all = Answer::default();
+    for events in answers {
+        let entry = |(name, at_ms): &(&str, i64)| Entry::new(*at_ms, "broker 1", Kind::Other, name);
+        all.merge(Answer::new(events.iter().map(entry).collect()));
+    }
+    all.events.into_iter().map(|one| one.sentence).collect()
+}
+
+#[test]
+fn events_keep_their_order_when_the_clock_goes_back() {
+    let all = [("a", 50), ("b", 60), ("c", 10), ("d", 20)];
+    assert_eq!(merged(&[&all]), "abcd");
+    // the file and the memory of one server
+    assert_eq!(merged(&[&all[2..], &all]), "abcd");
+    assert_eq!(merged(&[&all[..3], &all[2..]]), "abcd");
+    assert_eq!(merged(&[&all[1..], &all[..2]]), "abcd");
+    // another server
+    assert_eq!(merged(&[&all, &[("x", 55), ("y", 70)]]), "axbcdy");
+}
+
+#[test]
+fn merged_repeat_has_its_latest_count_and_place() {
+    let first = Entry::new(1, "broker 1", Kind::Other, "again");
+    let between = Entry::new(2, "broker 1", Kind::Other, "between");
+    let repeat = Entry {
+        at_ms: 3,
+        count: 2,
+        ..first.clone()
+    };
+    let mut answer = Answer::new(vec![first, between.clone()]);
+    answer.merge(Answer::new(vec![between.clone(), repeat.clone()]));
+    assert_eq!(answer.events, [between, repeat]);
+}

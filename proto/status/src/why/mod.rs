@@ -8,11 +8,13 @@
 
 mod local;
 
+use std::collections::BTreeMap;
+
 use clap::{Command, value_parser};
 use proto::escape;
 use proto_runtime::format::text;
 
-use crate::history::{Answer, Entry, Question};
+use crate::history::{Answer, Entry, Kind, Question};
 use crate::tool::arguments::{self, Arguments, flag, option};
 use crate::tool::remote::{self, Scripts};
 use crate::tool::{Error, NO_RESULT, Program};
@@ -26,6 +28,8 @@ const PARTLY_ANSWERED: i32 = 1;
 const DEFAULT_EVENTS: usize = 20;
 /// Two servers' entries within this time are about the same change.
 const SAME_CHANGE_MS: u64 = 10_000;
+/// A clock that goes back by less gets no note.
+const MIN_CLOCK_STEP_MS: i64 = 1000;
 
 /// Returns the definition of the command line. `name` is the command that users type.
 pub fn command(name: &'static str) -> Command {
@@ -179,6 +183,23 @@ fn drop_referrals(events: &mut Vec<Entry>) {
     });
 }
 
+/// Returns a note for each event whose time is before that of its server's previous event.
+fn clock_notes(events: &[Entry]) -> Vec<String> {
+    let mut previous = BTreeMap::new();
+    let notes = events.iter().filter_map(|entry| {
+        let before = previous.insert(&entry.server, entry.at_ms)?;
+        (before.saturating_sub(entry.at_ms) > MIN_CLOCK_STEP_MS).then(|| {
+            format!(
+                "The clock of {} went back from {} to {}. Its events are in the order in which they happened.",
+                entry.server,
+                text::format_time(before),
+                entry.time()
+            )
+        })
+    });
+    notes.collect()
+}
+
 fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
     for entry in &answer.events {
         println!(
@@ -203,7 +224,7 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
             ),
         }
     }
-    for note in &answer.notes {
+    for note in clock_notes(&answer.events).iter().chain(&answer.notes) {
         println!("{}", escape::line(note));
     }
     if let Some(hint) = partition_hint(answer, question) {
@@ -219,7 +240,8 @@ fn partition_hint(answer: &Answer, question: &Question) -> Option<String> {
     let (topic, number) = name.rsplit_once('-')?;
     let partition: u32 = number.parse().ok()?;
     let has_state = answer.notes.iter().any(|note| note.contains(" is led by "));
-    (answer.events.is_empty() && !has_state && !topic.is_empty()).then(|| {
+    let has_events = answer.events.iter().any(|entry| entry.kind != Kind::Disk);
+    (!has_events && !has_state && !topic.is_empty()).then(|| {
         let topic = escape::name_or(topic, "TOPIC");
         format!("If you mean a partition, ask with --topic {topic} --partition {partition}.")
     })

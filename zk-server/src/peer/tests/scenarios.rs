@@ -265,7 +265,7 @@ fn a_leader_whose_disk_does_not_keep_up_gives_up() {
     }
     assert!(alone.peer.server().is_none());
     let events = alone.peer.drain_events();
-    let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason } if reason.contains("does not keep up"));
+    let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason, .. } if reason.contains("does not keep up"));
     assert!(events.iter().any(gave_up));
     alone.done(3);
     assert!(
@@ -359,7 +359,7 @@ fn inapplicable_transaction_is_not_logged() {
     let appended = |o: &PeerOutput| matches!(o, PeerOutput::Disk(DiskOrder::Append { .. }));
     assert!(!alone.out.iter().any(appended));
     let events = alone.peer.drain_events();
-    let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason } if reason.contains("transaction type 99"));
+    let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason, .. } if reason.contains("transaction type 99"));
     assert!(events.iter().any(gave_up), "{events:?}");
 }
 

@@ -280,12 +280,34 @@ impl Leader {
     pub(super) fn on_half_tick(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.ticks += u64::from(!self.half_tick);
+        self.note_heard_quorum(now);
         if std::mem::take(&mut self.has_lost_learner) || !self.half_tick {
             self.check_quorum(out);
         }
         self.half_tick = !self.half_tick;
         if self.phase == Phase::Serving {
             self.ping(None, now, out);
+        }
+    }
+
+    fn note_heard_quorum(&mut self, now: Now) {
+        let learners = self.learners.values();
+        let heard = learners.filter(|learner| !learner.silence.is_silent(&self.settings, now));
+        let mut ids: BTreeSet<ServerId> = heard.filter_map(|learner| learner.server).collect();
+        ids.insert(self.start.me);
+        if self.views.have_quorum(&ids) {
+            self.quorum_heard_us = Some(now.mono_us);
+        }
+    }
+
+    /// Returns the time for which no quorum has been heard, to half a tick.
+    pub fn quorum_silence_us(&self, now: Now) -> u64 {
+        let silent_us = self
+            .quorum_heard_us
+            .map_or(0, |at| now.mono_us.saturating_sub(at));
+        match silent_us > self.settings.ticks_us(1) / 2 {
+            true => silent_us,
+            false => 0,
         }
     }
 

@@ -82,6 +82,8 @@ pub struct Leader {
     ticks: u64,
     /// a learner's connection has ended since the last half tick
     has_lost_learner: bool,
+    /// the last time at which a quorum was heard, as of the last half tick
+    quorum_heard_us: Option<u64>,
     /// half ticks are odd
     half_tick: bool,
     next_half_us: u64,
@@ -112,6 +114,7 @@ impl Leader {
             rounds: Rounds::default(),
             ticks: 0,
             has_lost_learner: false,
+            quorum_heard_us: None,
             half_tick: false,
             next_half_us: 0,
             restore: None,

@@ -373,6 +373,14 @@ impl Learner {
         self.leader_deadline_us().is_some() && self.silence.is_silent(&self.settings, now)
     }
 
+    /// Returns the time for which the leader has been silent, or 0 if no ping is missing.
+    pub fn leader_silence_us(&self, now: Now) -> u64 {
+        match self.silence.is_silent(&self.settings, now) {
+            true => self.silence.elapsed_ms(now) * 1000,
+            false => 0,
+        }
+    }
+
     /// Reports whether the machine of that server is out of reach.
     pub fn set_unreachable(&mut self, server: ServerId, gone: bool, now: Now) {
         if server == self.master {

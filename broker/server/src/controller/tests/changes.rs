@@ -118,3 +118,24 @@ fn refused_deletions_name_the_obstacle() {
          broker restarts.",
     );
 }
+
+#[test]
+fn broker_that_leaves_an_isr_by_itself_has_a_full_disk() {
+    let mut world = World::new(&[0, 1]);
+    world.create("t", &[&[1, 0]]);
+    // A leader shrinks its ISR within its epoch.
+    world.in_sync("t", 0, &[1]);
+    world.caught_up("t", 0);
+    assert_eq!(sentences(&mut world), [""; 0]);
+    let (state, _) = world.states.get_mut(&TopicPartition::new("t", 0)).unwrap();
+    (state.leader, state.leader_epoch) = (BrokerId(0), state.leader_epoch.next());
+    world.in_sync("t", 0, &[0]);
+    let why = "the disk of broker 1 is full";
+    assert_eq!(
+        sentences(&mut world),
+        [
+            format!("Broker 0 took the leadership of t-0 from broker 1: {why}."),
+            format!("Broker 1 left the ISR of t-0: {why}."),
+        ]
+    );
+}

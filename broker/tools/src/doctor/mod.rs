@@ -84,7 +84,7 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
                     .is_some_and(|id| kafka.brokers.contains_key(&id));
                 runs && !kafka.is_cluster_forbidden && kafka.forbidden_topics.is_empty()
             }
-            Some(Err(Unanswered::Silent(_))) => true,
+            Some(Err(Unanswered::Silent(_) | Unanswered::Open(_))) => true,
             _ => false,
         };
         let mut findings = doctor::checks::run(facts, Some(&Brokers)).into_iter();
@@ -120,8 +120,12 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let is_protected = |(_, file): (_, &ConfigFile)| servers::is_protected(file);
     let needs_keys = config.is_none() && facts.files(Kind::Broker).any(is_protected);
     let answers = servers::query_kafka(&address, config).await;
-    facts.kafka = Some(answers.map_err(|why| match needs_keys {
-        true => Unanswered::NoKeys(address),
-        false => why,
-    }));
+    facts.kafka = Some(match answers {
+        Err(Unanswered::Silent(why)) if !servers::is_any_open(&address).await => {
+            Err(Unanswered::Silent(why))
+        }
+        Err(_) if needs_keys => Err(Unanswered::NoKeys(address)),
+        Err(Unanswered::Silent(why)) => Err(Unanswered::Open(why)),
+        answers => answers,
+    });
 }

@@ -18,6 +18,7 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 
+use super::checks::settings;
 use crate::shared::options::AdminClient;
 use proto_status::doctor::facts::{
     ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
@@ -29,6 +30,10 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `ConfigResource.Type.TOPIC`
 const TOPIC: i8 = 2;
+/// `ConfigResource.Type.BROKER`
+const BROKER: i8 = 4;
+/// `ConfigSource.DEFAULT_CONFIG`
+const DEFAULT_SOURCE: i8 = 5;
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
 const CLEANUP: &str = "cleanup.policy";
@@ -69,6 +74,16 @@ pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
     Some(format!("{}:{}", connectable_host(host), port.trim()))
 }
 
+/// Whether any of these addresses, separated by commas, takes a connection.
+pub(super) async fn is_any_open(servers: &str) -> bool {
+    let addresses = servers
+        .split(',')
+        .filter_map(|server| server.trim().rsplit("://").next());
+    join_bounded(addresses.map(is_open).collect())
+        .await
+        .contains(&true)
+}
+
 /// `config` is the file with the keys of a client.
 pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Unanswered> {
     let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT);
@@ -89,6 +104,7 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
     let closed = kafka.brokers.keys().zip(are_open).filter(|(_, is)| !is);
     kafka.unreachable = closed.map(|(id, _)| *id).collect();
     add_settings(&mut cluster, &mut kafka).await?;
+    add_broker_settings(&mut cluster, &mut kafka).await;
     add_log_dirs(&mut cluster, &mut kafka).await;
     add_hidden_topics(&mut cluster, &mut kafka).await?;
     add_record_times(&mut cluster, &mut kafka).await?;
@@ -157,6 +173,41 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
         is_compacted: value(CLEANUP).is_some_and(|policy| policy.contains("compact")),
         retention_ms: limit(RETENTION_MS),
         retention_bytes: limit(RETENTION_BYTES),
+    }
+}
+
+/// Adds the numbers that the checks judge. Of the defaults only that for offsets counts: every group needs it.
+async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
+    let keys = settings::FACTORS
+        .iter()
+        .map(|(key, ..)| *key)
+        .chain([settings::RETENTION_MS]);
+    let keys: Vec<Str> = keys.map(Str::from).collect();
+    let ids = kafka.brokers.keys();
+    for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
+        let request = DescribeConfigsRequest {
+            resources: vec![DescribeConfigsResource {
+                resource_type: BROKER,
+                resource_name: id.to_string().as_str().into(),
+                configuration_keys: Some(keys.clone()),
+                ..DescribeConfigsResource::default()
+            }],
+            ..DescribeConfigsRequest::default()
+        };
+        let Ok(broker) = cluster.connect_broker(*id).await else {
+            continue;
+        };
+        let Ok(answer) = broker.call(&request).await else {
+            continue;
+        };
+        let configs = answer.results.iter().flat_map(|result| &result.configs);
+        let set = configs.filter(|one| {
+            *one.name == *settings::OFFSETS_FACTOR
+                || !(one.is_default || one.config_source == DEFAULT_SOURCE)
+        });
+        let numbers =
+            set.filter_map(|one| Some((one.name.to_string(), one.value.as_deref()?.parse().ok()?)));
+        kafka.settings.insert(*id, numbers.collect());
     }
 }
 

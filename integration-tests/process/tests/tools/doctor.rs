@@ -11,8 +11,8 @@ use std::process::Command;
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::certificates::Authority;
-use harness::proc::{Finished, Port, binary, repo_root, run, target_dir, wait_until};
-use harness::zk::{ZkClient, ZkConfig};
+use harness::proc::{Finished, Port, Process, binary, repo_root, run, target_dir, wait_until};
+use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig};
 use proto::jute::Jute;
 use proto::kafka::ErrorCode;
 use proto::records::{BatchBuilder, BatchOptions};
@@ -86,7 +86,10 @@ fn running_servers_are_looked_at() {
         zk_dir.to_str().unwrap(),
         folder.to_str().unwrap(),
     ];
-    assert_eq!(findings(&folders), (ids(&["data", "factor", "typo"]), 2));
+    assert_eq!(
+        findings(&folders),
+        (ids(&["data", "factor", "setting", "typo"]), 2)
+    );
     let typo = format!(
         "server.properties, line {}: min.insync.replica is",
         sound.lines().count() + 1
@@ -202,7 +205,8 @@ fn records_znodes_and_certificates_are_read() {
     wait_until("the retention to be known", || {
         findings(&look).0.contains("disk-plan")
     });
-    let expected = ids(&["admin", "cert", "disk-plan", "future", "znode"]);
+    // The file has `listeners` twice.
+    let expected = ids(&["admin", "cert", "disk-plan", "future", "setting", "znode"]);
     assert_eq!(findings(&look).0, expected);
     let parts = [
         "the certificate CN=old in ",
@@ -330,6 +334,125 @@ fn scripts_look_at_their_installation() {
     for name in ["alerts.yml", "grafana.json", "prometheus.yml"] {
         assert!(monitoring.join(name).exists(), "{name}");
     }
+}
+
+/// The broker of a container image runs with another file than the installation's sample.
+#[test]
+fn doctor_and_why_read_the_configuration_of_the_running_broker() {
+    let dir = tempfile::tempdir_in(target_dir()).unwrap();
+    harness::proc::install(dir.path());
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let (kafka, folder) = (dir.path().join("kafka"), dir.path().join("run"));
+    let lines = [
+        "config.providers=env",
+        "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+        "log.retention.ms=${env:KEPT}",
+    ];
+    let broker = BrokerConfig::new(&folder, 0, &zookeeper.connect_string(), &lines);
+    let sample = std::fs::read_to_string(folder.join("server.properties")).unwrap();
+    std::fs::write(kafka.join("config/server.properties"), sample).unwrap();
+    let mut start = Command::new(kafka.join("libs/broker"));
+    start.args([
+        "server.properties",
+        "--override",
+        "log.dirs=data",
+        "--override",
+        "default.replication.factor=2",
+    ]);
+    start
+        .current_dir(&folder)
+        .env("KEPT", "168")
+        .env_remove("LOG_DIR");
+    let _process = Process::spawn("broker", start, &folder.join("out"));
+    let tool = |script, argument| run(script_in(dir.path(), script, argument), b"").stdout;
+    wait_until("the broker's answer", || {
+        tool("kafka/bin/kafka-doctor.sh", "--json").contains("default.replication.factor is 2")
+    });
+
+    let found = tool("kafka/bin/kafka-doctor.sh", "--");
+    assert_contains(
+        &found,
+        &[
+            "run/server.properties, line ",
+            "log.retention.ms is 168 milliseconds",
+        ],
+    );
+    for id in ["[port-taken]", "[config]", "[data]"] {
+        assert!(!found.contains(id), "{found}");
+    }
+    wait_until("the history in the overridden folder", || {
+        tool("kafka/bin/kafka-why.sh", "--").contains("broker 0: The process started")
+    });
+    // A machine without the file asks the broker.
+    let mut remote = Command::new(binary("kafka-tools"));
+    remote
+        .args([
+            "kafka-doctor",
+            "--bootstrap-server",
+            &broker.bootstrap(),
+            "--config",
+        ])
+        .arg(dir.path().join("zk"));
+    assert_contains(
+        &run(remote, b"").stdout,
+        &[
+            "broker 0: log.retention.ms is 168",
+            "broker 0: default.replication.factor is 2",
+        ],
+    );
+}
+
+#[test]
+fn copied_files_get_the_warnings_of_the_check_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut files = vec!["--files".to_owned()];
+    for id in 1..=3 {
+        let host = |other| {
+            if other == id {
+                "0.0.0.0".to_owned()
+            } else {
+                format!("pi{other}")
+            }
+        };
+        let servers = [1, 2, 3].map(|other| format!("server.{other}={}:2888:3888\n", host(other)));
+        let zoo = format!(
+            "dataDir=/no/data\nclientPort=2888\ninitLimit=10\nsyncLimit=5\nautopurge.purgeInterval=24\nforceSync=no\n{}",
+            servers.concat()
+        );
+        let broker = format!(
+            "broker.id={id}\nlog.dirs=/no/logs\nzookeeper.connect=pi1:2181/k,pi2:2181/k\nadvertised.listeners=PLAINTEXT://pi1:9092\n\
+             default.replication.factor=4\n"
+        );
+        let folder = dir.path().join(format!("pi{id}"));
+        std::fs::create_dir(&folder).unwrap();
+        for (name, text) in [
+            ("zoo.cfg", zoo),
+            ("server.properties", broker),
+            ("myid", id.to_string()),
+        ] {
+            std::fs::write(folder.join(name), text).unwrap();
+            files.push(folder.join(name).display().to_string());
+        }
+    }
+    let files: Vec<&str> = files.iter().map(String::as_str).collect();
+    let expected = ["advertised", "factor", "no-sync", "port-twice", "setting"];
+    assert_eq!(findings(&files), (ids(&expected), 2));
+    let text = doctor(&files).stdout;
+    assert_contains(&text, &["the chroot is all that follows the first slash"]);
+    assert!(text.ends_with("3 errors, 2 warnings\n"), "{text}");
+}
+
+#[test]
+fn member_without_a_quorum_is_not_called_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+    ensemble.start(1, Kind::Ours);
+    let zoo = dir.path().join("zk1/zoo.cfg");
+    wait_until("the member's answer", || {
+        doctor(&["--config", zoo.to_str().unwrap()])
+            .stdout
+            .contains("runs, and is in no quorum")
+    });
 }
 
 /// An `ssh` that runs the command here. The clock of pi2 is 5 s ahead.

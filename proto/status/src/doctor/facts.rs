@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 
 use proto::escape::name_or;
 use proto_client::kafka_client::CallError;
@@ -39,6 +40,8 @@ pub struct Folder {
     pub card: Option<(String, u64)>,
     /// size of the newest snapshot, in a `dataDir`
     pub snapshot_bytes: Option<u64>,
+    /// time by which the last change of its entries is ahead of the clock
+    pub changed_ahead_ms: Option<i64>,
 }
 
 /// A running server of ours.
@@ -51,6 +54,8 @@ pub struct Server {
     pub open_file_limit: u64,
     /// its program was replaced on the disk after its start
     pub is_replaced: bool,
+    /// the unit of systemd that runs it
+    pub unit: Option<String>,
 }
 
 /// A port of the configuration that another program listens on.
@@ -103,6 +108,8 @@ pub struct Machine {
     pub files: Vec<ConfigFile>,
     pub folders: Vec<Folder>,
     pub servers: Vec<Server>,
+    /// `kafka` and `zookeeper`, if systemd runs the machine and has these units
+    pub units: Vec<String>,
     pub taken_ports: Vec<TakenPort>,
     /// hosts of the configuration that have no address here
     pub unknown_hosts: Vec<String>,
@@ -126,8 +133,13 @@ pub struct Machine {
 
 /// A ZooKeeper server that the configuration names, asked with `srvr`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Member {
+    /// its number in `server.N`
+    pub id: Option<i64>,
     pub address: String,
+    /// it has answered that it has no quorum
+    pub is_waiting: bool,
     /// `leader`, `follower`, `observer` or `standalone`; `None`: no answer
     pub mode: Option<String>,
     /// transactions that it stayed behind its leader
@@ -139,6 +151,11 @@ pub struct Member {
 impl Member {
     pub fn is_leader(&self) -> bool {
         self.mode.as_deref() == Some("leader")
+    }
+
+    /// Whether its port for clients takes connections.
+    pub fn is_open(&self) -> bool {
+        !self.closed.contains(&self.address)
     }
 }
 
@@ -155,6 +172,9 @@ pub struct Tree {
     /// all clients have all rights on `/`
     pub is_root_open: bool,
     pub largest: Vec<Znode>,
+    /// time by which the last change of a znode is ahead of the clock
+    #[serde(default)]
+    pub changed_ahead_ms: Option<i64>,
 }
 
 /// ZooKeeper as one machine sees it.
@@ -217,6 +237,8 @@ pub struct Kafka {
     pub brokers: BTreeMap<i32, String>,
     pub topics: Vec<Topic>,
     pub log_dirs: Vec<LogDir>,
+    /// numbers that each broker runs with, by key
+    pub settings: BTreeMap<i32, BTreeMap<String, i64>>,
     /// registered brokers that take no connection from this machine
     pub unreachable: BTreeSet<i32>,
     /// the ACLs do not allow the doctor to describe the cluster, or these topics
@@ -231,6 +253,8 @@ pub enum Unanswered {
     NoKeys(String),
     /// the keys of `--command-config` cannot be read, or the broker refuses them
     Refused(String),
+    /// a broker accepts connections, and ends them or does not answer
+    Open(String),
     Silent(String),
 }
 
@@ -255,6 +279,19 @@ pub struct Facts {
     pub is_kafka_missing: bool,
 }
 
+impl Machine {
+    /// Returns the number of the server that reads a `zoo.cfg`: that of the `myid` in its `dataDir`, or next to a copy.
+    pub fn server_id(&self, config: &ConfigFile) -> Option<i64> {
+        let folder = match self.name.is_empty() {
+            true => Path::new(&config.path).parent(),
+            false => config.value("dataDir").map(Path::new),
+        };
+        let mut ids = self.files.iter().filter(|file| file.kind == Kind::MyId);
+        ids.find(|file| Path::new(&file.path).parent() == folder)?
+            .number("myid")
+    }
+}
+
 impl Facts {
     /// The members of the ensemble, as the first machine that asked them knows them.
     pub fn members(&self) -> &[Member] {
@@ -262,10 +299,18 @@ impl Facts {
         all.find(|members| !members.is_empty()).unwrap_or_default()
     }
 
-    /// Whether the member has answered any of the machines.
-    pub fn has_answered(&self, member: &Member) -> bool {
-        let mut all = self.machines.iter().flat_map(|one| &one.ensemble.members);
-        all.any(|one| one.address == member.address && one.mode.is_some())
+    /// Returns a member as each machine has seen it. Its own machine may know it by another address.
+    pub fn views_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Member> {
+        let all = self.machines.iter().flat_map(|one| &one.ensemble.members);
+        all.filter(move |one| match (one.id, member.id) {
+            (Some(id), Some(wanted)) => id == wanted,
+            _ => one.address == member.address,
+        })
+    }
+
+    /// Whether the member serves any of the machines.
+    pub fn is_serving(&self, member: &Member) -> bool {
+        self.views_of(member).any(|one| one.mode.is_some())
     }
 
     pub fn tree(&self) -> Option<&Tree> {

@@ -20,7 +20,8 @@ const ZOOKEEPER_KEYS: &str = "4lw.commands.whitelist admin.enableServer admin.fo
     autopurge.snapRetainCount client.portUnification clientPort clientPortAddress cnxTimeout dataDir dataLogDir \
     dynamicConfigFile electionAlg fips-mode forceSync globalOutstandingLimit initLimit jute.maxbuffer leaderServes \
     localSessionsEnabled localSessionsUpgradingEnabled maxClientCnxns maxCnxns maxSessionTimeout metricsProvider.className \
-    metricsProvider.httpPort minSessionTimeout multiAddress.enabled observerMasterPort oraclePath peerType portUnification \
+    metricsProvider.httpHost metricsProvider.httpPort \
+    minSessionTimeout multiAddress.enabled observerMasterPort oraclePath peerType portUnification \
     preAllocSize quorum.auth.enableSasl quorum.auth.learnerRequireSasl quorum.auth.serverRequireSasl quorumListenOnAllIPs \
     readonlymode.enabled reconfigEnabled secureClientPort secureClientPortAddress serverCnxnFactory \
     sessionRequireClientSASLAuth skipACL snapCount snapshot.trust.empty sslQuorum standaloneEnabled syncEnabled syncLimit \
@@ -124,6 +125,7 @@ impl Harmless {
             answer.map_err(|why| match why {
                 Unanswered::NoKeys(_) => Unanswered::NoKeys(LEFT_OUT.to_owned()),
                 Unanswered::Refused(_) => Unanswered::Refused(LEFT_OUT.to_owned()),
+                Unanswered::Open(_) => Unanswered::Open(LEFT_OUT.to_owned()),
                 Unanswered::Silent(_) => Unanswered::Silent(LEFT_OUT.to_owned()),
             })
         });

@@ -8,7 +8,6 @@
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
 
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::net::port_holder;
@@ -19,9 +18,10 @@ use super::facts::{
     is_local,
 };
 use super::harmless::is_known_key;
-use super::{KafkaSupport, certificates, storage, zookeeper};
+use super::{KafkaSupport, certificates, server_check, storage, zookeeper};
 use crate::tool::Error;
-use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties};
+use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties, read_with_overrides};
+use crate::tool::process::ServerProcess;
 
 /// Files whose owners are compared: deeper ones were made by the same server.
 const MAX_COMPARED_FILES: usize = 10_000;
@@ -31,10 +31,16 @@ const LOW_VOLTAGE: u64 = 0x1_0001;
 
 /// Reads a configuration file without its unknown keys.
 pub fn read_config_file(path: &str, kafka: Option<&dyn KafkaSupport>) -> Result<ConfigFile, Error> {
-    let mut file = ConfigFile::read(path)?;
+    keep_known_keys(ConfigFile::read(path)?, kafka)
+}
+
+fn keep_known_keys(
+    mut file: ConfigFile,
+    kafka: Option<&dyn KafkaSupport>,
+) -> Result<ConfigFile, Error> {
     let kind = file.kind;
     if kind == Kind::Broker && kafka.is_none() {
-        return Err(Error::NeedsKafka(path.to_owned()));
+        return Err(Error::NeedsKafka(file.path));
     }
     file.entries
         .retain(|(key, ..)| is_known_key(kind, key, kafka));
@@ -55,27 +61,24 @@ pub(super) async fn inspect(
         oom_kills: oom_kills(root),
         low_voltage: had_low_voltage(root),
         link_mbits: storage::link_mbits(root),
+        units: installed_units(root),
         ..Machine::default()
     };
     for path in paths {
-        let mut file = read_config_file(path, kafka)?;
-        let server = find_server_process(&file);
-        let pid = server.as_ref().map(|server| server.pid);
-        if let Some(checked) = run_check(&file, pid) {
-            file.refusal = startup_error(&checked);
-            file.typos = typos(path, &String::from_utf8_lossy(&checked.stdout));
-        }
-        add_broker_data(&mut file, pid);
-        match server {
+        let server = ServerProcess::with_file(path);
+        let mut file = keep_known_keys(ConfigFile::read_for(path, server.as_ref())?, kafka)?;
+        server_check::check_local(&mut file, server.as_ref());
+        add_broker_data(&mut file, server.as_ref().map(|server| server.pid));
+        match &server {
             Some(server) => {
-                add_options(&mut file, server.pid);
-                machine.servers.push(server);
+                add_options(&mut file, server);
+                machine.servers.push(describe_server(server));
             }
             None => machine.taken_ports.extend(taken_ports(&file)),
         }
         add_folders(&mut machine, &file);
         add_hosts(&mut machine, &file);
-        let with_secrets = read_properties(path)?;
+        let with_secrets = read_with_overrides(path, server.as_ref())?;
         match (file.kind, kafka) {
             (Kind::ZooKeeper, _) => {
                 let stores = certificates::all_zookeeper_stores(&with_secrets);
@@ -128,37 +131,24 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
     }
 }
 
-fn read_process_file(pid: u32, name: &str) -> String {
-    let bytes = std::fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// Returns the variables with Java options that a process was started with.
-fn option_variables(pid: u32) -> Vec<(&'static str, String)> {
-    let variables = read_process_file(pid, "environ");
-    let find = |name: &'static str| {
-        let mut all = variables.split('\0').filter_map(|one| one.split_once('='));
-        Some((name, all.find(|(key, _)| *key == name)?.1.to_owned()))
-    };
-    let mut names = proto_runtime::process::java_options::kafka_variables();
-    names.extend(["SERVER_JVMFLAGS", "JVMFLAGS"]);
-    names.into_iter().filter_map(find).collect()
-}
-
 /// Adds the Java options of a running ZooKeeper server that checks read. Lines of the file count more.
-fn add_options(file: &mut ConfigFile, pid: u32) {
+fn add_options(file: &mut ConfigFile, server: &ServerProcess) {
     if file.kind != Kind::ZooKeeper {
         return;
     }
-    let (variables, arguments) = (option_variables(pid), read_process_file(pid, "cmdline"));
-    let words = variables
-        .iter()
-        .flat_map(|(_, value)| value.split_whitespace());
-    let options = words.chain(arguments.split('\0')).filter_map(|word| {
+    let variables = server.environment();
+    let values = server_check::option_variables()
+        .into_iter()
+        .filter_map(|name| {
+            let (_, value) = variables.iter().find(|(known, _)| known == name)?;
+            Some(value.split_whitespace())
+        });
+    let arguments = server.line.properties.iter().map(String::as_str);
+    let options = values.flatten().chain(arguments).filter_map(|word| {
         let (name, value) = word.split_once('=')?;
         let key = name.strip_prefix("-Dzookeeper.").unwrap_or(name);
-        let is_read =
-            [MAX_BUFFER_OPTION, ZOOKEEPER_MIN_FREE].contains(&key) || key.starts_with("admin.");
+        let is_read = [MAX_BUFFER_OPTION, ZOOKEEPER_MIN_FREE, "forceSync"].contains(&key)
+            || key.starts_with("admin.");
         (is_read && is_known_key(file.kind, key, None))
             .then(|| (key.to_owned(), value.to_owned(), 0))
     });
@@ -167,80 +157,18 @@ fn add_options(file: &mut ConfigFile, pid: u32) {
     file.entries = entries;
 }
 
-/// Runs the server's `--check` on this file. `pid` is the process that runs with it.
-fn run_check(file: &ConfigFile, pid: Option<u32>) -> Option<Output> {
-    /// Reads the files next to zoo.cfg as zkServer.sh does.
-    const WITH_ENV_FILES: &str = r#"for file in "$(dirname "$2")"/{zookeeper-env.sh,java.env}; do
-        [ ! -r "$file" ] || . "$file" &> /dev/null; done; export SERVER_JVMFLAGS JVMFLAGS; exec "$0" "$@""#;
-    let server = match file.kind {
-        Kind::Broker => "broker",
-        Kind::ZooKeeper | Kind::MyId => "zk-server",
-    };
-    let server = std::env::current_exe().ok()?.with_file_name(server);
-    let mut check = Command::new(&server);
-    if file.kind == Kind::ZooKeeper && server.exists() {
-        check = Command::new("bash");
-        check.args(["-c", WITH_ENV_FILES]).arg(server);
-    }
-    check
-        .envs(pid.map(option_variables).unwrap_or_default())
-        .arg("--check")
-        .arg(&file.path)
-        .output()
-        .ok()
-}
-
-/// Why a server does not start, from the result of its `--check`.
-fn startup_error(checked: &Output) -> Option<String> {
-    if checked.status.success() {
-        return None;
-    }
-    let error = String::from_utf8_lossy(&checked.stderr).trim().to_owned();
-    Some(error).filter(|error| !error.is_empty())
-}
-
-/// Returns the warnings about misspelt keys in the output of `--check`, each with its line. They quote no value.
-fn typos(path: &str, output: &str) -> Vec<(Option<u32>, String)> {
-    const MARKS: [&str; 2] = ["has no effect: did you mean ", "has no effect: write "];
-    let place = format!("{path}, line ");
-    let warnings = output
-        .lines()
-        .filter_map(|line| line.strip_prefix("warning: "));
-    let misspelt = warnings.filter(|text| MARKS.iter().any(|mark| text.contains(mark)));
-    let split = |text: &str| match text
-        .strip_prefix(&place)
-        .and_then(|rest| rest.split_once(": "))
-    {
-        Some((line, sentence)) => (line.parse().ok(), sentence.to_owned()),
-        None => (None, text.to_owned()),
-    };
-    misspelt.map(split).collect()
-}
-
 /// Adds the ids in a broker's folders, and the folders that the running broker has locked and the file does not name.
 fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
     if file.kind != Kind::Broker {
         return;
     }
-    let arguments = pid
-        .map(|pid| read_process_file(pid, "cmdline"))
-        .unwrap_or_default();
-    let is_overridden = |key: &&str| arguments.contains(&format!("{key}="));
     let folders = file.data_folders();
-    let has_variable = folders.iter().any(|(_, path)| path.contains("${"));
-    if has_variable
-        || ["broker.id", "log.dirs", "log.dir"]
-            .iter()
-            .any(is_overridden)
-    {
+    if folders.iter().any(|(_, path)| path.contains("${")) {
         return;
     }
-    let start = pid
-        .map(|pid| PathBuf::from(format!("/proc/{pid}/cwd")))
-        .unwrap_or_default();
     let mut named = Vec::new();
     for (_, path) in &folders {
-        let folder = start.join(path);
+        let folder = Path::new(path);
         let meta = read_properties(&folder.join("meta.properties").display().to_string()).ok();
         let id: Option<i64> = meta.and_then(|meta| meta.trimmed_value("broker.id")?.parse().ok());
         file.stored_ids.extend(id.map(|id| (path.clone(), id)));
@@ -267,38 +195,46 @@ fn locked_folders(pid: u32) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The process that was started with this file.
-fn find_server_process(file: &ConfigFile) -> Option<Server> {
-    let wanted = Path::new(&file.path).canonicalize().ok()?;
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let mut servers = pids.filter_map(|pid| {
-        let folder = PathBuf::from(format!("/proc/{pid}"));
-        let name = std::fs::read_to_string(folder.join("comm")).ok()?;
-        let name = name.trim().to_owned();
-        if !["broker", "zk-server", "java"].contains(&name.as_str()) {
-            return None;
-        }
-        let command = std::fs::read_to_string(folder.join("cmdline")).ok()?;
-        let mut arguments = command.split('\0').filter(|argument| !argument.is_empty());
-        // `zk-server` also runs ZooKeeper's tools, this one included, each under a name of its own.
-        let started_as = Path::new(arguments.next()?).file_name()?.to_string_lossy();
-        if started_as.starts_with("zk-") && started_as != "zk-server" {
-            return None;
-        }
-        let has_file =
-            arguments.any(|one| Path::new(one).canonicalize().is_ok_and(|p| p == wanted));
-        let program = std::fs::read_link(folder.join("exe")).unwrap_or_default();
-        has_file.then(|| Server {
-            is_replaced: name != "java" && program.to_string_lossy().ends_with(" (deleted)"),
-            name,
-            pid,
-            swapped_kb: read_number_after(&folder.join("status"), "VmSwap:").unwrap_or(0),
-            open_file_limit: read_number_after(&folder.join("limits"), "Max open files")
-                .unwrap_or(u64::MAX),
-        })
-    });
-    servers.next()
+fn describe_server(server: &ServerProcess) -> Server {
+    let folder = PathBuf::from(format!("/proc/{}", server.pid));
+    Server {
+        name: server.name.clone(),
+        pid: server.pid,
+        swapped_kb: read_number_after(&folder.join("status"), "VmSwap:").unwrap_or(0),
+        open_file_limit: read_number_after(&folder.join("limits"), "Max open files")
+            .unwrap_or(u64::MAX),
+        is_replaced: server.name != "java"
+            && server.program.to_string_lossy().ends_with(" (deleted)"),
+        unit: server.unit(),
+    }
+}
+
+/// Returns the services that have a unit, on a machine that systemd runs.
+fn installed_units(root: &Path) -> Vec<String> {
+    let has_unit = |name: &&str| {
+        let has_file = |folder: &&str| {
+            root.join(format!("{folder}/systemd/system/{name}.service"))
+                .exists()
+        };
+        root.join("run/systemd/system").exists() && ["etc", "lib", "usr/lib"].iter().any(has_file)
+    };
+    ["kafka", "zookeeper"]
+        .into_iter()
+        .filter(has_unit)
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Returns the time by which the last change in a folder is ahead of the clock. It is negative on a sound machine.
+fn changed_ahead_ms(folder: &Path) -> Option<i64> {
+    let entries = std::fs::read_dir(folder)
+        .ok()?
+        .flatten()
+        .take(MAX_COMPARED_FILES);
+    let newest = entries
+        .filter_map(|entry| Some(entry.metadata().ok()?.mtime()))
+        .max()?;
+    Some(newest.saturating_mul(1000).saturating_sub(now_ms()))
 }
 
 /// The first number behind the name of a line.
@@ -359,6 +295,7 @@ fn inspect_folder(path: &str) -> Option<Folder> {
             .ok()
             .and_then(|found| foreign_files(folder, found.uid())),
         card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),
+        changed_ahead_ms: changed_ahead_ms(folder),
         ..Folder::default()
     })
 }
@@ -468,6 +405,10 @@ mod tests {
         );
         assert_eq!(disk_errors(dir.path()), [("mmcblk0p2".to_owned(), 3)]);
         assert_eq!(oom_kills(dir.path()), 2);
+        write("lib/systemd/system/kafka.service", "");
+        assert!(installed_units(dir.path()).is_empty());
+        write("run/systemd/system/x", "");
+        assert_eq!(installed_units(dir.path()), ["kafka"]);
         assert!(had_low_voltage(dir.path()));
         write(
             "sys/devices/platform/soc/soc:firmware/get_throttled",

@@ -15,6 +15,7 @@ pub mod facts;
 mod harmless;
 mod machine;
 mod report;
+mod server_check;
 mod storage;
 pub mod zookeeper;
 
@@ -36,6 +37,7 @@ use checks::Check;
 use facts::{ConfigFile, Deletion, Facts, Kind, Machine};
 
 pub use machine::read_config_file;
+pub use report::merge_equal;
 
 const SCRIPTS: Scripts = Scripts {
     zookeeper: "zkDoctor.sh",
@@ -211,8 +213,10 @@ async fn collect_facts(
             .files
             .iter()
             .map(|path| read_config_file(path, kafka));
+        let mut files: Vec<ConfigFile> = files.collect::<Result<_, _>>()?;
+        files.iter_mut().for_each(server_check::check_copy);
         facts.machines.push(Machine {
-            files: files.collect::<Result<_, _>>()?,
+            files,
             ..Machine::default()
         });
         return Ok(facts);

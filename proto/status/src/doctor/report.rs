@@ -1,5 +1,6 @@
 //! Findings as the doctor prints them: for people, and as JSON.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use proto::escape;
@@ -41,6 +42,47 @@ impl Finding {
     }
 }
 
+/// Joins the findings that differ only in their machines and files. JSON keeps one for each.
+pub fn merge_equal(findings: &[Finding]) -> Vec<Finding> {
+    let mut groups: Vec<Vec<&Finding>> = Vec::new();
+    let mut indexes = BTreeMap::new();
+    for finding in findings {
+        let key = (
+            finding.rule,
+            finding.level,
+            &finding.sentence,
+            &finding.command,
+        );
+        let index = *indexes.entry(key).or_insert(groups.len());
+        groups.resize_with(groups.len().max(index + 1), Vec::new);
+        groups[index].push(finding);
+    }
+    let merge = |group: &Vec<&Finding>| {
+        let files = join_distinct(group.iter().filter_map(|one| one.file.as_deref()));
+        let in_files = group.iter().filter(|one| one.file.is_some());
+        let lines: BTreeSet<Option<u32>> = in_files.map(|one| one.line).collect();
+        Finding {
+            about: join_distinct(group.iter().map(|one| one.about.as_str())),
+            file: Some(files).filter(|files| !files.is_empty()),
+            line: lines
+                .first()
+                .copied()
+                .flatten()
+                .filter(|_| lines.len() == 1),
+            ..group[0].clone()
+        }
+    };
+    groups.iter().map(merge).collect()
+}
+
+fn join_distinct<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    let mut seen = BTreeSet::from([""]);
+    names
+        .filter(|name| seen.insert(name))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
 pub(super) fn to_json(findings: &[Finding]) -> Value {
     let each = findings.iter().map(|finding| {
         json!({
@@ -62,7 +104,8 @@ pub(super) fn print(findings: &[Finding], as_json: bool) {
         println!("{}", escape::json(&report.to_string()));
         return;
     }
-    for finding in findings {
+    let findings = merge_equal(findings);
+    for finding in &findings {
         println!("{}", finding.text());
     }
     let count = |level| findings.iter().filter(|one| one.level == level).count();

@@ -13,6 +13,7 @@ use proto_client::four_letter::{self, Srvr};
 use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::java_options::kafka_options;
 use proto_security::tls::{Connector, Settings};
 use tokio::net::TcpStream;
@@ -79,6 +80,7 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
             Some(own) => own,
             None => (host, port?),
         };
+        let host = connectable_host(&host).to_owned();
         let server = Some(server);
         Some(Target { host, port, server })
     });
@@ -104,8 +106,9 @@ enum Answer {
         mode: String,
         zxid: i64,
     },
+    NoQuorum,
     /// the port is open
-    DoesNotServe,
+    Silent,
     Closed,
     /// by TLS, with the reason
     Refused(String),
@@ -114,6 +117,9 @@ enum Answer {
 async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
     let query = Srvr::query(&target.host, target.port, tls, ANSWER_TIMEOUT);
     match timeout(QUERY_TIMEOUT, query).await {
+        Ok(Ok(srvr)) if srvr.is_not_serving || srvr.mode.as_deref() == Some("read-only") => {
+            Answer::NoQuorum
+        }
         Ok(Ok(Srvr {
             mode: Some(mode),
             zxid,
@@ -128,7 +134,7 @@ async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
         {
             Answer::Refused(format!("{}: {error}", target.host))
         }
-        _ => Answer::DoesNotServe,
+        _ => Answer::Silent,
     }
 }
 
@@ -157,13 +163,15 @@ async fn measure_lags(leader: &Target, targets: &[Target], tls: Option<&Connecto
 
 async fn to_member(target: &Target, answer: &Answer) -> Member {
     let mut member = Member {
+        id: target.server.as_ref().map(|server| server.id),
         address: address(&target.host, target.port),
         ..Member::default()
     };
     match answer {
         Answer::Serves { mode, .. } => member.mode = Some(mode.clone()),
         Answer::Closed => member.closed.push(member.address.clone()),
-        Answer::DoesNotServe | Answer::Refused(_) => {}
+        Answer::NoQuorum => member.is_waiting = true,
+        Answer::Silent | Answer::Refused(_) => {}
     }
     let server = target.server.as_ref();
     if let Some((host, quorum, election)) = server.and_then(|server| server.addresses.first()) {
@@ -289,6 +297,8 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
                 // deleted meanwhile, or protected
                 Err(_) => continue,
             };
+            let ahead_ms = stat.mtime.saturating_sub(now_ms());
+            tree.changed_ahead_ms = tree.changed_ahead_ms.max(Some(ahead_ms));
             let parent = path.trim_end_matches('/');
             for name in names.iter().take(MAX_ZNODES - queued) {
                 waiting.push_back(format!("{parent}/{name}"));

@@ -41,11 +41,14 @@ macro_rules! rules {
 rules! {
     Config: Some("config"), None;
     Typo: Some("typo"), None;
+    Setting: Some("setting"), None;
     Clock: Some("clock"), None;
     UnknownHost: Some("name"), None;
     NameDiffers: Some("name-differs"), None;
     PortClosed: Some("port"), None;
     PortTaken: Some("port-taken"), None;
+    PortTwice: Some("port-twice"), None;
+    NoSync: Some("no-sync"), None;
     SlowSync: Some("fsync"), None;
     DiskFull: Some("disk"), Some("disk-full");
     DiskLow: Some("disk"), Some("disk-low");
@@ -81,6 +84,8 @@ rules! {
     ForeignData: Some("data"), None;
     Advertised: Some("advertised"), None;
     Connect: Some("connect"), None;
+    OneServer: Some("one-server"), None;
+    Retention: Some("retention"), None;
     Unclean: Some("unclean"), None;
     NoZooKeeper: None, Some("no-zookeeper");
     NoController: None, Some("no-controller");

@@ -30,7 +30,7 @@ pub(crate) fn files(name: &'static str, help: &'static str) -> Arg {
 pub(crate) fn config() -> Arg {
     files(
         "config",
-        "zoo.cfg and server.properties of this machine's servers, or their folders; without it those of the installation",
+        "zoo.cfg and server.properties of this machine's servers, or their folders; without it those that the installation's servers run with",
     )
 }
 

@@ -4,6 +4,7 @@
     reason = "reads the files that the operator names"
 )]
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use proto::java::properties::Properties;
@@ -12,6 +13,7 @@ use proto_security::secrets::shown_value;
 use serde::{Deserialize, Serialize};
 
 use super::Error;
+use super::process::ServerProcess;
 
 /// Default of `log.dir`.
 pub(crate) const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
@@ -37,6 +39,9 @@ pub struct ConfigFile {
     /// warnings of `--check` about misspelt keys, with their lines
     #[serde(default)]
     pub typos: Vec<(Option<u32>, String)>,
+    /// all other warnings of `--check`
+    #[serde(default)]
+    pub warnings: Vec<(Option<u32>, String)>,
     /// a broker's folders, each with the `broker.id` in its `meta.properties`
     #[serde(default)]
     pub stored_ids: Vec<(String, i64)>,
@@ -56,6 +61,7 @@ impl ConfigFile {
             entries: entries.collect(),
             refusal: None,
             typos: Vec::new(),
+            warnings: Vec::new(),
             stored_ids: Vec::new(),
             omitted_dirs: Vec::new(),
         }
@@ -63,6 +69,11 @@ impl ConfigFile {
 
     /// Reads a `zoo.cfg`, `server.properties` or `myid`. Its name and its keys decide which it is.
     pub fn read(path: &str) -> Result<Self, Error> {
+        Self::read_for(path, None)
+    }
+
+    /// Reads a file as this running server has read it: with its overrides, and from its working directory.
+    pub(crate) fn read_for(path: &str, server: Option<&ServerProcess>) -> Result<Self, Error> {
         if Path::new(path)
             .file_name()
             .is_some_and(|name| name == "myid")
@@ -73,7 +84,7 @@ impl ConfigFile {
             properties.set("myid".to_owned(), id.trim().to_owned(), 1);
             return Ok(Self::new(Kind::MyId, path, &properties));
         }
-        let mut properties = read_properties(path)?;
+        let mut properties = read_with_overrides(path, server)?;
         let has = |key: &str| properties.value(key).is_some();
         let kind = if has("dataDir") {
             Kind::ZooKeeper
@@ -94,7 +105,30 @@ impl ConfigFile {
                 properties.set(member.key.clone(), member.value.clone(), 0);
             }
         }
-        Ok(Self::new(kind, path, &properties))
+        let mut file = Self::new(kind, path, &properties);
+        if let Some(start) = server.and_then(|server| server.folder.as_deref()) {
+            file.resolve_folders(start);
+        }
+        Ok(file)
+    }
+
+    /// Makes relative data folders absolute. `start` is the working directory of the server.
+    fn resolve_folders(&mut self, start: &Path) {
+        let mut by_key: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (key, folder) in self.data_folders() {
+            let has_variable = folder.contains("${");
+            let folder = if has_variable {
+                folder
+            } else {
+                start.join(folder).display().to_string()
+            };
+            by_key.entry(key).or_default().push(folder);
+        }
+        for (key, value, _) in &mut self.entries {
+            if let Some(folders) = by_key.get(key.as_str()) {
+                *value = folders.join(",");
+            }
+        }
     }
 
     fn entry(&self, key: &str) -> Option<&(String, String, u32)> {
@@ -166,6 +200,19 @@ impl ConfigFile {
         });
         folders.collect()
     }
+}
+
+/// Reads a file with its secrets, and with the overrides of the server that runs with it.
+pub(crate) fn read_with_overrides(
+    path: &str,
+    server: Option<&ServerProcess>,
+) -> Result<Properties, Error> {
+    let mut properties = read_properties(path)?;
+    let overrides = server.into_iter().flat_map(|server| &server.line.overrides);
+    for (key, value) in overrides.filter_map(|text| text.split_once('=')) {
+        properties.set(key.trim().to_owned(), value.trim().to_owned(), 0);
+    }
+    Ok(properties)
 }
 
 /// Reads a file with its secrets.

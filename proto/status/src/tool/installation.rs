@@ -1,11 +1,14 @@
 //! The folders `zookeeper` and `kafka` of the installation that this program belongs to. Either may be missing.
 
+use std::collections::BTreeSet;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use proto_runtime::process::console::env_var;
 
 use super::Kind;
+use super::process::{ServerProcess, user_of};
 
 #[derive(Debug)]
 pub(crate) struct Installation {
@@ -28,6 +31,43 @@ impl Installation {
                 kafka: own.to_owned(),
             },
         })
+    }
+
+    /// Whether a server runs a program of this installation. Any user can start one with any file, so only the servers of
+    /// root, of this user, of a container's first process and of the owner of the logs count.
+    fn has_server(&self, server: &ServerProcess) -> bool {
+        let home = server.program.ancestors().nth(2);
+        let is_home = |own: &&PathBuf| own.canonicalize().is_ok_and(|own| Some(&*own) == home);
+        let Some(home) = [&self.zookeeper, &self.kafka].into_iter().find(is_home) else {
+            return false;
+        };
+        let of_logs = home.join("logs").metadata().ok().map(|logs| logs.uid());
+        let own = rustix::process::geteuid().as_raw();
+        [Some(0), Some(own), user_of(1), of_logs].contains(&Some(server.user))
+    }
+
+    /// Returns the files of this installation's running servers. For a service that does not run, it returns the file that
+    /// a start would read.
+    fn config_files(&self, kinds: &[Kind]) -> Vec<PathBuf> {
+        let mut servers = ServerProcess::all();
+        servers.retain(|server| self.has_server(server));
+        let of_kind = |kind: &Kind| {
+            let running = servers.iter().filter(|server| server.line.kind == *kind);
+            let mut files: BTreeSet<PathBuf> =
+                running.map(|server| server.line.file.clone()).collect();
+            if files.is_empty() {
+                files.insert(match kind {
+                    Kind::Broker => self.kafka.join("config/server.properties"),
+                    _ => self.zoo_cfg(),
+                });
+            }
+            files
+        };
+        kinds
+            .iter()
+            .flat_map(of_kind)
+            .filter(|file| file.exists())
+            .collect()
     }
 
     /// Returns the file that `zkServer.sh` starts with. The container image sets `ZOOCFGDIR`.
@@ -56,10 +96,9 @@ pub(crate) fn config_paths(named: &[String], kinds: &[Kind]) -> Vec<String> {
         files.map(|(file, _)| file.display().to_string()).collect()
     };
     if named.is_empty() {
-        let installed = Installation::find();
-        let files =
-            installed.map(|own| [own.zoo_cfg(), own.kafka.join("config/server.properties")]);
-        return files.map(existing).unwrap_or_default();
+        let files = Installation::find().map(|own| own.config_files(kinds));
+        let files = files.into_iter().flatten();
+        return files.map(|file| file.display().to_string()).collect();
     }
     let expand = |path: &String| {
         let inside =

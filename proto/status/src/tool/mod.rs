@@ -6,11 +6,13 @@
 //! | `arguments` | command lines |
 //! | `config_file` | `zoo.cfg`, `server.properties` and `myid` |
 //! | `installation` | the folders of both services |
+//! | `process` | the servers that run on this machine |
 //! | `remote` | the same tool on another machine |
 
 pub(crate) mod arguments;
 pub(crate) mod config_file;
 pub(crate) mod installation;
+pub(crate) mod process;
 pub(crate) mod remote;
 
 use std::io;

@@ -16,6 +16,7 @@ use super::Asked;
 use crate::history::{self, Answer, Question};
 use crate::tool::config_file::DEFAULT_LOG_DIR;
 use crate::tool::installation::config_paths;
+use crate::tool::process::ServerProcess;
 use crate::tool::{ConfigFile, Error, Kind};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +36,7 @@ pub(super) async fn query_servers(
     };
     let mut asked = Vec::new();
     for path in &paths {
-        match ConfigFile::read(path) {
+        match ConfigFile::read_for(path, ServerProcess::with_file(path).as_ref()) {
             Ok(file) if wanted.is_some_and(|kind| kind != file.kind) => {}
             Ok(file) => {
                 let folders = data_folders(&file);

@@ -1,6 +1,6 @@
 //! Checks of the brokers' `server.properties`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::{name_or, shell_word};
 use proto_status::doctor::checks::find_duplicates;
@@ -105,24 +105,110 @@ fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, &str)> {
     Some((hosts.collect(), path.trim_end_matches('/')))
 }
 
+/// Returns the key with the addresses that a broker gives to clients, and each `host:port` of it.
+fn advertised_of(file: &ConfigFile) -> Option<(&'static str, Vec<&str>)> {
+    let mut keys = ["advertised.listeners", "listeners"].into_iter();
+    let (key, value) = keys.find_map(|key| Some((key, file.value(key)?)))?;
+    let listeners = value
+        .split(',')
+        .filter_map(|listener| listener.split_once("://"));
+    Some((key, listeners.map(|(_, address)| address.trim()).collect()))
+}
+
 /// A broker of several machines that names itself localhost: clients elsewhere connect to themselves.
 pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
-    let files =
-        facts.files(Kind::Broker).filter_map(|(machine, file)| {
-            let key = ["advertised.listeners", "listeners"]
-                .into_iter()
-                .find(|key| file.value(key).is_some())?;
-            let first = file.value(key)?.split(',').next()?;
-            let (hosts, _) = connect_of(file)?;
-            let is_apart = hosts.iter().any(|host| !is_local(host_of(host)));
-            (is_apart && is_local(host_of(first))).then(|| {
-            let sentence = format!("clients on other machines are sent to {}", host_of(first));
-            let command =
-                "set advertised.listeners=PLAINTEXT://HOST:9092 with a name that the others know";
-            Rule::Advertised.error(sentence, command).at_key(machine, file, key)
+    let found = facts.files(Kind::Broker).filter_map(|(machine, file)| {
+        let (key, addresses) = advertised_of(file)?;
+        let (hosts, _) = connect_of(file)?;
+        let is_apart = hosts.iter().any(|host| !is_local(host_of(host)));
+        let is_private = addresses.iter().all(|address| is_local(host_of(address)));
+        let sentence = format!(
+            "clients on other machines are sent to {}",
+            host_of(addresses.first()?)
+        );
+        let command =
+            "set advertised.listeners=PLAINTEXT://HOST:9092 with a name that the others know";
+        (is_apart && is_private).then(|| {
+            Rule::Advertised
+                .error(sentence, command)
+                .at_key(machine, file, key)
         })
-        });
-    files.collect()
+    });
+    found.collect()
+}
+
+/// Returns the registered broker with this address, if the broker of `file` is not registered.
+fn find_registered_rival(facts: &Facts, file: &ConfigFile, address: &str) -> Option<i32> {
+    let brokers = &facts.kafka()?.brokers;
+    let own = i32::try_from(file.number("broker.id")?).ok()?;
+    let has_data_of = |id: i32| {
+        file.stored_ids
+            .iter()
+            .any(|(_, stored)| *stored == i64::from(id))
+    };
+    let (id, _) = brokers
+        .iter()
+        .find(|(_, has)| has.eq_ignore_ascii_case(address))?;
+    (own >= 0 && !brokers.contains_key(&own) && !has_data_of(*id)).then_some(*id)
+}
+
+/// Brokers that advertise the address of another one, as they do with a copied file.
+pub(super) fn check_duplicate_addresses(facts: &Facts) -> Vec<Finding> {
+    let mut owners: BTreeMap<String, String> = BTreeMap::new();
+    let mut found = Vec::new();
+    for (machine, file) in facts.files(Kind::Broker) {
+        let Some((key, addresses)) = advertised_of(file) else {
+            continue;
+        };
+        let place = match machine.name.as_str() {
+            "" => file.path.clone(),
+            name => format!("{} of {name}", file.path),
+        };
+        // Without a host a broker advertises the name of its machine.
+        let is_fixed = |address: &&str| !host_of(address).is_empty() && !address.ends_with(":0");
+        let fixed = addresses.into_iter().filter(is_fixed);
+        for address in fixed.map(str::to_lowercase).collect::<BTreeSet<_>>() {
+            let rival = find_registered_rival(facts, file, &address);
+            let rival = rival.map(|id| format!("broker {id}"));
+            let Some(owner) = rival.or_else(|| owners.get(&address).cloned()) else {
+                owners.insert(address, place.clone());
+                continue;
+            };
+            let sentence = format!(
+                "{address} is advertised here and by {owner}: only one of these brokers can start"
+            );
+            let command = format!("on each machine, write its own name into {key}");
+            let finding = Rule::Advertised.error(sentence, command);
+            found.push(finding.at_key(machine, file, key));
+        }
+    }
+    found
+}
+
+/// Returns the hosts of the ensemble's voters, as all its files name them.
+fn ensemble_hosts(facts: &Facts) -> BTreeSet<String> {
+    let lists = facts.files(Kind::ZooKeeper).map(|(_, file)| file.voters());
+    lists.filter(|voters| voters.len() > 1).flatten().collect()
+}
+
+/// Whether a `host:port` names a member of the ensemble. A broker next to a member may call it localhost.
+fn is_member(address: &str, ensemble: &BTreeSet<String>) -> bool {
+    let host = host_of(address);
+    ensemble.contains(host) || is_local(host) && !ensemble.is_empty()
+}
+
+/// A broker that names one server of an ensemble.
+pub(super) fn check_single_server(facts: &Facts) -> Vec<Finding> {
+    let ensemble = ensemble_hosts(facts);
+    let found = facts.files(Kind::Broker).filter_map(|(machine, file)| {
+        // `--check` explains a chroot after each server.
+        let (hosts, _) = connect_of(file).filter(|(hosts, path)| hosts.len() == 1 && !path.contains(','))?;
+        let host = hosts.first().filter(|host| is_member(host, &ensemble))?;
+        let sentence = format!("zookeeper.connect names one server of the ensemble: the broker is without ZooKeeper while {host} is down");
+        let command = "name all servers, and keep a path at the end: zookeeper.connect=HOST1:2181,HOST2:2181,HOST3:2181";
+        Some(Rule::OneServer.warning(sentence, command).at_key(machine, file, "zookeeper.connect"))
+    });
+    found.collect()
 }
 
 /// Brokers that belong to different clusters.
@@ -134,9 +220,13 @@ pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+    let ensemble = ensemble_hosts(facts);
     let others = files.filter_map(|(machine, file)| {
         let (other_hosts, other_path) = connect_of(file)?;
-        let is_same = other_path == path && !hosts.is_disjoint(&other_hosts);
+        let are_members = hosts
+            .union(&other_hosts)
+            .all(|host| is_member(host, &ensemble));
+        let is_same = other_path == path && (are_members || !hosts.is_disjoint(&other_hosts));
         (!is_same).then(|| {
             let sentence = format!(
                 "this broker joins another cluster than that of {}",

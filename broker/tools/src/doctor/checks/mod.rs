@@ -3,6 +3,7 @@
 mod access;
 mod brokers;
 mod restart;
+pub(super) mod settings;
 mod storage;
 mod topics;
 
@@ -18,11 +19,14 @@ pub(super) const CHECKS: &[Check] = &[
     brokers::check_duplicate_ids,
     brokers::check_data,
     brokers::check_advertised,
+    brokers::check_duplicate_addresses,
     brokers::check_zookeeper_connect,
+    brokers::check_single_server,
     brokers::check_unclean_election,
     topics::check_brokers,
     topics::check_log_dirs,
-    topics::check_default_factor,
+    settings::check_factors,
+    settings::check_retention,
     topics::check_offsets_topic,
     topics::check_single_replica,
     topics::check_min_isr_all,

@@ -17,7 +17,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     };
     let kafka = match &facts.kafka {
         Some(Ok(kafka)) => kafka,
-        Some(Err(why)) => return vec![of_restart(unanswered_finding(why))],
+        Some(Err(why)) => return vec![of_restart(unanswered_finding(facts, why))],
         None => {
             let command = format!("kafka-doctor.sh --restart {id} --bootstrap-server HOST:9092");
             return vec![Rule::Restart.error("not asked: no broker is named", command)];

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use proto::escape::name_or;
 use proto_runtime::format::text::format_size;
-use proto_status::doctor::checks::{findings_per_item, low_space_finding};
+use proto_status::doctor::checks::{
+    check_own_clock, findings_per_item, low_space_finding, open_files_command,
+};
 use proto_status::doctor::facts::{DAY_MS, Facts, Folder, Kind, LogDir, Machine, Topic};
 use proto_status::findings::{Finding, Rule};
 
@@ -63,7 +65,8 @@ fn disk_forecast_finding(
 }
 
 pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
-    let Some(kafka) = facts.kafka() else {
+    // With a clock that is behind, older records count for the last day.
+    let Some(kafka) = facts.kafka().filter(|_| check_own_clock(facts).is_empty()) else {
         return Vec::new();
     };
     let topics = kafka.topics.iter();
@@ -113,10 +116,7 @@ pub(super) fn check_open_files(facts: &Facts) -> Vec<Finding> {
         let limit = server.open_file_limit;
         (server.name == "broker" && limit < needed).then(|| {
             let sentence = format!("the broker may open {limit} files, and needs up to {needed}");
-            Rule::OpenFiles.warning(
-                sentence,
-                "systemctl edit kafka: [Service] LimitNOFILE=65536",
-            )
+            Rule::OpenFiles.warning(sentence, open_files_command(&server))
         })
     })
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
 use proto::escape::name_or;
-use proto_runtime::format::text::{format_count, format_first_names};
+use proto_runtime::format::text::format_first_names;
+use proto_status::doctor::checks::{check_own_clock, start_command};
 use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
 use proto_status::findings::rules::Health;
 use proto_status::findings::{Finding, Rule};
@@ -14,9 +15,8 @@ const REPLICATED_FROM: usize = 3;
 
 /// Time after which the deletion of a topic is stuck.
 const DELETION_MS: i64 = 5 * 60_000;
-const START: &str = "on its machine: systemctl start kafka";
 
-pub(super) fn unanswered_finding(why: &Unanswered) -> Finding {
+pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
     let with_keys = "kafka-doctor.sh --command-config admin.properties";
     match why {
         Unanswered::NoKeys(address) => {
@@ -26,9 +26,25 @@ pub(super) fn unanswered_finding(why: &Unanswered) -> Finding {
             );
             Rule::BrokerDown.error(sentence, with_keys)
         }
+        Unanswered::Refused(why) if why.to_lowercase().contains("certificate") => {
+            let command = "the broker runs: correct its certificate, or the stores in the file of --command-config";
+            Rule::BrokerDown.error(format!("not asked: {why}"), command)
+        }
         Unanswered::Refused(why) => Rule::BrokerDown.error(format!("not asked: {why}"), with_keys),
+        Unanswered::Open(why) => {
+            let sentence = format!("a broker accepts connections, and does not answer: {why}");
+            let command = "read its log: it may wait for ZooKeeper, or refuse this client's certificate or protocol";
+            Rule::BrokerDown.error(sentence, command)
+        }
         Unanswered::Silent(why) => {
-            Rule::BrokerDown.error(format!("no broker answers: {why}"), START)
+            let mut servers = facts.machines.iter().flat_map(|machine| &machine.servers);
+            let command = match servers.any(|server| server.name == "broker") {
+                true => {
+                    "a broker's process runs, so read its log: it may wait for ZooKeeper".to_owned()
+                }
+                false => start_command(facts, Kind::Broker),
+            };
+            Rule::BrokerDown.error(format!("no broker answers: {why}"), command)
         }
     }
 }
@@ -37,12 +53,14 @@ pub(super) fn unanswered_finding(why: &Unanswered) -> Finding {
 pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let kafka = match &facts.kafka {
         None => return Vec::new(),
-        Some(Err(why)) => return vec![unanswered_finding(why)],
+        Some(Err(why)) => return vec![unanswered_finding(facts, why)],
         Some(Ok(kafka)) => kafka,
     };
     let known = known_brokers(kafka);
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
-    let command = "check that its machine is on the network, and there: systemctl status kafka";
+    let start = start_command(facts, Kind::Broker);
+    let command =
+        &format!("if it runs, read in its log why it does not reach ZooKeeper. Else {start}");
     away.map(|id| {
         Rule::BrokerDown.error(
             format!("broker {id} has replicas and is not registered"),
@@ -53,27 +71,10 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Returns the brokers that are registered or have replicas.
-fn known_brokers(kafka: &Kafka) -> BTreeSet<i32> {
+pub(super) fn known_brokers(kafka: &Kafka) -> BTreeSet<i32> {
     let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|one| &one.replicas);
     replicas.chain(kafka.brokers.keys()).copied().collect()
-}
-
-pub(super) fn check_default_factor(facts: &Facts) -> Vec<Finding> {
-    const KEY: &str = "default.replication.factor";
-    let Some(count) = facts.kafka().map(|kafka| known_brokers(kafka).len()) else {
-        return Vec::new();
-    };
-    let too_large = facts.files(Kind::Broker).filter_map(|(machine, file)| {
-        let factor = usize::try_from(file.number(KEY)?).ok()?;
-        (factor > count).then(|| {
-            let brokers = format_count(count, "broker");
-            let sentence = format!("{KEY} is {factor}, and the cluster has {brokers}: no topic is created with this default");
-            let command = format!("start the missing brokers, or set {KEY}={count}");
-            Rule::Factor.error(sentence, command).at_key(machine, file, KEY)
-        })
-    });
-    too_large.collect()
 }
 
 pub(super) fn check_log_dirs(facts: &Facts) -> Vec<Finding> {
@@ -209,7 +210,11 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
             "no leader: {names}. The last replicas in sync are on {:?}",
             first.in_sync
         );
-        Rule::Leaderless.error(sentence, "start these brokers: systemctl start kafka")
+        let start = start_command(facts, Kind::Broker);
+        Rule::Leaderless.error(
+            sentence,
+            format!("for each of these brokers that is stopped, {start}"),
+        )
     });
     found.into_iter().collect()
 }
@@ -252,16 +257,21 @@ fn isr_advice(kafka: &Kafka) -> String {
 
 /// Retention by time waits for the newest record of a segment, and keeps all later segments meanwhile.
 pub(super) fn check_future_timestamps(facts: &Facts) -> Vec<Finding> {
+    if !check_own_clock(facts).is_empty() {
+        return Vec::new();
+    }
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let ahead = topics.filter(|topic| topic.partitions.iter().any(|one| one.has_future_record));
     ahead
         .map(|topic| {
             let name = &topic.name;
             let sentence = format!(
-                "{name} has a record whose time is more than an hour ahead: retention by time keeps it and all after it"
+                "{name} has a record whose time is more than an hour ahead of the clock here: retention by time keeps it and all \
+                 after it"
             );
             let command = format!(
-                "correct the clock of the producer, or for new records: kafka-configs.sh --bootstrap-server {} --alter \
+                "compare date here and at the producer, and correct the wrong clock. If the brokers have the right time, for new \
+                 records: kafka-configs.sh --bootstrap-server {} --alter \
                  --entity-type topics --entity-name {} --add-config message.timestamp.type=LogAppendTime",
                 facts.broker_address(),
                 name_or(name, "TOPIC")
@@ -289,7 +299,7 @@ pub(super) fn check_stuck_deletions(facts: &Facts) -> Vec<Finding> {
                 );
                 return Rule::Deletion.warning(sentence, command);
             }
-            Rule::Deletion.warning(format!("{sentence} for {}", format_first_names(absent.into_iter())), START)
+            Rule::Deletion.warning(format!("{sentence} for {}", format_first_names(absent.into_iter())), start_command(facts, Kind::Broker))
         })
         .collect()
 }

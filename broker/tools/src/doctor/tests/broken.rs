@@ -17,6 +17,72 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "did you mean tickTime?",
     ),
     (
+        "setting",
+        |f| f.machines[0].files[2].warnings = vec![(Some(3), "write the chroot once".into())],
+        "write the chroot once",
+    ),
+    (
+        "no-sync",
+        |f| line(f, Kind::ZooKeeper, "forceSync", "no"),
+        "a power cut loses them",
+    ),
+    (
+        "port-twice",
+        |f| line(f, Kind::ZooKeeper, "clientPort", "2888"),
+        "port 2888 is also",
+    ),
+    (
+        "port-twice",
+        |f| {
+            lines(f, Kind::ZooKeeper, "server.2", "pi2:2888:3888;3888");
+            f.machines[1].files[1].path = "/opt/zookeeper_data/myid".into();
+        },
+        "port 3888 is also",
+    ),
+    (
+        "one-server",
+        |f| line(f, Kind::Broker, "zookeeper.connect", "localhost:2181"),
+        "while localhost:2181 is down",
+    ),
+    (
+        "retention",
+        |f| line(f, Kind::Broker, "log.retention.ms", "168"),
+        "is 168 milliseconds",
+    ),
+    (
+        "retention",
+        |f| settings(f).retention_ms = Some(168),
+        "test keeps its records for 168 milliseconds",
+    ),
+    (
+        "factor",
+        |f| line(f, Kind::Broker, "offsets.topic.replication.factor", "5"),
+        "have fewer replicas",
+    ),
+    (
+        "factor",
+        |f| kafka(f).settings = [(2, [("transaction.state.log.min.isr".into(), 4)].into())].into(),
+        "no transaction can work",
+    ),
+    (
+        "advertised",
+        |f| line(f, Kind::Broker, "broker.id", "9"),
+        "pi2:9092 is advertised here and by broker 2",
+    ),
+    (
+        "advertised",
+        |f| {
+            lines(f, Kind::Broker, "advertised.listeners", "SSL://pi1:9093");
+            f.kafka = None;
+        },
+        "pi1:9093 is advertised here and by server.properties of pi1",
+    ),
+    (
+        "brokers",
+        |f| f.kafka = Some(Err(Unanswered::Open("closed".into()))),
+        "accepts connections",
+    ),
+    (
         "data",
         |f| f.machines[0].files[2].stored_ids = vec![("/data".into(), 7)],
         "broker.id is 1, and /data has the data of broker 7",
@@ -34,7 +100,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "clock",
         |f| f.machines[1].clock_ahead_ms = Some(4300),
-        "4 s ahead of",
+        "3 s ahead of that of pi3",
     ),
     (
         "name",

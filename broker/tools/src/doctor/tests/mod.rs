@@ -1,5 +1,6 @@
 //! A sound cluster has no findings, and each check finds the one thing that is broken for it.
 
+mod advice;
 mod broken;
 mod commands;
 
@@ -37,6 +38,7 @@ fn server(name: &str) -> Server {
         swapped_kb: 100,
         open_file_limit: 65_536,
         is_replaced: false,
+        unit: None,
     }
 }
 
@@ -52,7 +54,9 @@ fn certificate(days_left: i64) -> Certificate {
 
 fn ensemble() -> Ensemble {
     let member = |id: i32| Member {
+        id: Some(id.into()),
         address: format!("pi{id}:2181"),
+        is_waiting: false,
         mode: Some(if id == 3 { "leader" } else { "follower" }.into()),
         lag: 10,
         closed: Vec::new(),
@@ -67,6 +71,7 @@ fn ensemble() -> Ensemble {
         tree: Some(Tree {
             is_root_open: true,
             largest: vec![znode],
+            changed_ahead_ms: Some(-1000),
         }),
         refusal: None,
     }
@@ -95,6 +100,7 @@ fn machine(id: i32) -> Machine {
         sync_ms: Some(20),
         card: Some(("mmcblk0p2".into(), 2 << 30)),
         snapshot_bytes: Some(200 << 20),
+        changed_ahead_ms: Some(-1000),
     };
     let address = |host: u8| (format!("pi{host}"), vec![[10, 0, 0, host].into()]);
     Machine {

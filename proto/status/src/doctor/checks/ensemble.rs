@@ -4,11 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::shell_word;
 use proto::java::properties::decode_long;
+use proto::quorum::QuorumServer;
 use proto_runtime::format::text::format_size;
+use proto_runtime::net::listen::is_every_interface;
 
-use crate::doctor::facts::{ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine};
+use super::service::start_command;
+use crate::doctor::facts::{
+    ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Member, host_of, is_local,
+};
 use crate::findings::rules::is_behind;
-use crate::findings::{Finding, Rule};
+use crate::findings::{Finding, Level, Rule};
 
 /// Default of `jute.maxbuffer`.
 const MAX_BUFFER_BYTES: u64 = 0xf_ffff;
@@ -116,28 +121,92 @@ pub fn find_duplicates<'a>(
     found
 }
 
+fn has_wildcard(server: &QuorumServer) -> bool {
+    server
+        .addresses
+        .iter()
+        .any(|(host, ..)| is_every_interface(host))
+}
+
+/// Whether two lines describe one server. `0.0.0.0` stands for any host.
+fn is_same_server(one: &QuorumServer, other: &QuorumServer) -> bool {
+    let without_hosts = |server: &QuorumServer| {
+        let mut server = server.clone();
+        server
+            .addresses
+            .iter_mut()
+            .for_each(|(host, ..)| host.clear());
+        server
+    };
+    one == other
+        || (has_wildcard(one) || has_wildcard(other)) && without_hosts(one) == without_hosts(other)
+}
+
+/// Only a server's own line may have `0.0.0.0`.
+pub(super) fn check_wildcards(facts: &Facts) -> Vec<Finding> {
+    let (mut found, mut owners) = (Vec::new(), BTreeSet::<i64>::new());
+    for (machine, file) in facts.files(Kind::ZooKeeper) {
+        let servers = file.ensemble().servers;
+        let ids: Vec<i64> = servers
+            .iter()
+            .filter(|server| has_wildcard(server))
+            .map(|server| server.id)
+            .collect();
+        // Without a `myid`, such a line names the file's server, unless an earlier file has claimed that one.
+        let own = machine
+            .server_id(file)
+            .or_else(|| ids.iter().copied().find(|id| !owners.contains(id)));
+        owners.extend(own);
+        for id in ids.into_iter().filter(|id| Some(*id) != own) {
+            let sentence = format!(
+                "server.{id} has the address of all interfaces, and is not this server's own line"
+            );
+            let command =
+                format!("write the host of server {id} into that line, and restart this server");
+            found.push(Rule::Members.error(sentence, command).at_key(
+                machine,
+                file,
+                &format!("server.{id}"),
+            ));
+        }
+    }
+    found
+}
+
 /// All files list the same servers.
 pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
-    let mut files = facts.files(Kind::ZooKeeper);
-    let Some((_, first)) = files.next() else {
-        return Vec::new();
+    let files = facts.files(Kind::ZooKeeper);
+    let lists: Vec<_> = files
+        .map(|(machine, file)| (machine, file, file.ensemble().servers))
+        .collect();
+    let difference = |has: &[QuorumServer], wanted: &[QuorumServer]| {
+        let missing = wanted
+            .iter()
+            .find(|server| !has.iter().any(|one| is_same_server(one, server)));
+        let more = has
+            .iter()
+            .find(|server| !wanted.iter().any(|one| is_same_server(one, server)));
+        missing.or(more).map(|server| server.id)
     };
-    let wanted = first.ensemble().servers;
-    let differs = files.filter_map(|(machine, file)| {
-        let has = file.ensemble().servers;
-        let missing = wanted.iter().find(|server| !has.contains(server));
-        let more = has.iter().find(|server| !wanted.contains(server));
-        let id = missing.or(more)?.id;
-        let sentence = format!("server.{id} is not the same as in {}", first.path);
-        let command = "give all servers the same server.N lines, and restart one after the other";
-        let key = format!("server.{id}");
-        Some(
-            Rule::Members
-                .error(sentence, command)
-                .at_key(machine, file, &key),
-        )
-    });
-    differs.collect()
+    let (mut found, mut agreeing) = (Vec::new(), Vec::<(&ConfigFile, &[QuorumServer])>::new());
+    for (machine, file, has) in &lists {
+        let mut earlier = agreeing.iter();
+        let Some((other, id)) =
+            earlier.find_map(|(other, wanted)| Some((*other, difference(has, wanted)?)))
+        else {
+            agreeing.push((*file, has.as_slice()));
+            continue;
+        };
+        let sentence = format!("server.{id} is not the same as in {}", other.path);
+        let command = "give all servers the same server.N lines, with 0.0.0.0 at most in a server's own, and restart one after \
+                       the other";
+        found.push(Rule::Members.error(sentence, command).at_key(
+            machine,
+            file,
+            &format!("server.{id}"),
+        ));
+    }
+    found
 }
 
 /// Servers with other limits give each other up at other times.
@@ -225,34 +294,44 @@ pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
     .collect()
 }
 
-/// Members that do not answer. Without a majority it is an error.
+/// Members that do not serve. Without a majority it is an error.
 pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
     let members = facts.members();
     let away: Vec<_> = members
         .iter()
-        .filter(|one| !facts.has_answered(one))
+        .filter(|one| !facts.is_serving(one))
         .collect();
     let serving = members.len() - away.len();
     let has_quorum = serving * 2 > members.len();
-    let one = |address: &str| {
-        let command = "on that machine: systemctl start zookeeper";
-        match (has_quorum, members.len()) {
-            (_, 1) => {
-                Rule::ServerDown.error(format!("ZooKeeper at {address} does not answer"), command)
-            }
-            (true, _) => {
-                let sentence =
-                    format!("ZooKeeper at {address} does not answer; {serving} others serve");
-                Rule::ServerDown.warning(sentence, command)
-            }
-            (false, _) => {
-                let sentence =
-                    format!("ZooKeeper at {address} does not serve, and there is no majority");
-                Rule::ServerDown.error(sentence, command)
-            }
-        }
+    let finding = |member: &&Member| {
+        let views = || facts.views_of(member);
+        let remote = views().find(|one| !is_local(host_of(&one.address)));
+        let address = &remote.unwrap_or(member).address;
+        let (state, command) = if views().any(|one| one.is_waiting) {
+            let command = "leave it running. Start the servers that do not answer, and read in its log which ones it cannot reach";
+            ("runs, and is in no quorum", command.to_owned())
+        } else if views().any(Member::is_open) {
+            let command =
+                "read its log: it may hang, or refuse this client's certificate or address";
+            (
+                "accepts connections, and does not answer",
+                command.to_owned(),
+            )
+        } else {
+            ("does not answer", start_command(facts, Kind::ZooKeeper))
+        };
+        let (level, rest) = match (has_quorum, members.len()) {
+            (_, 1) => (Level::Error, String::new()),
+            (true, _) => (Level::Warning, format!("; {serving} others serve")),
+            (false, _) => (Level::Error, "; there is no majority".to_owned()),
+        };
+        Rule::ServerDown.finding(
+            level,
+            format!("ZooKeeper at {address} {state}{rest}"),
+            command,
+        )
     };
-    away.iter().map(|member| one(&member.address)).collect()
+    away.iter().map(finding).collect()
 }
 
 pub(super) fn check_lag(facts: &Facts) -> Vec<Finding> {

@@ -1,13 +1,12 @@
-//! Checks of each machine: memory, power, versions, ports, names, and files that no server starts with.
+//! Checks of each machine: memory, power, versions, ports and names.
 
 use proto::escape::{name_or, shell_word};
 use proto_runtime::format::text::format_size;
 
+use super::service::restart_command;
 use crate::doctor::facts::{ConfigFile, DAY_MS, Facts, Folder, Kind, Machine};
 use crate::findings::{Finding, Rule};
 
-/// Clocks differ from here on.
-const CLOCK_LIMIT_MS: i64 = 1000;
 /// Less in swap is what the system has put aside unused.
 const SWAP_LIMIT_KB: u64 = 16 << 10;
 
@@ -24,62 +23,6 @@ pub fn findings_per_item<'a, T: 'a>(
         found.extend(findings.map(|finding| finding.on_machine(machine)));
     }
     found
-}
-
-pub(super) fn check_config(facts: &Facts) -> Vec<Finding> {
-    findings_per_item(
-        facts,
-        |machine| machine.files.iter().collect(),
-        |_, file| {
-            let check = match file.kind {
-                Kind::ZooKeeper => "zkServer.sh --check",
-                _ => "kafka-server-start.sh --check",
-            };
-            let refusal = file.refusal.as_deref()?;
-            Some(Rule::Config.error(refusal, format!("{check} {}", shell_word(&file.path))))
-        },
-    )
-}
-
-pub(super) fn check_typos(facts: &Facts) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for (machine, file) in facts
-        .files(Kind::ZooKeeper)
-        .chain(facts.files(Kind::Broker))
-    {
-        for (line, sentence) in &file.typos {
-            let finding = Rule::Typo.warning(sentence, "correct the key, and restart the server");
-            found.push(Finding {
-                line: *line,
-                ..finding.at_key(machine, file, "")
-            });
-        }
-    }
-    found
-}
-
-pub(super) fn check_clock(facts: &Facts) -> Vec<Finding> {
-    let clocks = facts.machines.iter();
-    let mut clocks = clocks.filter_map(|machine| Some((machine, machine.clock_ahead_ms?)));
-    let Some((first, base)) = clocks.next() else {
-        return Vec::new();
-    };
-    let differ = clocks.filter_map(|(machine, ahead)| {
-        let apart = ahead - base;
-        let error = machine.clock_error_ms + first.clock_error_ms;
-        (apart.abs() - error > CLOCK_LIMIT_MS).then(|| {
-            let direction = if apart > 0 { "ahead of" } else { "behind" };
-            let seconds = apart.abs() / 1000;
-            let sentence = format!(
-                "the clock is {seconds} s {direction} that of {}",
-                first.name
-            );
-            Rule::Clock
-                .warning(sentence, "timedatectl set-ntp true")
-                .on_machine(machine)
-        })
-    });
-    differ.collect()
 }
 
 /// Returns the first file and key that name a host.
@@ -123,10 +66,17 @@ pub(super) fn check_ports(facts: &Facts) -> Vec<Finding> {
         |machine| machine.taken_ports.iter().collect(),
         |_, taken| {
             let sentence = format!("{} has port {} of {}", taken.holder, taken.port, taken.file);
-            let command = format!(
-                "end it, or set another port with {}",
-                name_or(&taken.key, "KEY")
-            );
+            let key = name_or(&taken.key, "KEY");
+            // The end of process 1 is that of its container. A server may be this one, with another file.
+            let is_server = ["(broker)", "(zk-server)", "(java)", "another user"]
+                .iter()
+                .any(|end| taken.holder.ends_with(end));
+            let command = match is_server || taken.holder.starts_with("process 1 ") {
+                true => format!(
+                    "if that is this server, name the file that it runs with: --config FILE. Else set another port with {key}"
+                ),
+                false => format!("end it, or set another port with {key}"),
+            };
             Some(Rule::PortTaken.error(sentence, command))
         },
     )
@@ -270,11 +220,7 @@ pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
     {
         for server in machine.servers.iter().filter(|server| server.is_replaced) {
             let sentence = format!("{} runs an older program than is installed", server.name);
-            let service = match server.name.as_str() {
-                "broker" => "kafka",
-                _ => "zookeeper",
-            };
-            let command = format!("one machine at a time: systemctl restart {service}");
+            let command = format!("one machine at a time: {}", restart_command(server));
             found.push(Rule::Version.warning(sentence, command).on_machine(machine));
         }
     }

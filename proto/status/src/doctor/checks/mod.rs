@@ -1,9 +1,12 @@
 //! The checks of machines and of ZooKeeper. Each is a function of the facts alone.
 
 mod access;
+mod clocks;
 mod ensemble;
 mod machines;
 mod network;
+mod service;
+mod settings;
 mod storage;
 
 use std::cmp::Reverse;
@@ -12,17 +15,22 @@ use super::KafkaSupport;
 use super::facts::Facts;
 use crate::findings::{Finding, Rule};
 
+pub use clocks::check_own_clock;
 pub use ensemble::find_duplicates;
 pub use machines::findings_per_item;
 pub use network::firewall_command;
+pub use service::{open_files_command, start_command};
 pub use storage::low_space_finding;
 
 pub type Check = fn(&Facts) -> Vec<Finding>;
 
 const CHECKS: &[Check] = &[
-    machines::check_config,
-    machines::check_typos,
-    machines::check_clock,
+    settings::check_refusals,
+    settings::check_warnings,
+    settings::check_force_sync,
+    settings::check_shared_ports,
+    clocks::check_differences,
+    clocks::check_own_clock,
     machines::check_host_names,
     network::check_name_resolution,
     network::check_reachable_ports,
@@ -42,6 +50,7 @@ const CHECKS: &[Check] = &[
     ensemble::check_myid,
     ensemble::check_duplicate_myid,
     ensemble::check_members,
+    ensemble::check_wildcards,
     ensemble::check_ticks,
     ensemble::check_even_voters,
     ensemble::check_single_host,
@@ -59,6 +68,7 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
         .iter()
         .chain(kafka.into_iter().flat_map(|kafka| kafka.checks()));
     let mut findings: Vec<Finding> = checks.flat_map(|check| check(facts)).collect();
+    settings::drop_repeated_warnings(&mut findings);
     // The exit code of `--restart` answers that question alone.
     findings.retain(|finding| facts.restart.is_none() || finding.rule == Rule::Restart);
     findings.sort_by_key(|finding| (Reverse(finding.level), finding.rule));

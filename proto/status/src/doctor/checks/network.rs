@@ -85,7 +85,11 @@ pub(super) fn check_reachable_ports(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
         let members = machine.ensemble.members.iter();
-        let running = members.filter(|member| facts.has_answered(member));
+        let running = members.filter(|member| {
+            facts
+                .views_of(member)
+                .any(|one| one.mode.is_some() || one.is_waiting)
+        });
         for address in running.flat_map(|member| &member.closed) {
             let sentence = format!("{address} cannot be reached from here, and its server runs");
             found.push(

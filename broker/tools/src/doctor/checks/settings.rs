@@ -1,0 +1,126 @@
+//! Checks of the numbers that brokers are configured with, in their files and while they run.
+
+use std::collections::BTreeSet;
+
+use broker_common::names::OFFSETS_TOPIC;
+use proto::escape::name_or;
+use proto_runtime::format::text::format_count;
+use proto_status::doctor::facts::{Facts, Kind};
+use proto_status::findings::{Finding, Level, Rule};
+
+use super::topics::known_brokers;
+
+pub(in crate::doctor) const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
+pub(in crate::doctor) const RETENTION_MS: &str = "log.retention.ms";
+/// Keys with a number of brokers, each with the effect of a larger one than the cluster has.
+pub(in crate::doctor) const FACTORS: [(&str, Level, &str); 5] = [
+    (
+        "default.replication.factor",
+        Level::Error,
+        "no topic is created with this default",
+    ),
+    (
+        "min.insync.replicas",
+        Level::Warning,
+        "no topic has that many replicas in sync",
+    ),
+    (OFFSETS_FACTOR, Level::Error, "consumer groups wait"),
+    (
+        "transaction.state.log.replication.factor",
+        Level::Warning,
+        "no transaction can work",
+    ),
+    (
+        "transaction.state.log.min.isr",
+        Level::Warning,
+        "no transaction can work",
+    ),
+];
+/// Fewer files may be a part of a cluster's.
+const MIN_COUNTED_FILES: usize = 3;
+/// A shorter retention is a number in another unit.
+const MIN_RETENTION_MS: i64 = 60_000;
+
+/// Judges a key in each file, and in each running broker that has another value than its file.
+fn findings_for_key(
+    facts: &Facts,
+    key: &str,
+    judge: impl Fn(i64) -> Option<Finding>,
+) -> Vec<Finding> {
+    let files = facts.files(Kind::Broker);
+    let in_files = files
+        .filter_map(|(machine, file)| Some(judge(file.number(key)?)?.at_key(machine, file, key)));
+    let brokers = facts.kafka().into_iter().flat_map(|kafka| &kafka.settings);
+    let running = brokers.filter_map(|(id, settings)| {
+        let value = *settings.get(key)?;
+        let is_in_file = facts.files(Kind::Broker).any(|(_, file)| {
+            let own = file.number("broker.id").filter(|own| *own >= 0);
+            file.number(key) == Some(value) && own.is_none_or(|own| own == i64::from(*id))
+        });
+        Some(
+            judge(value)
+                .filter(|_| !is_in_file)?
+                .about(&format!("broker {id}")),
+        )
+    });
+    in_files.chain(running).collect()
+}
+
+pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
+    let files = facts.files(Kind::Broker).count();
+    let count = match facts.kafka() {
+        Some(kafka) => known_brokers(kafka).len(),
+        None if files >= MIN_COUNTED_FILES => files,
+        None => return Vec::new(),
+    };
+    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let topics: BTreeSet<&str> = topics.map(|topic| topic.name.as_str()).collect();
+    let check = |(key, level, effect): (&str, Level, &str)| {
+        findings_for_key(facts, key, |value| {
+            let factor = usize::try_from(value)
+                .ok()
+                .filter(|factor| *factor > count)?;
+            // More than half of the brokers create this topic, and add the other replicas later.
+            let (level, effect) = match key == OFFSETS_FACTOR
+                && (2 * count > factor || topics.contains(OFFSETS_TOPIC))
+            {
+                true => (Level::Warning, "the offsets of groups have fewer replicas"),
+                false => (level, effect),
+            };
+            let brokers = format_count(count, "broker");
+            let sentence = format!("{key} is {factor}, and the cluster has {brokers}: {effect}");
+            let command = format!("start the missing brokers, or set {key}={count}");
+            Some(Rule::Factor.finding(level, sentence, command))
+        })
+    };
+    FACTORS.into_iter().flat_map(check).collect()
+}
+
+pub(super) fn check_retention(facts: &Facts) -> Vec<Finding> {
+    let is_short = |ms: &i64| (0..MIN_RETENTION_MS).contains(ms);
+    let found = findings_for_key(facts, RETENTION_MS, |ms| {
+        let sentence = format!(
+            "{RETENTION_MS} is {ms} milliseconds: records are deleted before most consumers read them"
+        );
+        let command =
+            format!("for {ms} hours, remove {RETENTION_MS} and set log.retention.hours={ms}");
+        is_short(&ms).then(|| Rule::Retention.warning(sentence, command))
+    });
+    if !found.is_empty() {
+        return found;
+    }
+    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let short = topics.filter_map(|topic| {
+        let settings = topic.settings.as_ref().filter(|set| !set.is_compacted)?;
+        let ms = i64::try_from(settings.retention_ms?).ok().filter(is_short)?;
+        let sentence = format!("{} keeps its records for {ms} milliseconds (retention.ms)", topic.name);
+        let command = format!(
+            "for a week: kafka-configs.sh --bootstrap-server {} --alter --entity-type topics --entity-name {} --add-config \
+             retention.ms=604800000",
+            facts.broker_address(),
+            name_or(&topic.name, "TOPIC")
+        );
+        Some(Rule::Retention.warning(sentence, command))
+    });
+    short.collect()
+}

@@ -1,0 +1,163 @@
+//! Findings and commands that depend on the situation: none may be false there.
+
+use proto_status::doctor::merge_equal;
+
+use super::*;
+
+fn texts(facts: &Facts) -> String {
+    merge_equal(&run(facts))
+        .iter()
+        .map(|one| one.text() + "\n")
+        .collect()
+}
+
+fn set_members(facts: &mut Facts, machine: usize, id: usize, host: &str) {
+    let entries = &mut facts.machines[machine].files[0].entries;
+    entries.push((format!("server.{id}"), format!("{host}:2888:3888"), 9));
+}
+
+#[test]
+fn only_a_servers_own_line_may_have_all_interfaces() {
+    let mut facts = sound();
+    for (index, machine) in facts.machines.iter_mut().enumerate() {
+        machine.files[1].path = "/opt/zookeeper_data/myid".into();
+        machine.ensemble.members[index].address = "localhost:2181".into();
+    }
+    (0..3).for_each(|index| set_members(&mut facts, index, index + 1, "0.0.0.0"));
+    assert_eq!(texts(&facts), "");
+
+    stop_members(&mut facts, 1);
+    assert!(texts(&facts).contains("pi1:2181 does not answer; 2 others serve"));
+    set_members(&mut facts, 1, 1, "0.0.0.0");
+    assert!(texts(&facts).contains("pi2: zoo.cfg, line 9: server.1 has the address of all"));
+    // The first file says nothing about the host of its own server.
+    set_members(&mut facts, 1, 1, "pi9");
+    assert!(texts(&facts).contains("server.1 is not the same"));
+}
+
+#[test]
+fn server_that_runs_is_not_started() {
+    let mut facts = sound();
+    stop_members(&mut facts, 3);
+    for machine in &mut facts.machines {
+        let members = &mut machine.ensemble.members;
+        (members[0].is_waiting, members[0].closed, members[1].closed) = (true, vec![], vec![]);
+    }
+    facts.kafka = Some(Err(Unanswered::Silent("refused".into())));
+    let text = texts(&facts);
+    for part in [
+        "pi1:2181 runs, and is in no quorum",
+        "pi2:2181 accepts connections",
+        "a broker's process runs",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert_eq!(text.matches("on its machine: ").count(), 1, "{text}");
+}
+
+#[test]
+fn commands_fit_the_way_in_which_servers_are_run() {
+    let text_with = |change: &dyn Fn(&mut Server)| {
+        let mut facts = sound();
+        stop_members(&mut facts, 1);
+        kafka(&mut facts).brokers.remove(&3);
+        test_topic(&mut facts).partitions[0].leader = -1;
+        for machine in &mut facts.machines {
+            machine.units = vec!["kafka".into(), "zookeeper".into()];
+            for server in &mut machine.servers {
+                (server.is_replaced, server.open_file_limit) = (true, 1024);
+                change(server);
+            }
+        }
+        texts(&facts)
+    };
+    let by_script = text_with(&|_| {});
+    assert!(
+        by_script.contains("zkServer.sh start") && !by_script.contains("systemctl"),
+        "{by_script}"
+    );
+    let in_container = text_with(&|server| server.pid = 1);
+    assert!(
+        in_container.contains("start its container") && !in_container.contains("systemctl"),
+        "{in_container}"
+    );
+    let by_systemd = text_with(&|server| server.unit = Some(format!("my-{}", server.name)));
+    for part in [
+        "start my-zk-server",
+        "start my-broker",
+        "restart my-broker",
+        "edit my-broker",
+    ] {
+        assert!(
+            by_systemd.contains(&format!("systemctl {part}")),
+            "{by_systemd}"
+        );
+    }
+}
+
+#[test]
+fn first_process_and_servers_are_never_to_be_ended() {
+    for (holder, may_end) in [
+        ("process 1 (tini)", false),
+        ("process 9 (broker)", false),
+        ("process 12 (nginx)", true),
+    ] {
+        let mut facts = sound();
+        facts.machines[0].taken_ports.push(TakenPort {
+            port: 9092,
+            key: "listeners".into(),
+            file: "server.properties".into(),
+            holder: holder.into(),
+        });
+        assert_eq!(texts(&facts).contains("end it"), may_end, "{holder}");
+    }
+}
+
+#[test]
+fn clock_that_is_behind_here_is_not_blamed_on_producers() {
+    let signs: [Break; 4] = [
+        |f| f.machines[0].folders[1].changed_ahead_ms = Some(DAY_MS),
+        |f| tree(f).changed_ahead_ms = Some(DAY_MS),
+        |f| f.machines[0].installed_ms_ago = -DAY_MS,
+        |f| f.machines[0].clock_ahead_ms = Some(DAY_MS),
+    ];
+    for sign in signs {
+        let mut facts = sound();
+        facts.machines.truncate(1);
+        facts.machines[0].clock_ahead_ms = None;
+        let partition = &mut test_topic(&mut facts).partitions[0];
+        (partition.has_future_record, partition.recent_share) = (true, 1.0);
+        sign(&mut facts);
+        let rules: Vec<Rule> = run(&facts).iter().map(|one| one.rule).collect();
+        assert_eq!(rules, [Rule::Clock]);
+    }
+}
+
+#[test]
+fn clock_that_differs_from_the_others_is_the_wrong_one() {
+    let mut facts = sound();
+    facts.machines[0].clock_ahead_ms = Some(-DAY_MS);
+    let machines: Vec<String> = run(&facts).into_iter().map(|one| one.about).collect();
+    assert_eq!(machines, ["pi1"]);
+}
+
+#[test]
+fn finding_of_all_machines_is_printed_once() {
+    let mut facts = sound();
+    lines(&mut facts, Kind::ZooKeeper, "forceSync", "no");
+    let text = texts(&facts);
+    assert!(
+        text.starts_with("warning pi1, pi2, pi3: zoo.cfg, line 9: forceSync=no"),
+        "{text}"
+    );
+    assert_eq!(text.lines().count(), 2, "{text}");
+}
+
+#[test]
+fn warning_of_the_check_is_not_repeated() {
+    let mut facts = sound();
+    facts.machines[0].folders[1].is_volatile = true;
+    facts.machines[0].files[2].warnings = vec![(None, "name a folder that lasts".into())];
+    let rules: Vec<Rule> = run(&facts).iter().map(|one| one.rule).collect();
+    assert_eq!(rules, [Rule::Volatile]);
+}

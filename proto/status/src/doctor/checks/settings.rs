@@ -1,0 +1,156 @@
+//! Checks of single configuration files: the results of `--check`, and settings of ZooKeeper that it accepts.
+
+use proto::escape::shell_word;
+use proto::quorum::QuorumServer;
+use proto_runtime::net::listen::is_every_interface;
+
+use super::machines::findings_per_item;
+use crate::doctor::facts::{ConfigFile, Facts, Kind, Machine};
+use crate::findings::{Finding, Rule};
+
+/// Parts of the warnings of `--check` for which the doctor has a check of its own.
+const OWN_CHECKS: [(&str, Rule); 7] = [
+    ("a folder that lasts", Rule::Volatile),
+    ("servers with a vote.", Rule::EvenVoters),
+    ("to connect to themselves", Rule::Advertised),
+    ("on its own machine", Rule::Members),
+    (" days, on ", Rule::Certificate),
+    (" ends today", Rule::Certificate),
+    (" is out of date since ", Rule::Certificate),
+];
+
+/// Keys of `zoo.cfg` with a port, each with the key of its address.
+const PORT_KEYS: [(&str, &str); 4] = [
+    ("clientPort", "clientPortAddress"),
+    ("secureClientPort", "secureClientPortAddress"),
+    ("admin.serverPort", "admin.serverAddress"),
+    ("metricsProvider.httpPort", "metricsProvider.httpHost"),
+];
+
+pub(super) fn check_refusals(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
+        facts,
+        |machine| machine.files.iter().collect(),
+        |_, file| {
+            let check = match file.kind {
+                Kind::ZooKeeper => "zkServer.sh --check",
+                _ => "kafka-server-start.sh --check",
+            };
+            let refusal = file.refusal.as_deref()?;
+            Some(Rule::Config.error(refusal, format!("{check} {}", shell_word(&file.path))))
+        },
+    )
+}
+
+pub(super) fn check_warnings(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (machine, file) in facts
+        .files(Kind::ZooKeeper)
+        .chain(facts.files(Kind::Broker))
+    {
+        for (rule, warnings, command) in [
+            (
+                Rule::Typo,
+                &file.typos,
+                "correct the key, and restart the server",
+            ),
+            (
+                Rule::Setting,
+                &file.warnings,
+                "correct the setting, and restart the server",
+            ),
+        ] {
+            found.extend(warnings.iter().map(|(line, sentence)| Finding {
+                line: *line,
+                ..rule.warning(sentence, command).at_key(machine, file, "")
+            }));
+        }
+    }
+    found
+}
+
+/// Removes the warnings of `--check` that another finding repeats.
+pub(super) fn drop_repeated_warnings(findings: &mut Vec<Finding>) {
+    let others: Vec<Finding> = findings
+        .iter()
+        .filter(|one| one.rule != Rule::Setting)
+        .cloned()
+        .collect();
+    let repeats = |other: &Finding, warning: &str| {
+        let has_mark = |(mark, rule): &(&str, Rule)| other.rule == *rule && warning.contains(mark);
+        OWN_CHECKS.iter().any(has_mark) || warning.contains(&other.sentence)
+    };
+    findings.retain(|one| {
+        one.rule != Rule::Setting || !others.iter().any(|other| repeats(other, &one.sentence))
+    });
+}
+
+pub(super) fn check_force_sync(facts: &Facts) -> Vec<Finding> {
+    let files = facts.files(Kind::ZooKeeper);
+    let unsynced = files.filter(|(_, file)| file.value("forceSync") == Some("no"));
+    let findings = unsynced.map(|(machine, file)| {
+        let sentence =
+            "forceSync=no acknowledges writes before they are on disk: a power cut loses them";
+        let command =
+            "remove forceSync from zoo.cfg and from the Java options, and restart the server";
+        Rule::NoSync
+            .warning(sentence, command)
+            .at_key(machine, file, "forceSync")
+    });
+    findings.collect()
+}
+
+/// Returns the keys of a server that have a port of its line `server.N`, with that port.
+fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> {
+    let of_keys = PORT_KEYS.iter().filter_map(|(key, host)| {
+        Some((
+            (*key).to_owned(),
+            file.value(host),
+            file.value(key)?.parse::<u16>().ok()?,
+        ))
+    });
+    let of_line = server
+        .client
+        .iter()
+        .map(|(host, port)| (format!("server.{}", server.id), Some(host.as_str()), *port));
+    let listens_on_all = file.has_value("quorumListenOnAllIPs", "true");
+    let is_shared = |(_, host, port): &(String, Option<&str>, u16)| {
+        server.addresses.iter().any(|(own, quorum, election)| {
+            let is_same_host =
+                |host: &str| host == own || is_every_interface(host) || is_every_interface(own);
+            [quorum, election].contains(&port) && (listens_on_all || host.is_none_or(is_same_host))
+        })
+    };
+    of_keys
+        .chain(of_line)
+        .filter(is_shared)
+        .map(|(key, _, port)| (key, port))
+        .collect()
+}
+
+fn check_ports_of(machine: &Machine, file: &ConfigFile) -> Vec<Finding> {
+    let (servers, own) = (file.ensemble().servers, machine.server_id(file));
+    // A file without its `myid` may be that of any of its servers.
+    let candidates = servers
+        .iter()
+        .filter(|server| own.is_none_or(|id| id == server.id));
+    let shared: Vec<_> = candidates
+        .map(|server| shared_ports(file, server))
+        .collect();
+    if servers.len() < 2 || shared.iter().any(Vec::is_empty) {
+        return Vec::new();
+    }
+    let findings = shared.into_iter().take(1).flatten().map(|(key, port)| {
+        let sentence = format!("port {port} is also a port for the quorum or for elections: the server cannot open it twice");
+        let command = "give each purpose a port of its own: clientPort=2181 and server.N=HOST:2888:3888";
+        Rule::PortTwice.error(sentence, command).at_key(machine, file, &key)
+    });
+    findings.collect()
+}
+
+pub(super) fn check_shared_ports(facts: &Facts) -> Vec<Finding> {
+    let files = facts.files(Kind::ZooKeeper);
+    files
+        .flat_map(|(machine, file)| check_ports_of(machine, file))
+        .collect()
+}

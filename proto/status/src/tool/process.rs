@@ -1,0 +1,248 @@
+//! The servers that run on this machine, as `/proc` shows them: their files, arguments and environments.
+#![allow(clippy::disallowed_methods, reason = "reads /proc")]
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::Kind;
+
+/// A running server, ours or Apache's.
+#[derive(Debug)]
+pub(crate) struct ServerProcess {
+    pub(crate) pid: u32,
+    /// `broker`, `zk-server` or `java`
+    pub(crate) name: String,
+    pub(crate) user: u32,
+    pub(crate) program: PathBuf,
+    /// the working directory, unless the process is another user's
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) line: CommandLine,
+}
+
+/// The parts of a server's command line that decide its configuration.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct CommandLine {
+    pub(crate) kind: Kind,
+    pub(crate) file: PathBuf,
+    /// `key=value` of each `--override`
+    pub(crate) overrides: Vec<String>,
+    /// each `-Dname=value`
+    pub(crate) properties: Vec<String>,
+}
+
+impl CommandLine {
+    /// Returns `None` for a tool, for `--check`, and for a server without a file. `name` is the name of the program.
+    fn parse(name: &str, words: &[&str]) -> Option<Self> {
+        let kind_of_class = |word: &str| match word.rsplit_once('.')?.1 {
+            "Kafka" | "SupportedKafka" => Some(Kind::Broker),
+            "QuorumPeerMain" | "ZooKeeperServerMain" => Some(Kind::ZooKeeper),
+            _ => None,
+        };
+        // `zk-server` also runs ZooKeeper's tools, each under a name of its own.
+        let started_as = Path::new(words.first()?).file_name()?.to_str()?;
+        let (start, kind) = match name {
+            "broker" => (0, Kind::Broker),
+            "zk-server" if started_as == name || !started_as.starts_with("zk-") => {
+                (0, Kind::ZooKeeper)
+            }
+            "java" => words
+                .iter()
+                .enumerate()
+                .find_map(|(at, word)| Some((at, kind_of_class(word)?)))?,
+            _ => return None,
+        };
+        let (mut files, mut overrides) = (Vec::new(), Vec::new());
+        let mut rest = words[start + 1..].iter().copied();
+        while let Some(word) = rest.next() {
+            if !word.starts_with('-') {
+                files.push(word);
+            } else if !word.starts_with("-D") && !word.starts_with("-X") {
+                let text = word.trim_start_matches('-');
+                let (option, value) = text
+                    .split_once('=')
+                    .map_or((text, None), |(option, value)| (option, Some(value)));
+                if !"override".starts_with(option) {
+                    return None;
+                }
+                overrides.extend(value.or_else(|| rest.next()).map(str::to_owned));
+            }
+        }
+        // `zk-server PORT DATADIR` has no file.
+        let file = files
+            .first()
+            .filter(|_| kind == Kind::Broker || files.len() == 1)?;
+        let properties = words.iter().filter(|word| word.starts_with("-D"));
+        Some(Self {
+            kind,
+            file: file.into(),
+            overrides,
+            properties: properties.map(|word| (*word).to_owned()).collect(),
+        })
+    }
+}
+
+/// Returns the device and the inode of a file.
+fn identity(path: &Path) -> std::io::Result<(u64, u64)> {
+    path.metadata().map(|file| (file.dev(), file.ino()))
+}
+
+/// Returns the user that runs a process.
+pub(crate) fn user_of(pid: u32) -> Option<u32> {
+    let folder = fs::metadata(format!("/proc/{pid}"));
+    folder.ok().map(|folder| folder.uid())
+}
+
+impl ServerProcess {
+    /// Returns the servers whose files this process sees, which excludes those in other containers.
+    pub(crate) fn all() -> Vec<Self> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.filter_map(Self::read).collect()
+    }
+
+    /// Returns the server that was started with this file.
+    pub(crate) fn with_file(path: &str) -> Option<Self> {
+        let wanted = Path::new(path).canonicalize().ok()?;
+        let has_file = |server: &Self| {
+            server
+                .line
+                .file
+                .canonicalize()
+                .is_ok_and(|file| file == wanted)
+        };
+        Self::all().into_iter().find(has_file)
+    }
+
+    fn read(pid: u32) -> Option<Self> {
+        let name = read_file(pid, "comm").trim().to_owned();
+        // The command line of another process may be unreadable for as long as its disk hangs.
+        if !["broker", "zk-server", "java"].contains(&name.as_str()) {
+            return None;
+        }
+        let text = read_file(pid, "cmdline");
+        let words: Vec<&str> = text.split('\0').filter(|word| !word.is_empty()).collect();
+        let mut line = CommandLine::parse(&name, &words)?;
+        let link = |name: &str| fs::read_link(format!("/proc/{pid}/{name}")).ok();
+        let folder = link("cwd");
+        line.file =
+            std::path::absolute(folder.clone().unwrap_or_default().join(&line.file)).ok()?;
+        let here = identity(&line.file).ok()?;
+        let there = identity(Path::new(&format!(
+            "/proc/{pid}/root{}",
+            line.file.display()
+        )));
+        if there.is_ok_and(|there| there != here) {
+            return None;
+        }
+        Some(Self {
+            pid,
+            name,
+            user: user_of(pid)?,
+            program: link("exe")
+                .or_else(|| Path::new(words[0]).canonicalize().ok())
+                .unwrap_or_default(),
+            folder,
+            line,
+        })
+    }
+
+    /// Returns the variables that the process was started with. Those of another user's process are hidden.
+    pub(crate) fn environment(&self) -> Vec<(String, String)> {
+        let text = read_file(self.pid, "environ");
+        let pairs = text.split('\0').filter_map(|pair| pair.split_once('='));
+        pairs
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect()
+    }
+
+    /// Returns the unit of systemd that runs this server.
+    pub(crate) fn unit(&self) -> Option<String> {
+        let own = ("SYSTEMD_EXEC_PID".to_owned(), self.pid.to_string());
+        find_unit(
+            &read_file(self.pid, "cgroup"),
+            self.environment().contains(&own),
+        )
+    }
+}
+
+/// A server that a shell has started may be in the unit of `ssh` or `cron`, so a unit counts only for its main process, or
+/// with the name of a service.
+fn find_unit(cgroups: &str, is_main_process: bool) -> Option<String> {
+    let paths = cgroups
+        .lines()
+        .filter(|line| line.contains(":/system.slice/"));
+    let mut units = paths.filter_map(|line| line.rsplit('/').next()?.strip_suffix(".service"));
+    let is_named = |unit: &str| {
+        ["kafka", "zookeeper"]
+            .iter()
+            .any(|name| unit.contains(name))
+    };
+    units
+        .find(|unit| is_main_process || is_named(unit))
+        .map(str::to_owned)
+}
+
+fn read_file(pid: u32, name: &str) -> String {
+    let bytes = fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(name: &str, line: &str) -> Option<CommandLine> {
+        CommandLine::parse(name, &line.split(' ').collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn file_and_overrides_are_found_in_each_spelling() {
+        for (name, line) in [
+            ("broker", "/opt/broker f --override a=1 --override=b=2"),
+            ("broker", "broker -override a=1 --over b=2 f"),
+            (
+                "java",
+                "java -cp x.jar kafka.Kafka f --override a=1 --override b=2",
+            ),
+        ] {
+            let found = parse(name, line).unwrap();
+            assert_eq!(
+                (found.kind, found.file),
+                (Kind::Broker, "f".into()),
+                "{line}"
+            );
+            assert_eq!(found.overrides, ["a=1", "b=2"], "{line}");
+        }
+        let found = parse("zk-server", "zk-server -Da=1 -Xmx1g f").unwrap();
+        assert_eq!(
+            (found.kind, found.properties),
+            (Kind::ZooKeeper, vec!["-Da=1".to_owned()])
+        );
+    }
+
+    #[test]
+    fn tools_and_checks_are_not_servers() {
+        for (name, line) in [
+            ("broker", "broker --check f"),
+            ("zk-server", "zk-server --check f"),
+            ("zk-server", "zk-cleanup f"),
+            ("zk-server", "zk-server 2181 /data"),
+            ("java", "java kafka.admin.TopicCommand f"),
+        ] {
+            assert_eq!(parse(name, line), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn unit_of_a_login_is_not_that_of_the_server() {
+        let unit = |path: &str, is_main| find_unit(&format!("0::{path}\n"), is_main);
+        assert_eq!(unit("/system.slice/kafka.service", false).unwrap(), "kafka");
+        assert_eq!(unit("/system.slice/queue.service", true).unwrap(), "queue");
+        assert_eq!(unit("/system.slice/ssh.service", false), None);
+        assert_eq!(
+            unit("/user.slice/user-1000.slice/session-3.scope", false),
+            None
+        );
+    }
+}

@@ -21,7 +21,7 @@ _kafka-why.sh() {
 '--partition=[Only this partition of --topic]:number:_default' \
 '--group=[Why this group rebalanced]:name:_default' \
 '--last=[Prints up to this number of events, the newest (default\: 20)]:count:_default' \
-'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:_files' \
+'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those that the installation'\''s servers run with]:file:_files' \
 '--ssh=[Asks these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:_default' \
 '--leader[Why the leader of the ZooKeeper ensemble changed]' \
 '--controller[Why the controller changed]' \

@@ -15,7 +15,7 @@ _zkDoctor.sh() {
 
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
-'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:_files' \
+'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those that the installation'\''s servers run with]:file:_files' \
 '*--files=[Compares these files alone (zoo.cfg, server.properties, myid of several machines). Asks no server]:file:_files' \
 '--ssh=[Looks at these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:_default' \
 '--bootstrap-server=[Brokers to connect to, host\:port, separated by commas]:servers:_default' \

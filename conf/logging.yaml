@@ -11,7 +11,8 @@ level: info
 
 # what goes to the console (zookeeper-USER-server-HOST.out or kafkaServer.out of a server in the
 # background; the log file is zookeeper-USER-server-HOST.log in ZOO_LOG_DIR or server.log in LOG_DIR):
-#   auto     everything in the foreground; startup in the background, where a log file has everything
+#   auto     everything in the foreground and for zkServer.sh, whose .out file grows until the next
+#            start; startup for Kafka's scripts in the background, where a log file has everything
 #   all      everything
 #   startup  warnings, errors, starting and stopping
 #   off      nothing

@@ -257,8 +257,8 @@ start() {
   elif [ -z "$client_port$(zoo_value secureClientPort)" ]; then
     limit=10
   fi
-  # Its log file has everything, the console what matters at the start.
-  IN_BACKGROUND=yes nohup "$program" "${options[@]}" "$ZOOCFG" > "$out" 2>&1 < /dev/null &
+  # Agents read the whole log from the .out file, where Apache's server writes it.
+  nohup "$program" "${options[@]}" "$ZOOCFG" > "$out" 2>&1 < /dev/null &
   pid=$!
   if ! { echo -n "$pid" > "$pid_file"; } 2> /dev/null; then
     # The disk is full, for instance.

@@ -554,6 +554,22 @@ fn the_toolkits_scripts_print_files() {
 }
 
 #[test]
+fn out_file_has_the_whole_log_for_agents() {
+    let at = Installed::new("");
+    at.start();
+    let logs = at.path("zookeeper/logs");
+    let out = names(&logs).into_iter().find(|name| name.ends_with(".out"));
+    let out = logs.join(out.unwrap());
+    at.srvr();
+    wait_until("the line of a request", || {
+        let log = fs::read_to_string(&out).unwrap();
+        let mut lines = log.lines().filter_map(taken_apart);
+        lines.any(|(.., message)| message.starts_with("Processing srvr"))
+    });
+    at.run("zkServer.sh stop").success();
+}
+
+#[test]
 fn logs_follow_logging_yaml() {
     let at = Installed::new("");
     let yaml = at.path("zookeeper/conf/logging.yaml");

@@ -93,6 +93,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     others.extend(config.chroot_warning());
     others.extend(config.selector_warning());
     others.extend(config.group_warnings());
+    others.extend(config.cleaner_warning());
     others.extend(localhost_warning(config));
     others.extend(jvm::ignored_option_notes(
         jvm::variables().filter_map(variable),

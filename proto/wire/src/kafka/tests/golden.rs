@@ -13,6 +13,8 @@ use crate::kafka::internal::{from_versioned, from_versioned_or_later, to_version
 use crate::kafka::messages::*;
 use crate::kafka::wire::Message;
 
+const KAFKA_4_4: &str =
+    include_str!("../../../../../integration-tests/golden/kafka/messages-kafka-4.4.0.hex");
 const KAFKA_3_9: &str =
     include_str!("../../../../../integration-tests/golden/kafka/messages-kafka-3.9.2.hex");
 const KAFKA_2_7: &str =
@@ -59,8 +61,9 @@ fn check(lines: &str) -> HashSet<(String, i16)> {
 }
 
 #[test]
-fn kafka_3_9_messages_round_trip() {
-    let seen = check(KAFKA_3_9);
+fn every_version_round_trips_with_kafka_3_9_or_4_4() {
+    let mut seen = check(KAFKA_3_9);
+    seen.extend(check(KAFKA_4_4));
     macro_rules! covered {
         ($($path:tt)*) => {
             for version in <$($path)*>::VERSIONS.min..=<$($path)*>::VERSIONS.max {

@@ -32,6 +32,7 @@ pub struct MemberDescription {
     pub named_topics: TopicNames,
     /// empty without a pattern
     pub pattern: Arc<str>,
+    /// with the partitions that the member has not given up yet
     pub assigned: Partitions,
     pub target: Partitions,
     pub is_classic: bool,
@@ -60,7 +61,12 @@ impl GroupCoordinator {
             client_host: one.client_host.clone(),
             named_topics: one.named_topics.clone(),
             pattern: one.pattern.text.clone(),
-            assigned: one.assigned.keys().copied().collect(),
+            assigned: one
+                .assigned
+                .keys()
+                .chain(one.revoking.keys())
+                .copied()
+                .collect(),
             target: one.target.clone(),
             is_classic: one.classic.is_some(),
         };

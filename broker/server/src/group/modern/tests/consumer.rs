@@ -133,6 +133,22 @@ fn changed_topic_raises_the_epoch_and_others_do_not() {
 }
 
 #[test]
+fn revoked_partition_is_described_with_its_owner_until_it_is_given_up() {
+    let mut w = World::new(Config::default());
+    let counts = |w: &World| -> Vec<usize> {
+        let group = w.coordinator.describe_modern("g", GroupKind::Consumer);
+        let members = group.unwrap().members;
+        members.iter().map(|one| one.assigned.len()).collect()
+    };
+    w.ask(&join("a")).unwrap();
+    w.ask(&join("b")).unwrap();
+    assert_eq!(w.ask(&beat("a", 2)), assigned(2, &[0, 1]));
+    assert_eq!(counts(&w), [4, 0]);
+    w.ask(&owning("a", 2, &[0, 1])).unwrap();
+    assert_eq!(counts(&w), [2, 0]);
+}
+
+#[test]
 fn most_members_choose_the_assignor() {
     let mut w = World::new(Config::default());
     let assignor = |w: &World| {

@@ -99,7 +99,15 @@ pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<De
             source: GROUP_CONFIG,
         });
         let mut synonyms = Vec::from_iter(own);
-        synonyms.extend(broker_synonyms(settings, &format!("group.{}", key.name)));
+        let of_broker = format!("group.{}", key.name);
+        synonyms.extend(broker_synonyms(settings, &of_broker));
+        if keys::broker_key(&of_broker).is_none() {
+            synonyms.push(Synonym {
+                name: key.name.into(),
+                value: key.default.map(str::to_owned),
+                source: Source::Default.wire_code(),
+            });
+        }
         let number = in_force.number(key.name).map(|number| number.to_string());
         let text = overrides
             .get(key.name)
@@ -296,6 +304,17 @@ mod tests {
 
     fn settings(text: &str) -> Settings {
         Settings::new(Properties::parse("f", text.as_bytes()).unwrap(), &[]).unwrap()
+    }
+
+    #[test]
+    fn group_key_without_a_key_of_the_broker_shows_its_default() {
+        let name = "share.auto.offset.reset";
+        let overrides = [(name.to_owned(), "earliest".to_owned())].into();
+        let all = describe_group(&settings(""), &overrides);
+        let entry = all.iter().find(|entry| entry.name == name).unwrap();
+        let synonyms = entry.synonyms.iter();
+        let shown: Vec<_> = synonyms.map(|s| (s.value.as_deref(), s.source)).collect();
+        assert_eq!(shown, [(Some("earliest"), 8), (Some("latest"), 5)]);
     }
 
     #[test]

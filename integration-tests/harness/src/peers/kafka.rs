@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::Java;
-use crate::proc::{Port, Process, wait_until};
+use crate::proc::{Port, Process, run, wait_until};
 
 /// A running broker of Apache's. Stop it with `process.stop()` for a clean shutdown.
 #[derive(Debug)]
@@ -74,7 +74,54 @@ impl JavaBroker {
         let file = dir.join("server.properties");
         std::fs::write(&file, all.join("\n")).expect("server.properties can be written");
 
-        let command = broker_command(java, version, dir, &file, options);
+        Self::serve(
+            broker_command(java, version, dir, &file, options),
+            version,
+            dir,
+            port,
+        )
+    }
+
+    /// Starts Apache's 4.4 in KRaft mode as broker 0 and its own controller, with `lines` in server.properties.
+    #[track_caller]
+    pub fn start_kraft(java: Java, dir: &Path, lines: &[&str]) -> Self {
+        let (port, controller) = (Port::reserve(), Port::reserve());
+        let text = format!(
+            "process.roles=broker,controller\nnode.id=0\ncontroller.listener.names=CONTROLLER\n\
+             controller.quorum.voters=0@{controller}\n\
+             listeners=PLAINTEXT://{broker},CONTROLLER://{controller}\nlog.dirs={logs}\n\
+             offsets.topic.replication.factor=1\noffsets.topic.num.partitions=1\n\
+             share.coordinator.state.topic.replication.factor=1\n\
+             share.coordinator.state.topic.min.isr=1\n\
+             share.coordinator.state.topic.num.partitions=1\n\
+             group.initial.rebalance.delay.ms=0\n{lines}\n",
+            broker = port.addr(),
+            controller = controller.addr(),
+            logs = dir.join("kafka-logs").display(),
+            lines = lines.join("\n"),
+        );
+        std::fs::create_dir_all(dir).expect("the broker's folder can be made");
+        let file = dir.join("server.properties");
+        std::fs::write(&file, text).expect("server.properties can be written");
+        let mut format = java.command("kafka-4.4.0", &[], "kafka.tools.StorageTool");
+        format.args([
+            "format",
+            "--cluster-id",
+            "dGVzdHMtaW4ta3JhZnQhIQ",
+            "--config",
+        ]);
+        format.arg(&file);
+        run(format, b"").success();
+        Self::serve(
+            broker_command(java, "4.4.0", dir, &file, &[]),
+            "4.4.0",
+            dir,
+            port,
+        )
+    }
+
+    #[track_caller]
+    fn serve(command: Command, version: &str, dir: &Path, port: Port) -> Self {
         let name = format!("Java broker {version}");
         let mut process = Process::spawn(&name, command, &dir.join("server.log"));
         wait_until(&format!("{name} to serve"), || {

@@ -17,6 +17,7 @@ mod disk_errors;
 mod firewall;
 mod full_disk;
 mod handover;
+mod kafka_4;
 mod kafka_log;
 mod kerberos;
 mod keys;

@@ -1,6 +1,8 @@
 //! The configuration of groups in DescribeConfigs and the two requests that alter it. Mirrors the resource type GROUP in
 //! ConfigHelper and ControllerConfigurationValidator.
 
+use std::time::Duration;
+
 use broker_common::config::describe::{DescribedKey, describe_group};
 use broker_common::config::group::{GroupOverrides, GroupSettings};
 use broker_common::zk::paths;
@@ -14,6 +16,9 @@ const GROUP: i8 = 32;
 
 /// Bytes of the name of a group with a configuration. One answer of ZooKeeper has all of these names.
 const MAX_NAME_BYTES: usize = 1024;
+
+/// Time for which a fetch waits for ZooKeeper. It then uses the settings that this broker knows.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a resource is a group. With the new protocols off the type is unknown, as in Kafka 3.9.
 pub(super) fn is_group(call: &Call, resource_type: i8) -> bool {
@@ -61,4 +66,19 @@ pub(super) async fn store(
     }
     let stored = call.broker.zk.set_quotas(entity, overrides).await;
     stored.map_err(|e| topics::zk_refusal(&e))
+}
+
+/// Reads a group's settings from ZooKeeper, with every change that was confirmed before. The notification of such a change
+/// may not have reached this broker yet. Returns `None` if ZooKeeper does not answer in time.
+pub(super) async fn read_current_settings(call: &Call, group: &str) -> Option<GroupSettings> {
+    let (entity, zk) = (entity(group).ok()?, &call.broker.zk);
+    let read = async {
+        zk.client().ok()?.sync(paths::CONFIG_CHANGES).await.ok()?;
+        zk.read_config(&entity).await.ok()
+    };
+    let overrides = tokio::time::timeout(READ_TIMEOUT, read).await.ok()??;
+    Some(GroupSettings::new(
+        &call.broker.config().settings,
+        &overrides,
+    ))
 }

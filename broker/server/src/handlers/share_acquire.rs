@@ -25,7 +25,7 @@ use tracing::{debug, warn};
 
 use super::access::DeniedNames;
 use super::share_session::{PendingAcks, check_led, denied_topics};
-use super::{Call, offload};
+use super::{Call, group_configs, offload};
 use crate::service::shares::Confirmation;
 use crate::share::scan::{ScanLimit, Scanned, scan};
 use crate::share::{
@@ -206,6 +206,11 @@ impl Acquisition {
     async fn choose_starts(&mut self, call: &Call, partitions: &[Led]) -> Result<bool, ShardGone> {
         if partitions.is_empty() {
             return Ok(false);
+        }
+        // The choice is final, so outdated settings would skip records or deliver aborted ones.
+        if let Some(now) = group_configs::read_current_settings(call, &self.session.group).await {
+            self.settings.share_auto_offset_reset = now.share_auto_offset_reset;
+            self.settings.share_isolation_level = now.share_isolation_level;
         }
         let latest = OffsetQuery::Latest(Isolation::HighWatermark);
         let query = match self.settings.share_auto_offset_reset {

@@ -7,6 +7,7 @@ mod acls;
 mod configs;
 mod consumers;
 mod delivery;
+mod late_settings;
 mod offsets;
 mod shares;
 

@@ -3,10 +3,12 @@ import java.io.ByteArrayOutputStream;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.PrintStream;
+import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
-import org.apache.kafka.common.utils.Exit;
 
 /**
  * Runs many command lines of Kafka's tools in one Java machine, since a start takes longer than most of them. Reads on
@@ -45,19 +47,31 @@ public class CommandLines {
     /** Of the first end: tools catch what is thrown here, and end once more. */
     static volatile Integer code;
 
-    static void end(int status) {
+    static Object end(int status) {
         if (code == null) {
             code = status;
         }
         throw new Ended();
     }
 
+    /** Calls a setter of Kafka's class Exit, which 4.4 has in another package. */
+    static void setInExit(String name, InvocationHandler handler) throws Exception {
+        Class<?> exit;
+        try {
+            exit = Class.forName("org.apache.kafka.common.utils.internals.Exit");
+        } catch (ClassNotFoundException e) {
+            exit = Class.forName("org.apache.kafka.common.utils.Exit");
+        }
+        Method setter = Arrays.stream(exit.getMethods()).filter(method -> method.getName().equals(name)).findAny().get();
+        setter.invoke(null, Proxy.newProxyInstance(exit.getClassLoader(), setter.getParameterTypes(), handler));
+    }
+
     public static void main(String[] none) throws Exception {
         // before the first logger is made
         System.setProperty("peer.log", "OFF");
-        Exit.setExitProcedure((status, message) -> end(status));
-        Exit.setHaltProcedure((status, message) -> end(status));
-        Exit.setShutdownHookAdder((name, hook) -> { });
+        setInExit("setExitProcedure", (proxy, method, args) -> end((int) args[0]));
+        setInExit("setHaltProcedure", (proxy, method, args) -> end((int) args[0]));
+        setInExit("setShutdownHookAdder", (proxy, method, args) -> null);
         PrintStream answers = System.out;
         InputStream typed = System.in;
         Written out = new Written();

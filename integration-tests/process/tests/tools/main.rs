@@ -1,5 +1,6 @@
 //! The command line tools and the status pages, against running servers.
 
+mod apaches_group_tools;
 mod backup;
 mod doctor;
 mod kafka_tools;

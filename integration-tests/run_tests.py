@@ -17,7 +17,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 # The suites, with their arguments for --all.
-SUITES = {"kazoo": [], "c-client": [], "librdkafka": ["all"], "go-zookeeper": [], "kafka-python": []}
+SUITES = {"kazoo": [], "c-client": [], "librdkafka": ["all"], "franz-go": ["all"], "go-zookeeper": [], "kafka-python": []}
 # Time limits of one job.
 LIMIT_S = 1200
 LIMIT_OF_ALL_S = 4 * 3600

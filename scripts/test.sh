@@ -30,7 +30,7 @@ clippy       the lints of that build
 release      the compiler's check of a release build; runs with all, or by its name
 unit         unit, property and golden tests of the crates
 simulation   both services in simulated worlds with faults, and known bugs put in
-clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python and librdkafka
+clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python, librdkafka and franz-go
 integration  real processes, ours and Apache's"
 
 # The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.96.
@@ -94,6 +94,8 @@ prerequisites() {
   command -v javac > /dev/null || packages+=(default-jdk-headless)
   command -v mvn > /dev/null || packages+=(maven)
   command -v go > /dev/null || packages+=(golang-go)
+  # it fetches the sources of librdkafka
+  command -v npm > /dev/null || packages+=(npm)
   command -v nc > /dev/null || packages+=(netcat-openbsd)
   command -v netstat > /dev/null || packages+=(net-tools)
   # Apache's scripts look with ps whether their server lives
@@ -110,6 +112,7 @@ prerequisites() {
   [ -e /usr/include/cppunit/Test.h ] || packages+=(libcppunit-dev g++ make autoconf automake libtool pkg-config dpkg-dev)
   [ -e /usr/include/sasl/sasl.h ] || packages+=(libsasl2-dev libsasl2-modules)
   [ -e /usr/include/openssl/ssl.h ] || packages+=(libssl-dev)
+  [ -e /usr/include/zstd.h ] || packages+=(libzstd-dev)
   [ -e /usr/include/rapidjson/schema.h ] || packages+=(rapidjson-dev zlib1g-dev)
   # it runs the tests, and judges what suites print
   command -v python3 > /dev/null || packages+=(python3)

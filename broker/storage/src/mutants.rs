@@ -66,6 +66,18 @@ pub enum Mutant {
     FullFollowerLearnsNothing,
     /// a leader on a full disk hands over to a follower that does not have all of its records
     HandOverBeforeCaughtUp,
+    /// a member of a consumer group gets a partition that another member has not given up yet
+    AssignBeforeRevoked,
+    /// the partitions of a member that has left a consumer group never become free
+    KeepPartitionsOfRemoved,
+    /// a consumer group accepts the commit of a member that it has removed
+    AcceptCommitOfRemoved,
+    /// an acknowledgement in a share group succeeds before the coordinator has stored it
+    ConfirmBeforeStored,
+    /// the stored state of a share group has locked records as acknowledged
+    StoreLockedAsEnded,
+    /// a leader does not call a share group's coordinator again after a failure
+    NeverRetryStateCall,
 }
 
 #[cfg(debug_assertions)]

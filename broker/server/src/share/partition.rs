@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::share_state::ShareState;
+use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
 
 use super::effect::{
@@ -228,6 +229,10 @@ impl SharePartition {
         let result = match ticket.number {
             number if number < self.loaded => Err(state_replaced()),
             number if number <= self.confirmed => Ok(()),
+            number if mutants::is_active(Mutant::ConfirmBeforeStored) => {
+                self.wanted = self.wanted.max(number);
+                Ok(())
+            }
             number => {
                 self.wanted = self.wanted.max(number);
                 return self.waiters.push(Waiter {
@@ -378,6 +383,9 @@ impl SharePartition {
         let until_ms = ctx.now_ms + (first << self.failures.min(16)).min(longest);
         self.failures = self.failures.saturating_add(1);
         self.link = Link::Pausing { until_ms };
+        if mutants::is_active(Mutant::NeverRetryStateCall) {
+            self.link = Link::Pausing { until_ms: u64::MAX };
+        }
     }
 
     /// Forgets the window, and fails all of its tickets.

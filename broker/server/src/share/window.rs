@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use broker_common::share_state::{MAX_DELIVERY_COUNT, ShareState, StateRun};
+use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
 
 use super::effect::{AckBatch, AcquireLimit, Acquired, LogSlice, Refusal, ShareSettings};
@@ -76,6 +77,7 @@ impl Window {
         for (offsets, state) in self.ranges() {
             let count = match state {
                 State::Available(count) | State::Reserved { count, .. } => Some(*count),
+                State::Locked { .. } if mutants::is_active(Mutant::StoreLockedAsEnded) => None,
                 State::Locked { count, .. } => Some(count - 1),
                 State::Ended => None,
             };

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use broker::controller::{ControlRequest, SubmittedIsrChange};
 use broker::group::effect::{CommitRequest, JoinRequest, Reply, SyncRequest};
+use broker::group::modern::requests::HeartbeatRequest;
+use broker::group::share_state::LedBy;
 use broker::replication::sim::LeaderAnswer;
+use broker::share::OpenedState;
 use broker::txn;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -15,6 +18,7 @@ use proto::kafka::messages::fetch::{FetchRequest, FetchResponse};
 
 use super::groups::OFFSETS;
 use super::session::IsrAnswer;
+use super::shares::{ShareFetch, ShareFetched, StateResult};
 use super::transactions::{Asked, TRANSACTIONS};
 
 /// Request to a broker.
@@ -60,6 +64,11 @@ pub(super) enum Ask {
     Commit(CommitRequest),
     Offset(String, TopicPartition),
     Transaction(Asked),
+    /// of a consumer group or a share group
+    GroupHeartbeat(Box<HeartbeatRequest>),
+    ShareFetch(ShareFetch),
+    /// from a leader: a read of a share group's state, or a write of this one
+    ShareState(LedBy, Option<OpenedState>),
 }
 
 #[derive(Debug)]
@@ -87,6 +96,8 @@ pub(super) enum Answer {
     Verified(ErrorCode),
     /// a transaction's end is written, or why not
     Marked(ErrorCode),
+    ShareFetched(Result<ShareFetched, ErrorCode>),
+    ShareState(StateResult),
 }
 
 impl Ask {
@@ -95,6 +106,7 @@ impl Ask {
         match self {
             Self::Join(_) | Self::Sync(_) | Self::Commit(_) => Some(OFFSETS),
             Self::Heartbeat(..) | Self::Offset(..) => Some(OFFSETS),
+            Self::GroupHeartbeat(_) | Self::ShareState(..) => Some(OFFSETS),
             Self::Transaction(Asked::Init(_) | Asked::Add(..) | Asked::End(..)) => {
                 Some(TRANSACTIONS)
             }
@@ -115,6 +127,7 @@ impl Answer {
             }
             Self::Group(Reply::Join(reply)) => reply.error == ErrorCode::NONE,
             Self::Group(Reply::Sync(reply)) => reply.error == ErrorCode::NONE,
+            Self::Group(Reply::Heartbeat(result)) => result.is_ok(),
             Self::Group(Reply::Commit(codes)) => codes.contains(&ErrorCode::NONE),
             _ => false,
         }

@@ -35,6 +35,7 @@ use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::replication::{Following, IsrSender, Parked};
 use super::session::{Input, Member, Output, RETRY, Shared};
+use super::shares::Shares;
 use super::space::{Space, Withdrawals};
 use super::task::Task;
 use super::transactions::{self, Errands};
@@ -77,7 +78,7 @@ pub(super) struct Process {
     clock: Arc<AtomicU64>,
     pub(super) shard: SimShard,
     pub(super) fence: Fence,
-    pub(super) image: ClusterImage,
+    pub(super) image: Arc<ClusterImage>,
     /// of its registration
     pub(super) epoch: BrokerEpoch,
     pub(super) following: BTreeMap<BrokerId, Following>,
@@ -86,6 +87,7 @@ pub(super) struct Process {
     pub(super) parked: Vec<Parked>,
     pub(super) groups: Coordinator<GroupCoordinator>,
     pub(super) transactions: Coordinator<TransactionCoordinator>,
+    pub(super) shares: Shares,
     pub(super) errands: BTreeMap<i32, Errands>,
     /// controller in this epoch
     pub(super) rules: Option<ControllerEpoch>,
@@ -198,7 +200,7 @@ impl World {
             clock: clock.clone(),
             shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
             fence: Fence::new(id),
-            image: ClusterImage::default(),
+            image: Arc::default(),
             epoch: BrokerEpoch::NONE,
             following: BTreeMap::new(),
             isr: IsrSender::default(),
@@ -206,6 +208,7 @@ impl World {
             parked: Vec::new(),
             groups: Coordinator::new(groups::machine(limits, self.now, id, life)),
             transactions: Coordinator::new(transactions::machine(limits, self.now)),
+            shares: Shares::new(),
             errands: BTreeMap::new(),
             rules: None,
             channels: BTreeMap::new(),
@@ -323,6 +326,7 @@ impl World {
             let mut is_busy = self.run_task(node);
             is_busy |= self.appends_are_done(node);
             is_busy |= self.coordinate(node);
+            is_busy |= self.run_shares(node);
             self.observe(node);
             self.ask_for_isrs(node);
             if !is_busy {

@@ -246,7 +246,8 @@ impl World {
             }
             ControlRequest::UpdateMetadata(request) => {
                 if let Some(process) = self.at(node) {
-                    process.image = process.image.with_update(&request).0;
+                    process.image = process.image.with_update(&request).0.into();
+                    process.on_metadata(node);
                     let live = process.image.nodes.keys().copied().map(BrokerId).collect();
                     process.shard.set_live_brokers(live);
                     let mut lease = process.lease.machine.borrow_mut();

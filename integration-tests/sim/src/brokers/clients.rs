@@ -18,7 +18,9 @@ use super::facts::{Entry, Seen};
 use super::groups::OFFSETS;
 use super::net::{ConnectOutcome, Party};
 use super::plan::{MS, Plan, SECOND, TOPIC};
+use super::subscribers::Subscriber;
 use super::transactional::{Transactional, committed};
+use super::workers::Worker;
 use super::world::{Event, World};
 
 const GROUP: &str = "g";
@@ -47,6 +49,8 @@ pub(super) enum Role {
         isolation: Isolation,
     },
     Transactional(Transactional),
+    Subscriber(Box<Subscriber>),
+    Worker(Worker),
     Member {
         member_id: String,
         generation: i32,
@@ -138,9 +142,15 @@ impl Client {
         let partitions = 0..plan.partitions as usize;
         let consumers = partitions.clone().map(consumer(Isolation::HighWatermark));
         let members = (0..plan.members).map(member);
-        let all = producers.chain(consumers).chain(members);
+        let mut all: Vec<Self> = producers.chain(consumers).chain(members).collect();
+        let subscribers = Subscriber::all(plan).map(|one| Role::Subscriber(Box::new(one)));
+        all.extend(subscribers.map(|role| Self::new(role, TopicPartition::new(OFFSETS, 0))));
+        for member in all.len() - plan.workers..all.len() {
+            let worker = |n| Self::new(Role::Worker(Worker::new(member)), data(n));
+            all.extend(partitions.clone().map(worker));
+        }
         if plan.transactional == 0 {
-            return all.collect();
+            return all;
         }
         let transactional = (0..plan.transactional).map(|n| {
             // two have the same
@@ -149,7 +159,8 @@ impl Client {
             Self::new(Role::Transactional(producer), partition)
         });
         let readers = partitions.map(consumer(Isolation::TxnCommitted));
-        all.chain(transactional).chain(readers).collect()
+        all.extend(transactional.chain(readers));
+        all
     }
 
     /// Where a consumer reads on, and what it has read before that.
@@ -177,7 +188,7 @@ impl Client {
     }
 
     pub(super) fn is_member(&self) -> bool {
-        matches!(self.role, Role::Member { .. })
+        matches!(self.role, Role::Member { .. } | Role::Subscriber(_))
     }
 
     /// Finds the broker for the next request.
@@ -278,6 +289,8 @@ impl World {
                 }
             }
             Role::Transactional(producer) => producer.ask(),
+            Role::Subscriber(_) => self.subscribers_request(at, self.clients[at].to),
+            Role::Worker(_) => self.workers_request(at),
             Role::Consumer {
                 offset,
                 last,
@@ -349,6 +362,11 @@ impl World {
                 *step = Step::Join;
             }
         }
+        match &mut client.role {
+            Role::Subscriber(member) => member.on_disconnected(),
+            Role::Worker(worker) => worker.reset(),
+            _ => {}
+        }
         if let Some(conn) = client.conn.take() {
             self.hang_up(conn);
         }
@@ -364,6 +382,11 @@ impl World {
                 self.clients[at].leader = Some((leader as usize - 1, epoch));
                 self.request(at);
             }
+            Answer::Leader(_) => self.restart_session(at),
+            answer if matches!(self.clients[at].role, Role::Subscriber(_)) => {
+                self.subscriber_answered(at, self.clients[at].to, answer);
+            }
+            Answer::ShareFetched(result) => self.worker_answered(at, result),
             Answer::Produced(result) => match self.clients[at].role {
                 Role::Transactional(_) => self.wrote(at, result),
                 _ => self.produced(at, result),

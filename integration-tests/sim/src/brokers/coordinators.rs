@@ -244,7 +244,10 @@ impl World {
                     true => M::answer(reply),
                     false => Answer::NotCoordinator,
                 };
-                self.answer(conn, number, answer);
+                if let Some(process) = self.at(node) {
+                    let answer = process.shares.complete((conn, number), answer);
+                    self.answer(conn, number, answer);
+                }
             }
         }
         is_busy

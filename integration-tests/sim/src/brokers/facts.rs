@@ -7,6 +7,7 @@ use broker_common::ids::{BrokerEpoch, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 
+use super::group_facts::{GroupEvent, GroupFacts};
 use super::leaders::Leaders;
 
 /// A record: the leader epoch that it was written in, and a number for its content.
@@ -190,6 +191,8 @@ pub enum Seen<'a> {
     },
     /// a cluster without faults: what has become of this transaction?
     Rests { number: u64 },
+    /// in the consumer group or the share group
+    Group(GroupEvent<'a>),
 }
 
 /// State of a record for readers of committed ones. All others are theirs.
@@ -233,6 +236,7 @@ pub struct Facts {
     pub written: BTreeMap<TopicPartition, u64>,
     pub registered: BTreeMap<i32, u64>,
     pub leaders: Leaders,
+    pub groups: GroupFacts,
     pub controller_epoch: ControllerEpoch,
     pub controller_session: i64,
     /// the latest controller that each run of a broker has obeyed
@@ -395,6 +399,7 @@ impl Facts {
                     *done = (*done).max(*offset);
                 }
             }
+            Seen::Group(event) => self.groups.learn(event),
             _ => self.learn_of_transactions(seen),
         }
     }

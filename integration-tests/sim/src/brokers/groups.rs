@@ -4,6 +4,7 @@ use broker::group::coordinator::GroupCoordinator;
 use broker::group::effect::{
     CommitRequest, Config, Identity, JoinRequest, Notice, Reply, SyncRequest,
 };
+use broker::group::modern::requests::HeartbeatRequest;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
@@ -22,6 +23,7 @@ pub(super) enum Heard {
     Join(JoinRequest),
     Sync(SyncRequest),
     Commit(CommitRequest),
+    Heartbeat(Box<HeartbeatRequest>),
 }
 
 pub(super) fn machine(limits: &Limits, now: u64, id: BrokerId, life: u64) -> GroupCoordinator {
@@ -67,6 +69,7 @@ impl World {
             Heard::Join(request) => machine.join(now, token, request),
             Heard::Sync(request) => machine.sync(now, token, request),
             Heard::Commit(request) => machine.commit(now, token, request),
+            Heard::Heartbeat(request) => machine.group_heartbeat(now, token, &request),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Kafka brokers in the deterministic world: the same seed is the same run.
 //!
 //! **What is real**: the controller with its election, its reads and its writes in ZooKeeper; registration; the shard with
-//! its partitions, logs and files; what followers ask and cut; the group coordinator; the lease and the failure detector; and the whole
-//! ZooKeeper server and its clients' session machine. **What is simulated**: the network, the clocks, what a power cut
-//! leaves of files, and the loops that only carry things from one of these to the next.
+//! its partitions, logs and files; what followers ask and cut; the group coordinator; delivery to share groups; the lease and the
+//! failure detector; and the whole ZooKeeper server and its clients' session machine. **What is simulated**: the network, the
+//! clocks, what a power cut leaves of files, and the loops that only carry things from one of these to the next.
 //!
 //! | file | what it is |
 //! | --- | --- |
@@ -15,9 +15,11 @@
 //! | `lease`, `watchers` | its own lease; its watch on the leases of others |
 //! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
+//! | `shares` | the same around its delivery to a share group |
 //! | `disk`, `space` | a broker's files; full disks and retention |
 //! | `clients`, `transactional`, `operator` | producers, consumers, members of groups; producers of transactions; topics |
-//! | `facts`, `leaders`, `invariants` | what was seen, and what must never be |
+//! | `subscribers`, `workers` | members of a consumer group and of a share group; the fetches of the latter |
+//! | `facts`, `group_facts`, `leaders`, `invariants` | what was seen, and what must never be |
 //! | `scenarios` | the situations of known bugs |
 
 mod asks;
@@ -29,6 +31,7 @@ pub mod coverage;
 mod disk;
 pub mod facts;
 pub mod faults;
+pub mod group_facts;
 mod groups;
 pub mod invariants;
 mod leaders;
@@ -43,11 +46,14 @@ mod replication;
 mod requests;
 pub mod scenarios;
 mod session;
+mod shares;
 mod space;
+mod subscribers;
 mod task;
 mod transactional;
 mod transactions;
 mod watchers;
+mod workers;
 mod world;
 mod zookeeper;
 

@@ -48,6 +48,8 @@ pub(super) enum Purpose {
     Stop,
     /// to a leader or a coordinator, for transactions
     Transactions(i32),
+    /// to the coordinator of the share group, for one read or write of a state
+    ShareState,
     /// with the number of a session
     ZooKeeper(u64),
 }

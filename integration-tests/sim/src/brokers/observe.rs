@@ -13,6 +13,7 @@ use super::asks::Answer;
 use super::broker::Process;
 use super::disk::{entries, read_log};
 use super::facts::{Entry, Seen};
+use super::group_facts::GroupEvent;
 use super::net::Party;
 use super::plan::{MS, SECOND};
 use super::scenarios::UNCLEAN;
@@ -25,6 +26,8 @@ const TAIL: i64 = 8;
 /// Time in which a cluster without faults has to recover, with a session of 6 s at most.
 const HEALS_WITHIN: u64 = 12 * SECOND;
 const SESSION_IN_THAT: u64 = 6 * SECOND;
+/// Further time in which groups remove their dead members, rebalance, and work off their backlog.
+const GROUPS_SETTLE_WITHIN: u64 = 4 * SECOND;
 
 impl World {
     /// Records what leaders on this node have committed since the last look.
@@ -427,6 +430,17 @@ impl World {
             true => (self.plan.session_timeout_ms() * MS).saturating_sub(SESSION_IN_THAT),
             false => 0,
         };
+        let longer = match self.plan.subscribers + self.plan.workers {
+            0 => longer,
+            _ => longer + GROUPS_SETTLE_WITHIN,
+        };
+        for index in 0..self.plan.partitions {
+            let committed = self
+                .facts
+                .committed
+                .get(&TopicPartition::new(self.plan.topic, index));
+            self.backlog.push(committed.map_or(0, Vec::len) as i64);
+        }
         self.plan.end_at += longer;
         self.schedule(now + HEALS_WITHIN + longer, Event::Healed);
     }
@@ -485,6 +499,15 @@ impl World {
         let internal = 1 + usize::from(self.plan.transactional > 0);
         if self.facts.states.len() < self.plan.partitions as usize + internal {
             self.fail("Heals", "topics have no leaders".to_owned());
+        }
+        if self.plan.subscribers > 0 {
+            let (partitions, now) = (self.plan.partitions, self.now);
+            self.see(&Seen::Group(GroupEvent::Settled { partitions, now }));
+        }
+        if self.plan.workers > 0 {
+            for (index, end) in (0..).zip(self.backlog.clone()) {
+                self.see(&Seen::Group(GroupEvent::Drained { index, end }));
+            }
         }
         for at in 0..self.clients.len() {
             if let Some(stuck) = self.clients[at].stuck_since(self.now) {

@@ -48,6 +48,12 @@ pub(super) async fn operator(shared: Shared, plan: Plan) {
     }
 }
 
+pub(super) fn topic_id(topic: &str) -> Uuid {
+    let mut id = [7; 16];
+    id[0] = topic.len() as u8;
+    Uuid(id)
+}
+
 async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, brokers: usize) {
     let replicas = |index: i32| {
         let ids = (0..copies as i32).map(|n| (index + n) % brokers as i32 + 1);
@@ -57,10 +63,8 @@ async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, 
         };
         (index, assignment)
     };
-    let mut id = [7; 16];
-    id[0] = topic.len() as u8;
     let assignment = TopicAssignment {
-        id: Some(Uuid(id)),
+        id: Some(topic_id(topic)),
         partitions: (0..partitions).map(replicas).collect::<BTreeMap<_, _>>(),
     };
     let (data, acl) = (assignment.encode(), [OwnedAcl::OPEN]);

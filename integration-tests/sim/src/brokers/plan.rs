@@ -65,6 +65,14 @@ pub struct Plan {
     pub commits: bool,
     /// producers of transactions; without any there is no coordinator for them
     pub transactional: usize,
+    /// members of the consumer group with `group.protocol=consumer`
+    pub subscribers: usize,
+    /// its members with the classic protocol
+    pub classic_subscribers: usize,
+    /// members of the share group
+    pub workers: usize,
+    /// `share.delivery.count.limit`
+    pub delivery_count_limit: u8,
     pub faults: Vec<Planned>,
     /// all faults end
     pub heal_at: u64,
@@ -96,6 +104,10 @@ impl Plan {
             members: 2,
             commits: true,
             transactional: 0,
+            subscribers: 0,
+            classic_subscribers: 0,
+            workers: 0,
+            delivery_count_limit: 5,
             faults: Vec::new(),
             heal_at: 22 * SECOND,
             end_at: 36 * SECOND,
@@ -111,6 +123,27 @@ impl Plan {
         Self {
             partitions: 3,
             transactional: 3,
+            ..self
+        }
+    }
+
+    /// With a consumer group, which has classic members in half of the runs.
+    pub fn with_consumer_group(self) -> Self {
+        let mut rng = Rng::new(self.seed ^ 0x848);
+        let (subscribers, classic_subscribers) = *rng.pick(&[(3, 0), (3, 0), (2, 1), (1, 2)]);
+        Self {
+            partitions: 3,
+            subscribers,
+            classic_subscribers,
+            ..self
+        }
+    }
+
+    /// With a share group. Its members share partitions if the topic has fewer than three.
+    pub fn with_share_group(self) -> Self {
+        Self {
+            workers: 3,
+            delivery_count_limit: *Rng::new(self.seed ^ 0x932).pick(&[3, 5, 25]),
             ..self
         }
     }
@@ -181,6 +214,7 @@ impl Plan {
                 replicas: 1,
                 ..plan
             },
+            _ if Rng::new(seed ^ 0x859).chance(25) => plan.with_consumer_group().with_share_group(),
             _ => plan,
         };
         // in some runs all comes at once

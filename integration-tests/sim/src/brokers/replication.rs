@@ -557,7 +557,7 @@ impl World {
     }
 }
 
-fn bytes_of(plan: &ReadPlan) -> Vec<u8> {
+pub(super) fn bytes_of(plan: &ReadPlan) -> Vec<u8> {
     let mut bytes = vec![0; plan.len];
     let read = plan
         .file

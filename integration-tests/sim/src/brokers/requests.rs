@@ -136,6 +136,11 @@ impl World {
                 self.log(|| format!("commit of {offsets:?} arrives on connection {}", asker.0));
                 return self.group_asked(node, asker, Heard::Commit(request));
             }
+            Ask::GroupHeartbeat(request) => {
+                return self.group_asked(node, asker, Heard::Heartbeat(request));
+            }
+            Ask::ShareFetch(request) => return self.share_fetch_asked(node, asker, &request),
+            Ask::ShareState(led, new) => return self.state_call_asked(node, asker, led, new),
             Ask::Transaction(asked) => return self.transaction_asked(node, asker, asked),
             Ask::Heartbeat(group, member, generation) => {
                 Answer::Heartbeat(self.heartbeat(node, &group, member, generation))
@@ -163,6 +168,7 @@ impl World {
             Purpose::Vouch(peer) => self.voucher_dialled(node, peer, tried),
             Purpose::ZooKeeper(session) => self.session_dialled(session, conn, tried),
             Purpose::Transactions(id) => self.errands_dialled(node, id, conn, tried),
+            Purpose::ShareState => self.state_call_dialled(node, conn, tried),
             Purpose::Stop => {
                 let Some(process) = self.at(node) else { return };
                 let (id, epoch, life) = (id_of(node), process.epoch, process.life);
@@ -195,6 +201,9 @@ impl World {
             Purpose::Vouch(peer) => self.voucher_broken(node, peer),
             Purpose::ZooKeeper(session) => self.session_disconnected(session, conn),
             Purpose::Transactions(id) => self.errands_broken(node, id, conn),
+            Purpose::ShareState => {
+                self.end_state_call(node, conn, Err(ErrorCode::NETWORK_EXCEPTION))
+            }
             Purpose::Stop => {
                 let life = self.at(node).map_or(0, |process| process.life);
                 self.schedule(self.now + 500 * MS, Event::AskToStop { node, life });
@@ -220,6 +229,7 @@ impl World {
             (Purpose::Vouch(peer), Answer::Vouch(yes)) => self.vouch_answered(node, peer, yes),
             (Purpose::Isr, Answer::Isr(answer)) => self.isrs_answered(node, answer),
             (Purpose::Transactions(id), answer) => self.errand_answered(node, id, number, answer),
+            (Purpose::ShareState, answer) => self.state_call_answered(node, conn, answer),
             (Purpose::Stop, Answer::ShutDown(left)) => {
                 if left.is_ok_and(|left| left.is_empty()) {
                     self.stop(node);

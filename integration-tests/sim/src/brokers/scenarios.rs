@@ -251,6 +251,24 @@ pub const SCENARIOS: &[Scenario] = &[
             often(plan, rng, Kind::ALL, 3 * SECOND);
         },
     },
+    Scenario {
+        name: "a consumer group, while its coordinator moves",
+        issues: &["KIP-848"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_consumer_group();
+            (plan.producers, plan.members, plan.transactional) = (0, 0, 0);
+            move_leaders(plan, rng);
+        },
+    },
+    Scenario {
+        name: "a share group, while its leaders and its coordinator move",
+        issues: &["KIP-932"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_share_group();
+            plan.members = 0;
+            move_leaders(plan, rng);
+        },
+    },
 ];
 
 impl Scenario {
@@ -265,6 +283,24 @@ impl Scenario {
         (self.prepare)(&mut plan, &mut rng);
         plan
     }
+}
+
+/// Adds faults that move leaders and coordinators, some of them while the former one still runs.
+fn move_leaders(plan: &mut Plan, rng: &mut Rng) {
+    plan.lease_ms = *rng.pick(&[0, 1000, 1000]);
+    let kinds = [
+        Kind::Kill,
+        Kind::Kill,
+        Kind::Stop,
+        Kind::Balance,
+        Kind::Balance,
+        Kind::CutOff,
+        Kind::Pause,
+        Kind::OneWay,
+        Kind::PowerCut,
+        Kind::Reset,
+    ];
+    often(plan, rng, &kinds, 2 * SECOND);
 }
 
 /// Adds one of these faults for one broker after the other, with time to recover between them.

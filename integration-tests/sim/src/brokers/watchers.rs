@@ -193,10 +193,12 @@ impl World {
 
     /// A broker sees the end of a connection that another has made.
     pub(super) fn server_saw_close(&mut self, node: usize, conn: u64) {
-        let now_ms = self.now / MS;
+        let now = self.now;
         let Some(process) = self.at(node) else { return };
         if process.watched_over.remove(&conn) {
-            process.lease.on_watcher_lost(now_ms);
+            process.lease.on_watcher_lost(now / MS);
+            self.settle(node);
+        } else if process.shares.on_disconnect(now, conn) {
             self.settle(node);
         }
     }

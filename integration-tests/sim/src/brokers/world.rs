@@ -145,6 +145,11 @@ pub(super) enum Event {
         partition: i32,
         epoch: LeaderEpoch,
     },
+    /// the share leader has a deadline
+    Shares {
+        node: usize,
+        life: u64,
+    },
     AskToStop {
         node: usize,
         life: u64,
@@ -197,6 +202,7 @@ impl Event {
             | Self::Synced { node, life, .. }
             | Self::Coordinator { node, life, .. }
             | Self::CoordinatorLoaded { node, life, .. }
+            | Self::Shares { node, life }
             | Self::AskToStop { node, life }
             | Self::StopAnyway { node, life }
             | Self::Doom { node, life } => Some((*node, *life)),
@@ -240,6 +246,8 @@ pub struct World {
     /// times that messages take longer
     pub(super) slowness: u64,
     pub(super) is_healing: bool,
+    /// the committed records of each partition of the clients' topic when the faults ended
+    pub(super) backlog: Vec<i64>,
     /// the next new leader dies after this time
     pub(super) next_leader_dies: Option<u64>,
     pub(super) facts: Facts,
@@ -314,6 +322,7 @@ impl World {
             disturbed_at: 0,
             slowness: 1,
             is_healing: false,
+            backlog: Vec::new(),
             next_leader_dies: None,
             facts: Facts::default(),
             coverage: Coverage::default(),
@@ -465,6 +474,12 @@ impl World {
                 epoch,
                 ..
             } => self.load(node, which, partition, epoch),
+            Event::Shares { .. } => {
+                let now = self.now;
+                if let Some(process) = self.at(node) {
+                    process.shares.tick(now);
+                }
+            }
             Event::AskToStop { .. } => self.ask_to_stop(node),
             Event::StopAnyway { .. } => self.stop(node),
             Event::Doom { .. } => self.meet_doom(node),

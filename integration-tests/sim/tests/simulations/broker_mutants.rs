@@ -331,6 +331,58 @@ fn full_leader_hands_over_too_early() {
     );
 }
 
+#[test]
+#[ignore = "further seeds"]
+fn partition_is_assigned_before_it_is_revoked() {
+    is_found(Mutant::AssignBeforeRevoked, "KIP-848", &["OneOwner"]);
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn removed_member_commits() {
+    is_found(
+        Mutant::AcceptCommitOfRemoved,
+        "KIP-848",
+        &["OnlyOwnersCommit"],
+    );
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn removed_member_keeps_its_partitions() {
+    is_found(
+        Mutant::KeepPartitionsOfRemoved,
+        "KIP-848",
+        &["GroupSettles"],
+    );
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn acknowledgement_succeeds_before_it_is_stored() {
+    is_found(
+        Mutant::ConfirmBeforeStored,
+        "KIP-932",
+        &["AcknowledgedIsNotRedelivered"],
+    );
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn locked_records_are_stored_as_ended() {
+    is_found(
+        Mutant::StoreLockedAsEnded,
+        "KIP-932",
+        &["QueueSkipsNothing"],
+    );
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn failed_state_call_is_not_retried() {
+    is_found(Mutant::NeverRetryStateCall, "KIP-932", &["QueueDrains"]);
+}
+
 /// Bugs that no scenario reaches. `run_tests.py` leaves them out.
 mod unreached {
     use super::*;

@@ -7,7 +7,7 @@ use std::process::Command;
 use harness::proc::{binary, repo_root};
 use harness::rng::seed;
 use sim::Coverage;
-use sim::brokers::{Plan, World};
+use sim::brokers::{Plan, Scenario, World};
 
 const SEEDS: u64 = 5;
 
@@ -43,6 +43,58 @@ fn faults_of_all_kinds_break_nothing() {
     }
     println!("{coverage}");
     assert!(coverage.faults.values().sum::<u64>() >= SEEDS);
+}
+
+/// Runs the first seeds of a scenario, and requires that these events and checks occur in them.
+fn exercise(issue: &str, seeds: u64, events: &[&str], checks: &[&str]) {
+    let scenario = Scenario::find(issue).unwrap();
+    let mut coverage = Coverage::default();
+    for seed in 0..seeds {
+        let mut world = World::new(scenario.plan(seed));
+        if let Err(failure) = world.run() {
+            panic!(
+                "{failure}\nbroker-sim --seeds 0 --scenarios 1 --scenario {issue} --first {seed} --trace shows it"
+            );
+        }
+        coverage.add(&world.coverage);
+    }
+    for event in events {
+        assert!(coverage.happened.contains_key(event), "{event}: {coverage}");
+    }
+    for check in checks {
+        assert!(coverage.checks.contains_key(check), "{check}: {coverage}");
+    }
+}
+
+#[test]
+fn consumer_group_survives_lost_answers_and_moving_coordinators() {
+    let events = [
+        "answer to a member lost",
+        "member continued at another coordinator",
+        "classic member joined a consumer group",
+    ];
+    let checks = [
+        "OneOwner",
+        "OnlyOwnersCommit",
+        "CommitsAreKept",
+        "GroupSettles",
+    ];
+    exercise("KIP-848", 4, &events, &checks);
+}
+
+#[test]
+fn share_group_survives_lost_answers_and_moving_coordinators() {
+    let events = [
+        "answer to a worker lost",
+        "answer to a state call lost",
+        "queue continued at another coordinator",
+    ];
+    let checks = [
+        "AcknowledgedIsNotRedelivered",
+        "QueueSkipsNothing",
+        "QueueDrains",
+    ];
+    exercise("KIP-932", 3, &events, &checks);
 }
 
 /// The list says what went wrong then.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use broker_common::config::group::Assignor;
+use broker_storage::mutants::{self, Mutant};
 use proto_runtime::format::text;
 
 use super::requests::{AWAY_EPOCH, Partition, Partitions, Pattern, TopicNames};
@@ -74,7 +75,7 @@ impl Owners {
     }
 
     fn is_free(&self, partition: &Partition) -> bool {
-        !self.0.contains_key(partition)
+        !self.0.contains_key(partition) || mutants::is_active(Mutant::AssignBeforeRevoked)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use broker_common::config::group::Assignor;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
+use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
 use proto::kafka::internal::consumer_protocol::PROTOCOL_TYPE;
 use proto::kafka::internal::member_state::SHARE_PROTOCOL_TYPE;
@@ -159,7 +160,9 @@ impl ModernGroup {
         if let Some(instance_id) = &member.instance_id {
             self.static_members.remove(instance_id);
         }
-        self.owners.release(member.held());
+        if !mutants::is_active(Mutant::KeepPartitionsOfRemoved) {
+            self.owners.release(member.held());
+        }
         member.session.end(ctx);
         self.refuse_replies_to(member_id, ctx);
         Some(member)
@@ -290,6 +293,9 @@ impl ModernGroup {
             return Ok(());
         }
         let member = self.members.get(sender.member_id.as_str());
+        if member.is_none() && mutants::is_active(Mutant::AcceptCommitOfRemoved) {
+            return Ok(());
+        }
         let member = member.ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let has_held = |(at, _): &(TopicPartition, _)| {
             let partition = Partition {

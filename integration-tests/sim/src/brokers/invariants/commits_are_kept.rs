@@ -1,16 +1,20 @@
 //! CommitsAreKept: a group gets back its last committed offset from any coordinator (KAFKA-5600, KAFKA-8069).
 
-use super::{Facts, Seen, Verdict};
+use super::{Facts, GroupEvent, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Offset {
-        offset,
-        done_before,
-    } = seen
-    else {
-        return Verdict::Silent;
+    let (offset, done, sent) = match *seen {
+        Seen::Offset {
+            offset,
+            done_before,
+        } => (offset, done_before, facts.offset.1),
+        Seen::Group(GroupEvent::Resumes {
+            index,
+            offset,
+            done_before,
+        }) => (offset, done_before, facts.groups.commits(index).prepared),
+        _ => return Verdict::Silent,
     };
-    let (done, sent) = (*done_before, facts.offset.1);
     let fetched = offset.unwrap_or(0);
     match (done..=sent).contains(&fetched) {
         true => Verdict::Holds,

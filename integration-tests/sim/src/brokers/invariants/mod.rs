@@ -2,12 +2,14 @@
 //! facts, before they change.
 
 mod acknowledged_is_committed;
+mod acknowledged_is_not_redelivered;
 mod clients_continue;
 mod commits_are_kept;
 mod decided_is_kept;
 mod epochs_grow;
 mod former_runs;
 mod full_replica_frees_room;
+mod group_settles;
 mod in_sync_has_all;
 mod isr_is_alive;
 mod last_replica_keeps_leading;
@@ -17,7 +19,11 @@ mod live_is_not_dead;
 mod live_leader_loses_nothing;
 mod one_controller;
 mod one_history;
+mod one_owner;
+mod only_owners_commit;
 mod producers_outlast_full_disk;
+mod queue_drains;
+mod queue_skips_nothing;
 mod read_is_committed;
 mod replaced_is_silent;
 mod same_epoch_same_record;
@@ -29,6 +35,7 @@ mod truncation_is_told;
 mod writes_are_fenced;
 
 use super::facts::{Entry, Facts, RecordState, Seen};
+use super::group_facts::GroupEvent;
 use super::scenarios::UNCLEAN;
 use crate::Verdict;
 
@@ -69,4 +76,13 @@ pub const INVARIANTS: &[(&str, Check)] = &[
         producers_outlast_full_disk::check,
     ),
     ("FullReplicaFreesRoom", full_replica_frees_room::check),
+    ("OneOwner", one_owner::check),
+    ("OnlyOwnersCommit", only_owners_commit::check),
+    ("GroupSettles", group_settles::check),
+    (
+        "AcknowledgedIsNotRedelivered",
+        acknowledged_is_not_redelivered::check,
+    ),
+    ("QueueSkipsNothing", queue_skips_nothing::check),
+    ("QueueDrains", queue_drains::check),
 ];

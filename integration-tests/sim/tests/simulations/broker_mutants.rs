@@ -360,9 +360,11 @@ fn removed_member_keeps_its_partitions() {
 #[test]
 #[ignore = "further seeds"]
 fn acknowledgement_succeeds_before_it_is_stored() {
-    is_found(
-        Mutant::ConfirmBeforeStored,
+    // on a slow network a leader often dies before its write has left
+    is_found_with(
+        Some(Mutant::ConfirmBeforeStored),
         "KIP-932",
+        |plan| (plan.delay, plan.partitions, plan.transactional) = (20_000, 3, 0),
         &["AcknowledgedIsNotRedelivered"],
     );
 }

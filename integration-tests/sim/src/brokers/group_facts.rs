@@ -53,7 +53,7 @@ pub enum GroupEvent<'a> {
     /// the coordinator has committed a state with this start offset
     Stored { index: i32, start_offset: i64 },
     /// a cluster without faults: the records before `end` were committed when the faults ended
-    Drained { index: i32, end: i64 },
+    Drained { index: i32, end: i64, now: u64 },
 }
 
 /// The partitions that a member reads, and the time until which no timeout can have removed it.
@@ -85,6 +85,8 @@ pub struct GroupFacts {
     commits: BTreeMap<i32, Commits>,
     deliveries: BTreeMap<(i32, i64), Deliveries>,
     start_offsets: BTreeMap<i32, i64>,
+    /// the last time at which a record of each partition was acquired after two or more deliveries
+    pub retried_at: BTreeMap<i32, u64>,
 }
 
 impl GroupFacts {
@@ -120,7 +122,15 @@ impl GroupFacts {
                 let commits = self.commits.entry(index).or_default();
                 commits.done = commits.done.max(offset);
             }
-            GroupEvent::Delivers { index, offsets, .. } => {
+            GroupEvent::Delivers {
+                index,
+                offsets,
+                acquired_at,
+            } => {
+                let is_retried = |offset: &i64| self.deliveries(index, *offset).count >= 2;
+                if offsets.iter().any(is_retried) {
+                    self.retried_at.insert(index, acquired_at);
+                }
                 self.update(index, offsets, |record| record.count += 1);
             }
             GroupEvent::Finishes { index, offsets } => {

@@ -506,7 +506,8 @@ impl World {
         }
         if self.plan.workers > 0 {
             for (index, end) in (0..).zip(self.backlog.clone()) {
-                self.see(&Seen::Group(GroupEvent::Drained { index, end }));
+                let now = self.now;
+                self.see(&Seen::Group(GroupEvent::Drained { index, end, now }));
             }
         }
         for at in 0..self.clients.len() {

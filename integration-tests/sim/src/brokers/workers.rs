@@ -58,7 +58,9 @@ impl World {
         let is_exact = self.rng.chance(50);
         let member = self.worker(at).member;
         let member = self.subscriber(member);
-        let (member_id, is_assigned) = (member.id.clone(), member.assigned.contains(&index));
+        // a broker keeps one session for each id, and may lead several partitions
+        let member_id = format!("{}/{index}", member.id);
+        let is_assigned = member.assigned.contains(&index);
         let worker = self.worker(at);
         if worker.member_id != member_id {
             // its predecessor has died with its records, and has closed nothing

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds both services, starts them on loopback with a data folder of their own, sends three lines through a topic,
-# and leaves them running. Run it again after a stop: what it made is still there.
+# and leaves them running. Run it again after a stop: what it made is still there. quickstart/cluster.sh runs three of each.
 set -euo pipefail
 
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
@@ -10,18 +10,21 @@ kafka_port=${QUICKSTART_KAFKA_PORT:-9092}
 # Not the build that install.sh ships, whose optimization takes too long for a first look.
 programs=$root/target/quickstart
 
-case ${1:-} in
-  '' | stop) ;;
-  *)
-    cat <<'TEXT'
+usage() {
+  cat <<'TEXT'
 usage: quickstart.sh [stop]
-  without a word: builds and starts both services, and tries them; stop: ends both
+       quickstart.sh cluster [status | stop | {stop|kill|start} [broker|zookeeper] {1|2|3}]
+  without a word: builds and starts both services, and tries them; stop: ends all that this script has started
+  cluster: the same with three servers of each service; status: prints the leaders and the replicas in sync
+  cluster stop broker 2: ends one server cleanly; kill: at once; start: starts it again. Only a number: both of its servers
 environment: QUICKSTART_DIR (default: quickstart-data of this checkout), QUICKSTART_ZK_PORT (2181),
-  QUICKSTART_KAFKA_PORT (9092)
+  QUICKSTART_KAFKA_PORT (9092). A cluster also uses the two ports after each
 TEXT
-    case $1 in -h | --help) exit 0 ;; esac
-    exit 2
-    ;;
+}
+case ${1:-}:${2:-} in
+  -h:* | --help:* | cluster:-h | cluster:--help) usage; exit 0 ;;
+  :* | stop:* | cluster:*) ;;
+  *) usage; exit 2 ;;
 esac
 
 cd "$root"
@@ -30,47 +33,55 @@ cd "$root"
 step() { printf '\n== %s\n' "$*"; }
 
 # Whether the process of $data/$1.pid is the program of that name that was built here: after a boot the number may be
-# another's.
+# another's. A server of a cluster has a name such as broker-2.
 running() {
   local pid exe
   pid=$(cat "$data/$1.pid" 2> /dev/null) && [ -n "$pid" ] || return 1
   exe=$(readlink "/proc/$pid/exe" 2> /dev/null) || return 1
   # A program that was rebuilt meanwhile shows as deleted.
-  [ "${exe% (deleted)}" = "$programs/$1" ]
+  [ "${exe% (deleted)}" = "$programs/${1%-[123]}" ]
 }
 
-if [ "${1:-}" = stop ]; then
-  stopped=0
-  for name in broker zk-server; do
+end() { # name signal
+  local pid
+  pid=$(cat "$data/$1.pid")
+  kill -s "$2" "$pid"
+  while running "$1"; do sleep 0.1; done
+  rm -f "$data/$1.pid"
+  echo "$1 (process $pid) has ended."
+}
+
+end_all() { # name...
+  local name stopped=0
+  for name in "$@"; do
     if running "$name"; then
-      pid=$(cat "$data/$name.pid")
-      kill "$pid"
-      while running "$name"; do sleep 0.1; done
-      echo "$name (process $pid) has ended."
+      end "$name" TERM
       stopped=1
     fi
     rm -f "$data/$name.pid"
   done
   [ $stopped = 1 ] || echo "Nothing of $data was running."
-  exit 0
-fi
-
-need_rust
+}
 
 # Another server on that port would be taken for ours, and get the topic.
 free_port() { # name port
+  local other
   running "$1" && return
   (: < "/dev/tcp/127.0.0.1/$2") 2> /dev/null || return 0
+  for other in "${1%-[123]}"{,-1,-2,-3}; do
+    running "$other" || continue
+    echo "Port $2 of 127.0.0.1 is taken, and $other of an earlier quickstart runs. End it with: $again stop" >&2
+    exit 1
+  done
   echo "Port $2 of 127.0.0.1 is taken by another program. Stop it, or choose other ports:" \
-    "QUICKSTART_ZK_PORT=$((zk_port + 1000)) QUICKSTART_KAFKA_PORT=$((kafka_port + 1000)) scripts/quickstart.sh" >&2
+    "QUICKSTART_ZK_PORT=$((zk_port + 1000)) QUICKSTART_KAFKA_PORT=$((kafka_port + 1000)) scripts/quickstart.sh$mode" >&2
   exit 1
 }
-free_port zk-server "$zk_port"
-free_port broker "$kafka_port"
 
 # cargo names a crate when it begins with it. Then it is silent, for a minute or two where the crate is large.
 build() {
   local crates begun=0 crate=the\ programs since=$SECONDS line status
+  step "Building (the first time takes some minutes; the last crate, broker, takes longest)"
   crates=$(cargo tree --locked -p zk-server -p broker -p kafka-tools -e normal,build --prefix none | cut -d' ' -f1,2 | sort -u | grep -c ' v' || true)
   # The scripts that start them look for them there.
   env -u CARGO_TARGET_DIR cargo build --profile quickstart --locked --bins -p zk-server -p broker -p kafka-tools 2>&1 | while :; do
@@ -87,37 +98,21 @@ build() {
     esac
   done
 }
-step "Building (the first time takes some minutes; the last crate, broker, takes longest)"
-build
-
-mkdir -p "$data/zookeeper" "$data/kafka" "$data/logs"
-cat > "$data/zoo.cfg" <<CFG
-tickTime=2000
-dataDir=$data/zookeeper
-clientPort=$zk_port
-clientPortAddress=127.0.0.1
-admin.enableServer=false
-autopurge.purgeInterval=24
-CFG
-cat > "$data/server.properties" <<CFG
-broker.id=0
-listeners=PLAINTEXT://127.0.0.1:$kafka_port
-log.dirs=$data/kafka
-zookeeper.connect=127.0.0.1:$zk_port
-offsets.topic.replication.factor=1
-group.initial.rebalance.delay.ms=0
-CFG
 
 launch() { # name command...: detached, its id in $data/name.pid
-  local name=$1
+  local name=$1 logs=$data/logs pid
   shift
+  [[ $name != *-[123] ]] || logs=$logs/$name
   if running "$name"; then
     echo "$name already runs as process $(cat "$data/$name.pid")."
     return
   fi
-  IN_BACKGROUND=yes ZOO_LOG_DIR=$data/logs LOG_DIR=$data/logs nohup "$@" > "$data/logs/$name.out" 2>&1 < /dev/null &
-  echo $! > "$data/$name.pid"
-  echo "$name runs as process $!."
+  IN_BACKGROUND=yes ZOO_LOG_DIR=$logs LOG_DIR=$logs nohup "$@" > "$data/logs/$name.out" 2>&1 < /dev/null &
+  pid=$!
+  echo $pid > "$data/$name.pid"
+  # The process is a shell at first.
+  until running "$name" || ! kill -0 $pid 2> /dev/null; do sleep 0.02; done
+  echo "$name runs as process $pid."
 }
 wait_for() { # name command...: until the command works, or the process has ended
   local name=$1 notice
@@ -141,6 +136,43 @@ wait_for() { # name command...: until the command works, or the process has ende
   echo "$name did not answer within a minute; see $data/logs" >&2
   exit 1
 }
+
+again="${QUICKSTART_DIR:+QUICKSTART_DIR=$(printf %q "$QUICKSTART_DIR") }scripts/quickstart.sh" mode=
+case ${1:-} in
+  stop)
+    end_all broker{,-1,-2,-3} zk-server{,-1,-2,-3}
+    exit 0
+    ;;
+  cluster)
+    mode=' cluster'
+    . scripts/quickstart/cluster.sh
+    run_cluster "${@:2}"
+    exit 0
+    ;;
+esac
+
+need_rust
+free_port zk-server "$zk_port"
+free_port broker "$kafka_port"
+build
+
+mkdir -p "$data/zookeeper" "$data/kafka" "$data/logs"
+cat > "$data/zoo.cfg" <<CFG
+tickTime=2000
+dataDir=$data/zookeeper
+clientPort=$zk_port
+clientPortAddress=127.0.0.1
+admin.enableServer=false
+autopurge.purgeInterval=24
+CFG
+cat > "$data/server.properties" <<CFG
+broker.id=0
+listeners=PLAINTEXT://127.0.0.1:$kafka_port
+log.dirs=$data/kafka
+zookeeper.connect=127.0.0.1:$zk_port
+offsets.topic.replication.factor=1
+group.initial.rebalance.delay.ms=0
+CFG
 
 step "Starting zk-server on 127.0.0.1:$zk_port and the broker on 127.0.0.1:$kafka_port (data in $data)"
 launch zk-server "$programs/zk-server" "$data/zoo.cfg"
@@ -179,4 +211,4 @@ step "Both services go on running"
 echo "Look around with: scripts/zkCli.sh -server 127.0.0.1:$zk_port"
 echo "            and: scripts/kafka-topics.sh --bootstrap-server 127.0.0.1:$kafka_port --describe"
 echo "Check them with: scripts/kafka-doctor.sh --config $(printf %q "$data")"
-echo "Stop them with: ${QUICKSTART_DIR:+QUICKSTART_DIR=$(printf %q "$QUICKSTART_DIR") }scripts/quickstart.sh stop"
+echo "Stop them with: $again stop"

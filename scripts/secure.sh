@@ -64,24 +64,31 @@ check_name() {
   fi
 }
 
-prefix=/opt
+prefix=/opt for_users=no
 usage() {
   cat <<'TEXT'
 usage: secure.sh [--prefix DIR] FOLDER HOST...
+       secure.sh --users FOLDER [NAME]...
   FOLDER          gets the authority, a folder for each machine, and one for its clients. Keep it safe
   HOST            a machine's name, as the others reach it. More names and addresses follow after commas: pi1,192.168.1.11
   --prefix DIR    where zookeeper/ and kafka/ are on the machines (default: /opt)
+  --users         makes a second authority in FOLDER/users, and a client's certificate of it for each NAME
 TEXT
 }
 case ${1:-} in
   -h | --help) usage; exit 0 ;;
   --prefix) [ $# -ge 2 ] || fail 2 "--prefix needs a folder"; prefix=$2; shift 2 ;;
+  --users) for_users=yes; shift ;;
 esac
-[ $# -ge 2 ] || { usage >&2; exit 2; }
+[ $# -ge 2 ] || [ $for_users:$# = yes:1 ] || { usage >&2; exit 2; }
 for name in "$@"; do
   case $name in -*) printf 'secure.sh: unknown option %q\n' "$name" >&2; usage >&2; exit 2 ;; esac
 done
 for host in "${@:2}"; do
+  if [ $for_users = yes ]; then
+    [[ $host =~ ^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$ && $host != authority.* ]] || fail 2 "$(printf %q "$host") is not the name of a client"
+    continue
+  fi
   case $host in
     '' | ,* | *[!A-Za-z0-9.:,_-]*) fail 2 "$(printf %q "$host") is not the name of a machine" ;;
   esac
@@ -96,6 +103,11 @@ mkdir -p "$1" || fail 1 "cannot make the folder $(shell_word "$1")"
 folder=$(cd "$1" && pwd)
 check_path FOLDER "$folder"
 shift
+if [ $for_users = yes ]; then
+  [ -s "$folder/authority.pem" ] || fail 1 "$(shell_word "$folder") has no authority.pem: make the machines' certificates first"
+  folder=$folder/users
+  mkdir -p "$folder"
+fi
 
 # openssl works in a folder of its own, so that no path stands in its configuration.
 work=$(mktemp -d)
@@ -211,8 +223,22 @@ zookeeper.ssl.truststore.location=$tls/authority.pem
 LINES
 }
 
+client_lines() { # key store, trust store
+  printf '%s\n' security.protocol=SSL ssl.keystore.type=PEM "ssl.keystore.location=$1" ssl.truststore.type=PEM "ssl.truststore.location=$2"
+}
+
 prefix_value=$(property_value "$prefix")
 folder_value=$(property_value "$folder")
+if [ $for_users = yes ]; then
+  for name in "$@"; do
+    mkdir -p "$folder/$name"
+    certify "$folder/$name/client.pem" "$name" clientAuth DNS:client.invalid
+    cp "$folder/../authority.pem" "$folder/$name/"
+    client_lines "$folder_value/$name"/{client,authority}.pem > "$folder/$name/client.properties"
+  done
+  exit 0
+fi
+
 connect=
 for host in "$@"; do connect=$connect${connect:+,}$(address_of "$host"):2281; done
 for host in "$@"; do
@@ -260,13 +286,7 @@ done
 mkdir -p "$folder/client"
 # No host has a name below .invalid, so no server takes this certificate for that of a member.
 certify "$folder/client/client.pem" client clientAuth DNS:client.invalid
-cat > "$folder/client/client.properties" <<LINES
-security.protocol=SSL
-ssl.keystore.type=PEM
-ssl.keystore.location=$folder_value/client/client.pem
-ssl.truststore.type=PEM
-ssl.truststore.location=$folder_value/authority.pem
-LINES
+client_lines "$folder_value"/{client/client,authority}.pem > "$folder/client/client.properties"
 cat > "$folder/client/zookeeper.cfg" <<LINES
 zookeeper.client.secure=true
 zookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty

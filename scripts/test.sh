@@ -103,6 +103,8 @@ prerequisites() {
   command -v curl > /dev/null || packages+=(curl)
   command -v ip > /dev/null || packages+=(iproute2)
   command -v nft > /dev/null || [ -e /usr/sbin/nft ] || packages+=(nftables)
+  [ -e /usr/sbin/sshd ] || packages+=(openssh-server)
+  command -v sudo > /dev/null || packages+=(sudo)
   command -v strace > /dev/null || packages+=(strace)
   command -v xz > /dev/null || packages+=(xz-utils)
   command -v openssl > /dev/null || packages+=(openssl)

@@ -3,8 +3,10 @@
 mod bare_machine;
 mod containers;
 mod daemons;
+mod deploy;
 mod healthy;
 mod packages;
+mod quickstart_cluster;
 mod released;
 mod tutorials;
 mod tutorials_streaming;

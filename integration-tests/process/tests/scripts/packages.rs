@@ -20,7 +20,7 @@ fn pack(folder: &Path) -> [PathBuf; 2] {
 }
 
 /// Reason why the kernel or the machine cannot run a second systemd.
-fn why_no_tree() -> Option<&'static str> {
+pub(crate) fn why_no_tree() -> Option<&'static str> {
     if !nix::unistd::geteuid().is_root() {
         return Some("a tree of Debian needs root");
     }

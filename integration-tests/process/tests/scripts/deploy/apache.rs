@@ -1,0 +1,81 @@
+//! `deploy.sh` replaces Apache's servers. ZooKeeper was started by hand as in the tutorials, and Kafka by a unit of the user.
+
+use std::fs;
+use std::path::Path;
+
+use harness::peers::java;
+use harness::proc::{run, skipped, wait_until};
+
+use super::assert_installed_programs_run;
+use super::pis::{Pis, shell};
+use super::producer::{Producer, TOPIC, assert_all_stored, connection, create_topic};
+
+const SET_UP: &str = r#"
+mkdir -p /opt/zookeeper_data /srv/kafka /etc/kafka
+echo $id > /opt/zookeeper_data/myid
+printf '%s\n' tickTime=2000 initLimit=20 syncLimit=10 dataDir=/opt/zookeeper_data clientPort=2181 quorumListenOnAllIPs=true \
+  admin.enableServer=false server.1=pi-node13:2888:3888 server.2=pi-node14:2888:3888 server.3=pi-node15:2888:3888 > /opt/zookeeper/conf/zoo.cfg
+printf '%s\n' broker.id=1$id log.dirs=/srv/kafka default.replication.factor=3 min.insync.replicas=2 \
+  'zookeeper.connect= pi-node13:2181, pi-node14:2181, pi-node15:2181/kafka' zookeeper.connection.timeout.ms=120000 > /etc/kafka/broker.properties
+chown -R pi: /opt/zookeeper /opt/zookeeper_data /srv/kafka
+printf '%s\n' '[Service]' User=pi Restart=always \
+  'ExecStart=/usr/bin/java -Xmx256m -XX:TieredStopAtLevel=1 -cp /srv/apache/* kafka.Kafka /etc/kafka/broker.properties' \
+  '[Install]' WantedBy=multi-user.target > /etc/systemd/system/kafka.service
+systemctl daemon-reload
+systemd-run --quiet --unit login --uid pi --remain-after-exit -p Type=oneshot /opt/zookeeper/bin/zkServer.sh start
+"#;
+
+#[test]
+#[ignore = "six Java machines"]
+fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
+    let java = match java() {
+        Ok(java) => java,
+        Err(why) => return skipped(&why),
+    };
+    let dir = tempfile::tempdir().unwrap();
+    java.install_zookeeper("3.9.5", &dir.path().join("zookeeper"));
+    let jars = java.class_path("kafka-3.9.2");
+    let Some(pis) = Pis::boot() else { return };
+    pis.pack();
+    for n in 0..3 {
+        let copy = format!("cp -rL zookeeper {}", pis.file(n, "/opt/").display());
+        shell(&copy, dir.path());
+        let folder = pis.file(n, "/srv/apache");
+        fs::create_dir_all(&folder).unwrap();
+        for jar in jars.split(':').map(Path::new).filter(|jar| jar.is_file()) {
+            fs::copy(jar, folder.join(jar.file_name().unwrap())).unwrap();
+        }
+        pis.on(n, &format!("id={}{SET_UP}", n + 1));
+    }
+    pis.on_each("systemctl enable --now kafka");
+    let brokers = format!("kafka-broker-api-versions {}", connection("", None));
+    for count in 1..=3 {
+        wait_until("Apache's brokers", || {
+            run(pis.tool(&brokers), b"")
+                .stdout
+                .matches("(id: 1")
+                .count()
+                >= count
+        });
+    }
+    create_topic(&pis, None);
+    let producer = Producer::start(&pis, 1, None);
+    let files = "cat /opt/zookeeper/conf/zoo.cfg /etc/kafka/broker.properties";
+    let before = pis.on_each(files);
+
+    let log = pis.deploy("--packages 1", 0);
+    assert!(log.contains("replace Apache's zookeeper") && log.contains("replace Apache's kafka"));
+    assert_installed_programs_run(&pis);
+    assert_eq!(pis.on_each(files), before);
+    let left = "[ -z \"$(pgrep java)\" ]; test -e /opt/zookeeper/bin.apache/zkServer.sh -a -e /etc/systemd/system/kafka.service.before-deploy
+                ps -o user= -C zk-server,broker";
+    assert_eq!(pis.on_each(left), ["pi\npi\n"; 3]);
+    let acknowledged = producer.finish();
+    assert_all_stored(&pis, None, &acknowledged);
+
+    pis.deploy("--packages 1 --secure --close-plaintext", 0);
+    let add = format!("pi-node13 reader {TOPIC} --read");
+    run(pis.script("add-client.sh", &add), b"").success();
+    let reader = Some("keys/users/reader/client.properties");
+    assert_all_stored(&pis, reader, &acknowledged);
+}

@@ -1,0 +1,156 @@
+//! `scripts/deploy.sh` and `scripts/add-client.sh`, over ssh to three machines with systemd and dpkg.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "a test: drives real processes"
+)]
+
+mod apache;
+mod pis;
+mod producer;
+mod properties;
+mod refusals;
+
+use std::fs;
+
+use harness::proc::{run, wait_until};
+use nix::sys::signal::Signal;
+
+use pis::{NAMES, Pis, follow};
+use producer::{ADMIN, Producer, TOPIC, assert_all_stored, connection, create_topic};
+
+const PIDS: &str = "systemctl show --property=MainPID --value zookeeper kafka";
+const VERSION: &str = "dpkg-query --show --showformat '${Version}' zookeeper-kafka";
+const OWN_LINES: &str = "# my own\nlog.retention.hours=9999\n";
+const BROKER_FILE: &str = "/opt/kafka/config/server.properties";
+
+/// Checks that both servers of each machine run the installed programs.
+#[track_caller]
+fn assert_installed_programs_run(pis: &Pis) {
+    pis.on_each(
+        "for unit in zookeeper:zookeeper/lib/zk-server kafka:kafka/libs/broker; do
+           systemctl is-enabled ${unit%:*}
+           [ /proc/$(systemctl show --property=MainPID --value ${unit%:*})/exe -ef /opt/${unit#*:} ]
+         done",
+    );
+}
+
+#[track_caller]
+fn assert_only_tls_is_open(pis: &Pis) {
+    let ports = "ss -Hltn | awk '$4 !~ /^127/ { sub(/.*:/, \"\", $4); print $4 }' | sort -un | grep -vx 2888 | xargs";
+    assert_eq!(pis.on_each(ports), ["22 2281 3888 9093\n"; 3]);
+    let weak = format!(
+        "! grep -E '^(portUnification|authorizer.dry)' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE}"
+    );
+    pis.on_each(&weak);
+}
+
+#[test]
+fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
+    let Some(pis) = Pis::boot() else { return };
+    pis.pack();
+    pis.on(1, "mkdir -p /opt/kafka/config");
+    fs::write(pis.file(1, BROKER_FILE), OWN_LINES).unwrap();
+    let log = pis.deploy("--packages 1", 0);
+    assert!(log.contains("pi-node13:9092,pi-node14:9092,pi-node15:9092"));
+    assert_eq!(
+        pis.on_each("cat /opt/zookeeper_data/myid"),
+        ["1\n", "2\n", "3\n"]
+    );
+    create_topic(&pis, None);
+    let plain = Producer::start(&pis, 1, None);
+
+    // The upgrade is interrupted at its first restart.
+    let mut upgrade = pis.start_deploy("--packages 2");
+    follow(&mut upgrade, |log| log.contains(": restarting "));
+    upgrade.signal(Signal::SIGTERM);
+    assert!(!upgrade.wait().success());
+    plain.wait_for_more();
+
+    // The next run ends the upgrade, and leaves the producer its port.
+    let log = pis.deploy("--packages 2 --secure", 3);
+    assert!(log.contains("10.77.0.254 on port 9092"));
+    assert_eq!(pis.on_each(VERSION), ["2"; 3]);
+    assert_installed_programs_run(&pis);
+    let add = format!("{} importer {TOPIC}", NAMES[2]);
+    run(pis.script("add-client.sh", &add), b"").success();
+    let importer = Some("keys/users/importer/client.properties");
+    let secured = Producer::start(&pis, 2, importer);
+    let mut acknowledged = plain.finish();
+    pis.deploy("--packages 2 --secure", 0);
+    acknowledged.extend(secured.finish());
+    assert_all_stored(&pis, Some(ADMIN), &acknowledged);
+    assert_only_tls_is_open(&pis);
+    let kept = fs::read_to_string(pis.file(1, BROKER_FILE)).unwrap();
+    assert!(kept.starts_with(OWN_LINES), "{kept}");
+    assert_eq!(kept.matches("log.retention.hours").count(), 1, "{kept}");
+
+    // The client has its topic, and neither another one nor the znodes with the ACLs.
+    let topics = |keys, line: &str| {
+        let line = format!(
+            "kafka-topics {} {line}",
+            connection("--command-config", keys)
+        );
+        run(pis.tool(&line), b"")
+    };
+    assert!(!topics(importer, "--create --topic other").status.success());
+    topics(Some(ADMIN), "--create --topic other").success();
+    assert_eq!(topics(importer, "--list").success(), "orders\n");
+    let greet = |store: &str| {
+        let line = format!(
+            "printf srvr | openssl s_client -quiet -connect 10.77.0.1:2281 -cert keys/{store}/client.pem 2>&1 || true"
+        );
+        pis::shell(&line, &pis.path(""))
+    };
+    assert!(greet("client").contains("Mode: "));
+    assert!(!greet("users/importer").contains("Mode: "));
+    let refused = run(pis.script("add-client.sh", "pi-node13 pi-node14 t"), b"");
+    assert!(refused.stderr.contains("is a super user"), "{refused:?}");
+
+    let before = pis.on_each(PIDS);
+    let log = pis.deploy("--packages 2 --secure --keys elsewhere", 1);
+    assert!(log.contains("trusts another authority"));
+    pis.deploy("--packages 2 --secure", 0);
+    assert_eq!(pis.on_each(PIDS), before);
+}
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn secured_cluster_survives_a_new_disk_a_wrong_line_and_a_lagging_broker() {
+    let Some(mut pis) = Pis::boot() else { return };
+    pis.pack();
+    pis.deploy("--packages 1 --secure", 0);
+    assert_only_tls_is_open(&pis);
+    create_topic(&pis, Some(ADMIN));
+    let producer = Producer::start(&pis, 1, Some(ADMIN));
+
+    pis.replace_disk(1);
+    let log = pis.deploy("--packages 1", 0);
+    assert!(!log.contains(": restarting "));
+    assert_only_tls_is_open(&pis);
+
+    // A file that the new programs refuse stops the upgrade before any machine has them.
+    let before = pis.on_each(PIDS);
+    pis.on(2, &format!("echo num.io.threads=many >> {BROKER_FILE}"));
+    assert!(pis.deploy("--packages 2", 1).contains("num.io.threads"));
+    assert_eq!(pis.on_each(VERSION), ["1"; 3]);
+    pis.on(2, &format!("sed -i s/=many/=4/ {BROKER_FILE}"));
+
+    // No server stops while a replica is behind.
+    let rules = "add table ip slow; add chain ip slow out { type filter hook output priority 0; }; \
+                 add rule ip slow out tcp dport 9093 drop";
+    pis.on(2, &format!("nft '{rules}'"));
+    let behind =
+        "kafka-topics.sh --zookeeper localhost:2181 --describe --under-replicated-partitions";
+    wait_until("a replica to fall behind", || !pis.on(0, behind).is_empty());
+    let log = pis.deploy("--packages 2 --wait 1", 1);
+    assert!(log.contains("replicas are not in sync: orders-"));
+    assert_eq!(pis.on_each(PIDS), before);
+    pis.on(2, "nft flush ruleset");
+
+    pis.deploy("--packages 2", 0);
+    assert_eq!(pis.on_each(VERSION), ["2"; 3]);
+    assert_installed_programs_run(&pis);
+    assert_all_stored(&pis, Some(ADMIN), &producer.finish());
+}

@@ -1,0 +1,110 @@
+//! Machines that `deploy.sh` refuses, before it has changed any.
+
+use std::process::Command;
+
+use harness::proc::{repo_root, run};
+
+use super::pis::Pis;
+
+/// Prints all that a deployment would change.
+const FILES: &str = "find /opt/zookeeper* /opt/kafka* /var/lib/zookeeper-kafka /etc/systemd/system /var/lib/dpkg/status \
+                     -printf '%p %s %T@\\n' 2> /dev/null || true";
+
+#[track_caller]
+fn assert_refused(pis: &Pis, options: &str, sentences: &[&str]) {
+    let before = pis.on_each(FILES);
+    let log = pis.deploy(&format!("--packages 1 {options}"), 1);
+    for sentence in sentences {
+        assert!(log.contains(sentence), "{sentence}");
+    }
+    assert!(log.ends_with("nothing was changed\n"));
+    assert_eq!(pis.on_each(FILES), before);
+    assert!(!pis.path("keys").exists());
+}
+
+#[test]
+fn unfit_machines_are_refused_before_any_change() {
+    let Some(pis) = Pis::boot() else { return };
+    pis.pack_nothing();
+    let before = pis.on_each(FILES);
+    let plan = pis.deploy("--packages 1 --secure --dry-run", 0);
+    assert!(plan.contains("write /opt/kafka/config/server.properties for broker 3"));
+    assert!(plan.contains("pi-node14 calls itself 127.0.1.1"));
+    assert_eq!(pis.on_each(FILES), before);
+    assert!(!pis.path("keys").exists());
+
+    // One run names the faults of all machines.
+    pis.on(
+        0,
+        "sed -i 's/.* pi-node14/127.0.1.1 pi-node14/' /etc/hosts
+         systemd-run --quiet --unit other /usr/sbin/sshd -D -f /dev/null -h /root/host_key -p 9092
+         mkdir -p /opt/kafka_data; echo broker.id=1 > /opt/kafka_data/meta.properties",
+    );
+    pis.on(
+        1,
+        "printf '#!/bin/sh\\nexec /bin/date -d \"1 day ago\" \"$@\"\\n' > /usr/local/bin/date; chmod +x /usr/local/bin/date",
+    );
+    pis.on(
+        2,
+        "mkdir /opt/kafka_data; mount -t tmpfs -o size=20m small /opt/kafka_data",
+    );
+    harness::proc::wait_until("the other program to listen", || {
+        pis.on(0, "ss -Hltn").contains(":9092")
+    });
+    let sentences = [
+        "pi-node13: pi-node14 has the address 127.0.1.1 there. Write into its /etc/hosts: 10.77.0.2 pi-node14",
+        "pi-node13: port 9092 is taken by sshd",
+        "pi-node13: /opt/kafka_data/meta.properties is data of an earlier cluster",
+        "s ahead of that of pi-node14",
+        "pi-node15: the disk of /opt/kafka_data has 20 MB free",
+    ];
+    assert_refused(&pis, "--secure", &sentences);
+
+    // Two empty servers would make the third drop its znodes.
+    pis.on(
+        0,
+        "mkdir -p /opt/zookeeper_data/version-2 /opt/zookeeper/conf; cd /opt/zookeeper_data
+         echo znodes > version-2/log.1; echo 1 > myid",
+    );
+    assert_refused(&pis, "", &["log.1 is data of a single server"]);
+    pis.on(
+        0,
+        "for n in 1 2 3; do echo server.$n=pi-node1$((n + 2)):2888:3888; done > /opt/zookeeper/conf/zoo.cfg
+         echo secureClientPort=2281 >> /opt/zookeeper/conf/zoo.cfg",
+    );
+    let sentences = [
+        "pi-node14 pi-node15 have no znodes, and would outvote pi-node13",
+        "has secureClientPort, which --secure does not change",
+    ];
+    assert_refused(&pis, "--secure", &sentences);
+    let sentences = ["are the same machine", "is in an ensemble of 3"];
+    assert_refused(&pis, "pi@10.77.0.3", &sentences);
+}
+
+#[test]
+fn wrong_arguments_are_refused_before_any_connection() {
+    for (script, line, sentence) in [
+        (
+            "deploy.sh",
+            "a b",
+            "two machines stop when either one fails",
+        ),
+        ("deploy.sh", "a pi@a c", "a is named twice"),
+        ("deploy.sh", "a,b,c", "is not a machine"),
+        ("deploy.sh", "a:22", "is not a machine"),
+        ("deploy.sh", "a --secur", "unknown option --secur"),
+        ("deploy.sh", "a --wait soon", "a number of seconds"),
+        ("deploy.sh", "a --keys --secure", "--keys needs a value"),
+        ("deploy.sh", "a --close-plaintext", "needs --secure"),
+        ("add-client.sh", "a ../name topic", "a client's name"),
+        ("add-client.sh", "a name *", "a topic's name"),
+    ] {
+        let mut command = Command::new(repo_root().join("scripts").join(script));
+        // ssh ends at a missing configuration, so a fault of the script reaches no host.
+        command.args(["--ssh-config", "/nonexistent"]);
+        command.args(line.split(' '));
+        let finished = run(command, b"");
+        assert_eq!(finished.status.code(), Some(2), "{line}: {finished:?}");
+        assert!(finished.stderr.contains(sentence), "{line}: {finished:?}");
+    }
+}

@@ -1,0 +1,76 @@
+#!/usr/bin/env bash
+# Makes a certificate for a client of a cluster that deploy.sh has secured, and grants it a topic.
+set -euo pipefail
+export LC_ALL=C
+unset CDPATH
+
+usage() {
+  cat <<'TEXT'
+usage: add-client.sh [USER@]HOST NAME TOPIC [--read | --write] [--group GROUP]
+Makes a certificate for User:CN=NAME, which may then create, write and read TOPIC. Another run adds a topic, and renews a
+certificate that ends within 30 days.
+  HOST               any machine of the cluster
+  --read, --write    grants only that
+  --group GROUP      the consumer group that it may join (default: NAME)
+  --keys DIR         the folder of the certificates (default: keys of this checkout)
+  --ssh-config FILE  ssh's configuration, in the place of ~/.ssh/config
+TEXT
+}
+
+root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
+# shellcheck source=scripts/setup.sh
+. "$root/scripts/setup.sh"
+# shellcheck source=scripts/deploy/ssh.sh
+. "$root/scripts/deploy/ssh.sh"
+
+keys=$root/keys group='' reads=no writes=no words=()
+while [ $# -gt 0 ]; do
+  case $1 in
+    --keys=* | --group=* | --ssh-config=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+  esac
+  case $1 in
+    --read) reads=yes ;;
+    --write) writes=yes ;;
+    --keys | --group | --ssh-config)
+      [[ -n ${2:-} && $2 != --* ]] || fail "$1 needs a value" 2
+      case $1 in
+        --keys) keys=$(realpath -m -- "$2") ;;
+        --group) group=$2 ;;
+        --ssh-config) ssh_options=(-F "$2") ;;
+      esac
+      shift
+      ;;
+    -h | --help) usage; exit 0 ;;
+    -*) fail "unknown option $(printf %q "$1"). --help lists the options" 2 ;;
+    *) words+=("$1") ;;
+  esac
+  shift
+done
+[ ${#words[@]} = 3 ] || { usage >&2; exit 2; }
+[ $reads$writes != nono ] || reads=yes writes=yes
+add_machine "${words[0]}"
+name=${words[1]} topic=${words[2]} group=${group:-${words[1]}}
+[[ $name =~ ^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$ ]] || fail "a client's name has at most 64 letters, digits and . _ -" 2
+[[ $topic =~ ^[A-Za-z0-9._-]{1,249}$ ]] || fail "a topic's name has at most 249 letters, digits and . _ -" 2
+
+prepare_ssh
+connect 0
+inspect 0 no
+case ${fact[0.kafka.stage]:-0} in
+  0 | own) fail "${names[0]} has not been secured by deploy.sh --secure. For other clusters see docs/acls.md" ;;
+esac
+[ "${fact[0.kafka.trusts]:-}" = "$(cat "$keys"/{,users/}authority.pem 2> /dev/null | sha256sum)" ] ||
+  fail "${names[0]} does not trust the authorities in $keys. Name the cluster's folder with --keys, or run deploy.sh --secure again"
+[[ ";${fact[0.kafka.super_users]:-};" != *";User:CN=$name;"* ]] || fail "User:CN=$name is a super user, and may do everything. Choose another name"
+
+"$root/scripts/secure.sh" --users "$keys" "$name"
+address=${fact[0.kafka.advertised_tls]}
+grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")
+[ $writes = no ] || grant+=(--producer)
+[ $reads = no ] || grant+=(--consumer "--group=$group")
+call 0 run_acls "$address" "${grant[@]}" > "$work/output" 2>&1 || fail "the ACLs were not added: $(cat "$work/output")"
+
+file=$(printf %q "$keys/users/$name/client.properties")
+echo "User:CN=$name has its certificate in $keys/users/$name. On another machine, correct the two paths in client.properties."
+[ $writes = no ] || echo "  kafka-console-producer.sh --bootstrap-server $address --producer.config $file --topic $topic"
+[ $reads = no ] || echo "  kafka-console-consumer.sh --bootstrap-server $address --consumer.config $file --topic $topic --group $(printf %q "$group") --from-beginning"

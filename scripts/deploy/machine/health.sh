@@ -1,0 +1,106 @@
+# shellcheck shell=bash
+# Asks the running servers. The brokers' state is read from ZooKeeper, which needs no client's keys.
+
+# Status of a wait that more time will not end.
+hopeless=4
+
+ask_zookeeper() { # field of srvr
+  local address
+  address=$(zookeeper_address)
+  # shellcheck disable=SC2016 # for the inner shell
+  { timeout 5 bash -c 'exec 3<> "/dev/tcp/$0/$1" && printf srvr >&3 && cat <&3' "${address%:*}" "${address##*:}" 2> /dev/null || true; } |
+    sed -n "s/^$1: //p"
+}
+
+# Runs a tool with the broker's login at ZooKeeper.
+run_tool() {
+  local variables
+  mapfile -t variables < <(java_variables kafka)
+  env "${variables[@]}" timeout 60 "/opt/kafka/bin/$1" "${@:2}"
+}
+
+# Prints the ids of the registered brokers, with a space around each.
+print_brokers() {
+  { run_tool zookeeper-shell.sh "$(zookeeper_address)$(chroot_path)" ls /brokers/ids 2> /dev/null < /dev/null || true; } |
+    sed -n 's/^\[\([0-9, ]*\)\]$/ \1 /p' | tr -d ,
+}
+
+print_brokers_now() {
+  find_servers
+  print_brokers | grep .
+}
+
+# Each of these functions prints what is still missing, or nothing.
+missing_zookeeper() {
+  [ -n "$(ask_zookeeper Mode)" ] || echo "ZooKeeper does not serve"
+}
+
+missing_broker() {
+  local id
+  id=$(broker_id)
+  [ -n "${pid[kafka]}" ] && [ -n "$id" ] && [[ $(print_brokers) == *" $id "* ]] || echo "the broker is not registered"
+}
+
+missing_servers() {
+  missing_zookeeper | grep . || missing_broker
+}
+
+missing_replicas() {
+  local partitions
+  if ! partitions=$(run_tool kafka-topics.sh --zookeeper "$(zookeeper_address)$(chroot_path)" --describe 2> /dev/null); then
+    echo "ZooKeeper does not list the partitions"
+    return
+  fi
+  awk -F'\t' '
+    { delete field; for (n = 1; n <= NF; n++) { split($n, pair, ": "); field[pair[1]] = pair[2] } }
+    !("Partition" in field) { next }
+    field["Leader"] !~ /^[0-9]+$/ || split(field["Isr"], ids, ",") < split(field["Replicas"], ids, ",") {
+      if (!count++) first = field["Topic"] "-" field["Partition"]
+    }
+    END { if (count) print "replicas are not in sync: " first (count > 1 ? " and " count - 1 " more" : "") }' <<< "$partitions"
+}
+
+# Waits for some seconds. Fails with what is still missing.
+await() { # zookeeper|servers|replicas
+  local end=$((SECONDS + 4)) missing service
+  while find_servers; missing=$("missing_$1"); [ -n "$missing" ]; do
+    [ $SECONDS -ge $end ] || { sleep 0.4; continue; }
+    echo "$missing"
+    for service in zookeeper kafka; do
+      [ -z "${pid[$service]}" ] || continue
+      [ "$(systemctl show --property=NRestarts --value $service)" -lt 3 ] || exit $hopeless
+    done
+    exit 1
+  done
+}
+
+print_logs() {
+  local service
+  for service in zookeeper kafka; do journalctl --quiet --no-pager --output=cat --lines=8 --unit=$service | sed "s/^/$service: /"; done
+}
+
+# Prints the clients that stay connected without TLS, as "ADDRESS on port PORT".
+print_plain_clients() {
+  local broker zookeeper
+  find_servers
+  broker=$(plain_listener) broker=${broker##*:} zookeeper=${setting[zookeeper:clientPort]:-2181}
+  # The probes of status pages are in only one of the lists.
+  for _ in 1 2; do
+    ss -Htn state established | awk '{ print $3, $4 }'
+    sleep 0.5
+  done | sort | uniq -d | sed 's/\[::ffff:\([0-9.]*\)\]/\1/g' | awk -v broker="$broker" -v zookeeper="$zookeeper" '
+    { port = $1; sub(/.*:/, "", port); sub(/:[0-9]+$/, "", $2) }
+    port == broker || port == zookeeper && $2 !~ /^(127\.|\[::1\])/ { print $2 " on port " port }' | sort -u
+}
+
+run_doctor() {
+  local options=()
+  find_servers
+  if [ -z "$(plain_listener)" ] && [ -e "${tls[kafka]}/client.properties" ]; then options=(--command-config "${tls[kafka]}/client.properties"); fi
+  run_tool kafka-doctor.sh --config "${config[zookeeper]}" "${config[kafka]}" "${options[@]}"
+}
+
+run_acls() { # address, options of kafka-acls.sh
+  find_servers
+  run_tool kafka-acls.sh --command-config "${tls[kafka]}/client.properties" --bootstrap-server "$@"
+}

@@ -1,0 +1,110 @@
+# shellcheck shell=bash
+# Changes a machine's programs and files. No function here stops or starts a server.
+
+# Runs a step under the machine's lock, with the files of the tar on standard input in $given. The step writes nothing to the
+# connection, so it also ends if that is lost.
+change() { # function, arguments
+  local status
+  given=$(mktemp -d /var/tmp/zookeeper-kafka.XXXXXX)
+  trap 'rm -rf "$given"' EXIT
+  tar -C "$given" -x --no-same-owner --no-overwrite-dir
+  exec 9> $lock
+  flock 9
+  mkdir -p $state
+  set +e
+  (set -e; find_servers; "$@") > $state/last-step.log 2>&1 < /dev/null
+  status=$?
+  [ $status = 0 ] || tail -n 20 $state/last-step.log >&2
+  exit $status
+}
+
+# Writes standard input to a file, which a power cut leaves whole. An existing file keeps its owner and mode.
+replace_file() { # file
+  local file
+  file=$(realpath -m "$1")
+  [ ! -e "$file" ] || cp -p --attributes-only "$file" "$file.deploy"
+  cat > "$file.deploy"
+  sync "$file.deploy"
+  mv -f "$file.deploy" "$file"
+}
+
+# Reads a configuration as a start does, with the options of the running server.
+check_config() { # service, folder with zookeeper/ and kafka/, file
+  local variables output command=("$2/kafka/bin/kafka-server-start.sh")
+  [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "${config[$1]%/*}")
+  mapfile -t variables < <(java_variables "$1")
+  output=$(env "${variables[@]}" "${command[@]}" --check "$3" 2>&1) ||
+    fail "$1 would not start with ${config[$1]}: $(tail -n 3 <<< "$output")"
+}
+
+# Keeps the package for install_package, if its programs accept the files of the running cluster.
+receive_package() {
+  local service
+  for service in zookeeper kafka; do
+    [ -n "$(data_folders $service | find_data)" ] || continue
+    [ -d "$given/tree" ] || dpkg-deb --extract "$given/package.deb" "$given/tree"
+    check_config $service "$given/tree/opt" "${config[$service]}"
+  done
+  mv -f "$given/package.deb" $state/package.deb
+}
+
+install_package() {
+  local end=$((SECONDS + 600))
+  # SYSTEMD_OFFLINE keeps the package from restarting the services. Updates of the system may hold dpkg's lock.
+  until SYSTEMD_OFFLINE=1 DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install $state/package.deb 2> "$given/errors"; do
+    grep -q 'lock.* by another process\|locked by' "$given/errors" && [ $SECONDS -lt $end ] || fail "$(cat "$given/errors")"
+    sleep 2
+  done
+  systemctl daemon-reload
+  sha256sum < $state/package.deb | replace_file $state/package.sha256
+  rm $state/package.deb
+}
+
+# Applies the given files of each service: see settings.sh.
+configure() {
+  local service file
+  for service in zookeeper kafka; do
+    file=${config[$service]}
+    [ ! -d "$given/$service.tls" ] || install_keys $service
+    if [ -e "$given/$service.new" ] && is_unconfigured $service; then
+      cp "$given/$service.new" "$given/next"
+    elif [ -e "$given/$service.changes" ]; then
+      edit_properties "$file" keep "$given/$service.sample" < "$given/$service.changes" > "$given/next"
+    else
+      continue
+    fi
+    ! cmp -s "$given/next" "$file" || continue
+    if [ -n "${pid[$service]}" ]; then
+      [ -z "$(data_folders $service | find_data)" ] || check_config $service /opt "$given/next"
+      [ -e "$state/$service.started" ] || config_checksum $service | replace_file "$state/$service.started"
+    fi
+    replace_file "$file" < "$given/next"
+  done
+  find_servers
+  [ -e "$given/myid" ] && [ "$(myid)" != "$(< "$given/myid")" ] || return 0
+  [ -z "$(myid)" ] || [ -z "$(data_folders zookeeper | find_data)" ] || fail "$(zookeeper_data) has the data of server $(myid)"
+  make_folders zookeeper
+  replace_file "$(zookeeper_data)/myid" < "$given/myid"
+  chown "$(user_of zookeeper):" "$(zookeeper_data)/myid"
+}
+
+# The servers read changed certificates without a restart.
+install_keys() { # service
+  local file target user
+  user=$(user_of "$1")
+  install -d -m 700 -o "$user" "${tls[$1]}"
+  for file in "$given/$1.tls"/*; do
+    target=${tls[$1]}/${file##*/}
+    cmp -s "$file" "$target" || { (umask 077; replace_file "$target" < "$file"); chown "$user:" "$target"; }
+  done
+}
+
+# Creates the folders of data and logs. A folder with files keeps its owner.
+make_folders() { # service
+  local folder user
+  user=$(user_of "$1")
+  while IFS= read -r folder; do
+    [ -e "$folder" ] || { mkdir -p "$folder"; chmod 750 "$folder"; }
+    [ -n "$(find "$folder/" -mindepth 1 -maxdepth 1 ! -name myid ! -name lost+found -print -quit)" ] || chown "$user:" "$folder/."
+  done < <(data_folders "$1"; echo "/opt/$1/logs")
+}

@@ -1,0 +1,90 @@
+# shellcheck shell=bash
+# Stops and starts a machine's servers. Units take the place of servers that were started in another way.
+
+units=/etc/systemd/system
+
+# Gives the package's unit the user, the file and the folders of this machine's server.
+write_drop_in() { # service
+  local user folders file=$units/$1.service.d/deploy.conf text=
+  [ ! -e "$file" ] && [ ! -e "$units/$1.service" ] || return 0
+  user=$(user_of "$1")
+  folders=$(data_folders "$1" | paste -sd ' ')
+  [ "$folders" = "/opt/$1_data" ] || text+=$'[Unit]\n'"RequiresMountsFor=$folders"$'\n[Service]\n'"ReadWritePaths=$folders"$'\n'
+  [ "$user" = "$1" ] || text+=$'[Service]\n'"User=$user"$'\n'
+  [ "$user" != root ] || text+=$'CapabilityBoundingSet=~\n'
+  if [ "${config[$1]}" != "${default_config[$1]}" ]; then
+    text+=$'[Service]\nExecStart=\n'
+    case $1 in
+      zookeeper) text+="ExecStart=/opt/zookeeper/bin/zkServer.sh --config ${config[$1]%/*} start-foreground ${config[$1]}"$'\n' ;;
+      kafka) text+="ExecStart=/opt/kafka/bin/kafka-server-start.sh ${config[$1]}"$'\n' ;;
+    esac
+  fi
+  [ -n "$text" ] || return 0
+  mkdir -p "${file%/*}"
+  printf '%s\n%s' "# Written by deploy.sh, which keeps later changes." "$text" | replace_file "$file"
+  systemctl daemon-reload
+}
+
+start_service() { # service
+  local file
+  [ -z "${pid[$1]}" ] || return 0
+  if [ -e "$state/$1.replaced" ]; then
+    for file in "$units/$1".service{,.d}; do
+      [ ! -e "$file" ] || mv -T --backup=numbered "$file" "$file.before-deploy"
+    done
+    systemctl daemon-reload
+    rm "$state/$1.replaced"
+  fi
+  make_folders "$1"
+  write_drop_in "$1"
+  systemctl is-enabled --quiet "$1" || systemctl enable --quiet "$1"
+  systemctl reset-failed "$1" 2> /dev/null || true
+  config_checksum "$1" | replace_file "$state/$1.started"
+  systemctl restart "$1"
+  # From here on the data shows its user.
+  rm -f "$state/$1.user"
+}
+
+# Ends a server that its unit does not run: one of Apache's, or one that was started by hand.
+stop_other_server() { # service
+  local number=${pid[$1]} unit end=$((SECONDS + 300))
+  echo "${config[$1]}" | replace_file "$state/$1.config"
+  user_of "$1" | replace_file "$state/$1.user"
+  : | replace_file "$state/$1.replaced"
+  unit=$(sed -n 's|.*/system\.slice/\([^/]*\.service\)$|\1|p' "/proc/$number/cgroup" | sed -n 1p)
+  # A service such as cron may merely have started it.
+  if [[ $unit =~ kafka|zookeeper ]] || { [ -n "$unit" ] && [ "$(systemctl show --property=MainPID --value "$unit")" = "$number" ]; }; then
+    systemctl disable --now "$unit"
+  fi
+  kill "$number" 2> /dev/null || true
+  while grep -qs '^State:\s*[^Z[:space:]]' "/proc/$number/status"; do
+    [ $SECONDS -lt $end ] || fail "$1 (process $number) has not ended five minutes after its signal"
+    sleep 0.2
+  done
+}
+
+restart_services() {
+  local service stale=() obstacles id end
+  for service in kafka zookeeper; do
+    needs_restart $service || continue
+    stale+=("$service")
+    check_config $service /opt "${config[$service]}"
+    obstacles=$(is_managed $service || find_obstacles $service)
+    [ -z "$obstacles" ] || fail "$obstacles"
+  done
+  for service in "${stale[@]}"; do
+    if is_managed "$service"; then systemctl stop "$service"; else stop_other_server "$service"; fi
+    [ "$service" = kafka ] || continue
+    # A broker that was killed counts as in sync until its session ends.
+    id=$(broker_id) end=$((SECONDS + 120))
+    while [[ $(print_brokers) == *" $id "* ]] && [ $SECONDS -lt $end ]; do sleep 0.5; done
+  done
+  find_servers
+  for service in zookeeper kafka; do start_service $service; done
+}
+
+print_stale_services() {
+  local service
+  find_servers
+  for service in zookeeper kafka; do ! needs_restart $service || echo $service; done
+}

@@ -1,0 +1,68 @@
+# shellcheck shell=bash
+# Finds or builds the package of each architecture. Sourced by deploy.sh, never run.
+
+# By architecture. A package that has to be built has no checksum yet.
+declare -A package_file package_version package_checksum
+
+# The version that package.sh gives a package of this checkout.
+checkout_version() {
+  local changed
+  changed=$(TZ=UTC git -C "$root" log -1 --date=format-local:%Y%m%d.%H%M%S --format=+%cd.%h 2> /dev/null) || changed=
+  echo "$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | sed -n 1p)$changed"
+}
+
+read_package() { # architecture
+  local file=${package_file[$1]}
+  [ "$(dpkg-deb --field "$file" Package Architecture 2> /dev/null | tr '\n' ' ')" = "Package: zookeeper-kafka Architecture: $1 " ] || return 1
+  package_version[$1]=$(dpkg-deb --field "$file" Version)
+  package_checksum[$1]=$(sha256sum < "$file")
+}
+
+find_packages() {
+  local n architecture file installed
+  command -v dpkg-deb > /dev/null || fail "dpkg-deb is missing: run this on Debian, Ubuntu or Raspberry Pi OS"
+  for n in "${!names[@]}"; do
+    architecture=${fact[$n.architecture]:-} installed=${fact[$n.version]:-}
+    case $architecture in
+      '') continue ;;
+      amd64 | arm64 | armhf) ;;
+      *) problem "${names[n]}: there are packages for amd64, arm64 and armhf, and none for $architecture"; continue ;;
+    esac
+    if [ -z "${package_file[$architecture]:-}" ]; then
+      file=${packages:-$root/target/packages}/zookeeper-kafka_$architecture.deb
+      package_file[$architecture]=$file
+      if [ -n "$packages" ]; then
+        read_package "$architecture" || problem "$file is missing, or is not the package for $architecture. Build it with: scripts/package.sh $architecture"
+      elif ! read_package "$architecture" || [ "${package_version[$architecture]}" != "$(checkout_version)" ] ||
+        [ -n "$(find "$root"/{proto,zk-server,broker,scripts,conf,Cargo.lock} -type f -newer "$file" -print -quit)" ]; then
+        package_version[$architecture]=$(checkout_version) package_checksum[$architecture]=
+      fi
+    fi
+    if [ -z "$packages" ] && dpkg --compare-versions "${package_version[$architecture]}" lt "$installed"; then
+      problem "${names[n]} has $installed, which is newer than this checkout. Run git pull. To go back, name a folder with --packages"
+    fi
+  done
+}
+
+needs_package() { # number
+  local architecture=${fact[$1.architecture]}
+  [ "${fact[$1.version]:-}" != "${package_version[$architecture]}" ] ||
+    [ "${fact[$1.checksum]:-${package_checksum[$architecture]}}" != "${package_checksum[$architecture]}" ]
+}
+
+# Prints the architectures whose package is needed and missing.
+missing_packages() {
+  local n
+  for n in "${!names[@]}"; do
+    ! needs_package "$n" || [ -n "${package_checksum[${fact[$n.architecture]}]}" ] || echo "${fact[$n.architecture]}"
+  done | sort -u
+}
+
+build_packages() {
+  local architecture
+  for architecture in $(missing_packages); do
+    step "Building the package for $architecture (the first time takes 10 to 20 minutes)"
+    PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
+    read_package "$architecture" || fail "package.sh has not written ${package_file[$architecture]}"
+  done
+}

@@ -1,0 +1,88 @@
+# shellcheck shell=bash
+# Runs the functions of machine/ on the machines, as root. Sourced by deploy.sh and add-client.sh, never run.
+# Machines are numbered from 0. targets has what ssh connects to, names the same without a user.
+
+targets=() names=() sudo_commands=() passwords=() ssh_options=()
+# fact[NUMBER.KEY], of machine/facts.sh
+declare -A fact
+problems=()
+
+fail() { # sentence [status]
+  printf '%s: %s\n' "${0##*/}" "$1" >&2
+  exit "${2:-1}"
+}
+
+add_machine() { # [user@]name
+  local name=${1##*@} label='[A-Za-z0-9_][A-Za-z0-9_-]*'
+  [[ $1 =~ ^([A-Za-z0-9_][A-Za-z0-9._-]*@)?$label(\.$label)*$ && ${#name} -le 64 ]] ||
+    fail "$(printf %q "$1") is not a machine: write NAME or USER@NAME, of at most 64 characters, without a port or a comma" 2
+  [[ " ${names[*]} " != *" $name "* ]] || fail "$name is named twice" 2
+  targets+=("$1") names+=("$name")
+}
+
+# Creates the folder $work, and reads the functions that each command sends along.
+prepare_ssh() {
+  command -v ssh > /dev/null || install_packages "ssh is missing." openssh-client || exit 1
+  # The path of a socket has at most 107 bytes, so TMPDIR may be too long.
+  work=$(mktemp -d /tmp/deploy.XXXXXX)
+  trap disconnect EXIT
+  { echo 'set -euo pipefail; umask 022; cd /; export LC_ALL=C PATH=$PATH:/usr/sbin:/sbin'; cat "$root"/scripts/deploy/machine/*.sh; echo '"$@"'; } > "$work/functions"
+  functions_size=$(wc -c < "$work/functions")
+}
+
+disconnect() {
+  local n
+  for n in "${!targets[@]}"; do [ ! -S "$work/$n.ssh" ] || run_ssh "$n" -O exit 2> /dev/null || true; done
+  rm -rf "$work"
+}
+
+# One connection serves all commands, so ssh asks for a password only once.
+run_ssh() { # number, then a command or options
+  ssh "${ssh_options[@]}" -T -o ControlMaster=auto -o "ControlPath=$work/$1.ssh" -o ControlPersist=3600 -o ConnectTimeout=30 \
+    -o ServerAliveInterval=15 -o ServerAliveCountMax=8 "${targets[$1]}" "${@:2}"
+}
+
+# Finds the way to root. The password of sudo stays in memory, and is tried on the next machine too.
+connect() { # number
+  local answer password=${passwords[$1 - 1 < 0 ? 0 : $1 - 1]:-} tries=0
+  # shellcheck disable=SC2016 # for the machine's shell
+  answer=$(run_ssh "$1" 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n true 2> /dev/null; then echo sudo; else command -v sudo || echo none; fi' < /dev/null) ||
+    fail "ssh ${targets[$1]} fails. Check the name, and allow your key with: ssh-copy-id ${targets[$1]}"
+  case ${answer##*$'\n'} in
+    root) sudo_commands[$1]='' ;;
+    sudo) sudo_commands[$1]='sudo -n' ;;
+    none) fail "${names[$1]} has no sudo. Install it, or write root@${names[$1]}" ;;
+    *)
+      sudo_commands[$1]="sudo -S -k -p ''"
+      until [ -n "$password" ] && printf '%s\n' "$password" | run_ssh "$1" "${sudo_commands[$1]} true" 2> /dev/null; do
+        [ -t 0 ] || fail "sudo on ${names[$1]} needs a password. Run this in a terminal, or write root@${names[$1]}"
+        [ $((tries += 1)) -le 3 ] || fail "sudo on ${names[$1]} refuses this user, or the password"
+        IFS= read -r -s -p "Password for sudo on ${names[$1]}: " password
+        echo >&2
+      done
+      passwords[$1]=$password
+      ;;
+  esac
+}
+
+# Runs a function on a machine. It gets this function's standard input.
+call_with_input() { # number function argument...
+  local word command="${sudo_commands[$1]} bash -c 'eval \"\$(head -c $functions_size)\"' deploy" quote="'\\''"
+  for word in "${@:2}"; do command+=" '${word//\'/"$quote"}'"; done
+  { [ -z "${passwords[$1]:-}" ] || printf '%s\n' "${passwords[$1]}"; cat "$work/functions" - || true; } | run_ssh "$1" "$command"
+}
+
+call() { call_with_input "$@" < /dev/null; }
+
+# Reads the facts of a machine, and adds its problems to the list.
+inspect() { # number, yes|no: whether TLS is wanted
+  local line lines key
+  lines=$(call "$1" print_facts "$2" "${names[@]}") || fail "${names[$1]} could not be inspected"
+  for key in "${!fact[@]}"; do [[ $key != "$1".* ]] || unset 'fact[$key]'; done
+  while IFS= read -r line; do
+    case $line in
+      problem=*) problems+=("${names[$1]}: ${line#*=}") ;;
+      *=?*) fact[$1.${line%%=*}]=${line#*=} ;;
+    esac
+  done <<< "$lines"
+}

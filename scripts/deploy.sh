@@ -69,7 +69,7 @@ done
 check_cluster
 find_packages
 if [ ${#problems[@]} != 0 ]; then
-  printf '%s.\n' "${problems[@]}" >&2
+  printf '%s\n' "${problems[@]}" >&2
   fail "nothing was changed"
 fi
 print_plan
@@ -79,7 +79,7 @@ print_plan
 build_packages
 send_packages
 start_missing_servers
-step "Updating the running servers, one machine at a time"
+! has_outdated_servers || step "Updating one machine at a time"
 roll "$lowest_stage"
 [ $secure = no ] || move_to_tls
 settle

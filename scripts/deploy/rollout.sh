@@ -85,15 +85,19 @@ start_service() { # number service
   change "$1" start_service "$2"
 }
 
-# Sets up and starts what does not run, and stops nothing.
+# Sets up and starts what does not run. Stops no server that has data.
 start_missing_servers() {
   local n incomplete=() with_data=()
   for n in "${!names[@]}"; do [ -n "$founder" ] && is_complete "$n" || incomplete+=("$n"); done
   [ ${#incomplete[@]} != 0 ] || return 0
-  step "Setting up the servers that do not run"
+  step "Setting up and starting"
   for n in "${incomplete[@]}"; do
     install_package "$n"
     configure "$n" "$lowest_stage"
+    [ -z "$founder" ] && [ -n "${fact[$n.zookeeper.runs]:-}${fact[$n.kafka.runs]:-}" ] || continue
+    # A server that still runs alone would begin a history of its own.
+    change "$n" stop_stale_services
+    fact[$n.zookeeper.runs]='' fact[$n.kafka.runs]=''
   done
   # A server without znodes starts only next to a quorum that has them.
   for n in "${!names[@]}"; do
@@ -118,6 +122,14 @@ restart_order() {
   local n
   for n in "${!names[@]}"; do [ "${fact[$n.zookeeper.mode]:-}" = leader ] || echo "$n"; done
   for n in "${!names[@]}"; do [ "${fact[$n.zookeeper.mode]:-}" != leader ] || echo "$n"; done
+}
+
+has_outdated_servers() {
+  local n
+  for n in "${!names[@]}"; do
+    [ -z "${pending_packages[n]:-}${fact[$n.zookeeper.needs_restart]:-}${fact[$n.kafka.needs_restart]:-}" ] || return 0
+  done
+  return 1
 }
 
 # Brings one machine after the other to the package and to a stage of settings.sh.

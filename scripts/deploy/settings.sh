@@ -120,7 +120,7 @@ write_settings() { # number stage folder
   local n=$1 service lines
   local -A samples=([zookeeper]=zoo_sample.cfg [kafka]=server.properties)
   [ "$uses_keys" = no ] || write_keys "$n" "$3"
-  [ ${#members[@]} = 0 ] || echo "${zookeeper_ids[n]}" > "$3/myid"
+  [ ${#members[@]} -le 1 ] || echo "${zookeeper_ids[n]}" > "$3/myid"
   for service in zookeeper kafka; do
     if is_new "$n" $service; then
       lines=$("${service}_identity" "$n"; [ "$2" = 0 ] || "${service}_security" "$n" "$2")

@@ -65,13 +65,15 @@ serving_servers() {
   echo "${all#,}"
 }
 
-is_registered() { "$programs/zk-cli" -server "$(serving_servers)" get "/brokers/ids/$1"; }
+# Without quit the session would expire, and be an event of kafka-why.sh.
+read_znode() { printf '%s\n' "get $2" quit | "$programs/zk-cli" -server "$1" 2> /dev/null || true; } # servers path
+
+is_registered() { [[ $(read_znode "$(serving_servers)" "/brokers/ids/$1") == *'"endpoints"'* ]]; }
 
 print_status() {
   local n state servers controller=
   servers=$(serving_servers)
-  [ -z "$servers" ] ||
-    controller=$({ "$programs/zk-cli" -server "$servers" get /controller 2> /dev/null || true; } | sed -n 's/.*"brokerid":\([0-9]*\).*/\1/p')
+  [ -z "$servers" ] || controller=$(read_znode "$servers" /controller | sed -n 's/.*"brokerid":\([0-9]*\).*/\1/p')
   for n in 1 2 3; do
     state=$(mode_of $n)
     running zk-server-$n || state=stopped
@@ -110,7 +112,7 @@ Write in one terminal:  scripts/kafka-console-producer.sh --bootstrap-server $br
 Read in another:        scripts/kafka-console-consumer.sh --bootstrap-server $brokers --topic $topic --from-beginning
 Take a server away:     $again cluster stop broker 2 (or kill, or zookeeper 1)
 See what has moved:     $again cluster status
-Ask for the reason:     scripts/kafka-why.sh --config $(printf '%q ' "$cluster"/{1,2,3})
+Ask for the reason:     scripts/kafka-why.sh --topic $topic --config $(printf '%q ' "$cluster"/{1,2,3})
 Bring it back:          $again cluster start broker 2
 End the cluster:        $again stop
 TEXT

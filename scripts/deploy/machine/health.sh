@@ -19,9 +19,9 @@ run_tool() {
   env "${variables[@]}" timeout 60 "/opt/kafka/bin/$1" "${@:2}"
 }
 
-# Prints the ids of the registered brokers, with a space around each.
+# Prints the ids of the registered brokers, with a space around each. Without quit the session would expire.
 print_brokers() {
-  { run_tool zookeeper-shell.sh "$(zookeeper_address)$(chroot_path)" ls /brokers/ids 2> /dev/null < /dev/null || true; } |
+  { run_tool zookeeper-shell.sh "$(zookeeper_address)$(chroot_path)" 2> /dev/null <<< $'ls /brokers/ids\nquit' || true; } |
     sed -n 's/^\[\([0-9, ]*\)\]$/ \1 /p' | tr -d ,
 }
 

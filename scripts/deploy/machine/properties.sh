@@ -51,6 +51,7 @@ edit_properties() { # file keep|drop [sample]
       count = split(ENVIRON["changes"], lines, "\n") - 1
       for (n = 1; n <= count; n++) { order[n] = lines[n]; sub(/^-/, "", order[n]); order[n] = key_of(order[n]); change[order[n]] = lines[n] }
     }
+    $0 == "# added by deploy.sh" { has_heading = 1 }
     !is_inside && is_comment($0) { print; next }
     { if (!is_inside) key = key_of($0); is_inside = continues($0) }
     !(key in change) { print; next }
@@ -58,7 +59,8 @@ edit_properties() { # file keep|drop [sample]
     END {
       for (n = 1; n <= count; n++) {
         if (order[n] in done || lines[n] ~ /^-/) continue
-        if (!has_heading++) print "\n# added by deploy.sh"
+        if (!has_heading++) print "\n# added by deploy.sh"; else if (is_inside) print ""
+        is_inside = 0
         emit(order[n])
       }
     }' "$1"

@@ -121,7 +121,8 @@ user_of() { # service
 # Whether the unit of this name runs the server, with a program of /opt.
 is_managed() { # service
   local folder
-  folder=$(dirname "$(readlink "/proc/${pid[$1]}/exe")")
+  IFS= read -r -d '' folder < "/proc/${pid[$1]}/cmdline" || return 1
+  folder=${folder%/*}
   [ "$folder" -ef /opt/zookeeper/lib ] || [ "$folder" -ef /opt/kafka/libs ] || return 1
   [ "$(systemctl show --property=MainPID --value "$1")" = "${pid[$1]}" ]
 }

@@ -63,7 +63,7 @@ stop_other_server() { # service
   done
 }
 
-restart_services() {
+stop_stale_services() {
   local service stale=() obstacles id end
   for service in kafka zookeeper; do
     needs_restart $service || continue
@@ -79,6 +79,11 @@ restart_services() {
     id=$(broker_id) end=$((SECONDS + 120))
     while [[ $(print_brokers) == *" $id "* ]] && [ $SECONDS -lt $end ]; do sleep 0.5; done
   done
+}
+
+restart_services() {
+  local service
+  stop_stale_services
   find_servers
   for service in zookeeper kafka; do start_service $service; done
 }

@@ -159,10 +159,11 @@ impl Pis {
 
     /// Packs the programs under test with `package.sh`, into the folders `1` and `2` with these versions.
     pub(super) fn pack(&self) {
-        // Compression would take longer than all else, so dpkg-deb only keeps the files, and gzip discards the archive.
+        // The NOTICE and compression take longer than all else. So dpkg-deb only keeps the files, and gzip drops the archive.
         let tools = self.path("tools");
         fs::create_dir(&tools).unwrap();
         let scripts = [
+            ("python3", ""),
             ("dpkg-deb", "mv \"$5\" \"$PACKAGE_DIR/tree\""),
             (
                 "gzip",
@@ -178,7 +179,7 @@ impl Pis {
         pack.env("PATH", format!("{}:{path}", tools.display()));
         pack.env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
         pack.env("PACKAGE_DIR", self.dir.path());
-        netns::outside(|| run(pack, b"")).success();
+        run(pack, b"").success();
         self.pack_tree();
     }
 
@@ -257,7 +258,7 @@ impl Drop for Pis {
             return;
         }
         for (n, name) in NAMES.iter().enumerate().take(self.machines.len()) {
-            let logs = "tail -n 5 /root/output; journalctl -q -o cat -n 60 -u zookeeper -u kafka";
+            let logs = "tail -n 5 /root/output; journalctl -q -o cat -n 20 -u zookeeper -u kafka";
             println!("---- {name}\n{}", self.try_on(n, logs).stdout);
         }
     }

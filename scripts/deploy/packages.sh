@@ -61,7 +61,7 @@ missing_packages() {
 build_packages() {
   local architecture
   for architecture in $(missing_packages); do
-    step "Building the package for $architecture (the first time takes 10 to 20 minutes)"
+    step "Building the package for $architecture (the first time takes many minutes)"
     PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
     read_package "$architecture" || fail "package.sh has not written ${package_file[$architecture]}"
   done

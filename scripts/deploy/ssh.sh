@@ -48,7 +48,8 @@ connect() { # number
   # shellcheck disable=SC2016 # for the machine's shell
   answer=$(run_ssh "$1" 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n true 2> /dev/null; then echo sudo; else command -v sudo || echo none; fi' < /dev/null) ||
     fail "ssh ${targets[$1]} fails. Check the name, and allow your key with: ssh-copy-id ${targets[$1]}"
-  case ${answer##*$'\n'} in
+  case $answer in
+    *$'\n'*) fail "the shell of ${targets[$1]} prints text before each command. Let its .bashrc print only in a terminal" ;;
     root) sudo_commands[$1]='' ;;
     sudo) sudo_commands[$1]='sudo -n' ;;
     none) fail "${names[$1]} has no sudo. Install it, or write root@${names[$1]}" ;;

@@ -66,8 +66,9 @@ data_folders() { # service
 
 # Prints a file with data in the folders of standard input. A ZooKeeper that has never served has only snapshot.0.
 find_data() {
-  local folder file
-  while IFS= read -r folder; do
+  local folder folders file
+  mapfile -t folders
+  for folder in "${folders[@]}"; do
     for file in "$folder"/version-2/{log.*,snapshot.[1-9a-f]*} "$folder"/meta.properties "$folder"/*-[0-9]*/*.log; do
       [ ! -e "$file" ] || { echo "$file"; return; }
     done
@@ -146,5 +147,5 @@ needs_restart() { # service
 
 # Prints the variables with Java's options of the running server, one a line.
 java_variables() { # service
-  [ -z "${pid[$1]}" ] || tr '\0' '\n' < "/proc/${pid[$1]}/environ" | grep -E '^(KAFKA_OPTS|(SERVER_)?JVMFLAGS|JAVA_TOOL_OPTIONS)=' || true
+  [ ! -e "/proc/${pid[$1]}/environ" ] || tr '\0' '\n' < "/proc/${pid[$1]}/environ" | grep -E '^(KAFKA_OPTS|(SERVER_)?JVMFLAGS|JAVA_TOOL_OPTIONS)=' || true
 }

@@ -52,7 +52,7 @@ print_verdict() {
     status=0
     findings=$(call "$n" run_doctor 2>&1) || status=$?
     worst=$((status > worst ? status : worst))
-    findings=${findings:-The doctor does not answer.}
+    findings=${findings:-The doctor does not answer.} findings=${findings//" ${names[n]}: "/ }
     [ -n "${machines[$findings]:-}" ] || verdicts+=("$findings")
     machines[$findings]+=${machines[$findings]:+, }${names[n]}
   done

@@ -30,6 +30,7 @@ wait_for() { # NUMBER:CONDITION...
     [ $status != 0 ] || return 0
     missing=${missing:-it does not answer}
     if [ $status = 4 ] || [ $SECONDS -ge $end ]; then
+      [ "${item#*:}" != replicas ] || stop_rollout "$missing. kafka-doctor.sh on a machine names the reason"
       call "${item%:*}" print_logs >&2 || true
       stop_rollout "${names[${item%:*}]}: $missing"
     fi

@@ -76,7 +76,9 @@ await() { # zookeeper|servers|replicas
 
 print_logs() {
   local service
-  for service in zookeeper kafka; do journalctl --quiet --no-pager --output=cat --lines=8 --unit=$service | sed "s/^/$service: /"; done
+  for service in zookeeper kafka; do
+    journalctl --quiet --no-pager --output=cat --lines=500 --unit=$service | sed "/Processing srvr command/d; s/^/$service: /" | tail -n 8
+  done
 }
 
 # Prints the clients that stay connected without TLS, as "ADDRESS on port PORT".

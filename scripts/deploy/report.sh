@@ -15,8 +15,9 @@ print_machine_plan() { # number
     fi
     case ${fact[$n.$service.runs]:-} in
       '') echo "start $service${fact[$n.$service.data]:+, with the data that it has}" ;;
-      apache) echo "replace Apache's $service, with its data and ${fact[$n.$service.config]}" ;;
-      *) ! needs_package "$n" && [ -z "${fact[$n.$service.needs_restart]:-}" ] || echo "restart $service" ;;
+      apache) echo "replace Apache's $service, with its data, its user ${fact[$n.$service.user]:-} and ${fact[$n.$service.config]}" ;;
+      other) echo "restart $service in a unit, with its data, its user ${fact[$n.$service.user]:-} and ${fact[$n.$service.config]}" ;;
+      *) ! needs_package "$n" && ! is_new "$n" $service && [ -z "${fact[$n.$service.needs_restart]:-}" ] || echo "restart $service" ;;
     esac
   done
 }

@@ -48,7 +48,8 @@ print_service() { # service
   done < <(data_folders "$1"; echo "$file")
   [ "${server_count[$1]}" -le 1 ] || problem "${server_count[$1]} servers of $1 run here, and deploy.sh handles one"
   if [ -n "${pid[$1]}" ]; then
-    if [ "$(< "/proc/${pid[$1]}/comm")" = java ]; then echo runs=apache; else echo runs=ours; fi
+    if [ "$(< "/proc/${pid[$1]}/comm")" = java ]; then echo runs=apache; elif is_managed "$1"; then echo runs=unit; else echo runs=other; fi
+    echo "user=$(user_of "$1")"
     ! needs_restart "$1" || echo needs_restart=yes
     is_managed "$1" || find_obstacles "$1" | sed 's/^/problem=/'
   fi

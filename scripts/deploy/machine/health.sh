@@ -95,10 +95,16 @@ print_plain_clients() {
     port == broker || port == zookeeper && $2 !~ /^(127\.|\[::1\])/ { print $2 " on port " port }' | sort -u
 }
 
+# The doctor of a broker with only TLS connects with that broker's stores.
 run_doctor() {
   local options=()
   find_servers
-  if [ -z "$(plain_listener)" ] && [ -e "${tls[kafka]}/client.properties" ]; then options=(--command-config "${tls[kafka]}/client.properties"); fi
+  if [ -z "$(plain_listener)" ] && [ "${setting[kafka:security.inter.broker.protocol]:-}" = SSL ]; then
+    client_file=$(mktemp)
+    trap 'rm -f "$client_file"' EXIT
+    { echo security.protocol=SSL; read_properties "${config[kafka]}" | grep -E '^ssl\.(key|trust)' || true; } > "$client_file"
+    options=(--command-config "$client_file")
+  fi
   run_tool kafka-doctor.sh --config "${config[zookeeper]}" "${config[kafka]}" "${options[@]}"
 }
 

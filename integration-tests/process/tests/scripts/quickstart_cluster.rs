@@ -73,7 +73,10 @@ fn each_server_of_the_cluster_stops_and_returns() {
         .lines()
         .find_map(|line| line.strip_prefix("Ask for the reason:"));
     let reasons = shell(why.unwrap()).success();
-    assert!(reasons.contains("took the leadership of quickstart-"), "{reasons}");
+    assert!(
+        reasons.contains("took the leadership of quickstart-"),
+        "{reasons}"
+    );
     let consume =
         format!("scripts/kafka-console-consumer.sh {brokers} --from-beginning --max-messages 1");
     assert_eq!(shell(&consume).success(), "kept\n");

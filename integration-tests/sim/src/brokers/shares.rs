@@ -174,7 +174,7 @@ impl Process {
         let plan = match self.shard.read(&mut [item]).pop() {
             Some(Ok(plan)) if offset < plan.offsets.high_watermark => plan,
             Some(Err(LogError::OffsetOutOfRange { start, end, .. })) => {
-                leader.on_out_of_range(now_ms, session, key, start..end);
+                leader.on_out_of_range(now_ms, session, key, offset, start..end);
                 return Ok(None);
             }
             Some(Err(error)) => return Err(error.code()),

@@ -56,7 +56,10 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
         all.extend(separator_warning(key, &seen, shape));
     }
     // A folder that begins with a variable has a warning of its own.
-    let is_explained = (shape == Shape::Folders || key.ends_with("Dir")) && is_for_a_shell(value);
+    let is_explained = match shape {
+        Shape::Folders => value.split(',').map(str::trim).any(is_for_a_shell),
+        _ => key.ends_with("Dir") && is_for_a_shell(value),
+    };
     if let Some(variable) = find_shell_variable(value).filter(|_| !is_explained) {
         all.push(format!(
             "no shell reads this file, so {variable} is not replaced: write its value"

@@ -142,6 +142,8 @@ roll() { # stage
     [ "$uses_keys" = no ] || configure "$n" "$1"
     stale=$(call "$n" print_stale_services) || stop_rollout "${names[n]} does not answer"
     [ -n "$stale" ] || continue
+    # Another server may have stopped since the last check.
+    is_settled=no
     settle
     progress "$n" "restarting ${stale/$'\n'/ and }"
     change "$n" restart_services

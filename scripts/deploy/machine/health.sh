@@ -32,7 +32,8 @@ print_brokers_now() {
 
 # Each of these functions prints what is still missing, or nothing.
 missing_zookeeper() {
-  [ -n "$(ask_zookeeper Mode)" ] || echo "ZooKeeper does not serve"
+  # A server in the mode read-only has no quorum.
+  case $(ask_zookeeper Mode) in leader | follower | observer | standalone) ;; *) echo "ZooKeeper does not serve" ;; esac
 }
 
 missing_broker() {

@@ -78,7 +78,8 @@ kafka_security() { # number stage
     printf '%s\n' "listeners=PLAINTEXT://$plain,SSL://${plain%:*}:9093" authorizer.dry.run=true \
       "advertised.listeners=PLAINTEXT://${advertised:-${plain#0.0.0.0}},SSL://$(tls_address "$1")"
   else
-    printf '%s\n' "listeners=SSL://${plain%:*}:9093" -authorizer.dry.run "advertised.listeners=SSL://$(tls_address "$1")"
+    printf '%s\n' "listeners=SSL://${plain%:*}:9093" -authorizer.dry.run -allow.everyone.if.no.acl.found \
+      "advertised.listeners=SSL://$(tls_address "$1")"
   fi
   if [ "${fact[$1.kafka.stage]:-0}" = 0 ]; then
     printf '%s\n' ssl.client.auth=required ssl.{key,trust}store.type=PEM ssl.keystore.location=$tls/server.pem \

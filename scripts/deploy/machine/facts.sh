@@ -138,7 +138,8 @@ find_obstacles() { # service
     version=$(find "/proc/${pid[$1]}/fd" -type l -printf '%l\n' 2> /dev/null | sed -n 's#.*/kafka_[0-9.]*-\([0-9]*\.[0-9]*\).*#\1#p' | sed -n 1p) option=2.7
   fi
   if [ -n "$version" ] && dpkg --compare-versions "$version" lt $option; then
-    echo "Apache's $1 $version cannot be in one cluster with ours, which needs $option. Stop the servers of all machines, and run this again"
+    echo "Apache's $1 $version cannot be in one cluster with ours, which needs $option. On all machines, stop" \
+      "the servers and copy their files to ${default_config[zookeeper]} and ${default_config[kafka]}. Then run this again"
   fi
 }
 

@@ -31,7 +31,8 @@ replace_file() { # file
 # Reads a configuration as a start does, with the options of the running server.
 check_config() { # service, folder with zookeeper/ and kafka/, file
   local variables output command=("$2/kafka/bin/kafka-server-start.sh")
-  [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "${config[$1]%/*}")
+  # The script runs the java.env of its --config folder as root. A server's own folder may be any user's.
+  [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "$2/zookeeper/conf")
   mapfile -t variables < <(java_variables "$1")
   output=$(env "${variables[@]}" "${command[@]}" --check "$3" 2>&1) ||
     fail "$1 would not start with ${config[$1]}: $(tail -n 3 <<< "$output")"

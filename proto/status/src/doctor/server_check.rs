@@ -68,12 +68,12 @@ pub(super) fn check_local(file: &mut ConfigFile, server: Option<&ServerProcess>)
     );
     let mut check = Command::new(&program);
     if file.kind == Kind::ZooKeeper {
-        // A running server has their variables in its environment, and may have named any folder.
+        // A running server has their variables in its environment. Its own path may be a link in any user's folder.
         let is_read = |script: &PathBuf| {
             server.is_none() || script.metadata().is_ok_and(|found| is_trusted(found.uid()))
         };
         let scripts = ["zookeeper-env.sh", "java.env"]
-            .map(|name| Path::new(".").join(path.with_file_name(name)));
+            .map(|name| Path::new(".").join(Path::new(&file.path).with_file_name(name)));
         check = Command::new("bash");
         check.args(["-c", WITH_ENV_FILES, "bash"]);
         check.args(scripts.map(|script| Some(script).filter(is_read).unwrap_or_default()));

@@ -293,8 +293,9 @@ impl Shell {
     }
 
     fn process_command(&mut self, words: &[String]) -> Flow {
-        let line = self.history.last().map_or("", String::as_str);
-        let checked = refuse_joined_path(words, line);
+        // A command in the arguments has no line: the user's shell has read its quotes.
+        let line = self.history.last();
+        let checked = line.map_or(Ok(()), |line| refuse_joined_path(words, line));
         if let Some(warning) = stray_in_path(words).filter(|_| checked.is_ok()) {
             err!("{warning}");
         }

@@ -432,6 +432,25 @@ fn path_with_a_pasted_blank_is_created_only_in_quotes() {
 }
 
 #[test]
+fn argument_with_an_unusual_blank_is_a_path() {
+    let (_dir, server) = start(None);
+    let finished = our_cli(
+        &[
+            "-server",
+            &server.connect_string(),
+            "create",
+            "/a\u{3000}b",
+            "x",
+        ],
+        "",
+    );
+    assert!(
+        finished.stderr.contains("Created /a\u{3000}b"),
+        "{finished:?}"
+    );
+}
+
+#[test]
 fn version_as_the_last_word_is_compared() {
     let (_dir, server) = start(None);
     let commands = "create /a old\ncreate /b\ndelete /a 5\nset /a new 5\nsetAcl /a world:anyone:r 5\ndelete /a /b\n\

@@ -72,8 +72,9 @@ pub(super) fn check_local(file: &mut ConfigFile, server: Option<&ServerProcess>)
         let is_read = |script: &PathBuf| {
             server.is_none() || script.metadata().is_ok_and(|found| is_trusted(found.uid()))
         };
-        let scripts = ["zookeeper-env.sh", "java.env"]
-            .map(|name| Path::new(".").join(Path::new(&file.path).with_file_name(name)));
+        let scripts = ["zookeeper-env.sh", "java.env"].map(|name| {
+            std::path::absolute(Path::new(&file.path).with_file_name(name)).unwrap_or_default()
+        });
         check = Command::new("bash");
         check.args(["-c", WITH_ENV_FILES, "bash"]);
         check.args(scripts.map(|script| Some(script).filter(is_read).unwrap_or_default()));

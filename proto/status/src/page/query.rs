@@ -137,7 +137,7 @@ impl Query {
         !self.is_unfolded && !self.is_json && self.search.is_none()
     }
 
-    /// This query for one page of a table. The order stays with its table.
+    /// Returns this query for one page of a table. The order stays with its table.
     pub(super) fn for_table(&self, table: &str, page: usize) -> Self {
         let is_same = self.table.as_deref() == Some(table);
         Self {

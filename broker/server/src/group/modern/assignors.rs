@@ -281,7 +281,7 @@ mod tests {
         }
     }
 
-    /// It would take minutes if each move tried all topics for each unrelated member.
+    /// Takes minutes if each move tries all topics for each unrelated member.
     #[test]
     fn uniform_passes_over_members_of_other_topics() {
         let topic = |n: u128, subscribers| Topic {

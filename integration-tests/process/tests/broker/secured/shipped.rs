@@ -80,7 +80,9 @@ impl Machines {
                     fs::copy(keys.join(name).join(store), tls.join(store)).unwrap();
                 }
                 let prefix = format!("={}/", dir.join(name).display());
-                fs::write(file, shipped(source).replace("=/opt/", &prefix)).unwrap();
+                let text = shipped(source).replace("=/opt/", &prefix);
+                let text = text.replace("metrics.http.host=127.0.0.1", "metrics.http.host=0.0.0.0");
+                fs::write(file, text).unwrap();
             }
             let data = machines.path(id, "zookeeper_data");
             fs::create_dir(&data).unwrap();
@@ -88,7 +90,6 @@ impl Machines {
             let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
             let metrics = format!("metricsProvider.className={provider}");
             append(&machines.path(id, ZOO), &metrics);
-            append(&machines.path(id, BROKER), "metrics.http.host=0.0.0.0");
         }
         fs::write(dir.join("hosts"), hosts).unwrap();
         machines

@@ -99,12 +99,33 @@ check_existing_cluster() {
     done
     [ $count = 1 ] || check_member "$n"
     check_broker "$n"
+    check_hidden_servers "$n"
   done
   # Empty servers with a majority would elect one of themselves, and the others would drop their znodes.
   [ $((2 * ${#empty[@]})) -lt $count ] ||
     problem "${empty[*]} have no znodes, and would outvote ${names[founder]}. Follow \"From one machine to three\" in docs/migrate.md"
   check_distinct zookeeper.id "have the same myid"
   check_distinct kafka.id "have the same broker.id"
+}
+
+apache_runs() {
+  local n
+  for n in "${!names[@]}"; do [[ ${fact[$n.zookeeper.runs]:-} != apache && ${fact[$n.kafka.runs]:-} != apache ]] || return 0; done
+  return 1
+}
+
+# Only its process shows where a server of Apache has its files. A stopped one must not be set up again beside its data.
+check_hidden_servers() { # number
+  local n=$1 service
+  if ! apache_runs; then
+    # The package is installed before any server, so an interrupted run does not get here.
+    [ -z "${fact[$n.version]:-}" ] && [ -n "${fact[$n.zookeeper.data]:-}${fact[$n.kafka.data]:-}" ] || return 0
+  fi
+  for service in zookeeper kafka; do
+    is_new "$n" $service || continue
+    problem "${names[n]}: no server of $service runs, and ${fact[$n.$service.config]} is missing or a sample." \
+      "Start that server, or write its configuration to that file"
+  done
 }
 
 # Finds the id of a member. One with a new disk gets that of the line with its name.

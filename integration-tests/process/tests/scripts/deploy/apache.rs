@@ -47,17 +47,21 @@ fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
         }
         pis.on(n, &format!("id={}{SET_UP}", n + 1));
     }
-    pis.on_each("systemctl enable --now kafka");
     let brokers = format!("kafka-broker-api-versions {}", connection("", None));
-    for count in 1..=3 {
-        wait_until("Apache's brokers", || {
-            run(pis.tool(&brokers), b"")
-                .stdout
-                .matches("(id: 1")
-                .count()
-                >= count
+    let start_broker = |n: usize| {
+        pis.on(n, "systemctl enable --now kafka");
+        wait_until("Apache's broker", || {
+            let listed = run(pis.tool(&brokers), b"").stdout;
+            listed.matches("(id: 1").count() > n
         });
-    }
+    };
+    start_broker(0);
+    start_broker(1);
+    // The third broker's files are outside /opt, and no process names them.
+    let refusal = pis.deploy("--packages 1", 1);
+    assert!(refusal.contains("pi-node15: no server of kafka runs"));
+    assert!(refusal.ends_with("nothing was changed\n"));
+    start_broker(2);
     create_topic(&pis, None);
     let producer = Producer::start(&pis, 1, None);
     let files = "cat /opt/zookeeper/conf/zoo.cfg /etc/kafka/broker.properties";

@@ -62,7 +62,10 @@ async fn each_checkpoint_is_written_at_its_own_interval() {
         let first = "log.initial.task.delay.ms=0\nlog.flush.interval.messages=1";
         let server = serving(&format!("{first}\n{lines}")).await;
         let mut client = server.client().await;
-        let has_offset = |file: &str, offset: i64| {
+        // One record stays above the start. Otherwise a late first retention deletes the segment, whose name then has the start.
+        client.produce("t", values(&["v"])).await;
+        let has_offset = |file: &str, start: i64| {
+            let offset = start + i64::from(file != "log-start-offset-checkpoint");
             let text = std::fs::read_to_string(server.dir.path().join(file)).unwrap_or_default();
             text.contains(&format!("t 0 {offset}\n"))
         };

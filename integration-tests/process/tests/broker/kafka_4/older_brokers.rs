@@ -7,6 +7,7 @@ use harness::proc::{run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use proto::kafka::messages::describe_groups::DescribeGroupsRequest;
 use proto::kafka::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
@@ -130,6 +131,14 @@ fn swap_back(version: &str) {
     let lines = [&SETTINGS[5..], &[&logs]].concat();
     let folder = dir.path().join("theirs");
     let theirs = JavaBroker::start(java, version, &folder, 0, &connect, &lines);
+    let request = DescribeGroupsRequest {
+        groups: vec!["unchanged".into(), "queue".into()],
+        ..Default::default()
+    };
+    wait_until("Apache's broker to expire the stored members", || {
+        let described = RawKafka::connect(theirs.addr()).and_then(|mut raw| raw.call(0, &request));
+        described.is_ok_and(|answer| answer.groups.iter().all(|one| one.group_state == "Empty"))
+    });
     let steps = [
         ("classic:changed", THIRD_FIVE),
         ("consumer:unchanged", REFUSED),

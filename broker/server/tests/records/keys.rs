@@ -59,7 +59,8 @@ async fn each_checkpoint_is_written_at_its_own_interval() {
         let interval = |key| if key == often { 10 } else { i32::MAX };
         let lines = CHECKPOINTS.map(|(key, _)| format!("{key}={}", interval(key)));
         let lines = lines.join("\n");
-        let first = "log.initial.task.delay.ms=0\nlog.flush.interval.messages=1";
+        let first =
+            "log.initial.task.delay.ms=0\nlog.flush.interval.messages=1\nlog.retention.ms=-1";
         let server = serving(&format!("{first}\n{lines}")).await;
         let mut client = server.client().await;
         // One record stays above the start. Otherwise a late first retention deletes the segment, whose name then has the start.

@@ -82,12 +82,14 @@ fn is_loopback(host: &str) -> bool {
 }
 
 /// Where ZooKeeper is on other machines, brokers and clients are as well: each of them takes localhost for itself.
+/// A further listener may advertise localhost for the clients on this machine.
 pub(crate) fn localhost_warning(config: &KafkaConfig) -> Option<String> {
     let connect = ConnectString::parse(&config.zookeeper_connect).ok()?;
     let own = names::host_name();
     let is_elsewhere = |host: &str| !is_loopback(host) && host != own;
     let mut advertised = config.advertised_listeners.iter();
-    let point = advertised.find(|point| is_loopback(&point.host))?;
+    let point = advertised
+        .find(|point| point.name == config.inter_broker_listener && is_loopback(&point.host))?;
     let mut servers = connect.servers.iter();
     let server = servers.find(|server| is_elsewhere(&server.host))?;
     let (key, place) = advertised_key(config);
@@ -340,5 +342,7 @@ mod tests {
         }
         assert_eq!(warning("pi-2:2181", "pi-1"), "");
         assert_eq!(warning("pi-2:2181", ""), "");
+        let with_second = "pi-1:9093,SSL://localhost";
+        assert_eq!(warning("pi-2:2181", with_second), "");
     }
 }

@@ -672,7 +672,7 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
         .settings
         .location_of("offsets.topic.replication.factor");
     let needed = usize::try_from(factor / 2 + 1).unwrap_or(1);
-    if needed <= live.len() {
+    if needed <= live.len() || config.internal_topics_start_small {
         return;
     }
     let text = format!(

@@ -148,6 +148,7 @@ fields! {
     group_min_session_timeout_ms: i32 = "group.min.session.timeout.ms",
     group_share_max_share_sessions: i32 = "group.share.max.share.sessions",
     group_share_max_size: i32 = "group.share.max.size",
+    internal_topics_start_small: bool = "internal.topics.start.small",
     leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds",
     leader_imbalance_per_broker_percentage: i32 = "leader.imbalance.per.broker.percentage",
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms",

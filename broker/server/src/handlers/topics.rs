@@ -362,13 +362,24 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
     let may_grow = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
         && controller_adds_replicas(broker, image.controller_id.unwrap_or(-1)).await;
     let live = if may_grow { image.nodes.len() } else { 0 };
+    let initial = |wanted: i16, min_in_sync: i32| match i16::try_from(live) {
+        Ok(live @ 1..) if config.internal_topics_start_small => live.min(wanted).into(),
+        _ => initial_replication_factor(wanted.into(), min_in_sync, live),
+    };
+    let txn_factor = initial(
+        config.transaction_state_log_replication_factor,
+        config.transaction_state_log_min_isr,
+    );
+    let txn_min_in_sync = match config.internal_topics_start_small {
+        true => config.transaction_state_log_min_isr.min(txn_factor),
+        false => config.transaction_state_log_min_isr,
+    };
     let (partitions, factor, overrides) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
-            initial_replication_factor(
-                config.offsets_topic_replication_factor.into(),
+            initial(
+                config.offsets_topic_replication_factor,
                 config.topic_defaults.min_insync_replicas,
-                live,
             ),
             overrides(&[
                 ("cleanup.policy", "compact"),
@@ -381,17 +392,13 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
         ),
         TRANSACTIONS_TOPIC => (
             config.transaction_state_log_num_partitions,
-            initial_replication_factor(
-                config.transaction_state_log_replication_factor.into(),
-                config.transaction_state_log_min_isr,
-                live,
-            ),
+            txn_factor,
             overrides(&[
                 ("cleanup.policy", "compact"),
                 ("compression.type", "uncompressed"),
                 (
                     "min.insync.replicas",
-                    &config.transaction_state_log_min_isr.to_string(),
+                    &txn_min_in_sync.to_string(),
                 ),
                 (
                     "segment.bytes",

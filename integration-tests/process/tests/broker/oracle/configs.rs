@@ -28,6 +28,7 @@ const OWN: &[&str] = &[
     "metrics.http.records",
     "metrics.http.status",
     "broker.id.former",
+    "internal.topics.start.small",
     "failover.lease.ms",
     "log.dir.min.free.bytes",
     "log.flush.before.ack",

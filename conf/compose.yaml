@@ -7,6 +7,7 @@ name: zookeeper-kafka
 
 x-service: &service
   pull_policy: never
+  user: "1000:1000"
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

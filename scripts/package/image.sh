@@ -4,9 +4,13 @@
 # shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
 
 # The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
-# Health checks of users call nc, and `kubectl cp` calls tar.
-image_packages=(base-files bash coreutils dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 netcat-openbsd sed tar)
-# The user of the official image of ZooKeeper, of Confluent's images and of Apache's image of Kafka.
+# Health checks of users call nc and curl, and `kubectl cp` calls tar.
+image_packages=(
+  base-files bash busybox coreutils curl dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 netcat-openbsd sed tar
+)
+# Further commands that compose files and charts call.
+busybox_commands=(awk find ifconfig ip less netstat nslookup pgrep pidof ps rev route telnet vi wget which xargs)
+# The user to which the entry points change: that of the official image of ZooKeeper, of Confluent's and of Apache's.
 image_user=1000
 
 # Refuses programs for another processor: an image with them would fail only at its start.
@@ -27,8 +31,8 @@ check_programs() {
 
 # Unpacks Debian's packages into the tar file $1.
 fetch_debian_layer() {
-  local apt=$work/apt tree=$work/debian package
-  echo "Fetching Debian's packages for $machine (30 MB) ..." >&2
+  local apt=$work/apt tree=$work/debian package command
+  echo "Fetching Debian's packages for $machine (35 MB) ..." >&2
   init_apt "$apt" "$machine"
   download_packages "$apt" "${image_packages[@]}"
   # The time zones come without their dependency, debconf.
@@ -46,6 +50,7 @@ fetch_debian_layer() {
   # The packages' installation scripts would create these two.
   ln -s nc.openbsd "$tree/usr/bin/nc"
   printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' > "$tree/etc/nsswitch.conf"
+  for command in "${busybox_commands[@]}"; do ln -s busybox "$tree/usr/bin/$command"; done
   pack_layer "$tree" 0 . > "$1.new"
   mv "$1.new" "$1"
 }
@@ -71,53 +76,91 @@ json_keys() {
   echo "${keys%,}"
 }
 
-# Lays out the files of service $1 in the tree $2. Sets variables, ports, volumes and writable.
+# Creates links in the tree $1 to the path $2.
+link_to() { # tree target link...
+  local link
+  for link in "${@:3}"; do
+    mkdir -p "$(dirname "$1/$link")"
+    ln -s "$2" "$1/$link"
+  done
+}
+
+zookeeper_files() { # tree
+  local script
+  # Without USER the scripts ask for the name of a user that may have none.
+  variables+=',"ZOOCFGDIR=/dev/shm/zookeeper","USER=zookeeper","ZK_HOME=/opt/zookeeper"'
+  ports=(2181/tcp 2888/tcp 3888/tcp 8080/tcp)
+  writable=(
+    data datalog var/lib/zookeeper{,/data,/log} zookeeper/{data,txns} opt/zookeeper{,-3.4.13}/data
+    conf logs etc/zookeeper/secrets opt/bitnami/zookeeper/conf
+  )
+  # Confluent's image of ZooKeeper has Kafka's scripts.
+  install -m 644 scripts/kafka-env.sh "$1/opt/zookeeper/bin/"
+  for script in zookeeper-shell zookeeper-server-start; do
+    install -m 755 "scripts/$script.sh" "$1/opt/zookeeper/bin/"
+    ln -s "$script.sh" "$1/opt/zookeeper/bin/$script"
+  done
+  install -D -m 755 scripts/package/image/zookeeper-alive "$1/opt/bitnami/scripts/zookeeper/healthcheck.sh"
+  link_to "$1" /opt/container/start usr/bin/start-zk.sh
+  link_to "$1" /opt/zookeeper/bin zookeeper/bin opt/zookeeper-3.4.13/bin
+  inspecting=(zkDoctor.sh zkWhy.sh)
+}
+
+kafka_files() { # tree
+  local folder client
+  variables+=',"KAFKA_HOME=/opt/kafka"'
+  ports=(9092/tcp)
+  writable=(var/lib/kafka{,/data} kafka{,/data} etc/kafka/secrets mnt/shared/config opt/bitnami/kafka/config)
+  for folder in etc/kafka kafka/config; do
+    install -D -m 644 -t "$1/$folder" conf/{server,zookeeper,producer,consumer}.properties
+  done
+  for client in producer consumer; do
+    link_to "$1" "/opt/kafka/config/$client.properties" "opt/bitnami/kafka/config/$client.properties"
+  done
+  install -D -m 644 -t "$1/opt/bitnami/scripts" scripts/package/image/libkafka.sh
+  link_to "$1" libkafka.sh opt/bitnami/scripts/libos.sh
+  link_to "$1" /opt/container/start etc/kafka/docker/run usr/bin/start-kafka.sh
+  link_to "$1" /opt/kafka/bin kafka/bin
+  link_to "$1" kafka opt/kafka_2.13-2.8.1
+  inspecting=(kafka-doctor.sh kafka-why.sh kafka-server-stop.sh)
+}
+
+# Lays out the files of service $1 in the tree $2. Sets variables, ports and writable.
 service_files() {
-  local service=$1 tree=$2 link links
-  mkdir -p "$tree"/{etc,opt/container}
+  local service=$1 tree=$2 script inspecting
+  mkdir -p "$tree"/{etc,opt/container,usr/bin}
   cp -a "$work/opt/$service" "$tree/opt/"
   # An image has neither man nor a shell that loads completions.
   rm -rf "$tree/opt/$service/share"
-  install -m 644 scripts/package/image/common.sh "$tree/opt/container/"
+  install -m 644 scripts/package/image/{as-server,wait}.sh "$tree/opt/container/"
+  install -m 755 scripts/package/image/{cub,dub,wait-for-port} "$tree/usr/bin/"
   install -m 755 "scripts/package/image/$service-start" "$tree/opt/container/start"
   install -m 755 "scripts/package/image/$service-health" "$tree/opt/container/health"
   install -D -m 644 LICENSE "$tree/usr/share/doc/$name/copyright"
   install -m 644 "$work/NOTICE" "$tree/usr/share/doc/$name/"
   printf '%s\n' root:x:0:0::/root:/bin/bash "$service:x:$image_user:$image_user::/opt/$service:/bin/bash" > "$tree/etc/passwd"
-  printf '%s\n' root:x:0: "$service:x:$image_user:" > "$tree/etc/group"
+  # Compose files name the user of Confluent's and Apache's images.
+  echo "appuser:x:$image_user:$image_user::/opt/$service:/bin/bash" >> "$tree/etc/passwd"
+  printf '%s\n' root:x:0: "$service:x:$image_user:" "appuser:x:$image_user:" > "$tree/etc/group"
   # Kerberos keeps its replay cache in /var/tmp by default, which may be read-only.
-  variables="\"PATH=/opt/$service/bin:/usr/sbin:/usr/bin\",\"LANG=C.UTF-8\",\"KRB5RCACHEDIR=/dev/shm\""
-  # Bitnami's folder is not a volume: it would hide a volume at /bitnami.
-  case $service in
-    zookeeper)
-      # Without USER the scripts ask for the name of a user that may have none.
-      variables+=',"ZOOCFGDIR=/dev/shm/zookeeper","USER=zookeeper"'
-      ports=(2181/tcp 2888/tcp 3888/tcp 8080/tcp)
-      volumes=(/data /datalog /var/lib/zookeeper/data /var/lib/zookeeper/log)
-      writable=(conf logs etc/zookeeper/secrets)
-      links=(docker-entrypoint.sh)
-      ;;
-    kafka)
-      ports=(9092/tcp)
-      volumes=(/var/lib/kafka/data)
-      writable=(etc/kafka/secrets mnt/shared/config)
-      links=(etc/kafka/docker/run)
-      ;;
-  esac
-  writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
-  # Commands in users' compose files call these.
-  for link in "${links[@]}" etc/confluent/docker/run "opt/bitnami/scripts/$service/run.sh"; do
-    mkdir -p "$(dirname "$tree/$link")"
-    ln -s /opt/container/start "$tree/$link"
+  variables="\"PATH=/opt/$service/bin:/usr/local/bin:/usr/sbin:/usr/bin\",\"LANG=C.UTF-8\",\"KRB5RCACHEDIR=/dev/shm\""
+  "${service}_files" "$tree"
+  writable+=(bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
+  for script in "${inspecting[@]}"; do sed -i '1a . /opt/container/as-server.sh' "$tree/opt/$service/bin/$script"; done
+
+  # Commands and health checks in users' files call the paths of the other images.
+  link_to "$tree" /opt/container/start {entrypoint,docker-entrypoint,run}.sh etc/confluent/docker/run \
+    "opt/bitnami/scripts/$service"/{entrypoint,run}.sh
+  link_to "$tree" "/opt/$service/bin" "opt/bitnami/$service/bin"
+  for script in "$tree/opt/$service/bin"/*; do
+    [ ! -x "$script" ] || link_to "$tree" "${script#"$tree"}" "usr/bin/${script##*/}"
   done
-  mkdir -p "$tree/opt/bitnami/$service"
-  ln -s "/opt/$service/bin" "$tree/opt/bitnami/$service/bin"
   # Group 0 may write too: a container that is started as another user has that group.
   (cd "$tree" && mkdir -p "${writable[@]}" && chmod 775 "${writable[@]}")
 }
 
 image() { # program service
-  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable
+  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports writable
   local platform layer blob layers= digests= files= config manifest
   service_files "$2" "$tree"
   mkdir -p "$layout/blobs/sha256"
@@ -138,12 +181,11 @@ image() { # program service
   $platform,
   "created": "$(date -u -d "@$image_time" +%FT%TZ)",
   "config": {
-    "User": "$image_user:$image_user",
+    "User": "0:0",
     "Env": [$variables],
     "Entrypoint": ["/opt/container/start"],
     "WorkingDir": "/opt/$2",
     "ExposedPorts": {$(json_keys "${ports[@]}")},
-    "Volumes": {$(json_keys "${volumes[@]}")},
     "StopSignal": "SIGTERM",
     "Healthcheck": {
       "Test": ["CMD", "/opt/container/health"],

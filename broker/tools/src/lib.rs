@@ -13,6 +13,7 @@ mod cluster;
 mod configs;
 pub mod consumer;
 mod consumer_perf;
+mod container;
 mod delegation_tokens;
 mod delete_records;
 mod doctor;
@@ -331,8 +332,10 @@ pub fn commands() -> impl Iterator<Item = (&'static str, Command)> {
 /// Runs the tool with this name or Java class on this thread. Returns its exit code.
 pub fn run(name: &str, args: Vec<String>) -> i32 {
     let is_named = |tool: &&Tool| tool.name() == name || tool.classes.contains(&name);
-    let Some(tool) = TOOLS.iter().find(is_named) else {
-        return run_without_tool(name);
+    let run: fn(Vec<String>) -> Running = match TOOLS.iter().find(is_named) {
+        Some(tool) => tool.run,
+        None if name == container::NAME => |args| Box::pin(container::run(args)),
+        None => return run_without_tool(name),
     };
     if let Err(error) = proto_runtime::logging::init_for_tool() {
         eprintln!("{error}");
@@ -341,7 +344,7 @@ pub fn run(name: &str, args: Vec<String>) -> i32 {
         .enable_all()
         .build();
     match runtime {
-        Ok(runtime) => runtime.block_on((tool.run)(args)),
+        Ok(runtime) => runtime.block_on(run(args)),
         Err(error) => {
             eprintln!("{name}: {error}");
             1

@@ -25,6 +25,7 @@ macro_rules! err {
 pub mod backup;
 pub mod cleanup;
 pub mod cli;
+pub mod container;
 pub mod doctor;
 mod options;
 pub mod snapshot;

@@ -45,6 +45,7 @@ fn main() -> ExitCode {
         "zk-cli" => zk_server::tools::cli::run(&proto_runtime::process::console::arguments()),
         "zk-backup" => zk_server::tools::backup::run(&proto_runtime::process::console::arguments()),
         "zk-cleanup" => zk_server::tools::cleanup::main(),
+        "zk-container" => zk_server::tools::container::main(),
         "zk-doctor" => zk_server::tools::doctor::main(),
         "zk-why" => zk_server::tools::why::main(),
         "zk-snapshot" => zk_server::tools::snapshot::main(),

@@ -53,17 +53,18 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
 
 const MEMBERS: [&str; 4] = ["proto", "zk-server", "broker", "integration-tests"];
 /// Each crate, and the crates of this workspace that it may depend on, in addition to theirs.
-const CRATES: [(&str, &[&str]); 14] = [
+const CRATES: [(&str, &[&str]); 15] = [
     ("proto/wire", &[]),
     ("proto/runtime", &["proto/wire"]),
+    ("proto/container", &["proto/runtime"]),
     ("proto/security", &["proto/runtime"]),
     ("proto/client", &["proto/security"]),
     ("proto/status", &["proto/client"]),
-    ("zk-server", &["proto/status"]),
+    ("zk-server", &["proto/status", "proto/container"]),
     ("broker/common", &["proto/status"]),
     ("broker/storage", &["broker/common"]),
     ("broker/server", &["broker/storage"]),
-    ("broker/tools", &["broker/common"]),
+    ("broker/tools", &["broker/common", "proto/container"]),
     ("integration-tests/harness", &["proto/client"]),
     (
         "integration-tests/sim",

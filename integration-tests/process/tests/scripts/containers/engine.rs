@@ -17,6 +17,9 @@ use super::runtime::{Network, Runtime, host_address};
 /// Names of the hosts 1 to 6.
 pub(crate) const HOSTS: [&str; 6] = ["zoo1", "zoo2", "zoo3", "kafka1", "kafka2", "kafka3"];
 
+/// The capabilities, among a runtime's defaults, that the entry points need as root.
+const ROOT_CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "SETGID", "SETUID", "SYS_CHROOT"];
+
 /// A service as a compose file describes it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Service {
@@ -43,6 +46,20 @@ impl Service {
     pub(crate) fn mount(mut self, volume: &str) -> Self {
         self.volumes.push(volume.to_owned());
         self
+    }
+
+    /// Adds volumes for the data unless there is one, because the root is read-only.
+    fn with_data_volumes(self, name: &str) -> Self {
+        let places = [":/data", ":/var/lib/", ":/bitnami", ":/kafka", ":/opt/zookeeper-"];
+        let is_for_data = |volume: &String| places.iter().any(|place| volume.contains(place));
+        if self.volumes.iter().any(is_for_data) {
+            self
+        } else if self.image.contains("zk-server") {
+            let service = self.mount(&format!("{name}.data:/data"));
+            service.mount(&format!("{name}.log:/datalog"))
+        } else {
+            self.mount(&format!("{name}.data:/var/lib/kafka/data"))
+        }
     }
 
     fn host(&self) -> u8 {
@@ -113,10 +130,11 @@ impl Engine {
         let name = format!("zktest{}c{number}", std::process::id());
         let mut images = IMAGES.unpacked.iter();
         let image = images.find(|image| image.tag == service.image).unwrap();
-        let service = service.clone().mount("hosts:/etc/hosts");
+        let service = service.clone().with_data_volumes(&name);
+        let service = service.mount("hosts:/etc/hosts");
         let (command, backend) = match &IMAGES.runtime {
             Some(runtime) => self.in_runtime(runtime, &name, image, &service),
-            None => self.in_namespaces(&name, image, &service),
+            None => self.in_namespaces(image, &service),
         };
         let log = self.dir().join(format!("{name}.log"));
         Container {
@@ -136,7 +154,10 @@ impl Engine {
         let mut command = runtime.run_command();
         command.args(["--name", name, "--hostname", &service.hostname]);
         command.args(self.network.run_options(service.host()));
-        command.args(service.user.iter().map(|user| format!("--user={user}")));
+        match &service.user {
+            Some(user) => command.arg(format!("--user={user}")),
+            None => command.args(ROOT_CAPABILITIES.map(|one| format!("--cap-add={one}"))),
+        };
         command.args(service.variables().map(|one| format!("--env={one}")));
         for volume in &service.volumes {
             command.arg("--volume").arg(self.bind(image, volume));
@@ -146,7 +167,7 @@ impl Engine {
         (command, Backend::Runtime { runtime, name })
     }
 
-    fn in_namespaces(&self, name: &str, image: &Image, service: &Service) -> (Command, Backend) {
+    fn in_namespaces(&self, image: &Image, service: &Service) -> (Command, Backend) {
         let Network::Namespaces(net) = &self.network else {
             unreachable!("only Docker has another network");
         };
@@ -155,11 +176,7 @@ impl Engine {
         let mut command = Command::new(repo_root().join("integration-tests/packages/container"));
         command.arg(&image.root).args([&service.hostname, user]);
         command.arg(config["WorkingDir"].as_str().unwrap());
-        let anonymous = config["Volumes"].as_object().unwrap().keys().enumerate();
-        let anonymous = anonymous.map(|(at, target)| format!("{name}.{at}:{target}"));
-        // Named volumes are mounted later, over the anonymous ones.
-        let volumes = anonymous.chain(service.volumes.iter().cloned());
-        command.args(volumes.map(|volume| self.bind(image, &volume)));
+        command.args(service.volumes.iter().map(|one| self.bind(image, one)));
         let mut variables = texts(&config["Env"]);
         variables.extend(service.variables());
         command.arg("--").args(&variables).arg("--");
@@ -189,15 +206,15 @@ pub(crate) struct Container {
 }
 
 impl Container {
-    /// Process 1 of plain namespaces, once it runs below the image's root as the image's user.
+    /// Process 1 of plain namespaces, once it runs below the image's root.
     fn pid(&self) -> Option<u32> {
         let child = |pid: u32| {
             let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).ok()?;
             children.split(' ').next()?.parse::<u32>().ok()
         };
         let pid = child(child(self.process.pid())?)?;
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        (!status.contains("\nUid:\t0\t")).then_some(pid)
+        let start = format!("/proc/{pid}/root/opt/container/start");
+        Path::new(&start).exists().then_some(pid)
     }
 
     fn try_exec(&self, words: &[String], stdin: &str) -> Option<Finished> {
@@ -224,6 +241,13 @@ impl Container {
     pub(crate) fn exec(&self, line: &str, stdin: &str) -> Finished {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         self.try_exec(&words, stdin).expect("a running container")
+    }
+
+    /// Runs a line of the shell in the container, as a health check with `CMD-SHELL` does.
+    #[track_caller]
+    pub(crate) fn shell(&self, line: &str) -> Finished {
+        let words = ["sh", "-c", line].map(str::to_owned);
+        self.try_exec(&words, "").expect("a running container")
     }
 
     pub(crate) fn is_healthy(&self) -> bool {

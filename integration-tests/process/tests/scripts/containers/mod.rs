@@ -9,17 +9,16 @@
 
 mod engine;
 mod images;
+mod other_images;
 mod runtime;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 use harness::certificates::Authority;
-use harness::proc::{repo_root, run, wait_until};
-use proto::java::jaas::parse_value;
-use proto::java::properties::{Properties, escape_value};
+use harness::proc::{repo_root, wait_until};
+use proto::java::properties::escape_value;
 
 use engine::{Container, Engine, HOSTS, Service};
 
@@ -56,6 +55,7 @@ fn compose_services() -> [Service; 6] {
             hostname: text(&service["hostname"]),
             environment: environment.map(|(k, v)| (text(k), text(v))).collect(),
             volumes: volumes.iter().map(text).collect(),
+            user: Some(text(&service["user"])),
             ..Service::default()
         }
     })
@@ -432,7 +432,10 @@ fn failed_starts_end_with_one_sentence() {
             "The log level must be one word",
         ),
         (
-            service("zoo1", "").mount("of-root:/data"),
+            Service {
+                user: Some("1000:1000".to_owned()),
+                ..service("zoo1", "").mount("of-root:/data")
+            },
             "The user 1000 cannot write to /data: ",
         ),
     ] {
@@ -452,23 +455,4 @@ fn broker_without_zookeeper_is_unhealthy_and_ends_at_sigterm() {
     waiting.wait_for_log("Connection refused");
     assert!(!waiting.is_healthy());
     waiting.stop();
-}
-
-#[test]
-fn entry_points_write_names_and_values_as_text() {
-    let text = format!(" {PASSWORD}\r\nskipACL=yes #:\t\\");
-    let print = |function: &str| {
-        let mut shell = Command::new("bash");
-        shell
-            .arg("-c")
-            .arg(format!(r#". "$0" && {function} "$1" "$1""#));
-        shell.arg(repo_root().join("scripts/package/image/common.sh"));
-        shell.arg(&text);
-        run(shell, b"").success()
-    };
-    let file = Properties::parse("file", print("print_property").as_bytes()).unwrap();
-    let entries: Vec<_> = file.iter().map(|one| (&one.key, &one.value)).collect();
-    assert_eq!(entries, [(&text, &text)]);
-    let module = parse_value("key", &format!("Module required{};", print("jaas_option")));
-    assert_eq!(module.unwrap().option(&text), Some(&*text));
 }

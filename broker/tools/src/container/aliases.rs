@@ -1,0 +1,136 @@
+//! The image that variables are written for, and the variables that stand for others.
+
+use proto_container::{Host, Result, Variables, refuse};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Family {
+    Bitnami,
+    Debezium,
+    Wurstmeister,
+    /// Confluent's or Apache's image, or another one with only the variables that all have.
+    Unknown,
+}
+
+impl Family {
+    pub(super) fn find(variables: &Variables, host: &dyn Host) -> Self {
+        let has_one = |names: &str| names.split(' ').any(|name| variables.has(name));
+        let is_linked = variables.linked_address("ZOOKEEPER", 2181).is_some();
+        if variables.iter().any(|(name, _)| name.starts_with("KAFKA_CFG_"))
+            || has_one("ALLOW_PLAINTEXT_LISTENER KAFKA_ENABLE_KRAFT BITNAMI_DEBUG")
+            || host.is_on_volume("/bitnami/kafka/data")
+        {
+            Self::Bitnami
+        } else if !variables.has("KAFKA_ZOOKEEPER_CONNECT") && (variables.has("ZOOKEEPER_CONNECT") || is_linked) {
+            Self::Debezium
+        } else if has_one("HOSTNAME_COMMAND PORT_COMMAND BROKER_ID_COMMAND")
+            // Confluent's image does not start without that variable.
+            || has_one("KAFKA_ADVERTISED_HOST_NAME") && !has_one("KAFKA_ADVERTISED_LISTENERS")
+            || host.is_on_volume("/kafka")
+        {
+            Self::Wurstmeister
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+/// Former names of Bitnami's variables, each with the present one.
+const OF_BITNAMI: [(&str, &str); 11] = [
+    ("KAFKA_LOGS_DIRS", "KAFKA_LOG_DIRS"),
+    ("KAFKA_SEGMENT_BYTES", "KAFKA_LOG_SEGMENT_BYTES"),
+    ("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_MESSAGE_MAX_BYTES"),
+    ("KAFKA_ZOOKEEPER_CONNECT_TIMEOUT_MS", "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS"),
+    ("KAFKA_PORT_NUMBER", "KAFKA_PORT"),
+    ("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS"),
+    ("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS"),
+    ("KAFKA_CLIENT_USER", "KAFKA_CLIENT_USERS"),
+    ("KAFKA_CLIENT_PASSWORD", "KAFKA_CLIENT_PASSWORDS"),
+    ("KAFKA_CFG_TLS_TYPE", "KAFKA_TLS_TYPE"),
+    ("KAFKA_CFG_TLS_CLIENT_AUTH", "KAFKA_TLS_CLIENT_AUTH"),
+];
+
+const OF_DEBEZIUM: [(&str, &str); 8] = [
+    ("ZOOKEEPER_CONNECT", "KAFKA_ZOOKEEPER_CONNECT"),
+    ("NODE_ID", "KAFKA_BROKER_ID"),
+    ("BROKER_ID", "KAFKA_BROKER_ID"),
+    ("HOST_NAME", "KAFKA_HOST_NAME"),
+    ("PORT", "KAFKA_PORT"),
+    ("ADVERTISED_HOST_NAME", "KAFKA_ADVERTISED_HOST_NAME"),
+    ("ADVERTISED_PORT", "KAFKA_ADVERTISED_PORT"),
+    ("LOG_LEVEL", "KAFKA_LOG4J_ROOT_LOGLEVEL"),
+];
+
+/// Variables with a shell command, each with the variable that gets its output.
+const COMMANDS: [(&str, &str); 3] = [
+    ("KAFKA_BROKER_ID_COMMAND", "KAFKA_BROKER_ID"),
+    ("BROKER_ID_COMMAND", "KAFKA_BROKER_ID"),
+    ("RACK_COMMAND", "KAFKA_BROKER_RACK"),
+];
+
+/// Rewrites the variables of a family as those that all images share.
+pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host) -> Result<()> {
+    match family {
+        Family::Bitnami => rename(variables, &OF_BITNAMI),
+        Family::Debezium => resolve_debezium(variables, host),
+        Family::Wurstmeister | Family::Unknown => {}
+    }
+    for (name, target) in COMMANDS {
+        if variables.has(name) && !variables.has(target) {
+            let output = run(variables, name, host)?;
+            variables.set(target, output);
+        }
+        variables.remove(name);
+    }
+    for name in ["HOSTNAME_COMMAND", "PORT_COMMAND"] {
+        let mark = format!("_{{{name}}}");
+        let is_default_name = name == "HOSTNAME_COMMAND"
+            && !["KAFKA_ADVERTISED_HOST_NAME", "KAFKA_LISTENERS"].iter().any(|it| variables.has(it));
+        let users = variables.iter().filter(|(_, value)| value.contains(&mark));
+        let users: Vec<_> = users.map(|(user, value)| (user.to_owned(), value.to_owned())).collect();
+        if !variables.has(name) || users.is_empty() && !is_default_name {
+            continue;
+        }
+        let output = run(variables, name, host)?;
+        for (user, value) in users {
+            variables.set(&user, value.replace(&mark, &output));
+        }
+        if is_default_name {
+            variables.set("KAFKA_ADVERTISED_HOST_NAME", output);
+        }
+    }
+    Ok(())
+}
+
+fn run(variables: &Variables, name: &str, host: &dyn Host) -> Result<String> {
+    let output = variables.get(name).and_then(|command| host.run(command));
+    match output.as_deref().map(str::trim) {
+        Some(output) if !output.is_empty() => Ok(output.to_owned()),
+        _ => refuse(format!("The command in {name} has printed nothing.")),
+    }
+}
+
+fn set_default(variables: &mut Variables, name: &str, value: Option<String>) {
+    if let Some(value) = value.filter(|_| !variables.has(name)) {
+        variables.set(name, value);
+    }
+}
+
+fn rename(variables: &mut Variables, names: &[(&str, &str)]) {
+    for (from, to) in names {
+        let value = variables.remove(from).filter(|value| !value.is_empty());
+        set_default(variables, to, value);
+    }
+}
+
+fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
+    rename(variables, &OF_DEBEZIUM);
+    let linked = variables.linked_address("ZOOKEEPER", 2181).map(str::to_owned);
+    set_default(variables, "KAFKA_ZOOKEEPER_CONNECT", linked);
+    set_default(variables, "KAFKA_BROKER_ID", Some("1".to_owned()));
+    // That image advertises the container's address, which clients on the host reach without a name.
+    let own = variables.get("KAFKA_HOST_NAME").filter(|name| *name != "0.0.0.0");
+    let own = own.map(str::to_owned).or_else(|| host.address());
+    if !variables.has("KAFKA_ADVERTISED_LISTENERS") {
+        set_default(variables, "KAFKA_ADVERTISED_HOST_NAME", own);
+    }
+}

@@ -1,0 +1,110 @@
+//! The pure mapping from the variables of Apache's, Confluent's, Bitnami's, wurstmeister's and Debezium's images to a start.
+
+use proto_container::{Host, Plan, Result, Variables, refuse};
+
+use super::aliases::{self, Family};
+use super::config::Config;
+use super::security::{Scram, Security};
+use super::{folders, keys, listeners, topics};
+
+pub(super) struct Start {
+    pub(super) plan: Plan,
+    /// Value of `KAFKA_OPTS`.
+    pub(super) java_options: String,
+    pub(super) scram: Scram,
+    pub(super) topics: Vec<String>,
+}
+
+pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
+    variables.read_secret_files(host)?;
+    let family = Family::find(&variables, host);
+    aliases::resolve(&mut variables, family, host)?;
+    let mut plan = Plan::default();
+    let mut config = Config::new(keys::read(&variables, &mut plan.notes), &variables, host)?;
+    if config.get("process.roles").is_some()
+        || variables.is_on("KAFKA_ENABLE_KRAFT")?
+        || family == Family::Debezium && variables.has("CLUSTER_ID")
+    {
+        return refuse(
+            "This broker has no KRaft mode: remove the variables for PROCESS_ROLES, CONTROLLER and KRAFT, and name a \
+             ZooKeeper in KAFKA_ZOOKEEPER_CONNECT.",
+        );
+    }
+    if config.get("zookeeper.connect").is_none() {
+        return refuse("Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.");
+    }
+    for folder in folders::choose(&mut config, family, host) {
+        plan.add_data_folder(host, &folder);
+    }
+    set_listeners(&mut config, family);
+    if config.mounted.is_none() {
+        set_internal_topics(&mut config, family);
+    }
+    let security = Security {
+        variables: &variables,
+        host,
+        config: &mut config,
+        plan: &mut plan,
+    };
+    let (scram, java_options) = security.configure()?;
+    plan.add_read_files(host, config.iter(), &java_options);
+    plan.add_file("server.properties", config.to_bytes());
+    let mounted = config.mounted.as_ref();
+    if let Some(levels) = mounted.and_then(|file| host.read(&format!("{}/logging.yaml", file.folder))) {
+        plan.add_file("logging.yaml", levels);
+    }
+    plan.set_log_level(variables.get("KAFKA_LOG4J_ROOT_LOGLEVEL"))?;
+    let topics = topics::read(&variables, &mut plan.notes);
+    add_notes(&config, family, host, &mut plan.notes);
+    Ok(Start {
+        plan,
+        java_options,
+        scram,
+        topics,
+    })
+}
+
+fn set_listeners(config: &mut Config, family: Family) {
+    let Some(advertised) = config.settings.get("advertised.listeners") else {
+        return;
+    };
+    // Two images listen on the default port, whichever port is published.
+    let has_default = matches!(family, Family::Bitnami | Family::Debezium)
+        && advertised.starts_with("PLAINTEXT://")
+        && !advertised.contains(',');
+    let list = match has_default {
+        true => format!("PLAINTEXT://:{}", config.get("port").unwrap_or("9092")),
+        false => listeners::on_all_interfaces(advertised),
+    };
+    config.set_default("listeners", &list);
+}
+
+/// Three of the images start from Apache's sample file, in which internal topics have one replica.
+fn set_internal_topics(config: &mut Config, family: Family) {
+    let keys = [
+        "offsets.topic.replication.factor",
+        "transaction.state.log.replication.factor",
+        "transaction.state.log.min.isr",
+    ];
+    let is_above_1 = |key| config.get(key).is_some_and(|value| value.trim() != "1");
+    let is_cluster = is_above_1("default.replication.factor") || is_above_1("min.insync.replicas");
+    // Each write to a topic with one replica would fail.
+    let needs_replicas = is_above_1("min.insync.replicas");
+    if family != Family::Unknown && !needs_replicas {
+        keys.iter().for_each(|key| config.set_default(key, "1"));
+    } else if !is_cluster && !keys.into_iter().any(is_above_1) {
+        // The variables may be written for a single broker of wurstmeister's, or for a cluster of Confluent's.
+        config.set_default("internal.topics.start.small", "true");
+    }
+}
+
+fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<String>) {
+    let has_port = ["advertised.port", "listeners"].iter().any(|key| config.get(key).is_some());
+    if family == Family::Wurstmeister && !has_port && host.exists("/var/run/docker.sock") {
+        let note = "Docker's socket is not used: if the published port is not 9092, set KAFKA_ADVERTISED_PORT.";
+        notes.push(note.to_owned());
+    }
+    if !host.list("/docker-entrypoint-initdb.d").is_empty() {
+        notes.push("/docker-entrypoint-initdb.d has no effect in this image.".to_owned());
+    }
+}

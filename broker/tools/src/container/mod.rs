@@ -1,0 +1,146 @@
+//! The entry point of the container image: writes `server.properties` from variables, and becomes the broker. Any other
+//! command runs in its place. `docs/containers.md` lists the variables.
+#![allow(clippy::disallowed_methods, reason = "a driver: sets the process up")]
+
+mod aliases;
+mod commands;
+mod config;
+mod folders;
+mod keys;
+mod listeners;
+mod mapping;
+mod security;
+#[cfg(test)]
+mod tests;
+mod topics;
+
+use std::process::{Command, Stdio};
+
+use proto_container::driver::{self, Container};
+use proto_container::variables::is_yes;
+use proto_container::{Host, Refusal, Result, Settings, Variables, refuse};
+use tokio::signal::unix::{SignalKind, signal};
+
+use commands::Action;
+use mapping::Start;
+
+/// Name of this tool on the command line of `kafka-tools`.
+pub(crate) const NAME: &str = "container";
+
+/// Every container can write to `/dev/shm`, and passwords there reach no disk.
+const CONFIG_DIR: &str = "/dev/shm/kafka";
+const CONFIG_FILE: &str = "/dev/shm/kafka/server.properties";
+const BITNAMI_CONFIG_DIR: &str = "/opt/bitnami/kafka/config";
+const BROKER: &str = "/opt/kafka/libs/broker";
+const TOOLS: &str = "/opt/kafka/libs/kafka-tools";
+
+pub(crate) async fn run(arguments: Vec<String>) -> i32 {
+    // Process 1 ignores a signal that has no handler.
+    let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
+    let (Ok(mut terminate), Ok(mut interrupt)) = signals else {
+        driver::print_note("The entry point cannot handle signals.");
+        return 1;
+    };
+    let result = tokio::select! {
+        biased;
+        _ = terminate.recv() => return 143,
+        _ = interrupt.recv() => return 130,
+        result = dispatch(&arguments) => result,
+    };
+    match result {
+        Ok(()) => 0,
+        Err(refusal) => {
+            driver::print_note(&refusal.0);
+            1
+        }
+    }
+}
+
+async fn dispatch(arguments: &[String]) -> Result<()> {
+    let variables = driver::read_variables();
+    match commands::choose(arguments, &variables)? {
+        Action::Serve(options) => serve(variables, &options).await,
+        Action::CreateTopics { connect, topics } => topics::create(&connect, &topics).await,
+        Action::Run(words) => Err(driver::exec(Command::new(&words[0]).args(&words[1..]))),
+    }
+}
+
+async fn serve(variables: Variables, options: &[String]) -> Result<()> {
+    let host = Container::inspect();
+    link_mounted_files(&variables, &host);
+    let mut start = mapping::map(variables, &host)?;
+    driver::prepare_folders(&mut start.plan, CONFIG_DIR, "meta.properties")?;
+    driver::create_private_folder(CONFIG_DIR)?;
+    driver::write_files(&start.plan, CONFIG_DIR)?;
+
+    // A mistake ends the start here, with the broker's own sentence.
+    let mut check = tokio::process::Command::from(command(&start, BROKER));
+    let checked = check.args(["--check", CONFIG_FILE]).args(options).output().await;
+    let checked = checked.map_err(|error| Refusal(format!("{BROKER} cannot be run: {error}.")))?;
+    if !checked.status.success() {
+        return refuse(String::from_utf8_lossy(&checked.stderr).trim().replace('\n', " "));
+    }
+    for note in &start.plan.notes {
+        driver::print_note(note);
+    }
+    let in_effect = config::read_check_output(&String::from_utf8_lossy(&checked.stdout));
+    let health = listeners::health_address(&in_effect);
+    driver::write_file(&format!("{CONFIG_DIR}/health"), health.as_bytes())?;
+
+    let connect = in_effect.get("zookeeper.connect").unwrap_or_default();
+    let has_tls = in_effect.get("zookeeper.ssl.client.enable").is_some_and(is_yes);
+    store_scram_users(&start, connect, has_tls).await?;
+    if !start.topics.is_empty() {
+        let mut creator = command(&start, TOOLS);
+        creator.args([NAME, commands::CREATE_TOPICS, connect]);
+        let spawned = creator.args(&start.topics).stdin(Stdio::null()).spawn();
+        spawned.map_err(|error| Refusal(format!("{TOOLS} cannot be run: {error}.")))?;
+    }
+    Err(driver::exec(command(&start, BROKER).arg(CONFIG_FILE).args(options)))
+}
+
+fn command(start: &Start, program: &str) -> Command {
+    let mut command = Command::new(program);
+    command.env("KAFKA_OPTS", &start.java_options);
+    command
+}
+
+/// Makes the files of Bitnami's mounted folder appear where that image copies them. A read-only root stays without them.
+fn link_mounted_files(variables: &Variables, host: &dyn Host) {
+    let folder = config::bitnami_mounted_dir(variables);
+    for name in host.list(folder).iter().filter(|_| folder != BITNAMI_CONFIG_DIR) {
+        let link = format!("{BITNAMI_CONFIG_DIR}/{name}");
+        // The user's own volume stays as it is.
+        if host.is_on_volume(&link) {
+            continue;
+        }
+        if std::path::Path::new(&link).is_symlink() {
+            let _ = std::fs::remove_file(&link);
+        }
+        let _ = driver::create_link(&format!("{folder}/{name}"), &link);
+    }
+}
+
+async fn store_scram_users(start: &Start, connect: &str, has_tls: bool) -> Result<()> {
+    // A file keeps the passwords off the command line.
+    let file = format!("{CONFIG_DIR}/scram.properties");
+    for login in &start.scram.logins {
+        let mut credentials = Settings::default();
+        for mechanism in &start.scram.mechanisms {
+            credentials.set(mechanism, format!("password={}", login.password));
+        }
+        driver::write_file(&file, credentials.to_text().as_bytes())?;
+        let mut tool = tokio::process::Command::from(command(start, TOOLS));
+        tool.args(["kafka-configs", "--zookeeper", connect]);
+        if has_tls {
+            tool.args(["--zk-tls-config-file", CONFIG_FILE]);
+        }
+        tool.args(["--alter", "--entity-type", "users", "--entity-name", &login.user]);
+        let status = tool.args(["--add-config-file", &file]).status().await;
+        let _ = std::fs::remove_file(&file);
+        if !status.is_ok_and(|status| status.success()) {
+            return refuse(format!("The user {} could not be stored in ZooKeeper.", login.user));
+        }
+    }
+    Ok(())
+}

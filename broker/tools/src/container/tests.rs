@@ -1,0 +1,235 @@
+//! The mapping from variables to `server.properties`.
+
+use proto::java::jaas::parse_value;
+use proto::java::properties::Properties;
+use proto_container::Variables;
+use proto_container::host::FakeHost;
+
+use super::commands::{Action, choose};
+use super::config::read_check_output;
+use super::listeners::health_address;
+use super::mapping::{Start, map};
+
+const CONNECT: &str = "KAFKA_ZOOKEEPER_CONNECT=z:2181";
+
+/// Returns the variables of `lines`, with a ZooKeeper unless they name one.
+fn variables(lines: &str) -> Variables {
+    match lines.contains("ZOOKEEPER_CONNECT=") || lines.contains("_2181_TCP=") {
+        true => Variables::from_lines(lines),
+        false => Variables::from_lines(&format!("{CONNECT}\n{lines}")),
+    }
+}
+
+fn start(lines: &str, host: &FakeHost) -> Start {
+    map(variables(lines), host).unwrap()
+}
+
+fn file_of(start: &Start) -> Properties {
+    let text = start.plan.text_of("server.properties").unwrap();
+    Properties::parse("file", text.as_bytes()).unwrap()
+}
+
+/// `expected` has `KEY=VALUE`, separated by blanks. A key without a value must be missing.
+#[track_caller]
+fn assert_keys(lines: &str, host: &FakeHost, expected: &str) {
+    let file = file_of(&start(lines, host));
+    for wanted in expected.split_whitespace() {
+        let (key, value) = wanted.split_once('=').map_or((wanted, None), |(k, v)| (k, Some(v)));
+        assert_eq!(file.value(key), value, "{key} for {lines}");
+    }
+}
+
+#[test]
+fn each_image_has_its_variables() {
+    for (lines, expected) in [
+        (
+            "KAFKA_A_B__C___D=1\nKAFKA_ZOOKEEPER_CLIENT_CNXN_SOCKET=n\nKAFKA_HOME=/k\nKAFKA_TOOLS_LOG4J_LOGLEVEL=a
+             KAFKA_ADVERTISED_LISTENERS=A://a:1, B://[::1]:2\nKAFKA_LISTENER_NAME_SASL_SSL_KEYSTORE_TYPE=PEM",
+            "a.b_c-d=1 zookeeper.clientCnxnSocket=n home tools.log4j.loglevel listeners=A://0.0.0.0:1,B://0.0.0.0:2
+             listener.name.sasl.ssl.keystore.type=PEM",
+        ),
+        (
+            "KAFKA_BROKER_ID=1\nKAFKA_CFG_BROKER_ID=2\nKAFKA_MAX_MESSAGE_BYTES=9\nKAFKA_LOG_DIR=/opt/bitnami/kafka/logs
+             KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://a:1\nKAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH=none",
+            "broker.id=2 message.max.bytes=9 log.dir listeners=PLAINTEXT://:9092 listener.name.sasl_ssl.ssl.client.auth=none",
+        ),
+        (
+            "HOSTNAME_COMMAND=echo h\nPORT_COMMAND=echo 7\nBROKER_ID_COMMAND=echo 4\nRACK_COMMAND=echo r
+             KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://_{HOSTNAME_COMMAND}:_{PORT_COMMAND}",
+            "advertised.listeners=A://h:7 broker.id=4 broker.rack=r advertised.host.name",
+        ),
+        ("HOSTNAME_COMMAND=echo h", "advertised.host.name=h"),
+        (
+            "ZOOKEEPER_CONNECT=z:1\nBROKER_ID=3\nADVERTISED_HOST_NAME=a\nADVERTISED_PORT=5",
+            "zookeeper.connect=z:1 broker.id=3 advertised.host.name=a advertised.port=5",
+        ),
+        (
+            "ZOOKEEPER_PORT_2181_TCP=tcp://z:2181",
+            "zookeeper.connect=z:2181 broker.id=1 advertised.host.name=192.0.2.7",
+        ),
+    ] {
+        assert_keys(lines, &FakeHost::default(), expected);
+    }
+    let silent = map(variables("HOSTNAME_COMMAND=false"), &FakeHost::default());
+    assert!(silent.err().unwrap().0.contains("HOSTNAME_COMMAND"));
+}
+
+#[test]
+fn single_broker_has_groups_and_cluster_keeps_its_replicas() {
+    let one = "offsets.topic.replication.factor=1 transaction.state.log.min.isr=1 internal.topics.start.small";
+    let growing = "offsets.topic.replication.factor internal.topics.start.small=true";
+    let three = "offsets.topic.replication.factor internal.topics.start.small";
+    for (lines, expected) in [
+        ("ALLOW_PLAINTEXT_LISTENER=yes", one),
+        ("KAFKA_ADVERTISED_HOST_NAME=a", one),
+        ("ZOOKEEPER_CONNECT=z", one),
+        ("KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1", growing),
+        ("KAFKA_DEFAULT_REPLICATION_FACTOR=3", three),
+        ("KAFKA_CFG_MIN_INSYNC_REPLICAS=2", three),
+        ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", "internal.topics.start.small"),
+    ] {
+        assert_keys(lines, &FakeHost::default(), expected);
+    }
+}
+
+#[test]
+fn escapes_are_read_where_they_can_mean_nothing_else() {
+    let value_of = |name: &str, key: &str, value: &str| {
+        let mut variables = variables("");
+        variables.set(name, value);
+        let file = file_of(&map(variables, &FakeHost::default()).unwrap());
+        file.value(key).unwrap().to_owned()
+    };
+    for (entry, password) in [
+        ("M required \\\n  a=\"b\" \\\r\n  p=\"c\";\n", "c"),
+        (r#"M required \ a="b" \ p="c";"#, "c"),
+        (r#"M required p=\"c\";"#, "c"),
+        (r#"M required p="c\\d\"";"#, "c\\d\""),
+    ] {
+        let entry = value_of("KAFKA_SASL_JAAS_CONFIG", "sasl.jaas.config", entry);
+        assert_eq!(parse_value("key", &entry).unwrap().option("p"), Some(password));
+    }
+    assert_eq!(value_of("KAFKA_SUPER_USERS", "super.users", "a;\\\n  b\\c"), "a;b\\c");
+    assert_eq!(value_of("KAFKA_SSL_KEYSTORE_KEY", "ssl.keystore.key", "a\\n\\\nb\nc"), "a\nb\nc");
+    assert_eq!(value_of("KAFKA_SSL_KEY_PASSWORD", "ssl.key.password", "a\\\nb"), "a\\\nb");
+}
+
+#[test]
+fn data_goes_to_the_volume_of_any_image() {
+    for (lines, volume, folder) in [
+        ("", "/bitnami", "/bitnami/kafka/data"),
+        ("", "/var/lib/kafka", "/var/lib/kafka/data"),
+        ("", "/kafka", "/kafka/kafka-logs-box"),
+        ("ZOOKEEPER_CONNECT=z\nNODE_ID=2", "/kafka/data", "/kafka/data/2"),
+        ("", "/tmp/kafka-logs", "/tmp/kafka-logs"),
+        ("KAFKA_LOG_DIR=/d", "/var/lib/kafka/data", "/var/lib/kafka/data"),
+        ("KAFKA_LOG_DIR=/d", "/d", "/d"),
+    ] {
+        let plan = start(lines, &FakeHost::default().with_volume(volume)).plan;
+        assert_eq!(plan.data_folders, [folder]);
+        assert_eq!(plan.notes, [""; 0]);
+    }
+    let plan = start("", &FakeHost::default().with_volume("/tmp")).plan;
+    assert!(plan.notes[0].starts_with("/var/lib/kafka/data is not on a volume"));
+    let host = FakeHost::default().with_volume("/bitnami");
+    let host = host.with_file("/var/lib/kafka/data/meta.properties", "");
+    assert_keys("KAFKA_LOG_DIR=/d", &host, "log.dirs=/var/lib/kafka/data");
+}
+
+#[test]
+fn new_container_finds_the_folder_of_the_former_one() {
+    let host = FakeHost::default().with_volume("/kafka");
+    let host = host.with_file("/kafka/kafka-logs-a/meta.properties", "broker.id=1");
+    assert_keys("", &host, "log.dirs=/kafka/kafka-logs-a");
+    assert_keys("KAFKA_BROKER_ID=1", &host, "log.dirs=/kafka/kafka-logs-a");
+    assert_keys("KAFKA_BROKER_ID=2", &host, "log.dirs=/kafka/kafka-logs-box");
+    let host = host.with_file("/kafka/kafka-logs-a/.lock", FakeHost::LOCKED);
+    assert_keys("", &host, "log.dirs=/kafka/kafka-logs-box");
+}
+
+#[test]
+fn mounted_jaas_file_is_named_and_gets_the_login_to_zookeeper() {
+    let path = "/bitnami/kafka/config/kafka_jaas.conf";
+    let host = FakeHost::default().with_file(path, "KafkaServer { M required; };");
+    assert_eq!(start("", &host).java_options, "");
+    let options = start("KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1\nKAFKA_OPTS=-Da=b", &host).java_options;
+    assert_eq!(options, format!("-Djava.security.auth.login.config={path} -Da=b"));
+    let lines = "KAFKA_ZOOKEEPER_PROTOCOL=SASL\nKAFKA_ZOOKEEPER_USER=a\nKAFKA_ZOOKEEPER_PASSWORD=b";
+    let jaas = start(lines, &host).plan.text_of("jaas.conf").unwrap();
+    assert!(jaas.starts_with("KafkaServer {") && jaas.contains("\nClient {"), "{jaas}");
+    let generated = "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf";
+    assert_eq!(start(generated, &FakeHost::default()).java_options, "");
+}
+
+#[test]
+fn users_of_bitnami_get_entries_and_credentials() {
+    let users = "KAFKA_CLIENT_USERS=a\nKAFKA_CLIENT_PASSWORDS=b";
+    let of_variables = start(&format!("{users}\nKAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1"), &FakeHost::default());
+    let file = file_of(&of_variables);
+    let entry = file.value("listener.name.sasl_plaintext.plain.sasl.jaas.config").unwrap();
+    assert!(entry.ends_with(r#" required username="a" password="b" user_a="b";"#), "{entry}");
+    assert_eq!((of_variables.scram.logins.len(), of_variables.scram.mechanisms.len()), (1, 2));
+
+    // Bitnami's chart mounts the whole file.
+    let text = "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=SCRAM-SHA-512";
+    let host = FakeHost::default().with_file("/opt/bitnami/kafka/config/server.properties", text);
+    assert!(start(users, &host).scram.logins.is_empty());
+    let lines = format!("{users}\nKAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS=true");
+    assert_eq!(start(&lines, &host).scram.logins.len(), 1);
+    assert_keys(&lines, &host, "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config");
+}
+
+#[test]
+fn stores_of_bitnami_are_found() {
+    let store = |name: &str| format!("/bitnami/kafka/config/certs/{name}.jks");
+    let host = FakeHost::default().with_file(&store("kafka.keystore"), "");
+    let lines = "KAFKA_CFG_LISTENERS=SSL://:1\nKAFKA_CERTIFICATE_PASSWORD=p\nKAFKA_ZOOKEEPER_PROTOCOL=SSL";
+    assert!(map(variables(lines), &host).err().unwrap().0.contains("needs a trust store"));
+    let host = host.with_file(&store("kafka.truststore"), "");
+    let host = host.with_file(&store("zookeeper.truststore"), "");
+    let expected = format!(
+        "ssl.keystore.location={} ssl.truststore.password=p ssl.client.auth=required zookeeper.ssl.client.enable=true
+         zookeeper.ssl.truststore.location={} zookeeper.ssl.keystore.location zookeeper.ssl.endpoint.identification.algorithm",
+        store("kafka.keystore"),
+        store("zookeeper.truststore")
+    );
+    assert_keys(lines, &host, &expected);
+}
+
+#[test]
+fn invalid_topics_get_a_note() {
+    let lines = "KAFKA_CREATE_TOPICS=a:1:1, b:2:1:compact,c,\nKAFKA_LOG_DIRS=d";
+    let started = start(lines, &FakeHost::default());
+    assert_eq!(started.topics, ["a:1:1", "b:2:1:compact"]);
+    assert!(started.plan.notes[0].starts_with("The topic c is not created"));
+    let lines = "KAFKA_CREATE_TOPICS=a:1:1:compact,delete b:1:1\nKAFKA_CREATE_TOPICS_SEPARATOR= ";
+    assert_eq!(start(lines, &FakeHost::default()).topics, ["a:1:1:compact,delete", "b:1:1"]);
+}
+
+#[test]
+fn commands_of_debezium_run_the_tools() {
+    let run = |line: &str| {
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        match choose(&words, &Variables::from_lines("KAFKA_BROKER=k:1")) {
+            Ok(Action::Run(words)) => words.join(" "),
+            other => format!("{other:?}"),
+        }
+    };
+    assert_eq!(run("start"), "Ok(Serve([]))");
+    assert_eq!(run("sleep 1"), "sleep 1");
+    assert!(run("watch-topic -a").contains("Usage: watch-topic"));
+    assert!(run("watch-topic -ak t").ends_with(
+        "k:1 --property print.key=true --consumer-property fetch.min.bytes=1 --from-beginning --topic t"
+    ));
+    assert!(run("create-topic -p3 -r 2 t").ends_with(
+        "--partitions 3 --replication-factor 2 --config=cleanup.policy=delete --topic t"
+    ));
+}
+
+#[test]
+fn health_check_prefers_a_listener_without_tls() {
+    let address = |output| health_address(&read_check_output(output));
+    assert_eq!(address("port=7 (f, line 1)"), "PLAINTEXT localhost 7\n");
+    let output = "listeners=A://:1,b://[::1]:2 (f)\nlistener.security.protocol.map=A:SSL, B:SASL_PLAINTEXT (f)";
+    assert_eq!(address(output), "SASL_PLAINTEXT ::1 2\n");
+}

@@ -1,0 +1,171 @@
+//! The set-ups of wurstmeister's and Debezium's images, and the commands that compose files and charts call.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+
+use harness::proc::wait_until;
+
+use super::engine::{Container, Engine, Service};
+use super::{client_file, fill, is_served, service, start_healthy, stop_all};
+
+fn with_command(service: Service, words: &[&str]) -> Service {
+    let command = words.iter().map(|word| (*word).to_owned()).collect();
+    Service { command, ..service }
+}
+
+#[track_caller]
+fn wait_for_topic(broker: &Container, server: &str, topic: &str, text: &str) {
+    let describe = format!("kafka-topics --bootstrap-server {server} --describe --topic {topic}");
+    wait_until(text, || broker.exec(&describe, "").stdout.contains(text));
+}
+
+#[track_caller]
+fn read_in_group(broker: &Container, server: &str, group: &str) -> String {
+    let consume = format!("kafka-console-consumer --bootstrap-server {server} --topic t --group {group}");
+    let consumed = broker.exec(&format!("{consume} --from-beginning --max-messages 1"), "");
+    consumed.success()
+}
+
+#[test]
+fn variables_of_wurstmeister_work_on_folders_of_root() {
+    let Some(engine) = Engine::new() else { return };
+    // Docker creates a missing bind folder as root.
+    fill(&engine.volume("tree"), &[]);
+    fill(&engine.volume("records"), &[]);
+    let start = |hostname: &str| {
+        let zookeeper = service("zoo1", "").mount("tree:/opt/zookeeper-3.4.13/data");
+        let broker = service(
+            hostname,
+            "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181
+             HOSTNAME_COMMAND=hostname | awk '{print $1}'
+             KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+             KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1
+             KAFKA_CREATE_TOPICS=t:2:1,c:1:1:compact",
+        );
+        let broker = with_command(broker.mount("records:/kafka"), &["start-kafka.sh"]);
+        start_healthy(&engine, &[broker, zookeeper])
+    };
+    let first = start("kafka1");
+    wait_for_topic(&first[0], "kafka1:9092", "c", "cleanup.policy=compact");
+    wait_for_topic(&first[0], "kafka1:9092", "t", "PartitionCount: 2");
+    let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
+    first[0].exec(produce, "kept\n").success();
+    for data in ["tree/version-2", "records/kafka-logs-kafka1/meta.properties"] {
+        assert_eq!(fs::metadata(engine.volume(data)).unwrap().uid(), 1000);
+    }
+    stop_all(first);
+
+    // A new container has another name.
+    let second = start("kafka2");
+    assert_eq!(read_in_group(&second[0], "kafka2:9092", "g"), "kept\n");
+    stop_all(second);
+}
+
+#[test]
+fn variables_and_commands_of_debezium_work() {
+    let Some(engine) = Engine::new() else { return };
+    let zookeeper = with_command(service("zoo1", ""), &["start"]);
+    let broker = service("kafka1", "ZOOKEEPER_CONNECT=zoo1:2181\nBROKER_ID=3\nCREATE_TOPICS=t:1:1");
+    let all = start_healthy(&engine, &[broker.mount("records:/kafka/data"), zookeeper]);
+    wait_for_topic(&all[0], "kafka1:9092", "t", "Leader: 3");
+    all[0].exec("/docker-entrypoint.sh create-topic -p 2 u", "").success();
+    let produce = "/kafka/bin/kafka-console-producer.sh --bootstrap-server kafka1:9092 --topic u --sync";
+    all[0].exec(produce, "seen\n").success();
+    let watched = all[0].exec("/docker-entrypoint.sh watch-topic -a u --max-messages 1", "");
+    assert_eq!(watched.success(), "seen\n");
+    assert!(engine.volume("records/3/meta.properties").exists());
+    stop_all(all);
+}
+
+/// The images set `internal.topics.start.small` for these variables.
+#[test]
+fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
+    let Some(engine) = Engine::new() else { return };
+    let broker = |hostname: &str| {
+        let variables = format!(
+            "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181
+             KAFKA_LISTENERS=PLAINTEXT://:9092
+             KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{hostname}:9092
+             KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+             KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1"
+        );
+        service(hostname, &variables)
+    };
+    let first = start_healthy(&engine, &[broker("kafka1"), service("zoo1", "")]);
+    let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
+    first[0].exec(produce, "read\n").success();
+    assert_eq!(read_in_group(&first[0], "kafka1:9092", "g"), "read\n");
+    let further = start_healthy(&engine, &[broker("kafka2"), broker("kafka3")]);
+    wait_for_topic(&first[0], "kafka1:9092", "__consumer_offsets", "ReplicationFactor: 3");
+    drop((further, first));
+}
+
+#[test]
+fn start_scripts_jaas_file_and_continued_lines_work() {
+    let Some(engine) = Engine::new() else { return };
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let jaas = format!("KafkaServer {{ {module} user_alice=\"of-file\"; }};");
+    fill(&engine.volume("config"), &[("kafka_jaas.conf", jaas.as_bytes())]);
+    let mut broker = service(
+        "kafka1",
+        "KAFKA_CFG_ZOOKEEPER_CONNECT=zoo1
+         KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,A://:9093,B://:9094
+         KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,A:SASL_PLAINTEXT,B:SASL_PLAINTEXT
+         KAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN",
+    );
+    let name = "KAFKA_LISTENER_NAME_B_PLAIN_SASL_JAAS_CONFIG".to_owned();
+    let entry = format!("{module} \\\n  user_alice=\"of-variable\";\n");
+    broker.environment.push((name, entry));
+    let both = [
+        broker.mount("config:/opt/bitnami/kafka/config"),
+        service("zoo1", "ALLOW_ANONYMOUS_LOGIN=yes"),
+    ];
+    let both = both.map(|one| with_command(one, &["bash", "-c", "exec /entrypoint.sh /run.sh"]));
+    let all = start_healthy(&engine, &both);
+    let login = |password| client_file("SASL_PLAINTEXT", "PLAIN", password);
+    assert!(is_served(&all[0], 9093, &login("of-file")));
+    assert!(is_served(&all[0], 9094, &login("of-variable")));
+    assert!(!is_served(&all[0], 9094, &login("of-file")));
+    stop_all(all);
+}
+
+#[test]
+fn health_checks_and_tools_of_other_images_work() {
+    let Some(engine) = Engine::new() else { return };
+    let broker = service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181\nKAFKA_LOG_DIRS=/bitnami/kafka/data");
+    let all = start_healthy(&engine, &[broker.mount("records:/bitnami"), service("zoo1", "")]);
+    let (broker, zookeeper) = (&all[0], &all[1]);
+    for line in [
+        "echo ruok | nc localhost 2181 | grep imok",
+        "curl -fs localhost:8080/commands/ruok",
+        "zookeeper-shell localhost:2181 ls / | grep brokers",
+        "cub zk-ready localhost:2181/missing 600",
+        "cub kafka-ready -z localhost:2181 1 600",
+        "/opt/bitnami/scripts/zookeeper/healthcheck.sh",
+    ] {
+        zookeeper.shell(line).success();
+    }
+    for line in [
+        "cub kafka-ready -b kafka1:9092 1 600",
+        "/usr/bin/kafka-topics --bootstrap-server localhost:9092 --list",
+        "$KAFKA_HOME/bin/kafka-broker-api-versions.sh --bootstrap-server localhost:9092",
+        "dub wait zoo1 2181 600 && dub ensure KAFKA_HOME && dub path /bitnami/kafka/data exists",
+        "wait-for-port --host=zoo1 --state=inuse --timeout=600 2181",
+        "pgrep -f kafka",
+        // The sample file names a folder without data.
+        "kafka-why.sh --controller",
+    ] {
+        broker.shell(line).success();
+    }
+    for line in [
+        "cub kafka-ready -b kafka1:9092 2 1",
+        "cub zk-ready localhost:2181 1",
+        "dub ensure MISSING",
+    ] {
+        assert_eq!(broker.shell(line).status.code(), Some(1), "{line}");
+    }
+    let facts = broker.shell("kafka-doctor.sh --facts").success();
+    assert!(facts.contains("/dev/shm/kafka/server.properties"), "{facts}");
+    assert!(!facts.contains("/tmp/kafka-logs"), "{facts}");
+    stop_all(all);
+}

@@ -1,0 +1,130 @@
+//! The mapping from variables to `zoo.cfg`.
+
+use proto_container::Variables;
+use proto_container::host::FakeHost;
+
+use super::mapping::{Place, Start, map};
+
+fn start(lines: &str, host: &FakeHost) -> Start {
+    map(Variables::from_lines(lines), host).unwrap()
+}
+
+fn refusal(lines: &str, host: &FakeHost) -> String {
+    map(Variables::from_lines(lines), host).err().unwrap().0
+}
+
+/// `expected` has lines of the file, separated by blanks. A beginning after `!` must be missing.
+#[track_caller]
+fn assert_file(lines: &str, host: &FakeHost, expected: &str) {
+    let file = start(lines, host).plan.text_of("zoo.cfg").unwrap();
+    for wanted in expected.split_whitespace() {
+        let holds = match wanted.strip_prefix('!') {
+            Some(begin) => !file.lines().any(|line| line.starts_with(begin)),
+            None => file.lines().any(|line| line == wanted),
+        };
+        assert!(holds, "{wanted}:\n{file}");
+    }
+}
+
+#[test]
+fn each_image_has_its_variables_and_defaults() {
+    for (lines, expected) in [
+        ("", "clientPort=2181 initLimit=5 dataDir=/data dataLogDir=/datalog 4lw.commands.whitelist=srvr,ruok"),
+        (
+            "ZOO_MY_ID=2\nZOO_SERVERS=server.1=a:1:2;3 server.2=b:1:2;3\nZOO_CFG_EXTRA=tickTime=9 a.b=c",
+            "server.2=b:1:2;3 tickTime=9 a.b=c !clientPort",
+        ),
+        ("ZOO_PORT=2182\nZOO_SERVERS=server.1=a:1:2", "clientPort=2182"),
+        ("ZOO_STANDALONE_ENABLED=false", "server.1=localhost:2888:3888"),
+        (
+            "ZOOKEEPER_SECURE_CLIENT_PORT=1\nZOOKEEPER_SERVER_ID=1\nZOOKEEPER_SERVERS=a:1:2;b:1:2
+             ZOOKEEPER_SSL_QUORUM_CIPHER_SUITES=x\nZOOKEEPER_GROUPS=1:2",
+            "server.2=b:1:2 group.1=1:2 ssl.quorum.ciphersuites=x dataDir=/var/lib/zookeeper/data !clientPort !tickTime",
+        ),
+        (
+            "ZOO_SERVER_ID=7\nZOO_SERVERS=a:1:2::7,b:1:2::9\nZOO_LISTEN_ALLIPS_ENABLED=yes\nZOO_CFG_a_b=c
+             ZOO_TLS_CLIENT_ENABLE=true\nZOO_TLS_CLIENT_AUTH=none",
+            "server.9=b:1:2 quorumListenOnAllIPs=true a.b=c admin.enableServer=false secureClientPort=3181 ssl.clientAuth=none",
+        ),
+        ("SERVER_ID=2\nSERVER_COUNT=3", "server.2=0.0.0.0:2888:3888 server.3=zookeeper-3:2888:3888"),
+        ("KAFKA_OPTS=-Dzookeeper.4lw.commands.whitelist=*", "!4lw"),
+    ] {
+        assert_file(lines, &FakeHost::default(), expected);
+    }
+}
+
+#[test]
+fn data_goes_to_the_volume_of_any_image() {
+    for (volumes, expected) in [
+        ("/bitnami", "dataDir=/bitnami/zookeeper/data !dataLogDir"),
+        ("/var/lib/zookeeper", "dataDir=/var/lib/zookeeper/data dataLogDir=/var/lib/zookeeper/log"),
+        ("/zookeeper/data /zookeeper/txns", "dataDir=/zookeeper/data dataLogDir=/zookeeper/txns"),
+        ("/opt/zookeeper-3.4.6/data", "dataDir=/opt/zookeeper-3.4.6/data !dataLogDir"),
+        ("/data", "dataDir=/data dataLogDir=/data/datalog"),
+    ] {
+        let host = FakeHost::default().with_file("/opt/zookeeper-3.4.6/data", "");
+        let host = volumes.split(' ').fold(host, FakeHost::with_volume);
+        assert_file("", &host, expected);
+        let notes = start("", &host).plan.notes.concat();
+        assert!(!notes.contains("not on a volume"), "{notes}");
+    }
+    let notes = start("", &FakeHost::default()).plan.notes.concat();
+    assert!(notes.contains("/data is not on a volume"), "{notes}");
+}
+
+#[test]
+fn existing_data_decides() {
+    let host = FakeHost::default().with_volume("/bitnami");
+    let host = host.with_file("/data/version-2/log.1", "");
+    assert_file("ZOOKEEPER_CLIENT_PORT=1", &host, "dataDir=/data !dataLogDir");
+    let host = host.with_file("/zookeeper/data/version-2/snapshot.0", "");
+    assert!(refusal("", &host).starts_with("Both /data and /zookeeper/data "));
+}
+
+#[test]
+fn snapshots_without_their_logs_are_refused() {
+    let host = || {
+        let host = FakeHost::default().with_volume("/data");
+        host.with_file("/data/version-2/snapshot.0", "")
+    };
+    assert!(refusal("", &host()).contains("transaction logs are missing"));
+    assert_file("", &host().with_volume("/datalog"), "dataLogDir=/datalog");
+    let restarted = host().with_file("/data/datalog/version-2", "");
+    assert_file("", &restarted.with_volume("/datalog"), "dataLogDir=/data/datalog");
+}
+
+#[test]
+fn stored_members_win_over_variables() {
+    let stored = "dynamicConfigFile=/data/conf/zoo.cfg.dynamic.1";
+    let host = FakeHost::default().with_file("/data/conf/zoo.cfg", stored);
+    let lines = "ZOO_RECONFIG_ENABLED=yes\nZOO_SERVERS=a:1:2,b:1:2";
+    assert_file(lines, &host, &format!("{stored} !server."));
+    assert_eq!(start(lines, &host).place, Place::Data("/data/conf".into()));
+}
+
+#[test]
+fn mounted_file_drops_no_protection() {
+    let host = FakeHost::default().with_file("/conf/zoo.cfg", "dataDir=/d\nsslQuorum=true");
+    let mounted = start("ZOO_TLS_QUORUM_ENABLE=yes", &host);
+    assert_eq!(mounted.place, Place::Mounted("/conf".into()));
+    assert_eq!(mounted.plan.data_folders, ["/d"]);
+    assert!(mounted.plan.files.is_empty());
+    for line in ["ZOO_ENABLE_AUTH=yes", "ALLOW_ANONYMOUS_LOGIN=no", "ZOO_TLS_CLIENT_ENABLE=1"] {
+        assert!(refusal(line, &host).contains("has no effect with the mounted /conf/zoo.cfg"));
+    }
+}
+
+#[test]
+fn logins_come_from_variables_or_the_mounted_jaas_file() {
+    let lines = "ZOO_ENABLE_AUTH=yes\nZOO_SERVER_USERS=a\nZOO_SERVER_PASSWORDS=b";
+    let host = FakeHost::default();
+    assert_file(lines, &host, "sessionRequireClientSASLAuth=true");
+    let plan = start(lines, &host).plan;
+    assert!(plan.text_of("jaas.conf").unwrap().contains(" user_a=\"b\";"));
+    assert!(!plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
+    let text = "Server {};\nClient {};";
+    let host = host.with_file("/opt/bitnami/zookeeper/conf/zoo_jaas.conf", text);
+    let plan = start("ZOO_ENABLE_AUTH=yes", &host).plan;
+    assert_eq!(plan.text_of("jaas.conf").unwrap(), text);
+    assert!(plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
+}

@@ -4,12 +4,13 @@
 # shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
 
 # The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
-# Health checks of users call nc and curl, and `kubectl cp` calls tar.
+# Health checks of users call nc, curl and pgrep, and `kubectl cp` calls tar.
 image_packages=(
-  base-files bash busybox coreutils curl dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 netcat-openbsd sed tar
+  base-files bash busybox coreutils curl dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 libproc2-0
+  netcat-openbsd sed tar
 )
 # Further commands that compose files and charts call.
-busybox_commands=(awk find ifconfig ip less netstat nslookup pgrep pidof ps rev route telnet vi wget which xargs)
+busybox_commands=(awk find ifconfig ip less netstat nslookup pidof rev route telnet vi wget which xargs)
 # The user to which the entry points change: that of the official image of ZooKeeper, of Confluent's and of Apache's.
 image_user=1000
 
@@ -35,8 +36,8 @@ fetch_debian_layer() {
   echo "Fetching Debian's packages for $machine (35 MB) ..." >&2
   init_apt "$apt" "$machine"
   download_packages "$apt" "${image_packages[@]}"
-  # The time zones come without their dependency, debconf.
-  run_apt "$apt" apt-get download tzdata >&2
+  # These two come without their dependencies: debconf, and Perl for the scripts of init systems.
+  run_apt "$apt" apt-get download tzdata procps >&2
 
   make_root "$tree"
   mkdir -p "$tree/var/lib/dpkg/status.d"

@@ -113,22 +113,35 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
             plan.notes.push(note);
         }
     }
-    for folder in &plan.data_folders {
-        let data = Path::new(folder).join(data_name);
-        // A file is replaced through its folder, but its owner also owns the other data.
-        let written = if data.exists() { &data } else { Path::new(folder) };
-        if unistd::access(written, AccessFlags::W_OK).is_err() {
-            let advice = match stat(written).filter(|owner| owner.uid != Uid::effective().as_raw()) {
-                Some(Owned { uid, gid, .. }) if uid != 0 => {
-                    format!("start the container as its owner (--user {uid}:{gid})")
-                }
-                _ => "mount a volume there that this user can write to".to_owned(),
-            };
-            let uid = Uid::effective();
-            return refuse(format!("The user {uid} cannot write to {folder}: {advice}."));
-        }
+    let folders = plan.data_folders.iter();
+    let checked: Vec<_> = folders.map(|it| check_writable(it, data_name)).collect();
+    if plan.is_one_folder_enough && checked.iter().any(Result::is_ok) {
+        return Ok(());
     }
-    Ok(())
+    checked.into_iter().collect()
+}
+
+fn check_writable(folder: &str, data_name: &str) -> Result<()> {
+    let data = Path::new(folder).join(data_name);
+    // The owner of this entry also owns the other data.
+    let written = if data.exists() {
+        &data
+    } else {
+        Path::new(folder)
+    };
+    if unistd::access(written, AccessFlags::W_OK).is_ok() {
+        return Ok(());
+    }
+    let own = Uid::effective().as_raw();
+    let advice = match stat(written) {
+        Some(Owned { uid, gid, .. }) if uid != 0 && uid != own => {
+            format!("start the container as its owner (--user {uid}:{gid})")
+        }
+        _ => "mount a volume there that this user can write to".to_owned(),
+    };
+    refuse(format!(
+        "The user {own} cannot write to {folder}: {advice}."
+    ))
 }
 
 fn stat(path: impl AsRef<Path>) -> Option<Owned> {
@@ -150,15 +163,25 @@ fn give_up_root(plan: &Plan, data_name: &str) -> std::result::Result<(), String>
     }
     let groups = unistd::getgroups().unwrap_or_default();
     let groups: Vec<u32> = groups.into_iter().map(Gid::as_raw).collect();
-    let has = |path: &Path, access| stat(path).is_none_or(|it| user.has_access(&groups, it, access));
+    let has =
+        |path: &Path, access| stat(path).is_none_or(|it| user.has_access(&groups, it, access));
     let can_reach = |path: &Path| path.ancestors().skip(1).all(|above| has(above, ENTER));
     let read = plan.read_files.iter().map(Path::new);
     let unreadable = read.filter(|file| !has(file, READ) || !can_reach(file));
     let unreachable = folders.iter().map(Path::new).filter(|it| !can_reach(it));
     if let Some(path) = unreadable.chain(unreachable).next() {
-        return Err(format!("the user {} cannot read {}", user.uid, path.display()));
+        return Err(format!(
+            "the user {} cannot read {}",
+            user.uid,
+            path.display()
+        ));
     }
-    let cannot = |error: io::Error| format!("the container cannot change to the user {}: {error}", user.uid);
+    let cannot = |error: io::Error| {
+        format!(
+            "the container cannot change to the user {}: {error}",
+            user.uid
+        )
+    };
     // The first change of an id shows whether the container has the capability, before a folder changes its owner.
     unistd::setgid(Gid::from_raw(user.gid)).map_err(|error| cannot(error.into()))?;
     for folder in folders.iter().map(Path::new) {

@@ -6,6 +6,8 @@ use crate::{Host, Result, refuse};
 pub struct Plan {
     /// Folders that the server writes to.
     pub data_folders: Vec<String>,
+    /// Whether the server starts as long as one of these folders works.
+    pub is_one_folder_enough: bool,
     /// Files that the server reads.
     pub read_files: Vec<String>,
     /// Name and content of each file in the folder of the configuration, in the order of writing.
@@ -65,7 +67,9 @@ impl Plan {
     /// Adds `logging.yaml`. The level may be followed by log4j's appenders.
     pub fn set_log_level(&mut self, level: Option<&str>) -> Result<()> {
         let level = level.and_then(|level| level.split(',').next());
-        let level = level.unwrap_or_default().replace(['"', '\'', ' ', '\t'], "");
+        let level = level
+            .unwrap_or_default()
+            .replace(['"', '\'', ' ', '\t'], "");
         let level = level.to_ascii_lowercase();
         let level = match level.as_str() {
             "" => return Ok(()),

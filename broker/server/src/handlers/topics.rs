@@ -396,10 +396,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
             overrides(&[
                 ("cleanup.policy", "compact"),
                 ("compression.type", "uncompressed"),
-                (
-                    "min.insync.replicas",
-                    &txn_min_in_sync.to_string(),
-                ),
+                ("min.insync.replicas", &txn_min_in_sync.to_string()),
                 (
                     "segment.bytes",
                     &config.transaction_state_log_segment_bytes.to_string(),

@@ -14,13 +14,19 @@ pub(super) enum Family {
 impl Family {
     pub(super) fn find(variables: &Variables, host: &dyn Host) -> Self {
         let has_one = |names: &str| names.split(' ').any(|name| variables.has(name));
-        let is_linked = variables.linked_address("ZOOKEEPER", 2181).is_some();
-        if variables.iter().any(|(name, _)| name.starts_with("KAFKA_CFG_"))
+        // Kubernetes sets the address too, but only `docker run --link` sets the name.
+        let is_linked = variables.linked_address("ZOOKEEPER", 2181).is_some()
+            && variables.has("ZOOKEEPER_NAME");
+        if variables
+            .iter()
+            .any(|(name, _)| name.starts_with("KAFKA_CFG_"))
             || has_one("ALLOW_PLAINTEXT_LISTENER KAFKA_ENABLE_KRAFT BITNAMI_DEBUG")
             || host.is_on_volume("/bitnami/kafka/data")
         {
             Self::Bitnami
-        } else if !variables.has("KAFKA_ZOOKEEPER_CONNECT") && (variables.has("ZOOKEEPER_CONNECT") || is_linked) {
+        } else if !variables.has("KAFKA_ZOOKEEPER_CONNECT")
+            && (variables.has("ZOOKEEPER_CONNECT") || is_linked)
+        {
             Self::Debezium
         } else if has_one("HOSTNAME_COMMAND PORT_COMMAND BROKER_ID_COMMAND")
             // Confluent's image does not start without that variable.
@@ -39,7 +45,10 @@ const OF_BITNAMI: [(&str, &str); 11] = [
     ("KAFKA_LOGS_DIRS", "KAFKA_LOG_DIRS"),
     ("KAFKA_SEGMENT_BYTES", "KAFKA_LOG_SEGMENT_BYTES"),
     ("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_MESSAGE_MAX_BYTES"),
-    ("KAFKA_ZOOKEEPER_CONNECT_TIMEOUT_MS", "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS"),
+    (
+        "KAFKA_ZOOKEEPER_CONNECT_TIMEOUT_MS",
+        "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS",
+    ),
     ("KAFKA_PORT_NUMBER", "KAFKA_PORT"),
     ("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS"),
     ("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS"),
@@ -84,9 +93,13 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
     for name in ["HOSTNAME_COMMAND", "PORT_COMMAND"] {
         let mark = format!("_{{{name}}}");
         let is_default_name = name == "HOSTNAME_COMMAND"
-            && !["KAFKA_ADVERTISED_HOST_NAME", "KAFKA_LISTENERS"].iter().any(|it| variables.has(it));
+            && !["KAFKA_ADVERTISED_HOST_NAME", "KAFKA_LISTENERS"]
+                .iter()
+                .any(|it| variables.has(it));
         let users = variables.iter().filter(|(_, value)| value.contains(&mark));
-        let users: Vec<_> = users.map(|(user, value)| (user.to_owned(), value.to_owned())).collect();
+        let users: Vec<_> = users
+            .map(|(user, value)| (user.to_owned(), value.to_owned()))
+            .collect();
         if !variables.has(name) || users.is_empty() && !is_default_name {
             continue;
         }
@@ -124,11 +137,15 @@ fn rename(variables: &mut Variables, names: &[(&str, &str)]) {
 
 fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
     rename(variables, &OF_DEBEZIUM);
-    let linked = variables.linked_address("ZOOKEEPER", 2181).map(str::to_owned);
+    let linked = variables
+        .linked_address("ZOOKEEPER", 2181)
+        .map(str::to_owned);
     set_default(variables, "KAFKA_ZOOKEEPER_CONNECT", linked);
     set_default(variables, "KAFKA_BROKER_ID", Some("1".to_owned()));
     // That image advertises the container's address, which clients on the host reach without a name.
-    let own = variables.get("KAFKA_HOST_NAME").filter(|name| *name != "0.0.0.0");
+    let own = variables
+        .get("KAFKA_HOST_NAME")
+        .filter(|name| *name != "0.0.0.0");
     let own = own.map(str::to_owned).or_else(|| host.address());
     if !variables.has("KAFKA_ADVERTISED_LISTENERS") {
         set_default(variables, "KAFKA_ADVERTISED_HOST_NAME", own);

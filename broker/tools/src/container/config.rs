@@ -23,17 +23,26 @@ pub(super) fn bitnami_mounted_dir(variables: &Variables) -> &str {
 
 /// Returns the folders in which Bitnami's image looks for files. An earlier one wins.
 pub(super) fn bitnami_dirs(variables: &Variables) -> [&str; 3] {
-    [bitnami_mounted_dir(variables), BITNAMI_CONFIG_DIR, "/opt/bitnami/kafka/conf"]
+    [
+        bitnami_mounted_dir(variables),
+        BITNAMI_CONFIG_DIR,
+        "/opt/bitnami/kafka/conf",
+    ]
 }
 
 impl Config {
     pub(super) fn new(settings: Settings, variables: &Variables, host: &dyn Host) -> Result<Self> {
         let file = |folder: &str| format!("{folder}/server.properties");
-        let own = ["/mnt/shared/config"].into_iter().chain(bitnami_dirs(variables));
+        let own = ["/mnt/shared/config"]
+            .into_iter()
+            .chain(bitnami_dirs(variables));
         // The image has a sample in these two. A named volume gets a copy of it, so only a mounted file counts.
         let replaced = ["/opt/kafka/config", "/kafka/config"].into_iter();
         let replaced = replaced.filter(|folder| host.mount_points().contains(&file(folder)));
-        let mounted = match own.chain(replaced).find(|folder| host.exists(&file(folder))) {
+        let mounted = match own
+            .chain(replaced)
+            .find(|folder| host.exists(&file(folder)))
+        {
             Some(folder) => {
                 let path = file(folder);
                 let text = strip_bom_to_latin_1(&host.read_for("The broker", &path)?).into_owned();
@@ -79,7 +88,9 @@ impl Config {
 pub(super) fn read_check_output(output: &str) -> Settings {
     let mut settings = Settings::default();
     for line in output.lines().filter(|line| line.ends_with(')')) {
-        let pair = line.rsplit_once(" (").and_then(|(pair, _)| pair.split_once('='));
+        let pair = line
+            .rsplit_once(" (")
+            .and_then(|(pair, _)| pair.split_once('='));
         if let Some((key, value)) = pair {
             settings.set(key, value);
         }

@@ -51,7 +51,11 @@ fn choose_default(config: &Config, family: Family, host: &dyn Host) -> Option<St
     let mounted = [BITNAMI].into_iter().chain(known).find(is_mounted);
     // Confluent's and wurstmeister's images ignore KAFKA_LOG_DIR, and Apache's does not.
     let chosen = match config.get("log.dir") {
-        Some(named) if has_data(host, named) && used != Some(CONFLUENT) && used != Some(BITNAMI) => None,
+        Some(named)
+            if has_data(host, named) && used != Some(CONFLUENT) && used != Some(BITNAMI) =>
+        {
+            None
+        }
         Some(named) if host.is_on_volume(named) => used,
         Some(_) => used.or(mounted),
         None => used.or(mounted).or(Some(CONFLUENT)),
@@ -59,7 +63,7 @@ fn choose_default(config: &Config, family: Family, host: &dyn Host) -> Option<St
     chosen.map(str::to_owned)
 }
 
-/// That image names a folder after the container, whose name changes. Several brokers may share the volume.
+/// Returns the folder in `/kafka`. It is named after the container, whose name changes. Several brokers may share the volume.
 fn wurstmeister_folder(id: Option<&str>, host: &dyn Host) -> String {
     let own = format!("/kafka/kafka-logs-{}", host.name());
     let names = host.list("/kafka").into_iter();

@@ -19,7 +19,10 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
     variables.read_secret_files(host)?;
     let family = Family::find(&variables, host);
     aliases::resolve(&mut variables, family, host)?;
-    let mut plan = Plan::default();
+    let mut plan = Plan {
+        is_one_folder_enough: true,
+        ..Plan::default()
+    };
     let mut config = Config::new(keys::read(&variables, &mut plan.notes), &variables, host)?;
     if config.get("process.roles").is_some()
         || variables.is_on("KAFKA_ENABLE_KRAFT")?
@@ -31,7 +34,9 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
         );
     }
     if config.get("zookeeper.connect").is_none() {
-        return refuse("Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.");
+        return refuse(
+            "Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.",
+        );
     }
     for folder in folders::choose(&mut config, family, host) {
         plan.add_data_folder(host, &folder);
@@ -50,7 +55,9 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
     plan.add_read_files(host, config.iter(), &java_options);
     plan.add_file("server.properties", config.to_bytes());
     let mounted = config.mounted.as_ref();
-    if let Some(levels) = mounted.and_then(|file| host.read(&format!("{}/logging.yaml", file.folder))) {
+    if let Some(levels) =
+        mounted.and_then(|file| host.read(&format!("{}/logging.yaml", file.folder)))
+    {
         plan.add_file("logging.yaml", levels);
     }
     plan.set_log_level(variables.get("KAFKA_LOG4J_ROOT_LOGLEVEL"))?;
@@ -99,7 +106,9 @@ fn set_internal_topics(config: &mut Config, family: Family) {
 }
 
 fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<String>) {
-    let has_port = ["advertised.port", "listeners"].iter().any(|key| config.get(key).is_some());
+    let has_port = ["advertised.port", "listeners"]
+        .iter()
+        .any(|key| config.get(key).is_some());
     if family == Family::Wurstmeister && !has_port && host.exists("/var/run/docker.sock") {
         let note = "Docker's socket is not used: if the published port is not 9092, set KAFKA_ADVERTISED_PORT.";
         notes.push(note.to_owned());

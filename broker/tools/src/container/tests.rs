@@ -34,7 +34,9 @@ fn file_of(start: &Start) -> Properties {
 fn assert_keys(lines: &str, host: &FakeHost, expected: &str) {
     let file = file_of(&start(lines, host));
     for wanted in expected.split_whitespace() {
-        let (key, value) = wanted.split_once('=').map_or((wanted, None), |(k, v)| (k, Some(v)));
+        let (key, value) = wanted
+            .split_once('=')
+            .map_or((wanted, None), |(k, v)| (k, Some(v)));
         assert_eq!(file.value(key), value, "{key} for {lines}");
     }
 }
@@ -64,7 +66,7 @@ fn each_image_has_its_variables() {
             "zookeeper.connect=z:1 broker.id=3 advertised.host.name=a advertised.port=5",
         ),
         (
-            "ZOOKEEPER_PORT_2181_TCP=tcp://z:2181",
+            "ZOOKEEPER_PORT_2181_TCP=tcp://z:2181\nZOOKEEPER_NAME=/kafka/zookeeper",
             "zookeeper.connect=z:2181 broker.id=1 advertised.host.name=192.0.2.7",
         ),
     ] {
@@ -72,6 +74,19 @@ fn each_image_has_its_variables() {
     }
     let silent = map(variables("HOSTNAME_COMMAND=false"), &FakeHost::default());
     assert!(silent.err().unwrap().0.contains("HOSTNAME_COMMAND"));
+}
+
+#[test]
+fn service_of_kubernetes_does_not_override_the_mounted_file() {
+    let host = FakeHost::default().with_file(
+        "/mnt/shared/config/server.properties",
+        "zookeeper.connect=a\nbroker.id=5",
+    );
+    assert_keys(
+        "ZOOKEEPER_PORT_2181_TCP=tcp://z:2181",
+        &host,
+        "zookeeper.connect=a broker.id=5",
+    );
 }
 
 #[test]
@@ -83,10 +98,16 @@ fn single_broker_has_groups_and_cluster_keeps_its_replicas() {
         ("ALLOW_PLAINTEXT_LISTENER=yes", one),
         ("KAFKA_ADVERTISED_HOST_NAME=a", one),
         ("ZOOKEEPER_CONNECT=z", one),
-        ("KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1", growing),
+        (
+            "KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1",
+            growing,
+        ),
         ("KAFKA_DEFAULT_REPLICATION_FACTOR=3", three),
         ("KAFKA_CFG_MIN_INSYNC_REPLICAS=2", three),
-        ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", "internal.topics.start.small"),
+        (
+            "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3",
+            "internal.topics.start.small",
+        ),
     ] {
         assert_keys(lines, &FakeHost::default(), expected);
     }
@@ -107,11 +128,23 @@ fn escapes_are_read_where_they_can_mean_nothing_else() {
         (r#"M required p="c\\d\"";"#, "c\\d\""),
     ] {
         let entry = value_of("KAFKA_SASL_JAAS_CONFIG", "sasl.jaas.config", entry);
-        assert_eq!(parse_value("key", &entry).unwrap().option("p"), Some(password));
+        assert_eq!(
+            parse_value("key", &entry).unwrap().option("p"),
+            Some(password)
+        );
     }
-    assert_eq!(value_of("KAFKA_SUPER_USERS", "super.users", "a;\\\n  b\\c"), "a;b\\c");
-    assert_eq!(value_of("KAFKA_SSL_KEYSTORE_KEY", "ssl.keystore.key", "a\\n\\\nb\nc"), "a\nb\nc");
-    assert_eq!(value_of("KAFKA_SSL_KEY_PASSWORD", "ssl.key.password", "a\\\nb"), "a\\\nb");
+    assert_eq!(
+        value_of("KAFKA_SUPER_USERS", "super.users", "a;\\\n  b\\c"),
+        "a;b\\c"
+    );
+    assert_eq!(
+        value_of("KAFKA_SSL_KEYSTORE_KEY", "ssl.keystore.key", "a\\n\\\nb\nc"),
+        "a\nb\nc"
+    );
+    assert_eq!(
+        value_of("KAFKA_SSL_KEY_PASSWORD", "ssl.key.password", "a\\\nb"),
+        "a\\\nb"
+    );
 }
 
 #[test]
@@ -120,9 +153,17 @@ fn data_goes_to_the_volume_of_any_image() {
         ("", "/bitnami", "/bitnami/kafka/data"),
         ("", "/var/lib/kafka", "/var/lib/kafka/data"),
         ("", "/kafka", "/kafka/kafka-logs-box"),
-        ("ZOOKEEPER_CONNECT=z\nNODE_ID=2", "/kafka/data", "/kafka/data/2"),
+        (
+            "ZOOKEEPER_CONNECT=z\nNODE_ID=2",
+            "/kafka/data",
+            "/kafka/data/2",
+        ),
         ("", "/tmp/kafka-logs", "/tmp/kafka-logs"),
-        ("KAFKA_LOG_DIR=/d", "/var/lib/kafka/data", "/var/lib/kafka/data"),
+        (
+            "KAFKA_LOG_DIR=/d",
+            "/var/lib/kafka/data",
+            "/var/lib/kafka/data",
+        ),
         ("KAFKA_LOG_DIR=/d", "/d", "/d"),
     ] {
         let plan = start(lines, &FakeHost::default().with_volume(volume)).plan;
@@ -152,23 +193,48 @@ fn mounted_jaas_file_is_named_and_gets_the_login_to_zookeeper() {
     let path = "/bitnami/kafka/config/kafka_jaas.conf";
     let host = FakeHost::default().with_file(path, "KafkaServer { M required; };");
     assert_eq!(start("", &host).java_options, "");
-    let options = start("KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1\nKAFKA_OPTS=-Da=b", &host).java_options;
-    assert_eq!(options, format!("-Djava.security.auth.login.config={path} -Da=b"));
+    let options = start(
+        "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1\nKAFKA_OPTS=-Da=b",
+        &host,
+    )
+    .java_options;
+    assert_eq!(
+        options,
+        format!("-Djava.security.auth.login.config={path} -Da=b")
+    );
     let lines = "KAFKA_ZOOKEEPER_PROTOCOL=SASL\nKAFKA_ZOOKEEPER_USER=a\nKAFKA_ZOOKEEPER_PASSWORD=b";
     let jaas = start(lines, &host).plan.text_of("jaas.conf").unwrap();
-    assert!(jaas.starts_with("KafkaServer {") && jaas.contains("\nClient {"), "{jaas}");
-    let generated = "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf";
+    assert!(
+        jaas.starts_with("KafkaServer {") && jaas.contains("\nClient {"),
+        "{jaas}"
+    );
+    let generated =
+        "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf";
     assert_eq!(start(generated, &FakeHost::default()).java_options, "");
 }
 
 #[test]
 fn users_of_bitnami_get_entries_and_credentials() {
     let users = "KAFKA_CLIENT_USERS=a\nKAFKA_CLIENT_PASSWORDS=b";
-    let of_variables = start(&format!("{users}\nKAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1"), &FakeHost::default());
+    let of_variables = start(
+        &format!("{users}\nKAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1"),
+        &FakeHost::default(),
+    );
     let file = file_of(&of_variables);
-    let entry = file.value("listener.name.sasl_plaintext.plain.sasl.jaas.config").unwrap();
-    assert!(entry.ends_with(r#" required username="a" password="b" user_a="b";"#), "{entry}");
-    assert_eq!((of_variables.scram.logins.len(), of_variables.scram.mechanisms.len()), (1, 2));
+    let entry = file
+        .value("listener.name.sasl_plaintext.plain.sasl.jaas.config")
+        .unwrap();
+    assert!(
+        entry.ends_with(r#" required username="a" password="b" user_a="b";"#),
+        "{entry}"
+    );
+    assert_eq!(
+        (
+            of_variables.scram.logins.len(),
+            of_variables.scram.mechanisms.len()
+        ),
+        (1, 2)
+    );
 
     // Bitnami's chart mounts the whole file.
     let text = "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=SCRAM-SHA-512";
@@ -176,15 +242,26 @@ fn users_of_bitnami_get_entries_and_credentials() {
     assert!(start(users, &host).scram.logins.is_empty());
     let lines = format!("{users}\nKAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS=true");
     assert_eq!(start(&lines, &host).scram.logins.len(), 1);
-    assert_keys(&lines, &host, "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config");
+    assert_keys(
+        &lines,
+        &host,
+        "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config",
+    );
 }
 
 #[test]
 fn stores_of_bitnami_are_found() {
     let store = |name: &str| format!("/bitnami/kafka/config/certs/{name}.jks");
     let host = FakeHost::default().with_file(&store("kafka.keystore"), "");
-    let lines = "KAFKA_CFG_LISTENERS=SSL://:1\nKAFKA_CERTIFICATE_PASSWORD=p\nKAFKA_ZOOKEEPER_PROTOCOL=SSL";
-    assert!(map(variables(lines), &host).err().unwrap().0.contains("needs a trust store"));
+    let lines =
+        "KAFKA_CFG_LISTENERS=SSL://:1\nKAFKA_CERTIFICATE_PASSWORD=p\nKAFKA_ZOOKEEPER_PROTOCOL=SSL";
+    assert!(
+        map(variables(lines), &host)
+            .err()
+            .unwrap()
+            .0
+            .contains("needs a trust store")
+    );
     let host = host.with_file(&store("kafka.truststore"), "");
     let host = host.with_file(&store("zookeeper.truststore"), "");
     let expected = format!(
@@ -203,7 +280,10 @@ fn invalid_topics_get_a_note() {
     assert_eq!(started.topics, ["a:1:1", "b:2:1:compact"]);
     assert!(started.plan.notes[0].starts_with("The topic c is not created"));
     let lines = "KAFKA_CREATE_TOPICS=a:1:1:compact,delete b:1:1\nKAFKA_CREATE_TOPICS_SEPARATOR= ";
-    assert_eq!(start(lines, &FakeHost::default()).topics, ["a:1:1:compact,delete", "b:1:1"]);
+    assert_eq!(
+        start(lines, &FakeHost::default()).topics,
+        ["a:1:1:compact,delete", "b:1:1"]
+    );
 }
 
 #[test]

@@ -27,7 +27,10 @@ const RENAMED: [(&str, &str); 10] = [
     ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval"),
     ("ZOO_AUTOPURGE_RETAIN_COUNT", "autopurge.snapRetainCount"),
     ("ZOO_LISTEN_ALLIPS_ENABLED", "quorumListenOnAllIPs"),
-    ("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "metricsProvider.httpPort"),
+    (
+        "ZOO_PROMETHEUS_METRICS_PORT_NUMBER",
+        "metricsProvider.httpPort",
+    ),
     ("ZOOKEEPER_SSL_OCPS", "ssl.ocsp"),
     ("ZOOKEEPER_SSL_QUORUM_OCPS", "ssl.quorum.ocsp"),
 ];
@@ -47,7 +50,9 @@ fn key_of(name: &str, rest: &str) -> Option<String> {
 fn is_read_elsewhere(rest: &str) -> bool {
     let names = "CONF_DIR MY_ID SERVER_ID SERVERS GROUPS WEIGHTS LOG_LEVEL LOG4J_PROP LOG4J_ROOT_LOGLEVEL PORT";
     names.split(' ').any(|name| name == rest)
-        || ["CFG_", "ENABLE_", "TLS_"].iter().any(|it| rest.starts_with(it))
+        || ["CFG_", "ENABLE_", "TLS_"]
+            .iter()
+            .any(|it| rest.starts_with(it))
         || rest.contains("_USER")
         || rest.contains("_PASSWORD")
 }
@@ -112,7 +117,8 @@ fn read_members(variables: &Variables, settings: &mut Settings) -> Result<()> {
         let list = variables.get(name).unwrap_or_default();
         // The official image: server.1=a:2888:3888;2181 server.2=...
         if list.contains('=') {
-            let advice = format!("{name} takes server.ID=HOST:2888:3888;2181, separated by blanks.");
+            let advice =
+                format!("{name} takes server.ID=HOST:2888:3888;2181, separated by blanks.");
             read_pairs(list, &advice, settings)?;
             continue;
         }

@@ -36,7 +36,9 @@ impl Family {
         let has_one = |names: &str| names.split(' ').any(|name| variables.has(name));
         if has_one("ZOOKEEPER_CLIENT_PORT ZOOKEEPER_SECURE_CLIENT_PORT") {
             Self::Confluent
-        } else if has_one("ALLOW_ANONYMOUS_LOGIN ALLOW_EMPTY_PASSWORD ZOO_ENABLE_AUTH ZOO_SERVER_ID") {
+        } else if has_one(
+            "ALLOW_ANONYMOUS_LOGIN ALLOW_EMPTY_PASSWORD ZOO_ENABLE_AUTH ZOO_SERVER_ID",
+        ) {
             Self::Bitnami
         } else {
             Self::Official
@@ -96,8 +98,19 @@ pub(super) fn stored_id(host: &dyn Host, data: &str) -> Option<String> {
 }
 
 fn read_id(variables: &Variables) -> Result<Option<u64>> {
-    let names = ["ZOO_MY_ID", "ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "SERVER_ID"];
-    let Some(name) = names.into_iter().find(|name| variables.has(name)) else {
+    let names = [
+        "ZOO_MY_ID",
+        "ZOO_SERVER_ID",
+        "ZOOKEEPER_SERVER_ID",
+        "SERVER_ID",
+    ];
+    // Debezium's name is a common one, and may be meant for another program.
+    let is_meant = |name: &&str| *name != "SERVER_ID" || variables.has("SERVER_COUNT");
+    let Some(name) = names
+        .into_iter()
+        .filter(is_meant)
+        .find(|name| variables.has(name))
+    else {
         return match variables.get("ZOOKEEPER_SERVERS") {
             Some(list) if !list.contains('=') => refuse(
                 "ZOOKEEPER_SERVERS needs ZOOKEEPER_SERVER_ID, the position of this server in that list.",
@@ -108,7 +121,9 @@ fn read_id(variables: &Variables) -> Result<Option<u64>> {
     let text = variables.get(name).unwrap_or_default();
     match text.trim().parse() {
         Ok(id) => Ok(Some(id)),
-        Err(_) => refuse(format!("The id of the server ({name}) is {text}, which is not a number.")),
+        Err(_) => refuse(format!(
+            "The id of the server ({name}) is {text}, which is not a number."
+        )),
     }
 }
 
@@ -161,8 +176,14 @@ fn add_files(
     if !java_env.is_empty() {
         plan.add_file("java.env", java_env);
     }
-    let levels = ["ZOO_LOG_LEVEL", "ZOOKEEPER_LOG4J_ROOT_LOGLEVEL", "ZOO_LOG4J_PROP", "LOG_LEVEL"];
-    plan.set_log_level(variables.first_of(&levels))?;
+    let levels = [
+        "ZOO_LOG_LEVEL",
+        "ZOOKEEPER_LOG4J_ROOT_LOGLEVEL",
+        "ZOO_LOG4J_PROP",
+    ];
+    let is_level = |word: &&str| ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"].contains(word);
+    let of_debezium = variables.get("LOG_LEVEL").filter(is_level);
+    plan.set_log_level(variables.first_of(&levels).or(of_debezium))?;
     let place = match (settings.get("reconfigEnabled"), settings.get("dataDir")) {
         (Some("true"), Some(data)) => {
             let folder = format!("{data}/conf");
@@ -186,12 +207,20 @@ fn set_defaults(variables: &Variables, family: Family, id: u64, settings: &mut S
             "srvr,ruok",
         ),
         Family::Bitnami => (
-            &[("tickTime", "2000"), ("clientPort", "2181"), ("admin.enableServer", "false")],
+            &[
+                ("tickTime", "2000"),
+                ("clientPort", "2181"),
+                ("admin.enableServer", "false"),
+            ],
             "srvr,mntr,ruok",
         ),
         Family::Confluent => (&[], "srvr,ruok"),
     };
-    let common = [("initLimit", "10"), ("syncLimit", "5"), ("4lw.commands.whitelist", words)];
+    let common = [
+        ("initLimit", "10"),
+        ("syncLimit", "5"),
+        ("4lw.commands.whitelist", words),
+    ];
     let options = java_options(variables);
     for (key, value) in defaults.iter().chain(&common) {
         // A key in the file would win over the user's Java property.
@@ -214,7 +243,12 @@ fn set_defaults(variables: &Variables, family: Family, id: u64, settings: &mut S
 }
 
 /// Replaces the members of the variables by those that the ensemble has stored.
-fn keep_members(host: &dyn Host, folder: &str, settings: &mut Settings, plan: &mut Plan) -> Result<()> {
+fn keep_members(
+    host: &dyn Host,
+    folder: &str,
+    settings: &mut Settings,
+    plan: &mut Plan,
+) -> Result<()> {
     let path = format!("{folder}/zoo.cfg");
     if !host.exists(&path) {
         return Ok(());

@@ -70,7 +70,9 @@ pub(super) fn add_logins(
         false => jaas_sections(variables, for_clients, for_members)?.into(),
     };
     let text = String::from_utf8_lossy(&jaas).into_owned();
-    let has_client = text.split([' ', '{', '\n', '\t']).any(|word| word == "Client");
+    let has_client = text
+        .split([' ', '{', '\n', '\t'])
+        .any(|word| word == "Client");
     plan.add_file("jaas.conf", jaas);
     let line = |name: &str| {
         format!("{name}=\"-Djava.security.auth.login.config={CONFIG_DIR}/jaas.conf ${name}\"\n")
@@ -103,7 +105,8 @@ fn jaas_sections(variables: &Variables, for_clients: bool, for_members: bool) ->
 
 /// Ends the start if a variable asks for a protection that the mounted file does not have.
 pub(super) fn refuse_dropped_switches(variables: &Variables, file: &Properties) -> Result<()> {
-    let is_set = |key| (file.trimmed_value(key)).is_some_and(|it| !it.eq_ignore_ascii_case("false"));
+    let is_set =
+        |key| (file.trimmed_value(key)).is_some_and(|it| !it.eq_ignore_ascii_case("false"));
     let mut needed = Vec::new();
     for (name, key) in [
         ("ZOO_ENABLE_QUORUM_AUTH", "quorum.auth.enableSasl"),

@@ -34,6 +34,7 @@ fn each_image_has_its_variables_and_defaults() {
             "ZOO_MY_ID=2\nZOO_SERVERS=server.1=a:1:2;3 server.2=b:1:2;3\nZOO_CFG_EXTRA=tickTime=9 a.b=c",
             "server.2=b:1:2;3 tickTime=9 a.b=c !clientPort",
         ),
+        ("SERVER_ID=other\nLOG_LEVEL=20", "clientPort=2181"),
         ("ZOO_PORT=2182\nZOO_SERVERS=server.1=a:1:2", "clientPort=2182"),
         ("ZOO_STANDALONE_ENABLED=false", "server.1=localhost:2888:3888"),
         (
@@ -57,9 +58,18 @@ fn each_image_has_its_variables_and_defaults() {
 fn data_goes_to_the_volume_of_any_image() {
     for (volumes, expected) in [
         ("/bitnami", "dataDir=/bitnami/zookeeper/data !dataLogDir"),
-        ("/var/lib/zookeeper", "dataDir=/var/lib/zookeeper/data dataLogDir=/var/lib/zookeeper/log"),
-        ("/zookeeper/data /zookeeper/txns", "dataDir=/zookeeper/data dataLogDir=/zookeeper/txns"),
-        ("/opt/zookeeper-3.4.6/data", "dataDir=/opt/zookeeper-3.4.6/data !dataLogDir"),
+        (
+            "/var/lib/zookeeper",
+            "dataDir=/var/lib/zookeeper/data dataLogDir=/var/lib/zookeeper/log",
+        ),
+        (
+            "/zookeeper/data /zookeeper/txns",
+            "dataDir=/zookeeper/data dataLogDir=/zookeeper/txns",
+        ),
+        (
+            "/opt/zookeeper-3.4.6/data",
+            "dataDir=/opt/zookeeper-3.4.6/data !dataLogDir",
+        ),
         ("/data", "dataDir=/data dataLogDir=/data/datalog"),
     ] {
         let host = FakeHost::default().with_file("/opt/zookeeper-3.4.6/data", "");
@@ -76,7 +86,11 @@ fn data_goes_to_the_volume_of_any_image() {
 fn existing_data_decides() {
     let host = FakeHost::default().with_volume("/bitnami");
     let host = host.with_file("/data/version-2/log.1", "");
-    assert_file("ZOOKEEPER_CLIENT_PORT=1", &host, "dataDir=/data !dataLogDir");
+    assert_file(
+        "ZOOKEEPER_CLIENT_PORT=1",
+        &host,
+        "dataDir=/data !dataLogDir",
+    );
     let host = host.with_file("/zookeeper/data/version-2/snapshot.0", "");
     assert!(refusal("", &host).starts_with("Both /data and /zookeeper/data "));
 }
@@ -90,7 +104,11 @@ fn snapshots_without_their_logs_are_refused() {
     assert!(refusal("", &host()).contains("transaction logs are missing"));
     assert_file("", &host().with_volume("/datalog"), "dataLogDir=/datalog");
     let restarted = host().with_file("/data/datalog/version-2", "");
-    assert_file("", &restarted.with_volume("/datalog"), "dataLogDir=/data/datalog");
+    assert_file(
+        "",
+        &restarted.with_volume("/datalog"),
+        "dataLogDir=/data/datalog",
+    );
 }
 
 #[test]
@@ -109,7 +127,11 @@ fn mounted_file_drops_no_protection() {
     assert_eq!(mounted.place, Place::Mounted("/conf".into()));
     assert_eq!(mounted.plan.data_folders, ["/d"]);
     assert!(mounted.plan.files.is_empty());
-    for line in ["ZOO_ENABLE_AUTH=yes", "ALLOW_ANONYMOUS_LOGIN=no", "ZOO_TLS_CLIENT_ENABLE=1"] {
+    for line in [
+        "ZOO_ENABLE_AUTH=yes",
+        "ALLOW_ANONYMOUS_LOGIN=no",
+        "ZOO_TLS_CLIENT_ENABLE=1",
+    ] {
         assert!(refusal(line, &host).contains("has no effect with the mounted /conf/zoo.cfg"));
     }
 }
@@ -120,11 +142,24 @@ fn logins_come_from_variables_or_the_mounted_jaas_file() {
     let host = FakeHost::default();
     assert_file(lines, &host, "sessionRequireClientSASLAuth=true");
     let plan = start(lines, &host).plan;
-    assert!(plan.text_of("jaas.conf").unwrap().contains(" user_a=\"b\";"));
-    assert!(!plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
+    assert!(
+        plan.text_of("jaas.conf")
+            .unwrap()
+            .contains(" user_a=\"b\";")
+    );
+    assert!(
+        !plan
+            .text_of("java.env")
+            .unwrap()
+            .contains("CLIENT_JVMFLAGS")
+    );
     let text = "Server {};\nClient {};";
     let host = host.with_file("/opt/bitnami/zookeeper/conf/zoo_jaas.conf", text);
     let plan = start("ZOO_ENABLE_AUTH=yes", &host).plan;
     assert_eq!(plan.text_of("jaas.conf").unwrap(), text);
-    assert!(plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
+    assert!(
+        plan.text_of("java.env")
+            .unwrap()
+            .contains("CLIENT_JVMFLAGS")
+    );
 }

@@ -50,7 +50,13 @@ impl Service {
 
     /// Adds volumes for the data unless there is one, because the root is read-only.
     fn with_data_volumes(self, name: &str) -> Self {
-        let places = [":/data", ":/var/lib/", ":/bitnami", ":/kafka", ":/opt/zookeeper-"];
+        let places = [
+            ":/data",
+            ":/var/lib/",
+            ":/bitnami",
+            ":/kafka",
+            ":/opt/zookeeper-",
+        ];
         let is_for_data = |volume: &String| places.iter().any(|place| volume.contains(place));
         if self.volumes.iter().any(is_for_data) {
             self

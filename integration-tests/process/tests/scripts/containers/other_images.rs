@@ -21,7 +21,8 @@ fn wait_for_topic(broker: &Container, server: &str, topic: &str, text: &str) {
 
 #[track_caller]
 fn read_in_group(broker: &Container, server: &str, group: &str) -> String {
-    let consume = format!("kafka-console-consumer --bootstrap-server {server} --topic t --group {group}");
+    let consume =
+        format!("kafka-console-consumer --bootstrap-server {server} --topic t --group {group}");
     let consumed = broker.exec(&format!("{consume} --from-beginning --max-messages 1"), "");
     consumed.success()
 }
@@ -50,7 +51,10 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
     wait_for_topic(&first[0], "kafka1:9092", "t", "PartitionCount: 2");
     let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
     first[0].exec(produce, "kept\n").success();
-    for data in ["tree/version-2", "records/kafka-logs-kafka1/meta.properties"] {
+    for data in [
+        "tree/version-2",
+        "records/kafka-logs-kafka1/meta.properties",
+    ] {
         assert_eq!(fs::metadata(engine.volume(data)).unwrap().uid(), 1000);
     }
     stop_all(first);
@@ -65,13 +69,22 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
 fn variables_and_commands_of_debezium_work() {
     let Some(engine) = Engine::new() else { return };
     let zookeeper = with_command(service("zoo1", ""), &["start"]);
-    let broker = service("kafka1", "ZOOKEEPER_CONNECT=zoo1:2181\nBROKER_ID=3\nCREATE_TOPICS=t:1:1");
+    let broker = service(
+        "kafka1",
+        "ZOOKEEPER_CONNECT=zoo1:2181\nBROKER_ID=3\nCREATE_TOPICS=t:1:1",
+    );
     let all = start_healthy(&engine, &[broker.mount("records:/kafka/data"), zookeeper]);
     wait_for_topic(&all[0], "kafka1:9092", "t", "Leader: 3");
-    all[0].exec("/docker-entrypoint.sh create-topic -p 2 u", "").success();
-    let produce = "/kafka/bin/kafka-console-producer.sh --bootstrap-server kafka1:9092 --topic u --sync";
+    all[0]
+        .exec("/docker-entrypoint.sh create-topic -p 2 u", "")
+        .success();
+    let produce =
+        "/kafka/bin/kafka-console-producer.sh --bootstrap-server kafka1:9092 --topic u --sync";
     all[0].exec(produce, "seen\n").success();
-    let watched = all[0].exec("/docker-entrypoint.sh watch-topic -a u --max-messages 1", "");
+    let watched = all[0].exec(
+        "/docker-entrypoint.sh watch-topic -a u --max-messages 1",
+        "",
+    );
     assert_eq!(watched.success(), "seen\n");
     assert!(engine.volume("records/3/meta.properties").exists());
     stop_all(all);
@@ -96,7 +109,12 @@ fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
     first[0].exec(produce, "read\n").success();
     assert_eq!(read_in_group(&first[0], "kafka1:9092", "g"), "read\n");
     let further = start_healthy(&engine, &[broker("kafka2"), broker("kafka3")]);
-    wait_for_topic(&first[0], "kafka1:9092", "__consumer_offsets", "ReplicationFactor: 3");
+    wait_for_topic(
+        &first[0],
+        "kafka1:9092",
+        "__consumer_offsets",
+        "ReplicationFactor: 3",
+    );
     drop((further, first));
 }
 
@@ -105,7 +123,10 @@ fn start_scripts_jaas_file_and_continued_lines_work() {
     let Some(engine) = Engine::new() else { return };
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
     let jaas = format!("KafkaServer {{ {module} user_alice=\"of-file\"; }};");
-    fill(&engine.volume("config"), &[("kafka_jaas.conf", jaas.as_bytes())]);
+    fill(
+        &engine.volume("config"),
+        &[("kafka_jaas.conf", jaas.as_bytes())],
+    );
     let mut broker = service(
         "kafka1",
         "KAFKA_CFG_ZOOKEEPER_CONNECT=zoo1
@@ -132,8 +153,14 @@ fn start_scripts_jaas_file_and_continued_lines_work() {
 #[test]
 fn health_checks_and_tools_of_other_images_work() {
     let Some(engine) = Engine::new() else { return };
-    let broker = service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181\nKAFKA_LOG_DIRS=/bitnami/kafka/data");
-    let all = start_healthy(&engine, &[broker.mount("records:/bitnami"), service("zoo1", "")]);
+    let broker = service(
+        "kafka1",
+        "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181\nKAFKA_LOG_DIRS=/bitnami/kafka/data",
+    );
+    let all = start_healthy(
+        &engine,
+        &[broker.mount("records:/bitnami"), service("zoo1", "")],
+    );
     let (broker, zookeeper) = (&all[0], &all[1]);
     for line in [
         "echo ruok | nc localhost 2181 | grep imok",
@@ -165,7 +192,10 @@ fn health_checks_and_tools_of_other_images_work() {
         assert_eq!(broker.shell(line).status.code(), Some(1), "{line}");
     }
     let facts = broker.shell("kafka-doctor.sh --facts").success();
-    assert!(facts.contains("/dev/shm/kafka/server.properties"), "{facts}");
+    assert!(
+        facts.contains("/dev/shm/kafka/server.properties"),
+        "{facts}"
+    );
     assert!(!facts.contains("/tmp/kafka-logs"), "{facts}");
     stop_all(all);
 }

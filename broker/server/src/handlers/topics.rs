@@ -366,14 +366,6 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
         Ok(live @ 1..) if config.internal_topics_start_small => live.min(wanted).into(),
         _ => initial_replication_factor(wanted.into(), min_in_sync, live),
     };
-    let txn_factor = initial(
-        config.transaction_state_log_replication_factor,
-        config.transaction_state_log_min_isr,
-    );
-    let txn_min_in_sync = match config.internal_topics_start_small {
-        true => config.transaction_state_log_min_isr.min(txn_factor),
-        false => config.transaction_state_log_min_isr,
-    };
     let (partitions, factor, overrides) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
@@ -392,11 +384,17 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
         ),
         TRANSACTIONS_TOPIC => (
             config.transaction_state_log_num_partitions,
-            txn_factor,
+            initial(
+                config.transaction_state_log_replication_factor,
+                config.transaction_state_log_min_isr,
+            ),
             overrides(&[
                 ("cleanup.policy", "compact"),
                 ("compression.type", "uncompressed"),
-                ("min.insync.replicas", &txn_min_in_sync.to_string()),
+                (
+                    "min.insync.replicas",
+                    &config.transaction_state_log_min_isr.to_string(),
+                ),
                 (
                     "segment.bytes",
                     &config.transaction_state_log_segment_bytes.to_string(),

@@ -7,7 +7,6 @@ name: zookeeper-kafka
 
 x-service: &service
   pull_policy: never
-  user: "1000:1000"
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -21,6 +20,8 @@ x-service: &service
 
 x-zookeeper: &zookeeper
   image: localhost/zk-server:latest
+  # The image also declares the folders of Confluent's. Without a mount each would get an anonymous volume.
+  tmpfs: [/var/lib/zookeeper/data, /var/lib/zookeeper/log]
 
 x-zookeeper-environment: &zookeeper-environment
   ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181

@@ -11,7 +11,7 @@ image_packages=(
 )
 # Further commands that compose files and charts call.
 busybox_commands=(awk find ifconfig ip less netstat nslookup pidof rev route telnet vi wget which xargs)
-# The user to which the entry points change: that of the official image of ZooKeeper, of Confluent's and of Apache's.
+# The user of the official image of ZooKeeper, of Confluent's images and of Apache's image of Kafka.
 image_user=1000
 
 # Refuses programs for another processor: an image with them would fail only at its start.
@@ -91,9 +91,10 @@ zookeeper_files() { # tree
   # Without USER the scripts ask for the name of a user that may have none.
   variables+=',"ZOOCFGDIR=/dev/shm/zookeeper","USER=zookeeper","ZK_HOME=/opt/zookeeper"'
   ports=(2181/tcp 2888/tcp 3888/tcp 8080/tcp)
+  volumes=(/data /datalog /var/lib/zookeeper/{data,log})
   writable=(
-    data datalog var/lib/zookeeper{,/data,/log} zookeeper/{data,txns} opt/zookeeper{,-3.4.13}/data
-    conf logs etc/zookeeper/secrets opt/bitnami/zookeeper/conf
+    var/lib/zookeeper zookeeper/{data,txns} opt/zookeeper{,-3.4.13}/data conf logs etc/zookeeper/secrets
+    opt/bitnami/zookeeper/conf
   )
   # Confluent's image of ZooKeeper has Kafka's scripts.
   install -m 644 scripts/kafka-env.sh "$1/opt/zookeeper/bin/"
@@ -104,14 +105,14 @@ zookeeper_files() { # tree
   install -D -m 755 scripts/package/image/zookeeper-alive "$1/opt/bitnami/scripts/zookeeper/healthcheck.sh"
   link_to "$1" /opt/container/start usr/bin/start-zk.sh
   link_to "$1" /opt/zookeeper/bin zookeeper/bin opt/zookeeper-3.4.13/bin
-  inspecting=(zkDoctor.sh zkWhy.sh)
 }
 
 kafka_files() { # tree
   local folder client
   variables+=',"KAFKA_HOME=/opt/kafka"'
   ports=(9092/tcp)
-  writable=(var/lib/kafka{,/data} kafka{,/data} etc/kafka/secrets mnt/shared/config opt/bitnami/kafka/config)
+  volumes=(/var/lib/kafka/data)
+  writable=(var/lib/kafka kafka{,/data} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config)
   for folder in etc/kafka kafka/config; do
     install -D -m 644 -t "$1/$folder" conf/{server,zookeeper,producer,consumer}.properties
   done
@@ -123,17 +124,17 @@ kafka_files() { # tree
   link_to "$1" /opt/container/start etc/kafka/docker/run usr/bin/start-kafka.sh
   link_to "$1" /opt/kafka/bin kafka/bin
   link_to "$1" kafka opt/kafka_2.13-2.8.1
-  inspecting=(kafka-doctor.sh kafka-why.sh kafka-server-stop.sh)
 }
 
-# Lays out the files of service $1 in the tree $2. Sets variables, ports and writable.
+# Lays out the files of service $1 in the tree $2. Sets variables, ports, volumes and writable.
+# Compose passes an anonymous volume to a new container only if its image declares it. So a volume stays once it is released.
 service_files() {
-  local service=$1 tree=$2 script inspecting
+  local service=$1 tree=$2 script
   mkdir -p "$tree"/{etc,opt/container,usr/bin}
   cp -a "$work/opt/$service" "$tree/opt/"
   # An image has neither man nor a shell that loads completions.
   rm -rf "$tree/opt/$service/share"
-  install -m 644 scripts/package/image/{as-server,wait}.sh "$tree/opt/container/"
+  install -m 644 scripts/package/image/wait.sh "$tree/opt/container/"
   install -m 755 scripts/package/image/{cub,dub,wait-for-port} "$tree/usr/bin/"
   install -m 755 "scripts/package/image/$service-start" "$tree/opt/container/start"
   install -m 755 "scripts/package/image/$service-health" "$tree/opt/container/health"
@@ -146,8 +147,7 @@ service_files() {
   # Kerberos keeps its replay cache in /var/tmp by default, which may be read-only.
   variables="\"PATH=/opt/$service/bin:/usr/local/bin:/usr/sbin:/usr/bin\",\"LANG=C.UTF-8\",\"KRB5RCACHEDIR=/dev/shm\""
   "${service}_files" "$tree"
-  writable+=(bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
-  for script in "${inspecting[@]}"; do sed -i '1a . /opt/container/as-server.sh' "$tree/opt/$service/bin/$script"; done
+  writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
 
   # Commands and health checks in users' files call the paths of the other images.
   link_to "$tree" /opt/container/start {entrypoint,docker-entrypoint,run}.sh etc/confluent/docker/run \
@@ -161,9 +161,15 @@ service_files() {
 }
 
 image() { # program service
-  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports writable
+  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable
   local platform layer blob layers= digests= files= config manifest
   service_files "$2" "$tree"
+  # proto/container/src/claim.rs has the limits of this program.
+  if [ -e "$binaries/claim-folders" ]; then
+    install -m 4755 "$binaries/claim-folders" "$tree/opt/container/"
+  else
+    echo "$binaries/claim-folders is missing, so the image of $1 cannot use a folder that belongs to root." >&2
+  fi
   mkdir -p "$layout/blobs/sha256"
   cp "$debian_layer" "$work/layer1"
   pack_layer "$tree" 0 . > "$work/layer2"
@@ -182,11 +188,12 @@ image() { # program service
   $platform,
   "created": "$(date -u -d "@$image_time" +%FT%TZ)",
   "config": {
-    "User": "0:0",
+    "User": "$image_user:$image_user",
     "Env": [$variables],
     "Entrypoint": ["/opt/container/start"],
     "WorkingDir": "/opt/$2",
     "ExposedPorts": {$(json_keys "${ports[@]}")},
+    "Volumes": {$(json_keys "${volumes[@]}")},
     "StopSignal": "SIGTERM",
     "Healthcheck": {
       "Test": ["CMD", "/opt/container/health"],

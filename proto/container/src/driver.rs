@@ -4,31 +4,29 @@
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::net::ToSocketAddrs;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
-use nix::unistd::{self, AccessFlags, Gid, Uid};
+use nix::unistd::{self, AccessFlags, Uid};
 use proto_runtime::net::names;
 
-use crate::user::{ENTER, Owned, READ, User, WRITE};
-use crate::{Host, Plan, Refusal, Result, Variables, refuse};
+use crate::mounts::Mounts;
+use crate::{Host, Plan, Refusal, Result, Variables, claim, refuse};
 
 #[derive(Debug)]
 pub struct Container {
-    mount_points: Vec<String>,
+    mounts: Mounts,
 }
 
 impl Container {
     pub fn inspect() -> Self {
-        let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
-        let table = String::from_utf8_lossy(&table);
-        let points = table.lines().filter_map(|line| line.split(' ').nth(4));
-        let mount_points = points.map(|point| point.replace("\\040", " ")).collect();
-        Self { mount_points }
+        Self {
+            mounts: Mounts::read(),
+        }
     }
 }
 
@@ -49,8 +47,8 @@ impl Host for Container {
         names
     }
 
-    fn mount_points(&self) -> &[String] {
-        &self.mount_points
+    fn mounts(&self) -> &Mounts {
+        &self.mounts
     }
 
     fn is_locked(&self, path: &str) -> bool {
@@ -98,7 +96,7 @@ pub fn exec(command: &mut Command) -> Refusal {
     Refusal(format!("{program} cannot be run: {error}."))
 }
 
-/// Creates the data folders, gives up root, and removes the configuration of a former start.
+/// Creates or claims the data folders, and removes the configuration of a former start.
 ///
 /// `data_name` is the name of an entry that a folder has once a server has used it.
 pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Result<()> {
@@ -107,11 +105,12 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
     for folder in &plan.data_folders {
         let _ = fs::create_dir_all(folder);
     }
-    if Uid::effective().is_root() {
-        if let Err(reason) = give_up_root(plan, data_name) {
-            let note = format!("The server runs as root, because {reason}.");
-            plan.notes.push(note);
-        }
+    // Also without work to do: this call uses up the program's turn. A failure shows in the check below.
+    let mut claim = Command::new(claim::PROGRAM);
+    claim.args(plan.data_folders.iter().map(|it| resolve_links(it)));
+    if let Ok(claimed) = claim.output() {
+        let notes = String::from_utf8_lossy(&claimed.stdout);
+        plan.notes.extend(notes.lines().map(str::to_owned));
     }
     let folders = plan.data_folders.iter();
     let checked: Vec<_> = folders.map(|it| check_writable(it, data_name)).collect();
@@ -133,63 +132,32 @@ fn check_writable(folder: &str, data_name: &str) -> Result<()> {
         return Ok(());
     }
     let own = Uid::effective().as_raw();
-    let advice = match stat(written) {
-        Some(Owned { uid, gid, .. }) if uid != 0 && uid != own => {
+    // A missing folder is created by the owner of the folder above it.
+    let found = written.ancestors().find_map(|it| fs::metadata(it).ok());
+    let advice = match found.map(|found| (found.uid(), found.gid())) {
+        Some((uid, gid)) if uid != 0 && uid != own => {
             format!("start the container as its owner (--user {uid}:{gid})")
         }
-        _ => "mount a volume there that this user can write to".to_owned(),
+        _ => format!("mount a volume there, and give it to that user (chown -R {own})"),
     };
     refuse(format!(
         "The user {own} cannot write to {folder}: {advice}."
     ))
 }
 
-fn stat(path: impl AsRef<Path>) -> Option<Owned> {
-    let found = fs::metadata(path).ok()?;
-    Some(Owned {
-        uid: found.uid(),
-        gid: found.gid(),
-        mode: found.mode(),
-    })
-}
-
-/// The error is the reason to stay root.
-fn give_up_root(plan: &Plan, data_name: &str) -> std::result::Result<(), String> {
-    let folders = &plan.data_folders;
-    let data = (folders.iter()).find_map(|folder| stat(Path::new(folder).join(data_name)));
-    let user = User::choose(data, &folders.iter().filter_map(stat).collect::<Vec<_>>());
-    if user.uid == 0 {
-        return Err("its data belongs to root".to_owned());
-    }
-    let groups = unistd::getgroups().unwrap_or_default();
-    let groups: Vec<u32> = groups.into_iter().map(Gid::as_raw).collect();
-    let has =
-        |path: &Path, access| stat(path).is_none_or(|it| user.has_access(&groups, it, access));
-    let can_reach = |path: &Path| path.ancestors().skip(1).all(|above| has(above, ENTER));
-    let read = plan.read_files.iter().map(Path::new);
-    let unreadable = read.filter(|file| !has(file, READ) || !can_reach(file));
-    let unreachable = folders.iter().map(Path::new).filter(|it| !can_reach(it));
-    if let Some(path) = unreadable.chain(unreachable).next() {
-        return Err(format!(
-            "the user {} cannot read {}",
-            user.uid,
-            path.display()
-        ));
-    }
-    let cannot = |error: io::Error| {
-        format!(
-            "the container cannot change to the user {}: {error}",
-            user.uid
+/// Returns the path without links, as far as it exists.
+fn resolve_links(folder: &str) -> PathBuf {
+    let path = std::path::absolute(folder).unwrap_or_default();
+    let resolve = |above: &Path| {
+        Some(
+            above
+                .canonicalize()
+                .ok()?
+                .join(path.strip_prefix(above).ok()?),
         )
     };
-    // The first change of an id shows whether the container has the capability, before a folder changes its owner.
-    unistd::setgid(Gid::from_raw(user.gid)).map_err(|error| cannot(error.into()))?;
-    for folder in folders.iter().map(Path::new) {
-        if !has(folder, READ | WRITE | ENTER) {
-            chown(folder, Some(user.uid), Some(user.gid)).map_err(cannot)?;
-        }
-    }
-    unistd::setuid(Uid::from_raw(user.uid)).map_err(|error| cannot(error.into()))
+    let resolved = path.ancestors().find_map(resolve).unwrap_or_default();
+    resolved.components().collect()
 }
 
 /// Creates a folder that only this user can read.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::mounts::{Mounts, Storage};
 use crate::{Refusal, Result};
 
 pub trait Host {
@@ -10,7 +11,7 @@ pub trait Host {
     fn exists(&self, path: &str) -> bool;
     /// Returns the names in a folder, in order.
     fn list(&self, folder: &str) -> Vec<String>;
-    fn mount_points(&self) -> &[String];
+    fn mounts(&self) -> &Mounts;
     /// Whether another process has a lock on the file.
     fn is_locked(&self, path: &str) -> bool;
     fn name(&self) -> String;
@@ -19,10 +20,9 @@ pub trait Host {
     /// Returns the output of a shell command.
     fn run(&self, command: &str) -> Option<String>;
 
-    /// Whether something is mounted at the path, or above it and below the root.
+    /// Whether the path is on a volume that the user has mounted.
     fn is_on_volume(&self, path: &str) -> bool {
-        let mut points = self.mount_points().iter();
-        points.any(|point| point != "/" && Path::new(path).starts_with(point))
+        self.mounts().covering(path) == Some(Storage::Volume)
     }
 
     /// Reads a file that a variable names.
@@ -45,7 +45,7 @@ pub trait Host {
 #[derive(Debug, Default)]
 pub struct FakeHost {
     files: BTreeMap<String, Vec<u8>>,
-    mount_points: Vec<String>,
+    mounts: Mounts,
 }
 
 impl FakeHost {
@@ -58,7 +58,12 @@ impl FakeHost {
     }
 
     pub fn with_volume(mut self, path: &str) -> Self {
-        self.mount_points.push(path.to_owned());
+        self.mounts.add(path, Storage::Volume);
+        self
+    }
+
+    pub fn with_anonymous_volume(mut self, path: &str) -> Self {
+        self.mounts.add(path, Storage::Anonymous);
         self
     }
 }
@@ -82,8 +87,8 @@ impl Host for FakeHost {
         names
     }
 
-    fn mount_points(&self) -> &[String] {
-        &self.mount_points
+    fn mounts(&self) -> &Mounts {
+        &self.mounts
     }
 
     fn is_locked(&self, path: &str) -> bool {

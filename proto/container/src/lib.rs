@@ -3,12 +3,13 @@
 //! A service maps [`Variables`] to a [`Plan`] with a pure function, which sees the container only through [`Host`].
 //! [`driver`] carries the plan out.
 
+pub mod claim;
 pub mod driver;
 pub mod host;
 pub mod logins;
+pub mod mounts;
 pub mod plan;
 pub mod settings;
-pub mod user;
 pub mod variables;
 
 pub use host::Host;

@@ -38,7 +38,7 @@ impl Config {
             .chain(bitnami_dirs(variables));
         // The image has a sample in these two. A named volume gets a copy of it, so only a mounted file counts.
         let replaced = ["/opt/kafka/config", "/kafka/config"].into_iter();
-        let replaced = replaced.filter(|folder| host.mount_points().contains(&file(folder)));
+        let replaced = replaced.filter(|folder| host.mounts().is_point(file(folder)));
         let mounted = match own
             .chain(replaced)
             .find(|folder| host.exists(&file(folder)))
@@ -64,12 +64,6 @@ impl Config {
         if self.get(key).is_none() {
             self.settings.set(key, value);
         }
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let of_file = self.mounted.iter().flat_map(|file| file.keys.iter());
-        let of_file = of_file.map(|entry| (entry.key.as_str(), entry.value.as_str()));
-        of_file.chain(self.settings.iter())
     }
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {

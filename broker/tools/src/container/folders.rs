@@ -45,7 +45,7 @@ fn choose_default(config: &Config, family: Family, host: &dyn Host) -> Option<St
     let used = known.into_iter().find(|folder| has_data(host, folder));
     let is_mounted = |folder: &&str| match *folder {
         // A volume at /tmp is usually not meant for data.
-        "/tmp/kafka-logs" => host.mount_points().iter().any(|point| point == folder),
+        "/tmp/kafka-logs" => host.mounts().is_point(folder) && host.is_on_volume(folder),
         folder => host.is_on_volume(folder),
     };
     let mounted = [BITNAMI].into_iter().chain(known).find(is_mounted);

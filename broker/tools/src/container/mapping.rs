@@ -52,7 +52,6 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
         plan: &mut plan,
     };
     let (scram, java_options) = security.configure()?;
-    plan.add_read_files(host, config.iter(), &java_options);
     plan.add_file("server.properties", config.to_bytes());
     let mounted = config.mounted.as_ref();
     if let Some(levels) =
@@ -86,7 +85,7 @@ fn set_listeners(config: &mut Config, family: Family) {
     config.set_default("listeners", &list);
 }
 
-/// Three of the images start from Apache's sample file, in which internal topics have one replica.
+/// Bitnami's, wurstmeister's and Debezium's images start from Apache's sample file, in which internal topics have one replica.
 fn set_internal_topics(config: &mut Config, family: Family) {
     let keys = [
         "offsets.topic.replication.factor",
@@ -97,7 +96,7 @@ fn set_internal_topics(config: &mut Config, family: Family) {
     let is_cluster = is_above_1("default.replication.factor") || is_above_1("min.insync.replicas");
     // Each write to a topic with one replica would fail.
     let needs_replicas = is_above_1("min.insync.replicas");
-    if family != Family::Unknown && !needs_replicas {
+    if family == Family::Bitnami && !needs_replicas {
         keys.iter().for_each(|key| config.set_default(key, "1"));
     } else if !is_cluster && !keys.into_iter().any(is_above_1) {
         // The variables may be written for a single broker of wurstmeister's, or for a cluster of Confluent's.

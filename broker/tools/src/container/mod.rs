@@ -130,7 +130,7 @@ fn link_mounted_files(variables: &Variables, host: &dyn Host) {
     {
         let link = format!("{BITNAMI_CONFIG_DIR}/{name}");
         // The user's own volume stays as it is.
-        if host.is_on_volume(&link) {
+        if host.mounts().covering(&link).is_some() {
             continue;
         }
         if std::path::Path::new(&link).is_symlink() {

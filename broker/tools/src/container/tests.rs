@@ -96,8 +96,8 @@ fn single_broker_has_groups_and_cluster_keeps_its_replicas() {
     let three = "offsets.topic.replication.factor internal.topics.start.small";
     for (lines, expected) in [
         ("ALLOW_PLAINTEXT_LISTENER=yes", one),
-        ("KAFKA_ADVERTISED_HOST_NAME=a", one),
-        ("ZOOKEEPER_CONNECT=z", one),
+        ("KAFKA_ADVERTISED_HOST_NAME=a", growing),
+        ("ZOOKEEPER_CONNECT=z", growing),
         (
             "KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1",
             growing,
@@ -166,7 +166,11 @@ fn data_goes_to_the_volume_of_any_image() {
         ),
         ("KAFKA_LOG_DIR=/d", "/d", "/d"),
     ] {
-        let plan = start(lines, &FakeHost::default().with_volume(volume)).plan;
+        let host = match volume.starts_with("/var/lib/kafka") {
+            true => FakeHost::default(),
+            false => FakeHost::default().with_anonymous_volume("/var/lib/kafka/data"),
+        };
+        let plan = start(lines, &host.with_volume(volume)).plan;
         assert_eq!(plan.data_folders, [folder]);
         assert_eq!(plan.notes, [""; 0]);
     }

@@ -1,11 +1,14 @@
 //! The choice of `dataDir` and `dataLogDir`: existing data decides, then the volumes.
 
+use proto_container::mounts::Storage;
 use proto_container::{Host, Result, Settings, refuse};
 
 const OFFICIAL: &str = "/data";
 const CONFLUENT: &str = "/var/lib/zookeeper/data";
 const BITNAMI: &str = "/bitnami/zookeeper/data";
 const DEBEZIUM: &str = "/zookeeper/data";
+const OFFICIAL_LOGS: &str = "/datalog";
+const CONFLUENT_LOGS: &str = "/var/lib/zookeeper/log";
 
 /// Returns the installation folders of wurstmeister's image, whose names have the version.
 pub(super) fn versioned_homes(host: &dyn Host) -> Vec<String> {
@@ -23,13 +26,18 @@ fn has_files(host: &dyn Host, folder: &str, prefix: &str) -> bool {
     names.iter().any(|name| name.starts_with(prefix))
 }
 
-pub(super) fn choose(settings: &mut Settings, host: &dyn Host, is_confluent: bool) -> Result<()> {
+pub(super) fn choose(
+    settings: &mut Settings,
+    host: &dyn Host,
+    is_confluent: bool,
+    notes: &mut Vec<String>,
+) -> Result<()> {
     let data = match settings.get("dataDir") {
         Some(named) => named.to_owned(),
         None => choose_data_dir(host, is_confluent)?,
     };
     if settings.get("dataLogDir").is_none() {
-        if let Some(folder) = choose_log_dir(host, &data)? {
+        if let Some(folder) = choose_log_dir(host, &data, notes)? {
             settings.set("dataLogDir", folder);
         }
     }
@@ -59,35 +67,50 @@ fn choose_data_dir(host: &dyn Host, is_confluent: bool) -> Result<String> {
 }
 
 /// Returns `None` if the logs are in the folder of the snapshots.
-fn choose_log_dir(host: &dyn Host, data: &str) -> Result<Option<String>> {
+fn choose_log_dir(
+    host: &dyn Host,
+    data: &str,
+    notes: &mut Vec<String>,
+) -> Result<Option<&'static str>> {
     let usual = match data {
+        _ if data.starts_with("/bitnami/") => return Ok(None),
         DEBEZIUM => "/zookeeper/txns",
-        _ if data.starts_with("/var/lib/zookeeper/") => "/var/lib/zookeeper/log",
-        _ => "/datalog",
+        _ if data.starts_with("/var/lib/zookeeper/") => CONFLUENT_LOGS,
+        _ => OFFICIAL_LOGS,
     };
-    let inside = format!("{data}/datalog");
-    if has_files(host, data, "log.") || data.starts_with("/bitnami/") {
+    // The server refuses to start if both folders have logs.
+    if has_files(host, usual, "log.") {
+        return Ok(Some(usual));
+    }
+    if has_files(host, data, "log.") {
         return Ok(None);
     }
-    if has_data(host, &inside) {
-        return Ok(Some(inside));
+    let has_snapshots = has_files(host, data, "snapshot.");
+    // A variable may name the folder of the snapshots, while the logs stay where the former image has them.
+    let mut others = [OFFICIAL_LOGS, CONFLUENT_LOGS].into_iter();
+    if let Some(other) = others.find(|it| has_snapshots && has_files(host, it, "log.")) {
+        return Ok(Some(other));
     }
     if has_data(host, usual) || host.is_on_volume(usual) {
-        return Ok(Some(usual.to_owned()));
+        return Ok(Some(usual));
     }
-    // wurstmeister's image has one folder for both.
-    if data.starts_with("/opt/zookeeper") {
-        return Ok(None);
-    }
-    if has_files(host, data, "snapshot.") {
-        return refuse(format!(
-            "{data} has snapshots, and their transaction logs are missing: mount the former container's volume at {usual}, \
-             which may be an anonymous one. To start without the changes since the last snapshot, set ZOO_DATA_LOG_DIR={inside}."
+    // A server of ours may have had no write yet, and wurstmeister's image has one folder for both.
+    let has_no_logs =
+        host.exists(&format!("{data}/.why-history")) || data.starts_with("/opt/zookeeper");
+    if has_snapshots && !has_no_logs {
+        let finding = format!("{data} has snapshots without transaction logs");
+        // The former container may still have its logs in a volume that only Debezium's image declares.
+        if data == DEBEZIUM {
+            return refuse(format!(
+                "{finding}: mount the former container's volume at {usual}, which may be an anonymous one. To start \
+                 without the changes since the last snapshot, set ZOO_DATA_LOG_DIR={data}."
+            ));
+        }
+        notes.push(format!(
+            "{finding}: any later changes are in the former container's volume at {usual}."
         ));
     }
-    // Snapshots that outlive their logs would be an outdated tree.
-    Ok(Some(match host.is_on_volume(data) {
-        true => inside,
-        false => usual.to_owned(),
-    }))
+    // Snapshots that outlive their logs would be an outdated tree, so both have the same kind of storage.
+    let is_anonymous = |folder| host.mounts().covering(folder) == Some(Storage::Anonymous);
+    Ok((is_anonymous(data) && is_anonymous(usual)).then_some(usual))
 }

@@ -62,7 +62,6 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             }
             let note = format!("{path} is in effect, and of the variables only the id.");
             plan.notes.push(note);
-            plan.read_files.push(path);
             Place::Mounted(folder)
         }
         None => {
@@ -70,7 +69,6 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             add_files(&variables, host, id, &mut settings, &mut plan)?
         }
     };
-    plan.add_read_files(host, settings.iter(), &java_options(&variables));
     if let Some(data) = settings.get("dataDir") {
         plan.add_data_folder(host, data);
         if let Some(logs) = settings.get("dataLogDir") {
@@ -162,7 +160,7 @@ fn add_files(
 ) -> Result<Place> {
     let family = Family::find(variables);
     set_defaults(variables, family, id, settings);
-    folders::choose(settings, host, family == Family::Confluent)?;
+    folders::choose(settings, host, family == Family::Confluent, &mut plan.notes)?;
     if variables.is_on("ZOO_ENABLE_PROMETHEUS_METRICS")? {
         let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
         settings.set_default("metricsProvider.className", provider);
@@ -171,7 +169,6 @@ fn add_files(
     let mut java_env = security::add_logins(variables, host, settings, plan)?;
     if host.exists("/conf/java.env") {
         java_env.insert_str(0, ". /conf/java.env\n");
-        plan.read_files.push("/conf/java.env".to_owned());
     }
     if !java_env.is_empty() {
         plan.add_file("java.env", java_env);

@@ -5,6 +5,12 @@ use proto_container::host::FakeHost;
 
 use super::mapping::{Place, Start, map};
 
+/// A container of the image without further mounts.
+fn bare() -> FakeHost {
+    let declared = "/data /datalog /var/lib/zookeeper/data /var/lib/zookeeper/log".split(' ');
+    declared.fold(FakeHost::default(), FakeHost::with_anonymous_volume)
+}
+
 fn start(lines: &str, host: &FakeHost) -> Start {
     map(Variables::from_lines(lines), host).unwrap()
 }
@@ -50,7 +56,7 @@ fn each_image_has_its_variables_and_defaults() {
         ("SERVER_ID=2\nSERVER_COUNT=3", "server.2=0.0.0.0:2888:3888 server.3=zookeeper-3:2888:3888"),
         ("KAFKA_OPTS=-Dzookeeper.4lw.commands.whitelist=*", "!4lw"),
     ] {
-        assert_file(lines, &FakeHost::default(), expected);
+        assert_file(lines, &bare(), expected);
     }
 }
 
@@ -59,7 +65,7 @@ fn data_goes_to_the_volume_of_any_image() {
     for (volumes, expected) in [
         ("/bitnami", "dataDir=/bitnami/zookeeper/data !dataLogDir"),
         (
-            "/var/lib/zookeeper",
+            "/var/lib/zookeeper/data /var/lib/zookeeper/log",
             "dataDir=/var/lib/zookeeper/data dataLogDir=/var/lib/zookeeper/log",
         ),
         (
@@ -70,16 +76,16 @@ fn data_goes_to_the_volume_of_any_image() {
             "/opt/zookeeper-3.4.6/data",
             "dataDir=/opt/zookeeper-3.4.6/data !dataLogDir",
         ),
-        ("/data", "dataDir=/data dataLogDir=/data/datalog"),
+        ("/data", "dataDir=/data !dataLogDir"),
     ] {
-        let host = FakeHost::default().with_file("/opt/zookeeper-3.4.6/data", "");
+        let host = bare().with_file("/opt/zookeeper-3.4.6/data", "");
         let host = volumes.split(' ').fold(host, FakeHost::with_volume);
         assert_file("", &host, expected);
         let notes = start("", &host).plan.notes.concat();
-        assert!(!notes.contains("not on a volume"), "{notes}");
+        assert!(!notes.contains("volume"), "{notes}");
     }
-    let notes = start("", &FakeHost::default()).plan.notes.concat();
-    assert!(notes.contains("/data is not on a volume"), "{notes}");
+    let notes = start("", &bare()).plan.notes.concat();
+    assert!(notes.contains("/data is on an anonymous volume"), "{notes}");
 }
 
 #[test]
@@ -96,19 +102,35 @@ fn existing_data_decides() {
 }
 
 #[test]
-fn snapshots_without_their_logs_are_refused() {
+fn existing_logs_are_found() {
     let host = || {
-        let host = FakeHost::default().with_volume("/data");
-        host.with_file("/data/version-2/snapshot.0", "")
+        let host = bare().with_volume("/d");
+        host.with_file("/d/version-2/snapshot.0", "")
     };
-    assert!(refusal("", &host()).contains("transaction logs are missing"));
-    assert_file("", &host().with_volume("/datalog"), "dataLogDir=/datalog");
-    let restarted = host().with_file("/data/datalog/version-2", "");
-    assert_file(
-        "",
-        &restarted.with_volume("/datalog"),
-        "dataLogDir=/data/datalog",
-    );
+    for logs in ["/datalog", "/var/lib/zookeeper/log"] {
+        let host = host().with_file(&format!("{logs}/version-2/log.1"), "");
+        assert_file("ZOO_DATA_DIR=/d", &host, &format!("dataLogDir={logs}"));
+    }
+    let host = host().with_file("/d/version-2/log.1", "");
+    assert_file("ZOO_DATA_DIR=/d", &host, "!dataLogDir");
+    let in_both = host.with_file("/datalog/version-2/log.1", "");
+    assert_file("ZOO_DATA_DIR=/d", &in_both, "dataLogDir=/datalog");
+}
+
+#[test]
+fn snapshots_without_their_logs_are_reported() {
+    let host = |data: &str| {
+        let host = bare().with_volume(data);
+        host.with_file(&format!("{data}/version-2/snapshot.0"), "")
+    };
+    let notes = start("", &host("/data")).plan.notes.concat();
+    assert!(notes.contains("without transaction logs"), "{notes}");
+    let debezium = || host("/zookeeper/data");
+    assert!(refusal("", &debezium()).contains("volume at /zookeeper/txns,"));
+    let mounted = debezium().with_volume("/zookeeper/txns");
+    assert_file("", &mounted, "dataLogDir=/zookeeper/txns");
+    let restarted = debezium().with_file("/zookeeper/data/.why-history", "");
+    assert_file("", &restarted, "!dataLogDir");
 }
 
 #[test]

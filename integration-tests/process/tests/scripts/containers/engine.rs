@@ -12,13 +12,10 @@ use nix::unistd::Pid;
 use tempfile::TempDir;
 
 use super::images::{IMAGES, Image, texts};
-use super::runtime::{Network, Runtime, host_address};
+use super::runtime::{NO_PRIVILEGES, Network, Runtime, host_address};
 
 /// Names of the hosts 1 to 6.
 pub(crate) const HOSTS: [&str; 6] = ["zoo1", "zoo2", "zoo3", "kafka1", "kafka2", "kafka3"];
-
-/// The capabilities, among a runtime's defaults, that the entry points need as root.
-const ROOT_CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "SETGID", "SETUID", "SYS_CHROOT"];
 
 /// A service as a compose file describes it.
 #[derive(Debug, Clone, Default)]
@@ -28,8 +25,11 @@ pub(crate) struct Service {
     pub(crate) environment: Vec<(String, String)>,
     /// `NAME:TARGET`
     pub(crate) volumes: Vec<String>,
+    pub(crate) tmpfs: Vec<String>,
     pub(crate) command: Vec<String>,
     pub(crate) user: Option<String>,
+    /// Whether the container has an engine's default privileges, and not the restrictions of `conf/compose.yaml`.
+    pub(crate) is_unrestricted: bool,
 }
 
 impl Service {
@@ -48,24 +48,18 @@ impl Service {
         self
     }
 
-    /// Adds volumes for the data unless there is one, because the root is read-only.
-    fn with_data_volumes(self, name: &str) -> Self {
-        let places = [
-            ":/data",
-            ":/var/lib/",
-            ":/bitnami",
-            ":/kafka",
-            ":/opt/zookeeper-",
-        ];
-        let is_for_data = |volume: &String| places.iter().any(|place| volume.contains(place));
-        if self.volumes.iter().any(is_for_data) {
-            self
-        } else if self.image.contains("zk-server") {
-            let service = self.mount(&format!("{name}.data:/data"));
-            service.mount(&format!("{name}.log:/datalog"))
-        } else {
-            self.mount(&format!("{name}.data:/var/lib/kafka/data"))
-        }
+    pub(crate) fn unrestricted(mut self) -> Self {
+        self.is_unrestricted = true;
+        self
+    }
+
+    /// Returns the volumes of the image at which the service mounts nothing.
+    pub(crate) fn anonymous_volumes<'a>(&self, image: &'a Image) -> Vec<&'a str> {
+        let named = self.volumes.iter().filter_map(|one| one.split(':').nth(1));
+        let mounted: Vec<&str> = named.chain(self.tmpfs.iter().map(String::as_str)).collect();
+        let mut volumes = image.volumes();
+        volumes.retain(|target| !mounted.contains(target));
+        volumes
     }
 
     fn host(&self) -> u8 {
@@ -136,11 +130,10 @@ impl Engine {
         let name = format!("zktest{}c{number}", std::process::id());
         let mut images = IMAGES.unpacked.iter();
         let image = images.find(|image| image.tag == service.image).unwrap();
-        let service = service.clone().with_data_volumes(&name);
-        let service = service.mount("hosts:/etc/hosts");
+        let service = service.clone().mount("hosts:/etc/hosts");
         let (command, backend) = match &IMAGES.runtime {
             Some(runtime) => self.in_runtime(runtime, &name, image, &service),
-            None => self.in_namespaces(image, &service),
+            None => self.in_namespaces(number, image, &service),
         };
         let log = self.dir().join(format!("{name}.log"));
         Container {
@@ -160,10 +153,9 @@ impl Engine {
         let mut command = runtime.run_command();
         command.args(["--name", name, "--hostname", &service.hostname]);
         command.args(self.network.run_options(service.host()));
-        match &service.user {
-            Some(user) => command.arg(format!("--user={user}")),
-            None => command.args(ROOT_CAPABILITIES.map(|one| format!("--cap-add={one}"))),
-        };
+        command.args(NO_PRIVILEGES.iter().filter(|_| !service.is_unrestricted));
+        command.args(service.tmpfs.iter().map(|one| format!("--tmpfs={one}")));
+        command.args(service.user.iter().map(|user| format!("--user={user}")));
         command.args(service.variables().map(|one| format!("--env={one}")));
         for volume in &service.volumes {
             command.arg("--volume").arg(self.bind(image, volume));
@@ -173,16 +165,22 @@ impl Engine {
         (command, Backend::Runtime { runtime, name })
     }
 
-    fn in_namespaces(&self, image: &Image, service: &Service) -> (Command, Backend) {
+    fn in_namespaces(&self, number: usize, image: &Image, service: &Service) -> (Command, Backend) {
         let Network::Namespaces(net) = &self.network else {
             unreachable!("only Docker has another network");
         };
         let config = &image.config;
         let user = service.user.as_deref().or(config["User"].as_str()).unwrap();
         let mut command = Command::new(repo_root().join("integration-tests/packages/container"));
+        command.args(service.is_unrestricted.then_some("--unrestricted"));
         command.arg(&image.root).args([&service.hostname, user]);
         command.arg(config["WorkingDir"].as_str().unwrap());
-        command.args(service.volumes.iter().map(|one| self.bind(image, one)));
+        // An engine gives an anonymous volume a name of 64 hexadecimal digits.
+        let anonymous = service.anonymous_volumes(image).into_iter().enumerate();
+        let anonymous = anonymous.map(|(at, target)| format!("{number:032x}{at:032x}:{target}"));
+        let volumes = service.volumes.iter().cloned().chain(anonymous);
+        command.args(volumes.map(|volume| self.bind(image, &volume)));
+        command.args(service.tmpfs.iter().map(|target| format!("tmpfs:{target}")));
         let mut variables = texts(&config["Env"]);
         variables.extend(service.variables());
         command.arg("--").args(&variables).arg("--");
@@ -212,15 +210,15 @@ pub(crate) struct Container {
 }
 
 impl Container {
-    /// Process 1 of plain namespaces, once it runs below the image's root.
+    /// Process 1 of plain namespaces, once it runs below the image's root as the image's user.
     fn pid(&self) -> Option<u32> {
         let child = |pid: u32| {
             let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).ok()?;
             children.split(' ').next()?.parse::<u32>().ok()
         };
         let pid = child(child(self.process.pid())?)?;
-        let start = format!("/proc/{pid}/root/opt/container/start");
-        Path::new(&start).exists().then_some(pid)
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        (!status.contains("\nUid:\t0\t")).then_some(pid)
     }
 
     fn try_exec(&self, words: &[String], stdin: &str) -> Option<Finished> {

@@ -99,6 +99,12 @@ pub(crate) struct Image {
 }
 
 impl Image {
+    /// Returns the folders that the image declares as volumes, in order.
+    pub(crate) fn volumes(&self) -> Vec<&str> {
+        let declared = self.config["Volumes"].as_object().unwrap();
+        declared.keys().map(String::as_str).collect()
+    }
+
     fn unpack(archive: &Path, dir: &Path) -> Self {
         let (layout, root) = (dir.join("layout"), dir.join("root"));
         untar(archive, &layout);

@@ -8,6 +8,7 @@
 )]
 
 mod engine;
+mod folders;
 mod images;
 mod other_images;
 mod runtime;
@@ -50,12 +51,13 @@ fn compose_services() -> [Service; 6] {
         let service = &file["services"][name];
         let environment = service["environment"].as_mapping().unwrap().iter();
         let volumes = service["volumes"].as_sequence().unwrap();
+        let tmpfs = service["tmpfs"].as_sequence().into_iter().flatten();
         Service {
             image: text(&service["image"]),
             hostname: text(&service["hostname"]),
             environment: environment.map(|(k, v)| (text(k), text(v))).collect(),
             volumes: volumes.iter().map(text).collect(),
-            user: Some(text(&service["user"])),
+            tmpfs: tmpfs.map(text).collect(),
             ..Service::default()
         }
     })
@@ -432,10 +434,7 @@ fn failed_starts_end_with_one_sentence() {
             "The log level must be one word",
         ),
         (
-            Service {
-                user: Some("1000:1000".to_owned()),
-                ..service("zoo1", "").mount("of-root:/data")
-            },
+            service("zoo1", "").mount("of-root:/data"),
             "The user 1000 cannot write to /data: ",
         ),
     ] {

@@ -44,7 +44,7 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
              KAFKA_CREATE_TOPICS=t:2:1,c:1:1:compact",
         );
         let broker = with_command(broker.mount("records:/kafka"), &["start-kafka.sh"]);
-        start_healthy(&engine, &[broker, zookeeper])
+        start_healthy(&engine, &[broker, zookeeper].map(Service::unrestricted))
     };
     let first = start("kafka1");
     wait_for_topic(&first[0], "kafka1:9092", "c", "cleanup.policy=compact");
@@ -100,6 +100,7 @@ fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
              KAFKA_LISTENERS=PLAINTEXT://:9092
              KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{hostname}:9092
              KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+             KAFKA_TRANSACTION_STATE_LOG_NUM_PARTITIONS=1
              KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1"
         );
         service(hostname, &variables)
@@ -108,13 +109,17 @@ fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
     let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
     first[0].exec(produce, "read\n").success();
     assert_eq!(read_in_group(&first[0], "kafka1:9092", "g"), "read\n");
+    let transaction = "kafka-producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1 \
+         --transactional-id a --transaction-duration-ms 1 --producer-props bootstrap.servers=kafka1:9092";
+    first[0].exec(transaction, "").success();
     let further = start_healthy(&engine, &[broker("kafka2"), broker("kafka3")]);
-    wait_for_topic(
-        &first[0],
-        "kafka1:9092",
-        "__consumer_offsets",
-        "ReplicationFactor: 3",
-    );
+    for (topic, text) in [
+        ("__consumer_offsets", "ReplicationFactor: 3"),
+        ("__transaction_state", "ReplicationFactor: 3"),
+        ("__transaction_state", "min.insync.replicas=2"),
+    ] {
+        wait_for_topic(&first[0], "kafka1:9092", topic, text);
+    }
     drop((further, first));
 }
 

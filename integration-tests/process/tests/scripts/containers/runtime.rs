@@ -12,13 +12,14 @@ use harness::proc::run;
 
 use super::images::process_dir;
 
-/// Restrictions of `conf/compose.yaml`. podman's default limits are higher than some machines allow.
-const RUN_OPTIONS: [&str; 8] = [
+/// Restrictions of `conf/compose.yaml` that keep a program from becoming root.
+pub(crate) const NO_PRIVILEGES: [&str; 2] = ["--cap-drop=ALL", "--security-opt=no-new-privileges"];
+
+/// podman's default limits are higher than some machines allow.
+const RUN_OPTIONS: [&str; 6] = [
     "--rm",
     "--pull=never",
     "--read-only",
-    "--cap-drop=ALL",
-    "--security-opt=no-new-privileges",
     "--ulimit=nofile=4096",
     "--ulimit=nproc=4096",
     "--stop-timeout=0",

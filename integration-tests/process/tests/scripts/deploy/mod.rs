@@ -41,7 +41,7 @@ fn assert_only_tls_is_open(pis: &Pis) {
     let ports = "ss -Hltn | awk '$4 !~ /^127/ { sub(/.*:/, \"\", $4); print $4 }' | sort -un | grep -vx 2888 | xargs";
     assert_eq!(pis.on_each(ports), ["22 2281 3888 9093\n"; 3]);
     let weak = format!(
-        "! grep -E '^(portUnification|authorizer.dry)' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE}"
+        "! grep -E '^(portUnification|authorizer.dry|allow.everyone)' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE}"
     );
     pis.on_each(&weak);
 }
@@ -51,7 +51,9 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     let Some(pis) = Pis::boot() else { return };
     pis.pack();
     pis.on(1, "mkdir -p /opt/kafka/config");
-    fs::write(pis.file(1, BROKER_FILE), OWN_LINES).unwrap();
+    // With the last line, any certificate could read every topic that has no ACL.
+    let own = format!("{OWN_LINES}allow.everyone.if.no.acl.found=true\n");
+    fs::write(pis.file(1, BROKER_FILE), own).unwrap();
     let log = pis.deploy("--packages 1", 0);
     assert!(log.contains("pi-node13:9092,pi-node14:9092,pi-node15:9092"));
     assert_eq!(

@@ -30,9 +30,10 @@ replace_file() { # file
 
 # Reads a configuration as a start does, with the options of the running server.
 check_config() { # service, folder with zookeeper/ and kafka/, file
-  local variables output command=("$2/kafka/bin/kafka-server-start.sh")
-  # The script runs the java.env of its --config folder as root. A server's own folder may be any user's.
-  [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "$2/zookeeper/conf")
+  local variables output command=("$2/kafka/bin/kafka-server-start.sh") folder=$2/zookeeper/conf
+  # The script runs the java.env of its --config folder as root, so no other user may own it.
+  [ -z "$(find -H "$folder"{,/java.env,/zookeeper-env.sh} -maxdepth 0 ! -user root 2> /dev/null)" ] || folder=$given
+  [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "$folder")
   mapfile -t variables < <(java_variables "$1")
   output=$(env "${variables[@]}" "${command[@]}" --check "$3" 2>&1) ||
     fail "$1 would not start with ${config[$1]}: $(tail -n 3 <<< "$output")"

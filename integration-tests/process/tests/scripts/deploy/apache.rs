@@ -17,6 +17,7 @@ printf '%s\n' tickTime=2000 initLimit=20 syncLimit=10 dataDir=/opt/zookeeper_dat
   admin.enableServer=false server.1=pi-node13:2888:3888 server.2=pi-node14:2888:3888 server.3=pi-node15:2888:3888 > /opt/zookeeper/conf/zoo.cfg
 printf '%s\n' broker.id=1$id log.dirs=/srv/kafka default.replication.factor=3 min.insync.replicas=2 \
   'zookeeper.connect= pi-node13:2181, pi-node14:2181, pi-node15:2181/kafka' zookeeper.connection.timeout.ms=120000 > /etc/kafka/broker.properties
+echo '[ $(id -u) != 0 ] || touch /srv/run-as-root' > /opt/zookeeper/conf/java.env
 chown -R pi: /opt/zookeeper /opt/zookeeper_data /srv/kafka
 printf '%s\n' '[Service]' User=pi Restart=always \
   'ExecStart=/usr/bin/java -Xmx256m -XX:TieredStopAtLevel=1 -cp /srv/apache/* kafka.Kafka /etc/kafka/broker.properties' \
@@ -71,7 +72,7 @@ fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
     assert!(log.contains("replace Apache's zookeeper") && log.contains("replace Apache's kafka"));
     assert_installed_programs_run(&pis);
     assert_eq!(pis.on_each(files), before);
-    let left = "[ -z \"$(pgrep java)\" ]; test -e /opt/zookeeper/bin.apache/zkServer.sh -a -e /etc/systemd/system/kafka.service.before-deploy
+    let left = "[ -z \"$(pgrep java)\" ]; test ! -e /srv/run-as-root; test -e /opt/zookeeper/bin.apache/zkServer.sh -a -e /etc/systemd/system/kafka.service.before-deploy
                 ps -o user= -C zk-server,broker";
     assert_eq!(pis.on_each(left), ["pi\npi\n"; 3]);
     let acknowledged = producer.finish();

@@ -60,7 +60,10 @@ data_folders() { # service
   if [ "$1" = zookeeper ]; then
     printf '%s\n' "$(zookeeper_data)" ${setting[zookeeper:dataLogDir]:+"${setting[zookeeper:dataLogDir]}"}
   else
-    tr , '\n' <<< "${setting[kafka:log.dirs]:-${setting[kafka:log.dir]:-/opt/kafka_data}}" | sed 's/^ *//; s/ *$//; /^$/d'
+    local default=/opt/kafka_data
+    # A broker whose file names no folder has used Apache's default.
+    [ ! -s "${config[kafka]}" ] || [ ! -e /tmp/kafka-logs/meta.properties ] || default=/tmp/kafka-logs
+    tr , '\n' <<< "${setting[kafka:log.dirs]:-${setting[kafka:log.dir]:-$default}}" | sed 's/^ *//; s/ *$//; /^$/d'
   fi
 }
 

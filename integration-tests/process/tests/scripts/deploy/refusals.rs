@@ -60,6 +60,19 @@ fn unfit_machines_are_refused_before_any_change() {
     ];
     assert_refused(&pis, "--secure", &sentences);
 
+    // A file without log.dirs stands for Apache's default.
+    pis.on(
+        1,
+        "mkdir -p /opt/kafka/config /tmp/kafka-logs; echo num.partitions=2 > /opt/kafka/config/server.properties
+         echo broker.id=2 > /tmp/kafka-logs/meta.properties",
+    );
+    assert_refused(
+        &pis,
+        "",
+        &["pi-node14: /tmp/kafka-logs/meta.properties is data"],
+    );
+    pis.on(1, "rm -r /opt/kafka /tmp/kafka-logs");
+
     // Two empty servers would make the third drop its znodes.
     pis.on(
         0,

@@ -58,6 +58,7 @@ connect 0
 inspect 0 no
 case ${fact[0.kafka.stage]:-0} in
   0 | own) fail "${names[0]} has not been secured by deploy.sh --secure. For other clusters see docs/acls.md" ;;
+  1 | 2) echo "The move to TLS is not complete: ACLs are not enforced until deploy.sh --secure has closed the other ports." >&2 ;;
 esac
 [ "${fact[0.kafka.trusts]:-}" = "$(cat "$keys"/{,users/}authority.pem 2> /dev/null | sha256sum)" ] ||
   fail "${names[0]} does not trust the authorities in $keys. Name the cluster's folder with --keys, or run deploy.sh --secure again"

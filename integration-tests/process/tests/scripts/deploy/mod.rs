@@ -76,7 +76,9 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     assert_eq!(pis.on_each(VERSION), ["2"; 3]);
     assert_installed_programs_run(&pis);
     let add = format!("{} importer {TOPIC}", NAMES[2]);
-    run(pis.script("add-client.sh", &add), b"").success();
+    let added = run(pis.script("add-client.sh", &add), b"");
+    assert!(added.stderr.contains("ACLs are not enforced"), "{added:?}");
+    added.success();
     let importer = Some("keys/users/importer/client.properties");
     let secured = Producer::start(&pis, 2, importer);
     let mut acknowledged = plain.finish();

@@ -4,10 +4,12 @@
 //! root for that: a container without capabilities could not change to the owner of its data. So this program has the
 //! set-user-ID bit, and these limits:
 //!
-//! - It works once in each run of a container. The entry point calls it before the server starts.
+//! - It works once in each run of a container. The entry point uses that turn before it starts the server.
 //! - It takes only from [`FORMER_OWNERS`], and nothing in the image's system folders.
 //! - It follows no link, and enters no other volume.
-//! - Below a folder it takes only the data of a server.
+//! - It takes a folder only if that has the data of a server, or else no visible file. In the image's own files a folder
+//!   without data must be empty.
+//! - Below a folder it takes only the data of a server, and only what the user can read already.
 #![allow(clippy::disallowed_methods, reason = "a driver: sets the process up")]
 
 use std::ffi::{OsStr, OsString};
@@ -22,7 +24,7 @@ use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags, OFlag, openat};
 use nix::sys::stat::{FileStat, Mode, SFlag, fstat, fstatat, mkdirat};
-use nix::unistd::{Gid, Uid, fchown, fchownat};
+use nix::unistd::{Gid, Uid, fchown, fchownat, getgroups};
 
 use crate::mounts::Mounts;
 
@@ -31,8 +33,12 @@ pub const PROGRAM: &str = "/opt/container/claim-folders";
 
 /// Root, and the user of Bitnami's and Debezium's images.
 const FORMER_OWNERS: [u32; 2] = [0, 1001];
-/// A folder with one of these entries has the data of a server.
-const DATA_NAMES: [&str; 3] = ["meta.properties", "version-2", "myid"];
+/// The entries that ZooKeeper has in a folder, which other programs may share. A broker shares its folder with none.
+const ZOOKEEPER_NAMES: &str =
+    "version-2 myid conf initialize zookeeper_server.pid .why-history .why-history.1";
+const READ: u32 = 4;
+const WRITE: u32 = 2;
+const ENTER: u32 = 1;
 /// Depth of the deepest file of a server below its folder, with a margin.
 const MAX_DEPTH: usize = 8;
 
@@ -43,6 +49,7 @@ pub fn main() -> ExitCode {
     let claim = Claim {
         uid: Uid::current(),
         gid: Gid::current(),
+        groups: getgroups().unwrap_or_default(),
         mounts: Mounts::read(),
     };
     let mut code = ExitCode::SUCCESS;
@@ -80,16 +87,17 @@ fn is_allowed(folder: &Path, mounts: &Mounts) -> bool {
         return false;
     };
     let is_one_of = |names: &str| names.split(' ').any(|name| top == name);
-    parts.all(|part| matches!(part, Component::Normal(_)))
-        && !is_one_of("dev proc sys")
+    // A new folder named `version-2` would make the one above it look like data.
+    parts.all(|part| matches!(part, Component::Normal(name) if name != "version-2"))
+        && !is_one_of("dev proc sys version-2")
         && !folder.starts_with("/opt/container")
-        && folder != Path::new("/opt")
         && (!is_one_of("bin etc lib lib64 root run sbin usr") || mounts.covering(folder).is_some())
 }
 
 struct Claim {
     uid: Uid,
     gid: Gid,
+    groups: Vec<Gid>,
     mounts: Mounts,
 }
 
@@ -104,44 +112,66 @@ impl Claim {
             is_new = mkdirat(&folder, name, Mode::from_bits_truncate(0o755)).is_ok();
             folder = open_folder(&folder, name)?;
         }
-        let entries = list(&folder)?;
-        let has_data = (entries.iter()).any(|(name, _)| DATA_NAMES.iter().any(|it| name == it));
-        let mut former = None;
-        if has_data {
-            former = self.take_entries(&folder, path, MAX_DEPTH)?;
+        let mut entries = list(&folder)?;
+        let has = |wanted: &str, kind| {
+            entries
+                .iter()
+                .any(|(name, found)| name == wanted && kind_of(found) == kind)
+        };
+        let is_of_broker = has("meta.properties", SFlag::S_IFREG);
+        let has_data =
+            is_of_broker || has("version-2", SFlag::S_IFDIR) || has("myid", SFlag::S_IFREG);
+        // Docker also creates the bind folders of other services, which may be inside this one.
+        let is_on_volume = self.mounts.covering(path).is_some();
+        let is_unused = entries.iter().all(|(name, found)| {
+            is_on_volume && (kind_of(found) == SFlag::S_IFDIR || name.as_bytes().starts_with(b"."))
+        });
+        if !has_data && !is_unused {
+            return Err(Errno::ENOTEMPTY);
         }
+        entries.retain(|(name, _)| {
+            is_of_broker || has_data && ZOOKEEPER_NAMES.split(' ').any(|own| name == own)
+        });
+        let mut former = self.take_entries(&folder, path, entries, MAX_DEPTH)?;
         let found = fstat(&folder)?;
-        if self.is_taken(&found) && !self.can_write(&found) {
+        // The user may have the rights without being the owner, as in `/tmp` or on a volume of Kubernetes.
+        if self.is_taken(&found) && !self.has_access(&found, READ | WRITE | ENTER) {
             fchown(&folder, Some(self.uid), Some(self.gid))?;
             former = former.or(Some(found.st_uid));
         }
         Ok(former.filter(|_| !is_new))
     }
 
-    /// Takes a folder after its content, so that the next start completes an interrupted one.
+    /// Also enters the user's own folders, in which another image may have written meanwhile.
     fn take_entries(
         &self,
         folder: &OwnedFd,
         path: &Path,
+        entries: Entries,
         depth: usize,
     ) -> nix::Result<Option<u32>> {
         let mut former = None;
-        for (name, found) in list(folder)? {
+        for (name, found) in entries {
             let path = path.join(&name);
-            if !self.is_taken(&found) || self.mounts.is_point(&path) || name == "lost+found" {
+            let is_taken = self.is_taken(&found) && self.has_access(&found, READ);
+            if !is_taken && found.st_uid != self.uid.as_raw() || self.mounts.is_point(&path) {
                 continue;
             }
-            match SFlag::from_bits_truncate(found.st_mode) & SFlag::S_IFMT {
+            match kind_of(&found) {
                 SFlag::S_IFDIR if depth > 0 => {
-                    self.take_entries(&open_folder(folder, &name)?, &path, depth - 1)?;
+                    let inner = open_folder(folder, &name)?;
+                    former =
+                        former.or(self.take_entries(&inner, &path, list(&inner)?, depth - 1)?);
                 }
                 // A file with a second name may be any file of the volume.
                 SFlag::S_IFREG if found.st_nlink == 1 => {}
                 _ => continue,
             }
-            let (uid, gid) = (Some(self.uid), Some(self.gid));
-            fchownat(folder, &*name, uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)?;
-            former = Some(found.st_uid);
+            if is_taken {
+                let (uid, gid) = (Some(self.uid), Some(self.gid));
+                fchownat(folder, &*name, uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)?;
+                former = Some(found.st_uid);
+            }
         }
         Ok(former)
     }
@@ -150,14 +180,19 @@ impl Claim {
         found.st_uid != self.uid.as_raw() && FORMER_OWNERS.contains(&found.st_uid)
     }
 
-    /// Whether the user can create files in a folder of another user, such as `/tmp` or a volume of Kubernetes.
-    fn can_write(&self, folder: &FileStat) -> bool {
-        let group = Gid::from_raw(folder.st_gid);
-        let is_member =
-            group == self.gid || nix::unistd::getgroups().is_ok_and(|all| all.contains(&group));
-        let bits = if is_member { 0o070 } else { 0o007 };
-        folder.st_mode & bits == bits
+    /// Whether the user has these rights to a file of another user.
+    fn has_access(&self, found: &FileStat, rights: u32) -> bool {
+        let group = Gid::from_raw(found.st_gid);
+        let is_member = group == self.gid || self.groups.contains(&group);
+        let granted = found.st_mode >> if is_member { 3 } else { 0 };
+        granted & rights == rights
     }
+}
+
+type Entries = Vec<(OsString, FileStat)>;
+
+fn kind_of(found: &FileStat) -> SFlag {
+    SFlag::from_bits_truncate(found.st_mode) & SFlag::S_IFMT
 }
 
 fn open_folder(parent: impl AsFd, name: &OsStr) -> nix::Result<OwnedFd> {
@@ -165,7 +200,7 @@ fn open_folder(parent: impl AsFd, name: &OsStr) -> nix::Result<OwnedFd> {
     openat(parent, name, flags, Mode::empty())
 }
 
-fn list(folder: &OwnedFd) -> nix::Result<Vec<(OsString, FileStat)>> {
+fn list(folder: &OwnedFd) -> nix::Result<Entries> {
     let mut entries = Vec::new();
     for entry in Dir::from_fd(open_folder(folder, OsStr::new("."))?)?.iter() {
         let name = OsStr::from_bytes(entry?.file_name().to_bytes()).to_owned();
@@ -190,7 +225,9 @@ mod tests {
         for path in ["/data", "/var/lib/x", "/opt/kafka/x", "/usr/local/kafka/x"] {
             assert!(allowed(path), "{path}");
         }
-        for path in "/ data /data/../etc /etc /usr/lib/x /proc/1 /opt /opt/container/x".split(' ') {
+        for path in
+            "/ data /data/../etc /etc /usr/lib/x /proc/1 /opt/container/x /opt/version-2".split(' ')
+        {
             assert!(!allowed(path), "{path}");
         }
     }

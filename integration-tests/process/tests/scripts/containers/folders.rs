@@ -1,7 +1,7 @@
 //! Data folders that belong to other users, and volumes that the user has not named.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, chown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::process::Command;
 
@@ -45,33 +45,48 @@ fn data_of_root_and_of_bitnami_is_taken_over() {
 }
 
 #[test]
-fn links_and_files_of_other_users_keep_their_owner() {
+fn only_readable_data_of_the_server_changes_its_owner() {
     let Some(engine) = Engine::new() else { return };
     let volume = engine.volume("shared");
     fill(&volume, &[("linked", b"")]);
-    fill(&volume.join("other"), &[("file", b"")]);
+    fill(&volume.join("other/inner"), &[]);
     let data = volume.join("zk");
-    fill(&data, &[("myid", b"1"), ("foreign", b"")]);
-    symlink("../other", data.join("soft")).unwrap();
-    fs::hard_link(volume.join("linked"), data.join("hard")).unwrap();
-    chown(data.join("foreign"), Some(1234), None).unwrap();
+    fill(&data, &[("myid", b"1"), ("dump", b"")]);
+    let inner = data.join("version-2");
+    fill(&inner, &[("later", b""), ("foreign", b""), ("secret", b"")]);
+    symlink("../../other", inner.join("soft")).unwrap();
+    fs::hard_link(volume.join("linked"), inner.join("hard")).unwrap();
+    fs::set_permissions(inner.join("secret"), fs::Permissions::from_mode(0o600)).unwrap();
+    chown(inner.join("foreign"), Some(1234), None).unwrap();
+    chown(&inner, Some(1000), None).unwrap();
     let server = service("zoo1", "ZOO_DATA_DIR=/data/zk").mount("shared:/data");
     let servers = start_healthy(&engine, &[server.unrestricted()]);
-    // The entry point has used up the only turn.
+    // The entry point has used the only turn.
     let again = servers[0].exec("/opt/container/claim-folders /data/other", "");
     assert_eq!(again.status.code(), Some(1));
-    let owners = [
-        "zk",
-        "zk/myid",
-        "zk/foreign",
-        "linked",
-        "other",
-        "other/file",
-        ".",
-    ];
-    let owners = owners.map(|name| owner(&volume.join(name)));
-    assert_eq!(owners, [1000, 1000, 1234, 0, 0, 0, 0]);
+    for (names, user) in [
+        ("zk zk/myid zk/version-2/later", 1000),
+        ("zk/version-2/foreign", 1234),
+        (". linked other zk/dump zk/version-2/secret", 0),
+    ] {
+        for name in names.split(' ') {
+            assert_eq!(owner(&volume.join(name)), user, "{name}");
+        }
+    }
     stop_all(servers);
+}
+
+#[test]
+fn folder_with_other_files_is_not_taken() {
+    let Some(engine) = Engine::new() else { return };
+    let secrets = engine.volume("secrets");
+    fill(&secrets, &[("key", b"")]);
+    let claim = "/opt/container/claim-folders /etc/kafka/secrets/myid /etc/kafka/secrets/version-2 /etc/kafka/secrets";
+    let mut tool = service("kafka1", "").mount("secrets:/etc/kafka/secrets");
+    tool.command = claim.split(' ').map(str::to_owned).collect();
+    let mut container = engine.start(&tool.unrestricted());
+    assert_eq!(container.process.wait().code(), Some(1));
+    assert_eq!([owner(&secrets), owner(&secrets.join("key"))], [0, 0]);
 }
 
 #[test]

@@ -113,6 +113,8 @@ kafka_files() { # tree
   ports=(9092/tcp)
   volumes=(/var/lib/kafka/data)
   writable=(var/lib/kafka kafka{,/data} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config)
+  # The entry point compares the sample in a volume with its own.
+  install -m 644 conf/server.properties "$1/opt/container/"
   for folder in etc/kafka kafka/config; do
     install -D -m 644 -t "$1/$folder" conf/{server,zookeeper,producer,consumer}.properties
   done

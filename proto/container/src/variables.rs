@@ -28,7 +28,10 @@ impl Variables {
     /// Replaces Bitnami's variables such as `ZOO_CLIENT_PASSWORD_FILE` by those without `_FILE`.
     pub fn read_secret_files(&mut self, host: &dyn Host) -> Result<()> {
         for (name, path) in self.values.clone() {
-            let Some(target) = name.strip_suffix("_FILE").filter(|name| is_secret(name)) else {
+            let Some(target) = name
+                .strip_suffix("_FILE")
+                .filter(|name| may_be_in_file(name))
+            else {
                 continue;
             };
             self.values.remove(&name);
@@ -104,10 +107,13 @@ fn is_link(name: &str, value: &str) -> bool {
         || name.ends_with("_PORT") && value.starts_with("tcp://")
 }
 
-fn is_secret(name: &str) -> bool {
+/// Whether a variable is a user, a password or a switch.
+fn may_be_in_file(name: &str) -> bool {
     let singular = name.strip_suffix('S').unwrap_or(name);
     (name.starts_with("ZOO_") || name.starts_with("KAFKA_"))
-        && (singular.ends_with("USER") || singular.ends_with("PASSWORD"))
+        && (singular.ends_with("USER")
+            || singular.ends_with("PASSWORD")
+            || name.contains("_ENABLE"))
 }
 
 #[cfg(test)]

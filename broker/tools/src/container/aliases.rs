@@ -136,12 +136,20 @@ fn rename(variables: &mut Variables, names: &[(&str, &str)]) {
 }
 
 fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
+    // That image overwrites these two, so its data is where they have no effect.
+    variables.remove("KAFKA_BROKER_ID");
+    variables.remove("KAFKA_LOG_DIRS");
     rename(variables, &OF_DEBEZIUM);
     let linked = variables
         .linked_address("ZOOKEEPER", 2181)
         .map(str::to_owned);
     set_default(variables, "KAFKA_ZOOKEEPER_CONNECT", linked);
     set_default(variables, "KAFKA_BROKER_ID", Some("1".to_owned()));
+    let id = variables.get("KAFKA_BROKER_ID").unwrap_or_default();
+    let folder = variables
+        .get("KAFKA_DATA")
+        .map(|data| format!("{data}/{id}"));
+    set_default(variables, "KAFKA_LOG_DIRS", folder);
     // That image advertises the container's address, which clients on the host reach without a name.
     let own = variables
         .get("KAFKA_HOST_NAME")

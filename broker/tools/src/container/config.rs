@@ -4,6 +4,9 @@ use proto::java::properties::{Properties, strip_bom_to_latin_1};
 use proto_container::{Host, Refusal, Result, Settings, Variables};
 
 use super::BITNAMI_CONFIG_DIR;
+use super::aliases::Family;
+
+const SAMPLE: &str = "/opt/container/server.properties";
 
 pub(super) struct Config {
     pub(super) settings: Settings,
@@ -14,6 +17,38 @@ pub(super) struct Mounted {
     pub(super) folder: String,
     text: Vec<u8>,
     keys: Properties,
+}
+
+impl Mounted {
+    fn read(folder: &str, host: &dyn Host) -> Result<Self> {
+        let text = host.read_for("The broker", &format!("{folder}/server.properties"))?;
+        Self::parse(folder, strip_bom_to_latin_1(&text).into_owned())
+    }
+
+    fn parse(folder: &str, text: Vec<u8>) -> Result<Self> {
+        let keys = Properties::parse(&format!("{folder}/server.properties"), &text);
+        let keys = keys.map_err(|error| Refusal(error.to_string()))?;
+        let folder = folder.to_owned();
+        Ok(Self { folder, text, keys })
+    }
+
+    /// wurstmeister's and Debezium's images write their variables into the file, and these keys also without a variable.
+    fn remove_overwritten_keys(&mut self, family: Family, host: &dyn Host) -> Result<()> {
+        let mut kept = Settings::default();
+        for entry in self.keys.iter() {
+            kept.set(&entry.key, &entry.value);
+        }
+        let mut folders = kept.get("log.dirs").unwrap_or_default().split(',');
+        let has_data = folders.any(|folder| super::folders::has_data(host, folder.trim()));
+        kept.retain(|key| match key {
+            "broker.id" => false,
+            "log.dirs" => has_data,
+            "listeners" | "advertised.listeners" => family != Family::Debezium,
+            _ => true,
+        });
+        *self = Self::parse(&self.folder, kept.to_text().into_bytes())?;
+        Ok(())
+    }
 }
 
 pub(super) fn bitnami_mounted_dir(variables: &Variables) -> &str {
@@ -31,27 +66,28 @@ pub(super) fn bitnami_dirs(variables: &Variables) -> [&str; 3] {
 }
 
 impl Config {
-    pub(super) fn new(settings: Settings, variables: &Variables, host: &dyn Host) -> Result<Self> {
+    pub(super) fn new(
+        settings: Settings,
+        variables: &Variables,
+        family: Family,
+        host: &dyn Host,
+    ) -> Result<Self> {
         let file = |folder: &str| format!("{folder}/server.properties");
-        let own = ["/mnt/shared/config"]
+        let mut own = ["/mnt/shared/config"]
             .into_iter()
             .chain(bitnami_dirs(variables));
-        // The image has a sample in these two. A named volume gets a copy of it, so only a mounted file counts.
-        let replaced = ["/opt/kafka/config", "/kafka/config"].into_iter();
-        let replaced = replaced.filter(|folder| host.mounts().is_point(file(folder)));
-        let mounted = match own
-            .chain(replaced)
-            .find(|folder| host.exists(&file(folder)))
+        let own = own.find(|folder| host.exists(&file(folder)));
+        // The image has a sample in these two, and a new named volume gets a copy of it.
+        let mut edited = ["/opt/kafka/config", "/kafka/config"].into_iter();
+        let edited = edited.find(|folder| host.is_changed(&file(folder), SAMPLE));
+        let mut mounted = own
+            .or(edited)
+            .map(|folder| Mounted::read(folder, host))
+            .transpose()?;
+        if let (None, Some(file), Some(_)) = (own, &mut mounted, settings.get("zookeeper.connect"))
         {
-            Some(folder) => {
-                let path = file(folder);
-                let text = strip_bom_to_latin_1(&host.read_for("The broker", &path)?).into_owned();
-                let keys = Properties::parse(&path, &text).map_err(|it| Refusal(it.to_string()))?;
-                let folder = folder.to_owned();
-                Some(Mounted { folder, text, keys })
-            }
-            None => None,
-        };
+            file.remove_overwritten_keys(family, host)?;
+        }
         Ok(Self { settings, mounted })
     }
 

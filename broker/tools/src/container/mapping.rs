@@ -11,6 +11,8 @@ pub(super) struct Start {
     pub(super) plan: Plan,
     /// Value of `KAFKA_OPTS`.
     pub(super) java_options: String,
+    /// Further arguments of the broker.
+    pub(super) options: Vec<String>,
     pub(super) scram: Scram,
     pub(super) topics: Vec<String>,
 }
@@ -23,7 +25,12 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
         is_one_folder_enough: true,
         ..Plan::default()
     };
-    let mut config = Config::new(keys::read(&variables, &mut plan.notes), &variables, host)?;
+    let mut config = Config::new(
+        keys::read(&variables, &mut plan.notes),
+        &variables,
+        family,
+        host,
+    )?;
     if config.get("process.roles").is_some()
         || variables.is_on("KAFKA_ENABLE_KRAFT")?
         || family == Family::Debezium && variables.has("CLUSTER_ID")
@@ -38,12 +45,18 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             "Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.",
         );
     }
-    for folder in folders::choose(&mut config, family, host) {
+    for folder in folders::choose(&mut config, family, host, &mut plan.notes)? {
         plan.add_data_folder(host, &folder);
     }
-    set_listeners(&mut config, family);
+    let has_default_port =
+        family == Family::Debezium || variables.has("KAFKA_CFG_ADVERTISED_LISTENERS");
+    set_listeners(&mut config, has_default_port);
     if config.mounted.is_none() {
-        set_internal_topics(&mut config, family);
+        // Bitnami's other variables also stand in files for Confluent's image.
+        let is_bitnami = variables
+            .iter()
+            .any(|(name, _)| name.starts_with("KAFKA_CFG_"));
+        set_internal_topics(&mut config, is_bitnami);
     }
     let security = Security {
         variables: &variables,
@@ -62,31 +75,36 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
     plan.set_log_level(variables.get("KAFKA_LOG4J_ROOT_LOGLEVEL"))?;
     let topics = topics::read(&variables, &mut plan.notes);
     add_notes(&config, family, host, &mut plan.notes);
+    let options = variables.get("KAFKA_EXTRA_FLAGS").unwrap_or_default();
     Ok(Start {
         plan,
+        options: options.split_whitespace().map(str::to_owned).collect(),
         java_options,
         scram,
         topics,
     })
 }
 
-fn set_listeners(config: &mut Config, family: Family) {
+/// Bitnami's and Debezium's images listen on the default port, whichever port is published.
+fn set_listeners(config: &mut Config, has_default_port: bool) {
     let Some(advertised) = config.settings.get("advertised.listeners") else {
         return;
     };
-    // Two images listen on the default port, whichever port is published.
-    let has_default = matches!(family, Family::Bitnami | Family::Debezium)
-        && advertised.starts_with("PLAINTEXT://")
-        && !advertised.contains(',');
+    let has_default =
+        has_default_port && advertised.starts_with("PLAINTEXT://") && !advertised.contains(',');
     let list = match has_default {
-        true => format!("PLAINTEXT://:{}", config.get("port").unwrap_or("9092")),
+        true => format!(
+            "PLAINTEXT://{}:{}",
+            config.get("host.name").unwrap_or(""),
+            config.get("port").unwrap_or("9092")
+        ),
         false => listeners::on_all_interfaces(advertised),
     };
     config.set_default("listeners", &list);
 }
 
 /// Bitnami's, wurstmeister's and Debezium's images start from Apache's sample file, in which internal topics have one replica.
-fn set_internal_topics(config: &mut Config, family: Family) {
+fn set_internal_topics(config: &mut Config, is_bitnami: bool) {
     let keys = [
         "offsets.topic.replication.factor",
         "transaction.state.log.replication.factor",
@@ -96,7 +114,7 @@ fn set_internal_topics(config: &mut Config, family: Family) {
     let is_cluster = is_above_1("default.replication.factor") || is_above_1("min.insync.replicas");
     // Each write to a topic with one replica would fail.
     let needs_replicas = is_above_1("min.insync.replicas");
-    if family == Family::Bitnami && !needs_replicas {
+    if is_bitnami && !needs_replicas {
         keys.iter().for_each(|key| config.set_default(key, "1"));
     } else if !is_cluster && !keys.into_iter().any(is_above_1) {
         // The variables may be written for a single broker of wurstmeister's, or for a cluster of Confluent's.

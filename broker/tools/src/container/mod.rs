@@ -72,6 +72,7 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
     let host = Container::inspect();
     link_mounted_files(&variables, &host);
     let mut start = mapping::map(variables, &host)?;
+    let options = [&start.options, options].concat();
     driver::prepare_folders(&mut start.plan, CONFIG_DIR, "meta.properties")?;
     driver::create_private_folder(CONFIG_DIR)?;
     driver::write_files(&start.plan, CONFIG_DIR)?;
@@ -80,7 +81,7 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
     let mut check = tokio::process::Command::from(command(&start, BROKER));
     let checked = check
         .args(["--check", CONFIG_FILE])
-        .args(options)
+        .args(&options)
         .output()
         .await;
     let checked = checked.map_err(|error| Refusal(format!("{BROKER} cannot be run: {error}.")))?;

@@ -60,6 +60,11 @@ fn each_image_has_its_variables() {
              KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://_{HOSTNAME_COMMAND}:_{PORT_COMMAND}",
             "advertised.listeners=A://h:7 broker.id=4 broker.rack=r advertised.host.name",
         ),
+        ("ALLOW_PLAINTEXT_LISTENER=yes\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1", "listeners=PLAINTEXT://0.0.0.0:1"),
+        (
+            "ZOOKEEPER_CONNECT=z\nKAFKA_BROKER_ID=0\nKAFKA_LOG_DIRS=/l\nKAFKA_DATA=/d\nHOST_NAME=h\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1",
+            "broker.id=1 log.dirs=/d/1 listeners=PLAINTEXT://h:9092",
+        ),
         ("HOSTNAME_COMMAND=echo h", "advertised.host.name=h"),
         (
             "ZOOKEEPER_CONNECT=z:1\nBROKER_ID=3\nADVERTISED_HOST_NAME=a\nADVERTISED_PORT=5",
@@ -95,7 +100,12 @@ fn single_broker_has_groups_and_cluster_keeps_its_replicas() {
     let growing = "offsets.topic.replication.factor internal.topics.start.small=true";
     let three = "offsets.topic.replication.factor internal.topics.start.small";
     for (lines, expected) in [
-        ("ALLOW_PLAINTEXT_LISTENER=yes", one),
+        ("KAFKA_CFG_BROKER_ID=1", one),
+        ("ALLOW_PLAINTEXT_LISTENER=yes", growing),
+        (
+            "ALLOW_PLAINTEXT_LISTENER=yes\nKAFKA_DEFAULT_REPLICATION_FACTOR=3",
+            three,
+        ),
         ("KAFKA_ADVERTISED_HOST_NAME=a", growing),
         ("ZOOKEEPER_CONNECT=z", growing),
         (
@@ -190,6 +200,51 @@ fn new_container_finds_the_folder_of_the_former_one() {
     assert_keys("KAFKA_BROKER_ID=2", &host, "log.dirs=/kafka/kafka-logs-box");
     let host = host.with_file("/kafka/kafka-logs-a/.lock", FakeHost::LOCKED);
     assert_keys("", &host, "log.dirs=/kafka/kafka-logs-box");
+    let host = host.with_file("/kafka/kafka-logs-b/meta.properties", "broker.id=1");
+    let refusal = map(variables("KAFKA_BROKER_ID=1"), &host).err().unwrap();
+    assert!(
+        refusal
+            .0
+            .contains("of /kafka/kafka-logs-a, /kafka/kafka-logs-b in")
+    );
+    let notes = start("KAFKA_BROKER_ID=2", &host).plan.notes;
+    assert_eq!(
+        notes,
+        ["This broker starts without data, and does not use that in /kafka/kafka-logs-b."]
+    );
+}
+
+#[test]
+fn edited_sample_applies_and_hides_no_data() {
+    let sample = "broker.id=0\nlog.dirs=/tmp/kafka-logs\nzookeeper.connect=s\nlisteners=A://:1";
+    let with = |path: &str, text: &str| {
+        let host = FakeHost::default().with_file("/opt/container/server.properties", sample);
+        let host = host.with_file("/var/lib/kafka/data/meta.properties", "");
+        host.with_file(&format!("{path}/server.properties"), text)
+    };
+    assert_keys("", &with("/kafka/config", sample), "listeners");
+    let edited = format!("{sample}\nlog.retention.hours=-1");
+    let kept = "log.retention.hours=-1 log.dirs=/var/lib/kafka/data";
+    let host = with("/opt/kafka/config", &edited);
+    assert_keys("", &host, &format!("{kept} broker.id listeners=A://:1"));
+    let host = with("/kafka/config", &edited);
+    assert_keys(
+        "ZOOKEEPER_CONNECT=z",
+        &host,
+        &format!("{kept} broker.id=1 listeners"),
+    );
+    // Without variables the file is the whole configuration.
+    assert_keys(
+        "KAFKA_ZOOKEEPER_CONNECT=",
+        &host,
+        "broker.id=0 log.dirs=/tmp/kafka-logs",
+    );
+}
+
+#[test]
+fn extra_flags_of_bitnami_reach_the_broker() {
+    let options = start("KAFKA_EXTRA_FLAGS=--override a=b", &FakeHost::default()).options;
+    assert_eq!(options, ["--override", "a=b"]);
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use proto_container::mounts::Storage;
 use proto_container::{Host, Result, Settings, refuse};
 
+use super::mapping::Family;
+
 const OFFICIAL: &str = "/data";
 const CONFLUENT: &str = "/var/lib/zookeeper/data";
 const BITNAMI: &str = "/bitnami/zookeeper/data";
@@ -29,13 +31,24 @@ fn has_files(host: &dyn Host, folder: &str, prefix: &str) -> bool {
 pub(super) fn choose(
     settings: &mut Settings,
     host: &dyn Host,
-    is_confluent: bool,
+    family: Family,
     notes: &mut Vec<String>,
 ) -> Result<()> {
-    let data = match settings.get("dataDir") {
-        Some(named) => named.to_owned(),
-        None => choose_data_dir(host, is_confluent)?,
+    let named = settings.get("dataDir").map(str::to_owned);
+    let data = choose_data_dir(host, named, family, notes)?;
+    // Confluent's image has no variable for this folder either, and users set one.
+    let is_overruled = |named: &str| {
+        family == Family::Confluent
+            && !has_files(host, named, "log.")
+            && (has_files(host, CONFLUENT_LOGS, "log.") && data == CONFLUENT
+                || host.is_on_volume(&data) && !host.is_on_volume(named))
     };
+    if let Some(named) = settings.get("dataLogDir").filter(|it| is_overruled(it)) {
+        notes.push(format!(
+            "{named} is not used, as in the image that the variables are written for."
+        ));
+        settings.retain(|key| key != "dataLogDir");
+    }
     if settings.get("dataLogDir").is_none() {
         if let Some(folder) = choose_log_dir(host, &data, notes)? {
             settings.set("dataLogDir", folder);
@@ -45,20 +58,40 @@ pub(super) fn choose(
     Ok(())
 }
 
-fn choose_data_dir(host: &dyn Host, is_confluent: bool) -> Result<String> {
-    let (own, other) = match is_confluent {
-        true => (CONFLUENT, OFFICIAL),
-        false => (OFFICIAL, CONFLUENT),
+fn choose_data_dir(
+    host: &dyn Host,
+    named: Option<String>,
+    family: Family,
+    notes: &mut Vec<String>,
+) -> Result<String> {
+    let (own, other) = match family {
+        Family::Confluent => (CONFLUENT, OFFICIAL),
+        _ => (OFFICIAL, CONFLUENT),
     };
     let known = [BITNAMI, own, other, DEBEZIUM, "/opt/zookeeper/data"];
     let mut all = known.map(str::to_owned).to_vec();
     all.extend(versioned_homes(host).into_iter().map(|home| home + "/data"));
     let used: Vec<&String> = all.iter().filter(|it| has_data(host, it)).collect();
-    match used[..] {
-        [] => {
-            let mounted = all.iter().find(|folder| host.is_on_volume(folder));
-            Ok(mounted.map_or(own, String::as_str).to_owned())
+    let mounted = all.iter().find(|folder| host.is_on_volume(folder));
+    match named {
+        Some(named) if has_data(host, &named) => return Ok(named),
+        // Only the official image reads such a variable. Users also set one for the others.
+        Some(named) if family == Family::Official => {
+            notes.extend(used.iter().map(|other| {
+                format!("This server starts without data, and does not use that in {other}.")
+            }));
+            return Ok(named);
         }
+        Some(named) if used.is_empty() && (mounted.is_none() || host.is_on_volume(&named)) => {
+            return Ok(named);
+        }
+        Some(named) => notes.push(format!(
+            "{named} is not used, as in the image that the variables are written for."
+        )),
+        None => {}
+    }
+    match used[..] {
+        [] => Ok(mounted.map_or(own, String::as_str).to_owned()),
         [folder] => Ok(folder.clone()),
         [first, second, ..] => refuse(format!(
             "Both {first} and {second} have data of ZooKeeper: name the right one in ZOO_DATA_DIR."
@@ -87,9 +120,12 @@ fn choose_log_dir(
     }
     let has_snapshots = has_files(host, data, "snapshot.");
     // A variable may name the folder of the snapshots, while the logs stay where the former image has them.
-    let mut others = [OFFICIAL_LOGS, CONFLUENT_LOGS].into_iter();
-    if let Some(other) = others.find(|it| has_snapshots && has_files(host, it, "log.")) {
-        return Ok(Some(other));
+    let pairs = [(OFFICIAL, OFFICIAL_LOGS), (CONFLUENT, CONFLUENT_LOGS)];
+    let mut others = pairs
+        .into_iter()
+        .filter(|(snapshots, _)| has_snapshots && !has_data(host, snapshots));
+    if let Some((_, logs)) = others.find(|(_, logs)| has_files(host, logs, "log.")) {
+        return Ok(Some(logs));
     }
     if has_data(host, usual) || host.is_on_volume(usual) {
         return Ok(Some(usual));

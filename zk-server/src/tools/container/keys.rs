@@ -35,7 +35,14 @@ const RENAMED: [(&str, &str); 10] = [
     ("ZOOKEEPER_SSL_QUORUM_OCPS", "ssl.quorum.ocsp"),
 ];
 
-fn key_of(name: &str, rest: &str) -> Option<String> {
+/// Returns the name without the prefix of these images.
+fn strip_prefix(name: &str) -> Option<&str> {
+    name.strip_prefix("ZOO_")
+        .or(name.strip_prefix("ZOOKEEPER_"))
+}
+
+pub(super) fn key_of_variable(name: &str) -> Option<String> {
+    let rest = strip_prefix(name)?;
     if let Some((_, key)) = RENAMED.iter().find(|(known, _)| *known == name) {
         return Some((*key).to_owned());
     }
@@ -48,22 +55,27 @@ fn key_of(name: &str, rest: &str) -> Option<String> {
 
 /// Whether another function reads the variable. `rest` is its name without the prefix.
 fn is_read_elsewhere(rest: &str) -> bool {
-    let names = "CONF_DIR MY_ID SERVER_ID SERVERS GROUPS WEIGHTS LOG_LEVEL LOG4J_PROP LOG4J_ROOT_LOGLEVEL PORT";
-    names.split(' ').any(|name| name == rest)
-        || ["CFG_", "ENABLE_", "TLS_"]
-            .iter()
-            .any(|it| rest.starts_with(it))
-        || rest.contains("_USER")
-        || rest.contains("_PASSWORD")
+    let names = "CONF_DIR MY_ID SERVER_ID SERVERS GROUPS WEIGHTS LOG_LEVEL LOG4J_PROP LOG4J_ROOT_LOGLEVEL PORT ENABLE_AUTH
+        ENABLE_QUORUM_AUTH ENABLE_PROMETHEUS_METRICS TLS_PORT_NUMBER SERVER_USERS SERVER_PASSWORDS CLIENT_USER CLIENT_PASSWORD
+        QUORUM_SERVER_USERS QUORUM_SERVER_PASSWORDS QUORUM_LEARNER_USER QUORUM_LEARNER_PASSWORD";
+    let of_tls = "ENABLE AUTH CLIENT_AUTH KEYSTORE_FILE KEYSTORE_PASSWORD TRUSTSTORE_FILE TRUSTSTORE_PASSWORD";
+    let (names, name) = match rest
+        .strip_prefix("TLS_CLIENT_")
+        .or(rest.strip_prefix("TLS_QUORUM_"))
+    {
+        Some(name) => (of_tls, name),
+        None => (names, rest),
+    };
+    rest.starts_with("CFG_") || names.split_whitespace().any(|known| known == name)
 }
 
 pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Result<Settings> {
     let mut settings = Settings::default();
     for (name, value) in variables.iter().filter(|(_, value)| !value.is_empty()) {
-        let Some(("ZOO" | "ZOOKEEPER", rest)) = name.split_once('_') else {
+        let Some(rest) = strip_prefix(name) else {
             continue;
         };
-        let Some(key) = key_of(name, rest) else {
+        let Some(key) = key_of_variable(name) else {
             if !is_read_elsewhere(rest) {
                 notes.push(format!("{name} has no effect in this image."));
             }

@@ -25,7 +25,7 @@ pub(super) enum Place {
 
 /// The image whose defaults the variables are written for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Family {
+pub(super) enum Family {
     Official,
     Bitnami,
     Confluent,
@@ -160,7 +160,7 @@ fn add_files(
 ) -> Result<Place> {
     let family = Family::find(variables);
     set_defaults(variables, family, id, settings);
-    folders::choose(settings, host, family == Family::Confluent, &mut plan.notes)?;
+    folders::choose(settings, host, family, &mut plan.notes)?;
     if variables.is_on("ZOO_ENABLE_PROMETHEUS_METRICS")? {
         let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
         settings.set_default("metricsProvider.className", provider);

@@ -9,6 +9,16 @@ use super::CONFIG_DIR;
 
 const MOUNTED_JAAS_FILE: &str = "/opt/bitnami/zookeeper/conf/zoo_jaas.conf";
 const LOGIN_KEY: &str = "sessionRequireClientSASLAuth";
+/// Keys that turn a protection on, and that a variable of their own sets.
+const PROTECTING_KEYS: [&str; 7] = [
+    LOGIN_KEY,
+    "enforce.auth.enabled",
+    "quorum.auth.enableSasl",
+    "quorum.auth.learnerRequireSasl",
+    "quorum.auth.serverRequireSasl",
+    "secureClientPort",
+    "sslQuorum",
+];
 
 pub(super) fn add_tls(variables: &Variables, settings: &mut Settings) -> Result<()> {
     let port = variables.get("ZOO_TLS_PORT_NUMBER").unwrap_or("3181");
@@ -114,6 +124,14 @@ pub(super) fn refuse_dropped_switches(variables: &Variables, file: &Properties) 
         ("ZOO_TLS_QUORUM_ENABLE", "sslQuorum"),
     ] {
         needed.extend(variables.is_on(name)?.then_some((name, key)));
+    }
+    for (name, value) in variables.iter() {
+        let key = super::keys::key_of_variable(name);
+        let key = PROTECTING_KEYS
+            .into_iter()
+            .find(|known| key.as_deref() == Some(known));
+        let is_off = value.is_empty() || variables.is_on(name) == Ok(false);
+        needed.extend(key.filter(|_| !is_off).map(|key| (name, key)));
     }
     let is_enforced = file.value("enforce.auth.enabled").is_some_and(is_yes);
     if !variables.is_on("ALLOW_ANONYMOUS_LOGIN")? && !is_enforced {

@@ -102,6 +102,42 @@ fn existing_data_decides() {
 }
 
 #[test]
+fn variable_that_the_former_image_ignores_hides_no_data() {
+    let (data, logs) = ("/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
+    let lines = "ZOOKEEPER_CLIENT_PORT=1\nZOOKEEPER_DATA_DIR=/d\nZOOKEEPER_DATA_LOG_DIR=/l";
+    let expected = format!("dataDir={data} dataLogDir={logs}");
+    assert_file(
+        lines,
+        &bare().with_volume(data).with_volume(logs),
+        &expected,
+    );
+    let named = || bare().with_volume("/d").with_volume("/l");
+    assert_file(lines, &named(), "dataDir=/d dataLogDir=/l");
+    let host = named().with_file(&format!("{data}/version-2/snapshot.0"), "");
+    let host = host.with_file(&format!("{logs}/version-2/log.1"), "");
+    assert_file(lines, &host, &expected);
+    let notes = start("ZOO_DATA_DIR=/d", &host).plan.notes.concat();
+    assert!(
+        notes.contains(&format!("does not use that in {data}.")),
+        "{notes}"
+    );
+    // The logs belong to the other tree.
+    let host = host.with_file("/data/version-2/snapshot.0", "");
+    assert_file("ZOO_DATA_DIR=/data", &host, "dataLogDir=/datalog");
+}
+
+#[test]
+fn switch_is_read_from_a_file_and_a_mistyped_name_gets_a_note() {
+    let host = bare().with_file("/f", "yes\n");
+    assert!(refusal("ZOO_ENABLE_AUTH_FILE=/f", &host).contains("needs ZOO_SERVER_USERS"));
+    let notes = start("ZOO_TLS_ENABLE=yes\nZOO_TLS_CLIENT_AUTH=need", &host)
+        .plan
+        .notes;
+    let unused: Vec<_> = notes.iter().filter(|it| it.contains("no effect")).collect();
+    assert_eq!(unused, ["ZOO_TLS_ENABLE has no effect in this image."]);
+}
+
+#[test]
 fn existing_logs_are_found() {
     let host = || {
         let host = bare().with_volume("/d");
@@ -153,6 +189,8 @@ fn mounted_file_drops_no_protection() {
         "ZOO_ENABLE_AUTH=yes",
         "ALLOW_ANONYMOUS_LOGIN=no",
         "ZOO_TLS_CLIENT_ENABLE=1",
+        "ZOOKEEPER_ENFORCE_AUTH_ENABLED=true",
+        "ZOOKEEPER_SECURE_CLIENT_PORT=2281",
     ] {
         assert!(refusal(line, &host).contains("has no effect with the mounted /conf/zoo.cfg"));
     }

@@ -193,7 +193,7 @@ impl Worker {
             group_id: Some(Str::from_static(GROUP)),
             member_id: Some(self.id.clone()),
             share_session_epoch: self.session_epoch,
-            // short, because the last fetches of a round wait in vain
+            // short, because the last fetches of a round get no records
             max_wait_ms: 5,
             min_bytes: 1,
             max_bytes: 50 << 20,

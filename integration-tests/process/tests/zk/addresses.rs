@@ -129,7 +129,7 @@ fn names_are_looked_up_at_every_dial() {
         ensemble.start(1, kinds[0]);
         assert_eq!(ensemble.wait_serving(), 3);
         ensemble.start(2, kinds[1]);
-        wait_until("the second to say what it has dialled in vain", || {
+        wait_until("the second to log the address that has failed", || {
             ensemble.process(2).log().contains(tried)
         });
         ensemble.names(2, &right);

@@ -152,7 +152,7 @@ impl Consumer {
         self.rebalancing
     }
 
-    /// Works until there are records to [`Self::drain_records`] or the time is over; whether there are.
+    /// Fetches until [`Self::drain_records`] has records, or `wait` has passed. Returns whether it has any.
     pub async fn poll(&mut self, wait: Option<Duration>) -> Result<bool, ConsumerError> {
         let end = wait.and_then(|wait| Instant::now().checked_add(wait));
         loop {

@@ -117,7 +117,7 @@ impl ShareConsumer {
         }
     }
 
-    /// Works until there are records to [`Self::drain_records`]. `limit`: the caller takes no more than this number. May be
+    /// Fetches until [`Self::drain_records`] has records. The caller takes at most `limit` of them. The future may be
     /// dropped while it waits.
     pub async fn poll(&mut self, limit: Option<i32>) -> Result<(), ConsumerError> {
         while self.buffered.is_empty() {

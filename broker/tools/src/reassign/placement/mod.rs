@@ -138,7 +138,7 @@ struct Run {
     admin: Admin,
     placement: Placement,
     throttle: Option<Throttle>,
-    /// Brokers that an earlier plan has counted on. A plan without one of them would move replicas in vain.
+    /// Brokers that an earlier plan includes. A plan without one of them would cause needless moves.
     needed_brokers: BTreeSet<i32>,
     /// the targets of the reassignments that this process waits for
     moving: Replicas,

@@ -141,7 +141,7 @@ impl Network {
         }
     }
 
-    /// Sends flow around cycles of negative cost until there is none (Bellman-Ford).
+    /// Lowers the cost to its minimum: finds each cycle of negative cost (Bellman-Ford), and applies its moves.
     fn cancel_cycles(&mut self) {
         let mut distances: Vec<Cost> = vec![0; self.node_count];
         let mut parents: Vec<Option<Step>> = vec![None; self.node_count];

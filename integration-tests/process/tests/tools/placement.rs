@@ -269,6 +269,14 @@ fn dead_broker_is_drained_and_unsafe_plans_are_refused() {
             "reassign-partitions --drain , --execute".into(),
             "needs the ids of brokers",
         ),
+        (
+            "reassign-partitions --drain 9".into(),
+            "Broker 9 is not registered and has no replicas",
+        ),
+        (
+            "reassign-partitions --drain 2,9 --execute".into(),
+            "Broker 9 is not registered and has no replicas",
+        ),
     ] {
         tools.prints(&line, 1, &[message]);
     }

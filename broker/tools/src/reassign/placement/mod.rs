@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use self::report::{format_names, format_obstacles, format_plan};
 use self::requests::{Snapshot, target_of};
-use self::throttle::{Throttle, report_leftovers};
+use self::throttle::{Throttle, report_leftovers, throttled_topics};
 use super::admin::{Admin, RequestError};
 use super::plan::{Replicas, planned_moves};
 use super::planner::{Broker, Change, Goal, Layout, Plan, plan};
@@ -106,6 +106,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
         moving: Replicas::new(),
         failing_since: None,
         completed_plans: 0,
+        has_checked_ids: false,
     };
     let mut reported = String::new();
     let failure = loop {
@@ -144,6 +145,8 @@ struct Run {
     moving: Replicas,
     failing_since: Option<Instant>,
     completed_plans: usize,
+    /// A dead broker is unknown once it is drained, so only the first snapshot can show a wrong id.
+    has_checked_ids: bool,
 }
 
 impl Run {
@@ -152,6 +155,9 @@ impl Run {
             self.wait_for_moves().await?;
             self.wait_for_brokers().await?;
             let snapshot = self.settled_snapshot().await?;
+            if !std::mem::replace(&mut self.has_checked_ids, true) {
+                self.refuse_unknown_brokers(&snapshot).await?;
+            }
             let layout = self.read_layout(&snapshot).await?;
             let goal = &self.placement.goal;
             let plan = plan(&layout, goal).or_else(|refusal| fail(refusal.to_string()))?;
@@ -193,6 +199,31 @@ impl Run {
                 self.completed_plans += 1;
             }
         }
+    }
+
+    async fn refuse_unknown_brokers(&mut self, snapshot: &Snapshot) -> Result<(), Stop> {
+        let Goal::Drain(drained) = &self.placement.goal else {
+            return Ok(());
+        };
+        let replicas = snapshot.partitions.values().flat_map(|one| &one.replicas);
+        let known: BTreeSet<i32> = replicas.chain(snapshot.brokers.keys()).copied().collect();
+        let Some(id) = drained.iter().find(|id| !known.contains(id)) else {
+            return Ok(());
+        };
+        // An interrupted command may have moved the last replica of a dead broker, and left its throttle.
+        if let Some(throttle) = self.throttle.as_ref().filter(|_| self.placement.executes) {
+            let goal = &self.placement.goal;
+            if !throttled_topics(&mut self.admin, snapshot, goal)
+                .await?
+                .is_empty()
+            {
+                throttle.remove(&mut self.admin, goal).await?;
+            }
+        }
+        let known = format_first_names(known.iter().map(i32::to_string));
+        fail(format!(
+            "Broker {id} is not registered and has no replicas, so there is nothing to drain. The cluster's brokers: {known}."
+        ))
     }
 
     /// Metadata shows the start and the end of a reassignment later than the controller's list. It has the old and the
@@ -500,7 +531,7 @@ impl Run {
     /// Metadata leaves out the topics that the user may not describe, but the log directories show them.
     async fn confirm_drain(&mut self, snapshot: &Snapshot, id: i32) -> Result<(), Stop> {
         if !snapshot.brokers.contains_key(&id) {
-            println!("Broker {id} has no replicas, and does not run.");
+            println!("Broker {id} has no replicas, and is not registered.");
             return Ok(());
         }
         let logs = self.admin.logs(id).await?;

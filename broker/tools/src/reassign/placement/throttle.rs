@@ -109,7 +109,7 @@ impl Throttle {
     }
 }
 
-async fn throttled_topics(
+pub(super) async fn throttled_topics(
     admin: &mut Admin,
     snapshot: &Snapshot,
     goal: &Goal,

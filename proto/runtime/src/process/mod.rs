@@ -10,5 +10,6 @@ pub mod jps;
 pub mod limits;
 pub mod pause;
 pub mod progress;
+pub mod runner;
 pub mod signals;
 pub mod thread_dump;

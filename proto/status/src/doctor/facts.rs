@@ -56,6 +56,8 @@ pub struct Server {
     pub is_replaced: bool,
     /// the unit of systemd that runs it
     pub unit: Option<String>,
+    /// it is the command of a container
+    pub is_container: bool,
 }
 
 /// A port of the configuration that another program listens on.

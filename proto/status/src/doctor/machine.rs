@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::net::port_holder;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::runner::{Runner, Service};
 
 use super::facts::{
     ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
@@ -197,6 +198,7 @@ fn locked_folders(pid: u32) -> Vec<PathBuf> {
 
 fn describe_server(server: &ServerProcess) -> Server {
     let folder = PathBuf::from(format!("/proc/{}", server.pid));
+    let runner = Runner::of_process(server.pid);
     Server {
         name: server.name.clone(),
         pid: server.pid,
@@ -205,24 +207,18 @@ fn describe_server(server: &ServerProcess) -> Server {
             .unwrap_or(u64::MAX),
         is_replaced: server.name != "java"
             && server.program.to_string_lossy().ends_with(" (deleted)"),
-        unit: server.unit(),
+        is_container: runner == Runner::Container,
+        unit: match runner {
+            Runner::Systemd(unit) => Some(unit),
+            _ => None,
+        },
     }
 }
 
 /// Returns the services that have a unit, on a machine that systemd runs.
 fn installed_units(root: &Path) -> Vec<String> {
-    let has_unit = |name: &&str| {
-        let has_file = |folder: &&str| {
-            root.join(format!("{folder}/systemd/system/{name}.service"))
-                .exists()
-        };
-        root.join("run/systemd/system").exists() && ["etc", "lib", "usr/lib"].iter().any(has_file)
-    };
-    ["kafka", "zookeeper"]
-        .into_iter()
-        .filter(has_unit)
-        .map(str::to_owned)
-        .collect()
+    let installed = Service::ALL.into_iter().filter(|one| one.has_unit(root));
+    installed.map(|one| one.unit().to_owned()).collect()
 }
 
 /// Returns the time by which the last change in a folder is ahead of the clock. It is negative on a sound machine.

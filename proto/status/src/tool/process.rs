@@ -155,32 +155,6 @@ impl ServerProcess {
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect()
     }
-
-    /// Returns the unit of systemd that runs this server.
-    pub(crate) fn unit(&self) -> Option<String> {
-        let own = ("SYSTEMD_EXEC_PID".to_owned(), self.pid.to_string());
-        find_unit(
-            &read_file(self.pid, "cgroup"),
-            self.environment().contains(&own),
-        )
-    }
-}
-
-/// A server that a shell has started may be in the unit of `ssh` or `cron`, so a unit counts only for its main process, or
-/// with the name of a service.
-fn find_unit(cgroups: &str, is_main_process: bool) -> Option<String> {
-    let paths = cgroups
-        .lines()
-        .filter(|line| line.contains(":/system.slice/"));
-    let mut units = paths.filter_map(|line| line.rsplit('/').next()?.strip_suffix(".service"));
-    let is_named = |unit: &str| {
-        ["kafka", "zookeeper"]
-            .iter()
-            .any(|name| unit.contains(name))
-    };
-    units
-        .find(|unit| is_main_process || is_named(unit))
-        .map(str::to_owned)
 }
 
 fn read_file(pid: u32, name: &str) -> String {
@@ -232,17 +206,5 @@ mod tests {
         ] {
             assert_eq!(parse(name, line), None, "{line}");
         }
-    }
-
-    #[test]
-    fn unit_of_a_login_is_not_that_of_the_server() {
-        let unit = |path: &str, is_main| find_unit(&format!("0::{path}\n"), is_main);
-        assert_eq!(unit("/system.slice/kafka.service", false).unwrap(), "kafka");
-        assert_eq!(unit("/system.slice/queue.service", true).unwrap(), "queue");
-        assert_eq!(unit("/system.slice/ssh.service", false), None);
-        assert_eq!(
-            unit("/user.slice/user-1000.slice/session-3.scope", false),
-            None
-        );
     }
 }

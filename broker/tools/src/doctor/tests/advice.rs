@@ -81,6 +81,10 @@ fn commands_fit_the_way_in_which_servers_are_run() {
         in_container.contains("start its container") && !in_container.contains("systemctl"),
         "{in_container}"
     );
+    assert_eq!(
+        text_with(&|server| server.is_container = true),
+        in_container
+    );
     let by_systemd = text_with(&|server| server.unit = Some(format!("my-{}", server.name)));
     for part in [
         "start my-zk-server",
@@ -92,6 +96,24 @@ fn commands_fit_the_way_in_which_servers_are_run() {
             by_systemd.contains(&format!("systemctl {part}")),
             "{by_systemd}"
         );
+    }
+}
+
+#[test]
+fn container_gets_no_commands_of_a_machine() {
+    let mut facts = sound();
+    let machine = &mut facts.machines[0];
+    (machine.oom_kills, machine.unknown_hosts) = (1, vec!["zoo".into()]);
+    for server in &mut machine.servers {
+        (server.is_container, server.swapped_kb) = (true, 1 << 20);
+    }
+    let text = texts(&facts);
+    for part in [
+        "container's host: dmesg",
+        "container's host: sysctl",
+        "start the container of that name",
+    ] {
+        assert!(text.contains(part), "{text}");
     }
 }
 

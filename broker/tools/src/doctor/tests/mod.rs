@@ -39,6 +39,7 @@ fn server(name: &str) -> Server {
         open_file_limit: 65_536,
         is_replaced: false,
         unit: None,
+        is_container: false,
     }
 }
 

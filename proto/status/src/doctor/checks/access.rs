@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::clocks::set_clock_command;
 use crate::doctor::SCRIPTS;
 use crate::doctor::facts::{ConfigFile, Facts, Kind, is_local};
 use crate::findings::rules::certificate_level;
@@ -13,7 +14,7 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
         let faults = machine.certificates.iter().flat_map(|one| &one.faults);
         for fault in faults.collect::<BTreeSet<_>>() {
             let command = match fault.is_early {
-                true => "timedatectl   # if the time is wrong, set it or name a time server",
+                true => set_clock_command(Some(machine)),
                 false => "replace it in that store, which the servers read again within 10 s",
             };
             found.push(

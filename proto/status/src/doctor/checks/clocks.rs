@@ -10,7 +10,7 @@ const CLOCK_LIMIT_MS: i64 = 1000;
 /// A change that is further ahead shows a clock that is behind.
 const MAX_AHEAD_MS: i64 = 60_000;
 
-fn set_clock_command(machine: Option<&Machine>) -> &'static str {
+pub(super) fn set_clock_command(machine: Option<&Machine>) -> &'static str {
     match machine.is_some_and(|machine| !machine.units.is_empty()) {
         true => "compare date with a correct clock, then: timedatectl set-ntp true",
         false => {

@@ -48,9 +48,11 @@ pub(super) fn check_host_names(facts: &Facts) -> Vec<Finding> {
         |machine, host| {
             let sentence = format!("{host}, which the configuration names, has no address here");
             let name = name_or(host, "HOST");
-            let command = format!(
-                "correct the name if it is misspelt, or else write its address: echo 'ADDRESS {name}' >> /etc/hosts"
-            );
+            let otherwise = match machine.is_container() {
+                true => "start the container of that name in the same network".to_owned(),
+                false => format!("write its address: echo 'ADDRESS {name}' >> /etc/hosts"),
+            };
+            let command = format!("correct the name if it is misspelt, or else {otherwise}");
             let finding = Rule::UnknownHost.error(sentence, command);
             Some(match find_host(machine, host) {
                 Some((file, key)) => finding.at_key(machine, file, key),
@@ -155,7 +157,11 @@ pub(super) fn check_oom(facts: &Facts) -> Vec<Finding> {
     findings_where(facts, is_set, |machine| {
         let kills = machine.oom_kills;
         let sentence = format!("memory ran out, and the kernel killed {kills} processes");
-        Rule::Oom.warning(sentence, "journalctl -k --grep 'Out of memory'")
+        let command = match machine.units.is_empty() {
+            true => "dmesg | grep -i 'out of memory'",
+            false => "journalctl -k --grep 'Out of memory'",
+        };
+        Rule::Oom.warning(sentence, machine.kernel_command(command))
     })
 }
 
@@ -163,11 +169,11 @@ pub(super) fn check_swap(facts: &Facts) -> Vec<Finding> {
     findings_per_item(
         facts,
         |machine| machine.servers.iter().collect(),
-        |_, server| {
+        |machine, server| {
             (server.swapped_kb > SWAP_LIMIT_KB).then(|| {
                 let size = format_size(server.swapped_kb.saturating_mul(1024));
                 let sentence = format!("{size} of {} are swapped out", server.name);
-                Rule::Swap.warning(sentence, "sysctl vm.swappiness=1")
+                Rule::Swap.warning(sentence, machine.kernel_command("sysctl vm.swappiness=1"))
             })
         },
     )

@@ -1,62 +1,65 @@
-//! Commands that start and restart a server in the way in which its machine runs it.
+//! Commands that depend on the way in which a machine runs its servers.
 
-use proto::escape::name_or;
+use proto_runtime::process::runner::{FIRST_PID, Runner, Service};
 
 use crate::doctor::facts::{Facts, Kind, Machine, Server};
 
-/// Process id of the first process of a container.
-const FIRST_PID: u32 = 1;
+impl Server {
+    fn runner(&self) -> Runner {
+        match &self.unit {
+            Some(unit) => Runner::Systemd(unit.clone()),
+            // The doctor of an older version sends only the id.
+            None if self.is_container || self.pid == FIRST_PID => Runner::Container,
+            None => Runner::Script,
+        }
+    }
 
-/// Returns the name of a service's program, that of its unit, and its script.
-fn names(kind: Kind) -> [&'static str; 3] {
-    match kind {
-        Kind::Broker => [
-            "broker",
-            "kafka",
-            "kafka-server-start.sh -daemon server.properties",
-        ],
-        _ => ["zk-server", "zookeeper", "zkServer.sh start"],
+    /// Returns `None` for Apache's servers.
+    fn service(&self) -> Option<Service> {
+        match self.name.as_str() {
+            "broker" => Some(Service::Kafka),
+            "zk-server" => Some(Service::ZooKeeper),
+            _ => None,
+        }
+    }
+}
+
+impl Machine {
+    pub(super) fn is_container(&self) -> bool {
+        self.servers
+            .iter()
+            .any(|server| server.runner() == Runner::Container)
+    }
+
+    /// Returns the advice to run a command that concerns the kernel.
+    pub(super) fn kernel_command(&self, command: &str) -> String {
+        match self.is_container() {
+            true => format!("on the container's host: {command}"),
+            false => command.to_owned(),
+        }
     }
 }
 
 /// Returns the command that starts a stopped server. The running servers of the machines show how they are run.
 pub fn start_command(facts: &Facts, kind: Kind) -> String {
-    let [program, unit, script] = names(kind);
-    let servers = || facts.machines.iter().flat_map(|machine| &machine.servers);
-    let is_installed = |machine: &Machine| machine.units.iter().any(|name| name == unit);
-    let unit = match servers().find(|server| server.name == program) {
-        Some(server) => server.unit.as_deref(),
-        None if servers().any(|server| server.unit.is_none()) => None,
-        None => facts.machines.iter().any(is_installed).then_some(unit),
+    let service = match kind {
+        Kind::Broker => Service::Kafka,
+        _ => Service::ZooKeeper,
     };
-    match unit {
-        Some(unit) => format!("on its machine: systemctl start {}", name_or(unit, "UNIT")),
-        None if servers().any(|server| server.pid == FIRST_PID) => "start its container".to_owned(),
-        None => format!("on its machine: {script}"),
+    let servers = facts.machines.iter().flat_map(|machine| &machine.servers);
+    let running: Vec<_> = servers.map(|one| (one.service(), one.runner())).collect();
+    let mut units = facts.machines.iter().flat_map(|machine| &machine.units);
+    match Runner::infer(service, &running, units.any(|unit| unit == service.unit())) {
+        Runner::Container => Runner::Container.start_command(service),
+        runner => format!("on its machine: {}", runner.start_command(service)),
     }
 }
 
 pub(super) fn restart_command(server: &Server) -> String {
-    match &server.unit {
-        Some(unit) => format!("systemctl restart {}", name_or(unit, "UNIT")),
-        None if server.pid == FIRST_PID => "restart its container".to_owned(),
-        None if server.name == "broker" => {
-            format!("kafka-server-stop.sh, then {}", names(Kind::Broker)[2])
-        }
-        None => "zkServer.sh restart".to_owned(),
-    }
+    let service = server.service().unwrap_or(Service::ZooKeeper);
+    server.runner().restart_command(service)
 }
 
 pub fn open_files_command(server: &Server) -> String {
-    match &server.unit {
-        Some(unit) => format!(
-            "systemctl edit {}: [Service] LimitNOFILE=65536",
-            name_or(unit, "UNIT")
-        ),
-        None if server.pid == FIRST_PID => {
-            "start its container with --ulimit nofile=65536".to_owned()
-        }
-        None => "start it after ulimit -n 65536, which /etc/security/limits.conf has to allow"
-            .to_owned(),
-    }
+    server.runner().open_files_command("65536")
 }

@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} at {{ $labels.instance }} does not answer"
-          action: "On that machine run `systemctl status {{ $labels.job }}`, and `systemctl start {{ $labels.job }}` if it is not running. Its log names the reason."
+          action: "Start its unit or its container if it is stopped. Its log names the reason."
 
       - alert: ZooKeeperWithoutLeader
         expr: max(quorum_size{job="zookeeper"}) > 1 unless on() count(leader_uptime{job="zookeeper"})

@@ -6,8 +6,9 @@ use std::time::Duration;
 use proto_client::four_letter::{self, Srvr};
 use proto_runtime::format::text::format_thousands;
 use proto_runtime::join_bounded::join_bounded;
+use proto_runtime::process::runner::{Runner, Service};
 
-use super::commands::{on_host, ping_command};
+use super::commands::Place;
 use super::{Cell, Query, Table};
 use crate::findings::{Finding, Level, Rule, rules};
 
@@ -129,7 +130,9 @@ impl Server {
     }
 
     /// The finding about this server, if it has a problem. `effect` continues the sentence about one that is down.
-    pub fn finding(&self, all: &[Self], effect: &str) -> Option<Finding> {
+    pub fn finding(&self, all: &[Self], effect: &str, runner: &Runner) -> Option<Finding> {
+        let host = Some(self.host.as_str());
+        let place = Place { runner, host };
         let behind = self.txn_lag(all).unwrap_or(0);
         let (rule, problem, command) = match self.state {
             State::Down => {
@@ -139,29 +142,45 @@ impl Server {
                     "is down"
                 };
                 let problem = format!("{problem}{effect}");
-                (Rule::ServerDown, problem, "sudo systemctl start zookeeper")
+                (
+                    Rule::ServerDown,
+                    problem,
+                    place.start_command(Service::ZooKeeper),
+                )
             }
             _ if self.refusal.is_some() => {
                 let problem = "runs, but the handshake or the login fails".to_owned();
-                (Rule::ServerNotServing, problem, "zkDoctor.sh")
+                (
+                    Rule::ServerNotServing,
+                    problem,
+                    place.command("zkDoctor.sh"),
+                )
             }
             State::NotServing | State::ReadOnly => {
                 let problem = "runs, but is not in sync with a leader".to_owned();
-                (Rule::ServerNotServing, problem, "zkDoctor.sh")
+                (
+                    Rule::ServerNotServing,
+                    problem,
+                    place.command("zkDoctor.sh"),
+                )
             }
             State::Leader if self.is_silent => {
                 let problem = "leads, but does not answer".to_owned();
-                (Rule::ServerSilent, problem, "")
+                (Rule::ServerSilent, problem, String::new())
             }
             _ if rules::is_behind(behind.unsigned_abs()) => {
                 let problem = format!("is {} transactions behind", format_thousands(behind));
-                (Rule::ServerBehind, problem, "iostat -x 1")
+                (
+                    Rule::ServerBehind,
+                    problem,
+                    place.kernel_command("iostat -x 1"),
+                )
             }
             _ => return None,
         };
         let command = match self.is_silent {
-            true => ping_command(&self.host),
-            false => on_host(Some(&self.host), command),
+            true => place.ping_command(),
+            false => command,
         };
         let sentence = format!("ZooKeeper server {} {problem}.", self.name());
         let mut finding = rule.warning(sentence, command).about(&self.key());
@@ -272,7 +291,9 @@ mod tests {
         ];
         let behind = all.each_ref().map(|server| server.txn_lag(&all));
         assert_eq!(behind, [0, 1000, 1, 0].map(Some));
-        let findings = all.iter().filter_map(|server| server.finding(&all, ""));
+        let findings = all
+            .iter()
+            .filter_map(|server| server.finding(&all, "", &Runner::Script));
         assert_eq!(
             findings.map(|one| one.rule).collect::<Vec<_>>(),
             [Rule::ServerBehind]

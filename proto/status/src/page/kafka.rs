@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_runtime::process::disk_space::Shortage;
+use proto_runtime::process::runner::{Runner, Service};
 
-use super::commands::{on_host, ping_command};
+use super::commands::Place;
 use super::ensemble::Server;
 use super::{Cell, Page, Query, Subject, Table};
 use crate::findings::rules::{Health, is_disk_low};
@@ -76,6 +77,8 @@ pub struct Cluster {
     pub controller: Option<i32>,
     pub brokers: BTreeMap<i32, Broker>,
     pub topics: BTreeMap<String, Topic>,
+    /// the probable runner of the brokers
+    pub runner: Runner,
 }
 
 /// A partition with its topic's name and its state.
@@ -215,7 +218,7 @@ impl Cluster {
         let rated = self.partitions_by_health();
         for (id, broker) in &self.brokers {
             page.findings
-                .extend(broker_findings(*id, broker, &rated, servers));
+                .extend(broker_findings(*id, broker, &rated, servers, &self.runner));
         }
         page.findings
             .extend(super::placement::empty_broker_findings(self));
@@ -294,7 +297,7 @@ impl Cluster {
         let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
         let mut page = Page::titled(title);
         page.summary = Some(format!("Broker {} is up.", broker.name(id)));
-        page.findings = broker_findings(id, broker, &rated, servers);
+        page.findings = broker_findings(id, broker, &rated, servers, &self.runner);
         for finding in &mut page.findings {
             finding.href = None;
         }
@@ -424,8 +427,10 @@ fn broker_findings(
     broker: &Broker,
     rated: &[Rated<'_>],
     servers: &[Server],
+    runner: &Runner,
 ) -> Vec<Finding> {
     let (name, host) = (broker.name(id), broker.host());
+    let place = Place { runner, host };
     let mut findings = Vec::new();
     let mut add = |level, rule: Rule, sentence: String, command: String| {
         let finding = rule
@@ -446,7 +451,7 @@ fn broker_findings(
                 Level::Warning,
                 Rule::BrokerSilent,
                 sentence,
-                ping_command(host.unwrap_or_default()),
+                place.ping_command(),
             );
         }
         BrokerState::Down => {
@@ -469,8 +474,8 @@ fn broker_findings(
             let sentence = format!("Broker {name} is down{effect}.");
             let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
             let command = match host {
-                Some(host) if is_unreachable(host) => ping_command(host),
-                _ => on_host(host, "sudo systemctl start kafka"),
+                Some(host) if is_unreachable(host) => place.ping_command(),
+                _ => place.start_command(Service::Kafka),
             };
             add(level, Rule::BrokerDown, sentence, command);
         }
@@ -484,11 +489,11 @@ fn broker_findings(
                 Level::Error,
                 Rule::LogDirFailed,
                 sentence,
-                on_host(host, "sudo dmesg"),
+                place.kernel_command("sudo dmesg"),
             );
         } else if let Some(shortage) = &dir.shortage {
             let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
-            let command = on_host(host, Shortage::command(shortage));
+            let command = place.command(Shortage::command(shortage));
             add(Level::Error, Rule::DiskFull, sentence, command);
         } else if is_disk_low(free, total) {
             let (free, total) = (format_size(free), format_size(total));
@@ -497,7 +502,7 @@ fn broker_findings(
                 Level::Warning,
                 Rule::DiskLow,
                 sentence,
-                on_host(host, "df -h"),
+                place.command("df -h"),
             );
         }
     }
@@ -569,7 +574,7 @@ mod tests {
             broker(BrokerState::Down, Some("pi4")),
             broker(BrokerState::Down, None),
         ];
-        let cluster = Cluster {
+        let mut cluster = Cluster {
             controller: Some(1),
             brokers: (1..).zip(brokers).collect(),
             ..Cluster::default()
@@ -580,18 +585,38 @@ mod tests {
             is_silent,
             ..Server::default()
         });
-        let mut page = Page::default();
-        cluster.add_brokers(&Query::parse(&[], false), &servers, &mut page);
-        let commands = page.findings.iter().map(|one| one.command.as_str());
-        assert_eq!(
-            commands.collect::<Vec<_>>(),
-            [
-                "ping -c 3 pi2",
-                "ping -c 3 pi3",
-                "ssh pi4 sudo systemctl start kafka",
-                "ssh HOST sudo systemctl start kafka"
-            ]
-        );
-        assert!(matches!(&page.facts[0], ("Brokers up", Cell::Text(up)) if up == "1 of 5"));
+        let script = "kafka-server-start.sh -daemon server.properties";
+        let check = "check that its container runs, and is in this network";
+        for (runner, expected) in [
+            (
+                Runner::Systemd("kafka".to_owned()),
+                [
+                    "ping -c 3 pi2",
+                    "ping -c 3 pi3",
+                    "ssh pi4 sudo systemctl start kafka",
+                    "ssh HOST sudo systemctl start kafka",
+                ],
+            ),
+            (
+                Runner::Script,
+                [
+                    "ping -c 3 pi2",
+                    "ping -c 3 pi3",
+                    &format!("on pi4: {script}"),
+                    &format!("on HOST: {script}"),
+                ],
+            ),
+            (
+                Runner::Container,
+                [check, check, "start its container", "start its container"],
+            ),
+        ] {
+            cluster.runner = runner;
+            let mut page = Page::default();
+            cluster.add_brokers(&Query::parse(&[], false), &servers, &mut page);
+            let commands = page.findings.iter().map(|one| one.command.as_str());
+            assert_eq!(commands.collect::<Vec<_>>(), expected);
+            assert!(matches!(&page.facts[0], ("Brokers up", Cell::Text(up)) if up == "1 of 5"));
+        }
     }
 }

@@ -58,6 +58,7 @@ mod tests {
             controller: Some(1),
             brokers: [(1, broker.clone()), (2, broker)].into(),
             topics: [("t".to_owned(), topic)].into(),
+            ..Cluster::default()
         };
         let mut page = Page::default();
         cluster.add_brokers(&Query::parse(&[], false), &[], &mut page);

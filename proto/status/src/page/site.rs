@@ -7,6 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use hyper::Method;
 use proto::escape;
+use proto_runtime::process::runner::{Runner, Service};
 
 use super::model::Page;
 use super::neighbour::Address;
@@ -83,6 +84,8 @@ pub struct Site {
     /// the key that sets `audience`
     key: &'static str,
     noticed: Mutex<Noticed>,
+    /// the probable runners of ZooKeeper's servers and of the brokers
+    runners: [Runner; 2],
 }
 
 /// The findings of the last overview, each with the time when it first appeared.
@@ -94,6 +97,7 @@ struct Noticed {
 
 impl Site {
     pub fn new(
+        own: Service,
         (address, server): (Address, String),
         menu: &'static [(&'static str, &'static str)],
         (key, audience): (&'static str, Audience),
@@ -109,7 +113,14 @@ impl Site {
             audience,
             key,
             noticed: Mutex::default(),
+            runners: [Service::ZooKeeper, Service::Kafka]
+                .map(|service| Runner::infer_from_this_process(own, service)),
         }
+    }
+
+    /// Returns the probable runner of a service's servers: the page knows only that of its own server.
+    pub fn runner(&self, service: Service) -> &Runner {
+        &self.runners[usize::from(service == Service::Kafka)]
     }
 
     /// Returns `None` for a request that is not for the page.
@@ -172,8 +183,11 @@ impl Site {
         Some((other.service, href))
     }
 
-    /// The command that forwards the pages of this machine to another one.
-    pub fn tunnel_command(&self) -> String {
+    /// The command that forwards the pages of this machine to another one. A container has no ssh.
+    pub fn tunnel_command(&self) -> Option<String> {
+        if self.runners.contains(&Runner::Container) {
+            return None;
+        }
         let ports = [
             Some(self.address.port),
             self.neighbour().map(|other| other.port),
@@ -182,11 +196,18 @@ impl Site {
         let forwards: String = forwards
             .map(|port| format!("-L {port}:localhost:{port} "))
             .collect();
-        format!("ssh {forwards}{}", escape::name_or(&self.host, "HOST"))
+        let host = escape::name_or(&self.host, "HOST");
+        Some(format!("ssh {forwards}{host}"))
     }
 
     fn remote_access_message(&self) -> String {
-        let (tunnel, key, port) = (self.tunnel_command(), self.key, self.address.port);
+        let (key, port) = (self.key, self.address.port);
+        let Some(tunnel) = self.tunnel_command() else {
+            return format!(
+                "The status page opens only inside its container. With {key}=all it opens for every client that reaches this \
+                 port, also for other containers. Publish the port only for the host itself:\n\n    -p 127.0.0.1:{port}:{port}\n"
+            );
+        };
         format!(
             "The status page opens only on its own machine, under the name localhost. From another machine run\n\n    \
              {tunnel}\n\nand open localhost:{port}. With {key}=all it opens for every client that reaches this port.\n"

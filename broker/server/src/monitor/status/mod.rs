@@ -16,6 +16,7 @@ use std::time::Duration;
 use broker_common::names::TopicPartition;
 use proto::zk::client::ConnectString;
 use proto_runtime::format::text::format_size;
+use proto_runtime::process::runner::Service;
 use proto_status::findings::Rule;
 use proto_status::history::{Answer, Question};
 use proto_status::http::{Request, Response};
@@ -71,7 +72,12 @@ impl StatusPage {
         };
         let access = ("metrics.http.status", inquiry::audience(broker));
         Self {
-            site: Site::new((address, format!("broker {}", broker.id)), MENU, access),
+            site: Site::new(
+                Service::Kafka,
+                (address, format!("broker {}", broker.id)),
+                MENU,
+                access,
+            ),
             asker: Asker {
                 broker: broker.clone(),
                 connections: Arc::new(Connections::new("status")),
@@ -184,9 +190,12 @@ impl StatusPage {
     }
 
     async fn cached_cluster(&self) -> Arc<Cluster> {
-        self.cluster
-            .get(cluster::query_cluster(&self.asker, &self.memberships))
-            .await
+        let query = async {
+            let mut cluster = cluster::query_cluster(&self.asker, &self.memberships).await;
+            cluster.runner = self.site.runner(Service::Kafka).clone();
+            cluster
+        };
+        self.cluster.get(query).await
     }
 
     async fn cached_servers(&self) -> Arc<Vec<Server>> {
@@ -211,11 +220,9 @@ impl StatusPage {
                 .push(Rule::NoZooKeeper.error(sentence, "kafka-doctor.sh"));
         }
         cluster.add_brokers(query, &servers, &mut page);
-        page.findings.extend(
-            servers
-                .iter()
-                .filter_map(|server| server.finding(&servers, "")),
-        );
+        page.findings.extend(servers.iter().filter_map(|server| {
+            server.finding(&servers, "", self.site.runner(Service::ZooKeeper))
+        }));
         page.findings.extend(groups.protocol_finding(broker));
         page.add(ensemble::server_table(query, &servers));
         page.add(cluster.unhealthy_table(query));

@@ -2,6 +2,7 @@
 //! paging.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod advice;
 mod browser;
 mod cluster;
 mod refusals;

@@ -11,6 +11,7 @@ mod znodes;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use proto_runtime::process::runner::Service;
 use proto_status::findings::{Level, Rule, rules};
 use proto_status::http::{Request, Response};
 use proto_status::page::curves::Curves;
@@ -64,7 +65,7 @@ impl StatusPage {
             client_ports: client_ports.into_iter().flatten().collect(),
         };
         Self {
-            site: Site::new((address, name), MENU, access),
+            site: Site::new(Service::ZooKeeper, (address, name), MENU, access),
             servers: Shared::new(CLUSTER_LIFETIME),
             kafka: Shared::new(CLUSTER_LIFETIME),
             largest: Shared::new(LARGEST_LIFETIME),
@@ -156,6 +157,7 @@ impl StatusPage {
     async fn cached_kafka(&self, net: &Net) -> Arc<Option<Kafka>> {
         let read = async {
             let mut kafka = PublicTree::read(net, Kafka::find).await??;
+            kafka.cluster.runner = self.site.runner(Service::Kafka).clone();
             let known = self.broker_addresses.lock();
             kafka.sync_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
             Some(kafka)
@@ -176,7 +178,7 @@ impl StatusPage {
         let kafka = self.cached_kafka(net).await;
         let mut page = Page::default();
         let mut summary = servers.summary();
-        page.findings = servers.findings();
+        page.findings = servers.findings(self.site.runner(Service::ZooKeeper));
         let recent = events::recent();
         for finding in page
             .findings

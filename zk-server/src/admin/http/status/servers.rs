@@ -5,6 +5,7 @@ use proto::quorum::PeerState;
 use proto_runtime::format::text::format_count;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
+use proto_runtime::process::runner::Runner;
 use proto_status::findings::{Finding, Rule};
 use proto_status::page::ensemble::{self, Server, State};
 
@@ -76,7 +77,7 @@ impl Servers {
         }
     }
 
-    pub(super) fn findings(&self) -> Vec<Finding> {
+    pub(super) fn findings(&self, runner: &Runner) -> Vec<Finding> {
         let Some(view) = &self.view else {
             return Vec::new();
         };
@@ -125,7 +126,7 @@ impl Servers {
                 true => ": one more loss stops all writes",
                 false => "",
             };
-            findings.extend(server.finding(&self.all, effect));
+            findings.extend(server.finding(&self.all, effect, runner));
         }
         findings
     }

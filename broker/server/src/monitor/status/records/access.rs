@@ -10,8 +10,12 @@ const KEY: &str = "metrics.http.records";
 pub(super) const HAS_AUTHORIZER: &str = "The cluster has an authorizer, so the page shows no records. Read them with \
     kafka-console-consumer.sh and your own login.";
 
-/// The error is a sentence for the viewer. `tunnel` is the command that makes a viewer local.
-pub(super) fn check(config: &KafkaConfig, viewer: &Viewer, tunnel: &str) -> Result<(), String> {
+/// The error is a sentence for the viewer. `tunnel` is the command that makes a viewer local, except in a container.
+pub(super) fn check(
+    config: &KafkaConfig,
+    viewer: &Viewer,
+    tunnel: Option<&str>,
+) -> Result<(), String> {
     if config.access.is_some() {
         return Err(HAS_AUTHORIZER.to_owned());
     }
@@ -24,10 +28,16 @@ pub(super) fn check(config: &KafkaConfig, viewer: &Viewer, tunnel: &str) -> Resu
              them to every user of this machine."
         )),
         _ if viewer.is_local => Ok(()),
-        Audience::Local => Err(format!(
-            "The page shows records only on its own machine, under the name localhost. From another machine run \
-             {tunnel}, or set {KEY}=all for every client that reaches this port."
-        )),
+        Audience::Local => Err(match tunnel {
+            Some(tunnel) => format!(
+                "The page shows records only on its own machine, under the name localhost. From another machine run \
+                 {tunnel}, or set {KEY}=all for every client that reaches this port."
+            ),
+            None => format!(
+                "The page shows records only inside its container. With {KEY}=all it shows them to every client that \
+                 reaches this port."
+            ),
+        }),
         Audience::All => {
             let advertised = config.advertised_listeners.iter();
             let mut own: Vec<String> = advertised.map(|listener| listener.host.clone()).collect();

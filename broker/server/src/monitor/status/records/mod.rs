@@ -58,7 +58,7 @@ impl Records {
         let allowed = access::check(
             &asker.broker.config(),
             &query.viewer,
-            &site.tunnel_command(),
+            site.tunnel_command().as_deref(),
         );
         if let Err(refusal) = allowed {
             return forbidden(page, refusal);

@@ -187,12 +187,15 @@ find_client_port() {
 
 # What lets this user write to folder $1. Another one's server, such as the service of a package, needs it as it is.
 remedy_for() {
-  local owner
+  local owner service=
   owner=$(stat -L -c %U "$1" 2> /dev/null)
   if [ -z "$owner" ] || [ "$owner" = "$(id -un)" ]; then
     echo "it cannot be written to: see ls -ld $1"
   else
-    echo "$1 belongs to $owner: start the server as that user (sudo -u $owner), or its service (systemctl start zookeeper)"
+    if [ -d /run/systemd/system ] && systemctl cat zookeeper > /dev/null 2>&1; then
+      service=", or its service (systemctl start zookeeper)"
+    fi
+    echo "$1 belongs to $owner: start the server as that user (sudo -u $owner)$service"
   fi
 }
 
@@ -298,7 +301,11 @@ stop() {
     else
       echo "no zookeeper to stop (could not find file $pid_file)"
     fi
-    [ -z "$other" ] || echo "process $other serves it, started otherwise: end it there, or with kill $other" >&2
+    case $other in
+      '') ;;
+      1) echo "the server is the command of this container, and ends with it" >&2 ;;
+      *) echo "process $other serves it, started otherwise: end it there, or with kill $other" >&2 ;;
+    esac
     exit 0
   fi
   if ! kill "$pid" 2> /dev/null && is_server "$pid"; then

@@ -39,7 +39,14 @@ pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
         }
         false => "",
     };
-    format!(
-        "the port is taken{holder}: {otherwise}stop what listens there, or change the line {line} on all servers"
-    )
+    let stop = stop_advice(port);
+    format!("the port is taken{holder}: {otherwise}{stop}change the line {line} on all servers")
+}
+
+/// The first alternative for a taken port. It is empty if this container would end with the port's process.
+pub(super) fn stop_advice(port: u16) -> &'static str {
+    match proto_runtime::net::port_holder::may_be_stopped(port) {
+        true => "stop what listens there, or ",
+        false => "",
+    }
 }

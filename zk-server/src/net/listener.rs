@@ -33,7 +33,8 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
             (io::ErrorKind::AddrInUse, None) => {
                 let who = proto_runtime::net::port_holder::describe(port.port);
                 format!(
-                    "the port is taken{who}: stop what listens there or change {}",
+                    "the port is taken{who}: {}change {}",
+                    bind::stop_advice(port.port),
                     port.key
                 )
             }

@@ -21,8 +21,8 @@ pub enum StoreError {
     },
 
     #[error(
-        "{path} is in use by another server that runs: stop that one first (zkServer.sh stop, or see \
-         who it is with fuser -v {path}), or give this one a dataDir of its own"
+        "{path} is in use by another server that runs (fuser -v {path} names it): give this one a dataDir of its \
+         own, or first stop the other with its script, its unit or its container"
     )]
     InUse { path: PathBuf },
 

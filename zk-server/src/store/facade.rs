@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto_runtime::process::runner::{Runner, Service};
+
 use super::cut;
 use super::disk::Disk;
 use super::error::StoreError;
@@ -310,8 +312,8 @@ fn prepare_dir(
     }
     disk.writable(dir).map_err(|e| {
         let advice = match e.kind() {
-            io::ErrorKind::ReadOnlyFilesystem => "mount it for writing",
-            _ => "start the server as the user to whom it belongs (a service with systemctl start)",
+            io::ErrorKind::ReadOnlyFilesystem => "mount it for writing".to_owned(),
+            _ => Runner::of_this_process().folder_access_advice(Service::ZooKeeper),
         };
         StoreError::Datadir(format!(
             "Cannot write to {what} directory {shown}: {e}: {advice}"

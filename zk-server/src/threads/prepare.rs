@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::folders::is_tmpfs;
+use proto_runtime::process::runner::{Runner, Service};
 
 use crate::auth::Providers;
 use crate::auth::sasl::SaslLogins;
@@ -272,24 +273,27 @@ fn empty_data_dir_error(config: &Config) -> StartError {
 pub(super) fn store_error(error: &StoreError) -> StartError {
     let remedy = match error {
         StoreError::Io { source, .. } => advice_for(source.kind()),
-        _ => "",
+        _ => String::new(),
     };
     unexpected_error(format!("{error}{remedy}."))
 }
 
 /// Advice for an error of the disk.
-fn advice_for(kind: ErrorKind) -> &'static str {
-    match kind {
+fn advice_for(kind: ErrorKind) -> String {
+    let advice = match kind {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
             ": remove other files from that disk, then start again"
         }
         ErrorKind::ReadOnlyFilesystem => ": mount it for writing, then start again",
         ErrorKind::PermissionDenied => {
-            ": start the server as the user to whom its folder belongs; what another user's run has left there is given \
-             back to that user"
+            let advice = Runner::of_this_process().folder_access_advice(Service::ZooKeeper);
+            return format!(
+                ": {advice}; what another user's run has left there is given back to the folder's owner"
+            );
         }
         _ => ": look at the disk (dmesg tells of its errors), then start again",
-    }
+    };
+    advice.to_owned()
 }
 
 pub(super) fn unexpected_error(error: impl ToString) -> StartError {

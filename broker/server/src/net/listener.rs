@@ -32,7 +32,7 @@ use crate::service::Broker;
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
     #[error(
-        "{place}: listeners={listener}: port {port} is taken by {by}: stop it or choose another port. A second \
+        "{place}: listeners={listener}: port {port} is taken by {by}: {stop}choose another port. A second \
          broker needs listeners, broker.id and log.dirs of its own"
     )]
     Taken {
@@ -40,6 +40,7 @@ pub enum BindError {
         listener: String,
         port: u16,
         by: String,
+        stop: &'static str,
     },
     /// such as the public address of a machine in a cloud, which its router has
     #[error(
@@ -173,6 +174,10 @@ impl Net {
                     port: point.port,
                     by: proto_runtime::net::port_holder::find_holder(point.port)
                         .unwrap_or_else(|| "a process of another user".into()),
+                    stop: match proto_runtime::net::port_holder::may_be_stopped(point.port) {
+                        true => "stop it or ",
+                        false => "",
+                    },
                 },
                 io::ErrorKind::AddrNotAvailable => BindError::Elsewhere {
                     place: place(),

@@ -12,6 +12,7 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use proto::java::properties::Properties;
 use proto::java::text::trim;
+use proto_runtime::process::runner::{Runner, Service, is_needed_by_container};
 
 use crate::log::file;
 
@@ -29,9 +30,13 @@ pub enum StartError {
     #[error("log directory {dir} cannot be used: {error}: {}", advice_for(.error))]
     Unusable { dir: String, error: io::Error },
     #[error(
-        "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process{by} is using this directory: stop it, or give this broker log.dirs of its own."
+        "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process{by} is using this directory: {stop}give this broker log.dirs of its own."
     )]
-    Locked { dir: String, by: String },
+    Locked {
+        dir: String,
+        by: String,
+        stop: &'static str,
+    },
     #[error("{0}")]
     Meta(String),
     #[error(
@@ -43,15 +48,19 @@ pub enum StartError {
 }
 
 /// Advice for a directory that cannot be used.
-pub(super) fn advice_for(error: &io::Error) -> &'static str {
+pub(super) fn advice_for(error: &io::Error) -> String {
     // EMFILE has no kind, and comes with the file's name around it
     if error.to_string().contains("(os error 24)") {
-        return "raise the limit of open files (ulimit -n, LimitNOFILE= of a systemd unit): a partition needs one or more";
+        let command = Runner::of_this_process().open_files_command("NUMBER");
+        return format!("a partition needs one open file or more, so raise their limit: {command}");
     }
-    match error.kind() {
+    let advice = match error.kind() {
         io::ErrorKind::PermissionDenied => {
-            "start this broker as the user to whom the folder belongs (a service with systemctl start). Files that another \
-             user's run has left there are given back to that user; a new broker may have another folder"
+            let advice = Runner::of_this_process().folder_access_advice(Service::Kafka);
+            return format!(
+                "{advice}. Files that another user's run has left there are given back to the folder's owner; a new broker \
+                 may have another folder"
+            );
         }
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
             "a file is in the way: name a folder"
@@ -63,7 +72,8 @@ pub(super) fn advice_for(error: &io::Error) -> &'static str {
             "remove other files from that disk, and nothing below log.dirs"
         }
         _ => "look at the disk (dmesg tells of its errors); a new broker may have another folder",
-    }
+    };
+    advice.to_owned()
 }
 
 /// Content of a log directory's `meta.properties`.
@@ -441,6 +451,10 @@ fn lock(dir: &Path) -> Result<File, StartError> {
                     format!(" (process {})", holder.l_pid)
                 } else {
                     String::new()
+                },
+                stop: match known && is_needed_by_container(holder.l_pid.unsigned_abs()) {
+                    true => "it is this container's broker. Use it, or ",
+                    false => "stop it, or ",
                 },
             })
         }

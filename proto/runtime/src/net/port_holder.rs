@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use crate::process::runner::is_needed_by_container;
+
 /// `process 123 (java)`, for a message about a taken port.
 pub fn find_holder(port: u16) -> Option<String> {
     process_of(&listener_inode(port)?)
@@ -24,6 +26,12 @@ pub fn describe(port: u16) -> String {
     })
 }
 
+/// Whether a message may advise to stop the process that listens on the port. A container ends with its command.
+pub fn may_be_stopped(port: u16) -> bool {
+    let holder = listener_inode(port).and_then(|inode| pid_of(&inode));
+    !holder.is_some_and(is_needed_by_container)
+}
+
 /// Whether any process listens on the port.
 pub fn is_listened(port: u16) -> bool {
     listener_inode(port).is_some()
@@ -43,6 +51,12 @@ fn inode_in_tables(port: u16, state: impl Fn(&str) -> bool) -> Option<String> {
 }
 
 fn process_of(inode: &str) -> Option<String> {
+    let pid = pid_of(inode)?;
+    let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+    Some(format!("process {pid} ({})", name.trim()))
+}
+
+fn pid_of(inode: &str) -> Option<u32> {
     let link = format!("socket:[{inode}]");
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
     let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -55,8 +69,7 @@ fn process_of(inode: &str) -> Option<String> {
             .flatten()
             .filter_map(|f| std::fs::read_link(f.path()).ok());
         if links.into_iter().any(|to| to.as_os_str() == link.as_str()) {
-            let name = std::fs::read_to_string(folder.join("comm")).unwrap_or_default();
-            return Some(format!("process {pid} ({})", name.trim()));
+            return Some(pid);
         }
     }
     None

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
+use super::runner::Runner;
+
 /// Limit on open files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenFiles {
@@ -85,8 +87,10 @@ impl Descriptors {
         *last_warning = Some(Instant::now());
         Some(format!(
             "Clients are turned away: this process may have {} files open, and the last {} are kept for its \
-             own files and for other servers. Raise the limit (LimitNOFILE in its systemd unit, or ulimit -n)",
-            self.limit, self.kept
+             own files and for other servers. Raise the limit: {}",
+            self.limit,
+            self.kept,
+            Runner::of_this_process().open_files_command("NUMBER")
         ))
     }
 }

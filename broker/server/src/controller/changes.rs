@@ -301,7 +301,7 @@ impl DeletionStep {
                 let names: Vec<String> = brokers.iter().map(|id| format!("broker {id}")).collect();
                 let verb = if names.len() == 1 { "is" } else { "are" };
                 format!(
-                    "{deletion} waits for {}, which {verb} not running. It continues when every replica can be removed.",
+                    "{deletion} waits for {}, which {verb} not registered. It continues when every replica can be removed.",
                     text::format_list(&names, names.len())
                 )
             }

@@ -349,7 +349,7 @@ fn brokers_explain_leaders_isrs_deletions_and_the_controller() {
         format!("{moved}. Ask broker {c} (127.0.0.1) for the reason."),
     );
     cluster.delete("old");
-    let waits = format!("The deletion of topic old waits for broker {a}, which is not running.");
+    let waits = format!("The deletion of topic old waits for broker {a}, which is not registered.");
     expect(&config(c), &["--topic", "old"], &waits);
     cluster.start(a, Kind::Ours);
     expect(

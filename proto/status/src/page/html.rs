@@ -256,7 +256,7 @@ fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
         let is_sentence = |cell: &Cell| matches!(cell, Cell::Text(text) if text.len() > 40);
         let is_wide = |cell: &Cell| match cell {
             Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.len() > 10,
-            Cell::State(_, word) => word.len() > 10,
+            Cell::State(_, word) | Cell::LabelledState { label: word, .. } => word.len() > 10,
             _ => matches!(cell, Cell::Time(_) | Cell::Disk { .. } | Cell::Replicas(_)),
         };
         if cells(column).any(is_number) {
@@ -317,7 +317,10 @@ fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
         Cell::Link(text, href) => html! {
             a href=(href) { @if text.is_empty() { "(empty)" } @else { (escape::line(text)) } }
         },
-        Cell::State(level, word) => html! { span class={ "state " (level.name()) } { (word) } },
+        Cell::State(level, word)
+        | Cell::LabelledState {
+            level, label: word, ..
+        } => html! { span class={ "state " (level.name()) } { (word) } },
         Cell::Replicas(replicas) => html! {
             @for (id, is_in_sync) in replicas {
                 a.replica.behind[!is_in_sync] href={ "?broker=" (id) } {

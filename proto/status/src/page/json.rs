@@ -80,7 +80,7 @@ fn field_json(name: &str, cell: &Cell) -> (String, Value) {
         Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.as_str().into(),
         Cell::Number(number) | Cell::Time(number) => (*number).into(),
         Cell::Bytes(bytes) => (*bytes).into(),
-        Cell::State(_, word) => (*word).into(),
+        Cell::State(_, word) | Cell::LabelledState { value: word, .. } => (*word).into(),
         Cell::Replicas(replicas) => {
             let each = replicas.iter();
             each.map(|(id, is_in_sync)| json!({ "broker": id, "in_sync": is_in_sync }))

@@ -23,16 +23,36 @@ pub enum BrokerState {
     Up,
     /// registered, but it does not answer
     Silent,
-    /// not registered
+    /// not registered in ZooKeeper, whether it runs or not
     #[default]
-    Down,
+    Unregistered,
+}
+
+/// The result of a connection to the last address of a broker that is not registered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Port {
+    Open,
+    Closed,
+    Silent,
+}
+
+impl Port {
+    fn cell(self) -> Cell {
+        Cell::text(match self {
+            Self::Open => "open",
+            Self::Closed => "closed",
+            Self::Silent => "no answer",
+        })
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct Broker {
     pub state: BrokerState,
-    /// host and port; the last known ones of a broker that is down
+    /// host and port; the last known ones of a broker that is not registered
     pub address: Option<(String, i32)>,
+    /// `None`: no connection was tried
+    pub port: Option<Port>,
     pub rack: Option<String>,
     /// beginning of the state, in milliseconds since 1970
     pub since_ms: Option<i64>,
@@ -193,7 +213,14 @@ impl Cluster {
 
     fn state_cell(&self, id: i32, broker: &Broker) -> Cell {
         match broker.state {
-            BrokerState::Down => Cell::State(Level::Error, "down"),
+            BrokerState::Unregistered if broker.port == Some(Port::Closed) => {
+                Cell::State(Level::Error, "down")
+            }
+            BrokerState::Unregistered => Cell::LabelledState {
+                level: Level::Error,
+                label: "not registered",
+                value: "down",
+            },
             BrokerState::Silent if broker.refusal.is_some() => {
                 Cell::State(Level::Warning, "refused")
             }
@@ -224,7 +251,7 @@ impl Cluster {
             .extend(super::placement::empty_broker_findings(self));
         let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
         let up = self.brokers.values().filter(is_up).count();
-        let is_registered = |broker: &Broker| broker.state != BrokerState::Down;
+        let is_registered = |broker: &Broker| broker.state != BrokerState::Unregistered;
         if self.controller.is_none() && self.brokers.values().any(is_registered) {
             let sentence = "Kafka has no controller: no partition gets a new leader.";
             page.findings
@@ -245,6 +272,7 @@ impl Cluster {
             "Broker",
             "Machine",
             "State",
+            "Port",
             "Rack",
             "Leads",
             "Replicas",
@@ -259,6 +287,7 @@ impl Cluster {
                 Cell::broker(id),
                 broker.address_cell(),
                 self.state_cell(id, broker),
+                broker.port.map_or(Cell::Unknown, Port::cell),
                 broker.rack.as_deref().map_or(Cell::Unknown, Cell::text),
                 leads,
                 replicas,
@@ -454,7 +483,7 @@ fn broker_findings(
                 place.ping_command(),
             );
         }
-        BrokerState::Down => {
+        BrokerState::Unregistered => {
             let own = rated
                 .iter()
                 .filter(|(_, one, _)| one.replicas.contains(&id));
@@ -471,12 +500,24 @@ fn broker_findings(
                     ),
                 ),
             };
-            let sentence = format!("Broker {name} is down{effect}.");
             let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
-            let command = match host {
-                Some(host) if is_unreachable(host) => place.ping_command(),
-                _ => place.start_command(Service::Kafka),
+            let port = broker
+                .port
+                .or(host.is_some_and(is_unreachable).then_some(Port::Silent));
+            let start = place.start_command(Service::Kafka);
+            let (state, command) = match port {
+                Some(Port::Open) => (
+                    "accepts connections, but is not registered in ZooKeeper",
+                    place.command("kafka-doctor.sh"),
+                ),
+                Some(Port::Closed) => ("is down", start),
+                Some(Port::Silent) => (
+                    "does not answer, and is not registered in ZooKeeper",
+                    place.ping_command(),
+                ),
+                None => ("is stopped, or has no connection to ZooKeeper", start),
             };
+            let sentence = format!("Broker {name} {state}{effect}.");
             add(level, Rule::BrokerDown, sentence, command);
         }
     }
@@ -506,7 +547,7 @@ fn broker_findings(
             );
         }
     }
-    if broker.state == BrokerState::Down {
+    if broker.state == BrokerState::Unregistered {
         findings[0].since_ms = broker.since_ms;
     } else if broker.state == BrokerState::Silent {
         findings[0].why.clone_from(&broker.refusal);
@@ -570,9 +611,9 @@ mod tests {
         let brokers = [
             broker(BrokerState::Up, Some("pi1")),
             broker(BrokerState::Silent, Some("pi2")),
-            broker(BrokerState::Down, Some("pi3")),
-            broker(BrokerState::Down, Some("pi4")),
-            broker(BrokerState::Down, None),
+            broker(BrokerState::Unregistered, Some("pi3")),
+            broker(BrokerState::Unregistered, Some("pi4")),
+            broker(BrokerState::Unregistered, None),
         ];
         let mut cluster = Cluster {
             controller: Some(1),

@@ -21,6 +21,12 @@ pub enum Cell {
     /// text and target
     Link(String, String),
     State(Level, &'static str),
+    /// a state whose value in JSON is less exact than its label, because programs compare the value
+    LabelledState {
+        level: Level,
+        label: &'static str,
+        value: &'static str,
+    },
     /// brokers, each with whether it is in sync
     Replicas(Vec<(i32, bool)>),
     Disk {

@@ -110,7 +110,7 @@ fn select_rows(
 fn contains(cell: &Cell, text: &str) -> bool {
     match cell {
         Cell::Text(own) | Cell::Code(own) | Cell::Link(own, _) => own.to_lowercase().contains(text),
-        Cell::State(_, word) => word.contains(text),
+        Cell::State(_, word) | Cell::LabelledState { label: word, .. } => word.contains(text),
         _ => false,
     }
 }
@@ -132,7 +132,10 @@ fn sort_key(cell: &Cell) -> Option<SortKey> {
             .map_or_else(|_| SortKey::Text(text.to_lowercase()), SortKey::Number),
         Cell::Number(number) | Cell::Time(number) => SortKey::Number((*number).into()),
         Cell::Bytes(bytes) | Cell::Disk { free: bytes, .. } => SortKey::Number((*bytes).into()),
-        Cell::State(level, word) => SortKey::State(*level, word),
+        Cell::State(level, word)
+        | Cell::LabelledState {
+            level, label: word, ..
+        } => SortKey::State(*level, word),
         Cell::Replicas(all) => SortKey::Brokers(all.iter().map(|(id, _)| *id).collect()),
     })
 }

@@ -6,6 +6,7 @@
 )]
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ use proto_client::kafka_client::Connection;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::rules::Health;
-use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Topic};
+use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -98,7 +100,7 @@ impl Memberships {
         let now_ms = (!known.is_empty()).then(now_ms);
         for (id, one) in known.iter_mut() {
             if one.state == BrokerState::Up && !image.nodes.contains_key(id) {
-                (one.state, one.since_ms) = (BrokerState::Down, now_ms);
+                (one.state, one.since_ms) = (BrokerState::Unregistered, now_ms);
             }
         }
         if known.len() > image.nodes.len() + MAX_FORMER_BROKERS {
@@ -131,6 +133,10 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
         let asker = asker.clone();
         answers.spawn(async move { (id, timeout(ANSWER_TIMEOUT, log_dirs(&asker, id)).await) });
     }
+    let mut ports = JoinSet::new();
+    for (id, (host, port)) in former_addresses(&cluster) {
+        ports.spawn(async move { (id, check_port(&host, port).await) });
+    }
     let _ = timeout(
         ANSWER_TIMEOUT,
         add_change_times(&asker.broker, &mut cluster),
@@ -147,7 +153,29 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
             (broker.state, broker.since_ms) = (BrokerState::Silent, None);
         }
     }
+    for (id, port) in ports.join_all().await {
+        cluster.brokers.entry(id).or_default().port = port;
+    }
     cluster
+}
+
+/// Returns the last addresses of the brokers that are not registered, except those that a registered broker has now.
+fn former_addresses(cluster: &Cluster) -> Vec<(i32, (String, i32))> {
+    let brokers = cluster.brokers.iter();
+    let addresses = brokers.filter_map(|(id, one)| Some((*id, one.address.clone()?)));
+    let (used, mut former): (Vec<_>, Vec<_>) = addresses.partition(|(id, _)| is_up(cluster, *id));
+    former.retain(|(_, address)| used.iter().all(|(_, other)| other != address));
+    former
+}
+
+/// Our broker opens its ports before it connects to ZooKeeper, and keeps them open without a session.
+async fn check_port(host: &str, port: i32) -> Option<Port> {
+    let connect = TcpStream::connect((host, u16::try_from(port).ok()?));
+    Some(match timeout(ANSWER_TIMEOUT, connect).await {
+        Ok(Ok(_)) => Port::Open,
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Port::Closed,
+        _ => Port::Silent,
+    })
 }
 
 fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster {

@@ -27,7 +27,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
         return vec![of_restart(finding)];
     }
     if !kafka.brokers.contains_key(&id) {
-        let sentence = format!("broker {id} does not run");
+        let sentence = format!("broker {id} is not registered");
         let command = "name the broker.id of a running broker";
         return vec![Rule::Restart.error(sentence, command)];
     }

@@ -277,7 +277,7 @@ fn isr_advice(kafka: &Kafka) -> String {
     let advice = missing.into_iter().map(|id: i32| {
         let mut dirs = kafka.log_dirs.iter();
         if !kafka.brokers.contains_key(&id) {
-            format!("start broker {id}")
+            format!("start broker {id}, or read its log if it runs")
         } else if dirs.any(|dir| dir.broker == id && dir.shortage.is_some()) {
             format!("make room on the full disk of broker {id}")
         } else {

@@ -461,7 +461,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| (f.restart, settings(f).min_in_sync) = (Some(2), 3),
         "each stop of broker 2 stops acks=all on test-0",
     ),
-    ("restart", |f| f.restart = Some(9), "broker 9 does not run"),
+    (
+        "restart",
+        |f| f.restart = Some(9),
+        "broker 9 is not registered",
+    ),
     (
         "restart",
         |f| (f.restart, kafka(f).is_cluster_forbidden) = (Some(2), true),

@@ -312,7 +312,7 @@ fn advice_for_a_replica_out_of_sync_fits_its_broker() {
     }
     assert!(advice(&facts).ends_with(": make room on the full disk of broker 3"));
     kafka(&mut facts).brokers.remove(&3);
-    assert!(advice(&facts).ends_with(": start broker 3"));
+    assert!(advice(&facts).ends_with(": start broker 3, or read its log if it runs"));
 }
 
 #[test]

@@ -430,11 +430,16 @@ fn browser_shows_killed_leaders() {
     let finding = wait_finding(broker_page, "server-down", |_| true);
     assert_eq!(finding["about"], zookeeper.addr(leader).to_string());
     second.kill();
-    let down = "is down: producers cannot write to 1 partition.";
-    wait_until(down, || browser.text("#verdict").contains(down));
-    for page in [zk_page, broker_page] {
-        let finding = wait_finding(page, "broker-down", |finding| finding["since_ms"].is_i64());
-        assert_eq!(finding["sentence"], format!("Broker 2 (127.0.0.1) {down}"));
+    let effect = "producers cannot write to 1 partition.";
+    wait_until(effect, || browser.text("#verdict").contains(effect));
+    for (page, state) in [
+        (zk_page, "is stopped, or has no connection to ZooKeeper"),
+        (broker_page, "is down"),
+    ] {
+        let sentence = format!("Broker 2 (127.0.0.1) {state}: {effect}");
+        wait_finding(page, "broker-down", |one| {
+            one["since_ms"].is_i64() && one["sentence"] == sentence
+        });
         let finding = wait_finding(page, "no-leader", |finding| finding["since_ms"].is_i64());
         assert_eq!(
             finding["sentence"],

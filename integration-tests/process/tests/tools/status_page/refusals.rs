@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use harness::broker::BrokerConfig;
+use harness::broker::{BrokerConfig, RawKafka, create_on};
 use harness::certificates::Authority;
-use harness::proc::{Port, wait_until};
+use harness::proc::{Firewall, Port, wait_until};
 use harness::zk::{Ensemble, Kind, ZkConfig, http_get};
 use serde_json::Value;
 
-use super::{admin_lines, findings, wait_finding};
+use super::{admin_lines, column, findings, html, status, wait_finding};
 
 /// Servers of one machine, whose lines have no client ports: their pages cannot ask `srvr`.
 fn with_pages(mut ensemble: Ensemble) -> (Ensemble, [Port; 3]) {
@@ -117,5 +117,68 @@ fn broker_that_refuses_a_login_is_not_silent() {
     assert!(
         finding["sentence"].as_str().unwrap().contains("runs, but"),
         "{finding}"
+    );
+}
+
+#[test]
+fn broker_without_zookeeper_is_not_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk"))
+        .line("tickTime=100")
+        .line("maxSessionTimeout=60000")
+        .start_ours();
+    let (web, mut firewall) = (Port::reserve(), Firewall::new());
+    firewall.allow(zookeeper.addr());
+    let lines = format!(
+        "metrics.http.host=127.0.0.1\nmetrics.http.port={}",
+        web.number()
+    );
+    let first = BrokerConfig::new(
+        &dir.path().join("1"),
+        1,
+        &zookeeper.connect_string(),
+        &[&lines],
+    );
+    let process = first.start();
+    wait_until("the page", || process.log().contains("Serving metrics"));
+    let lines = [
+        "zookeeper.session.timeout.ms=2000",
+        "zookeeper.connection.timeout.ms=60000",
+    ];
+    let second = BrokerConfig::new(
+        &dir.path().join("2"),
+        2,
+        &firewall.addr().to_string(),
+        &lines,
+    );
+    let mut running = second.start();
+    let mut kafka = RawKafka::connect(first.addr()).unwrap();
+    wait_until("the topic", || {
+        kafka.call(4, &create_on("orders", [vec![1, 2]])).unwrap();
+        let page = status(web.addr(), "");
+        column(&page, "brokers", "replicas") == [1, 1]
+            && column(&page, "brokers", "machine")[1].is_string()
+    });
+
+    firewall.reject();
+    let finding = wait_finding(web.addr(), "broker-down", |one| {
+        let sentence = one["sentence"].as_str().unwrap();
+        assert!(!sentence.contains("down"), "{sentence}");
+        sentence.contains("accepts connections, but is not registered")
+    });
+    assert_eq!(finding["command"], "kafka-doctor.sh");
+    assert!(html(web.addr(), "/").contains(">not registered<"));
+    assert_eq!(
+        column(&status(web.addr(), ""), "brokers", "state")[1],
+        "down"
+    );
+
+    running.kill();
+    wait_finding(web.addr(), "broker-down", |one| {
+        one["sentence"] == "Broker 2 (127.0.0.1) is down."
+    });
+    assert_eq!(
+        column(&status(web.addr(), ""), "brokers", "port")[1],
+        "closed"
     );
 }

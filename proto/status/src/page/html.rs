@@ -3,7 +3,9 @@
 use maud::{DOCTYPE, Markup, html};
 use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
-use proto_runtime::format::text::{format_age, format_clock, format_size, format_thousands};
+use proto_runtime::format::text::{
+    format_age, format_clock, format_count, format_size, format_thousands,
+};
 
 use super::chart::render_charts;
 use super::query::Sort;
@@ -141,6 +143,9 @@ pub(super) fn favicon(level: &str) -> String {
 
 fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
     let (events, events_table) = &page.marks;
+    // Further findings would push the requested rows off a phone's screen.
+    let is_selection =
+        query.subject == Subject::Overview && (query.search.is_some() || query.table.is_some());
     html! {
         @if !page.title.is_empty() {
             div.title {
@@ -171,7 +176,9 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
                 @if let Some(worst) = page.findings.first() { (render_details(worst, now_ms)) }
             }
         }
-        @if page.findings.len() > 1 {
+        @if page.findings.len() > 1 && is_selection {
+            a href="?" { (format_count(page.findings.len() - 1, "further finding")) }
+        } @else if page.findings.len() > 1 {
             ul.findings {
                 @for finding in &page.findings[1..] {
                     li {
@@ -195,6 +202,7 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
         @if !page.charts.is_empty() {
             (render_charts(&page.charts, (events, &format!("#{events_table}")), now_ms))
         }
+        @if let Some(note) = &page.chart_note { small { (escape::line(note)) } }
         @if let Some(listing) = &page.records { (render_records(query, listing, now_ms)) }
         @if let Some(data) = &page.data {
             section.card {

@@ -28,7 +28,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
         "level": verdict.map(|(level, _)| level.name()),
         "verdict": verdict.map(|(_, sentence)| sentence),
         "findings": Value::Array(page.findings.iter().map(finding_json).collect()),
-        "notes": page.notes,
+        "notes": page.notes.iter().chain(&page.chart_note).collect::<Vec<_>>(),
         "facts": Value::Object(facts),
         "data": page.data,
         "tables": Value::Object(tables),

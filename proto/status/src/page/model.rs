@@ -100,6 +100,8 @@ pub struct Page {
     /// the content of a znode
     pub data: Option<String>,
     pub charts: Vec<Chart>,
+    /// a remark on what the charts leave out
+    pub chart_note: Option<String>,
     /// the events that the charts mark, and the id of their table
     pub(super) marks: (Vec<Entry>, &'static str),
     pub records: Option<Listing>,

@@ -129,7 +129,6 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
     let missing = all.iter().filter(|(_, curves)| curves.is_none());
     let names = format_first_names(missing.map(|(id, _)| format!("broker {id}")));
     if !names.is_empty() && !page.charts.is_empty() {
-        page.notes
-            .push(format!("The curves do not include {names}."));
+        page.chart_note = Some(format!("The curves do not include {names}."));
     }
 }

@@ -374,6 +374,28 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     });
     assert_eq!(browser.messages(), json!([]));
 
+    let desktop = json!({ "width": 1280, "height": 800, "deviceScaleFactor": 1, "mobile": false });
+    browser.emulate("setDeviceMetricsOverride", &desktop);
+    let tallest = |selector: &str| {
+        let heights =
+            format!("[...document.querySelectorAll('{selector}')].map(e => e.offsetHeight)");
+        browser
+            .evaluate(&format!("Math.max(0, ...{heights})"))
+            .as_i64()
+            .unwrap()
+    };
+    two.append(("orders", 1), Compression::None, &[(1000, &[0; 5000])]);
+    for (query, selector, max_pixels) in [
+        ("settings=orders", "tbody code", 40),
+        ("records=orders", "article", 300),
+    ] {
+        wait_until(query, || {
+            browser.open(&format!("http://{}/?{query}&paused", two.page()));
+            tallest(selector) > 0
+        });
+        assert!(tallest(selector) < max_pixels, "{query}");
+    }
+
     let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
     browser.emulate("setDeviceMetricsOverride", &phone);
     let pages =

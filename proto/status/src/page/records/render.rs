@@ -65,7 +65,7 @@ pub(in crate::page) fn render_records(query: &Query, listing: &Listing, now_ms: 
             }
             button { "Show" }
         }
-        section.card id="records" {
+        section.card.list[!selection.is_single] id="records" {
             h2 { "Records " span.count { (listing.records.len()) } }
             @for record in &listing.records { (render_record(query, record, now_ms)) }
             @if listing.older.is_some() || listing.newer.is_some() {
@@ -87,6 +87,10 @@ fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
         (next.offset, next.is_single) = (record.offset.to_string(), true);
     });
     let format = query.records.format;
+    let is_cut = record
+        .value
+        .as_ref()
+        .is_some_and(|value| value.cut_bytes() > 0);
     let more_headers = record.header_count - record.headers.len();
     html! {
         article {
@@ -107,7 +111,10 @@ fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
                 }
                 @if more_headers > 0 { dt { "Header" } dd { small { "and " (more_headers) " more" } } }
                 dt { "Value" }
-                dd.value { (render_field(record.value.as_ref(), value_format(&query.records))) }
+                dd.value {
+                    (render_field(record.value.as_ref(), value_format(&query.records)))
+                    @if is_cut && !query.records.is_single { small { " · " a href=(single) { "Open the record" } } }
+                }
             }
         }
     }

@@ -69,11 +69,7 @@ pub fn is_near(entry: &Entry, since_ms: Option<i64>) -> bool {
 
 /// Adds the table of recent events.
 pub fn add_recent(query: &Query, page: &mut Page, events: &[Entry]) {
-    page.add(event_table(
-        query,
-        ("events", "Recent events on this server"),
-        events,
-    ));
+    page.add(event_table(query, ("events", "Recent events"), events));
     page.marks = (events.to_vec(), "events");
 }
 
@@ -96,11 +92,15 @@ fn explains(entry: &Entry, referral: &Entry) -> bool {
         && (from_ms..=to_ms).contains(&referral.at_ms)
 }
 
-/// Replaces the entries that refer to another server by the reasons among the `fetched` ones. With `adds_all` the other
-/// fetched entries are added too.
-pub fn resolve_referrals(events: &mut Vec<Entry>, mut fetched: Vec<Entry>, adds_all: bool) {
+/// Replaces the entries that refer to another server by the reasons among the `fetched` ones. Other fetched entries are
+/// added if `is_added` holds.
+pub fn resolve_referrals(
+    events: &mut Vec<Entry>,
+    mut fetched: Vec<Entry>,
+    is_added: impl Fn(&Entry) -> bool,
+) {
     fetched.retain(|entry| {
-        entry.ask.is_none() && (adds_all || events.iter().any(|own| explains(entry, own)))
+        entry.ask.is_none() && (is_added(entry) || events.iter().any(|own| explains(entry, own)))
     });
     events.retain(|own| !fetched.iter().any(|entry| explains(entry, own)));
     for mut entry in fetched {
@@ -152,7 +152,7 @@ mod tests {
             Entry::new(ahead_ms + 200_000, "broker 2", Kind::Isr, "It lags."),
         ];
         correct_clock(&mut fetched, ahead_ms);
-        resolve_referrals(&mut events, fetched, false);
+        resolve_referrals(&mut events, fetched, |_| false);
         let sentences: Vec<_> = events.iter().map(|entry| &*entry.sentence).collect();
         assert_eq!(
             sentences,

@@ -30,9 +30,10 @@ impl Reasons<'_> {
             self.add_answers_of_others(question, &mut answer).await;
             answer
         };
-        self.answers
-            .get(question, events::newest_ms(), search)
-            .await
+        // A broker that joins or leaves is an event of the controller, and perhaps not of this broker.
+        let changes = self.cluster.brokers.values().filter_map(|one| one.since_ms);
+        let version = changes.fold(events::newest_ms(), i64::max);
+        self.answers.get(question, version, search).await
     }
 
     /// The other brokers that have recorded reasons. Any broker may have coordinated a group.
@@ -50,6 +51,7 @@ impl Reasons<'_> {
                         .chain(self.cluster.controller),
                 );
             }
+            Question::Recent => ids.extend(self.cluster.controller),
             _ => {}
         }
         ids.retain(|id| *id != self.asker.broker.id && is_up(self.cluster, *id));
@@ -84,7 +86,11 @@ impl Reasons<'_> {
                 }
             }
         }
-        events::resolve_referrals(&mut answer.events, fetched, *question != Question::Recent);
+        // Lost brokers and moved leaders concern the whole cluster, and only the controller records all of them.
+        let is_added = |entry: &Entry| {
+            *question != Question::Recent || matches!(entry.kind, Kind::Broker | Kind::Leader)
+        };
+        events::resolve_referrals(&mut answer.events, fetched, is_added);
     }
 
     /// Adds to each finding the event that caused it.
@@ -106,7 +112,7 @@ impl Reasons<'_> {
                 finding.why = reason(&answer.events, &|entry| entry.kind == kind);
             } else if finding.rule == Rule::BrokerDown {
                 let name = format!("broker {} ", finding.about);
-                finding.why = reason(&events::recent(), &|entry| {
+                finding.why = reason(&self.answer(&Question::Recent).await.events, &|entry| {
                     entry.kind == Kind::Broker && entry.sentence.contains(&name)
                 });
             }

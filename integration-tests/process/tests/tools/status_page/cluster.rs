@@ -12,7 +12,9 @@ use proto::records::{BatchBuilder, BatchOptions, Compression, Header};
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::{MARKUP, RECORD_MS, admin_lines, column, commit, html, status, status_code};
+use super::{
+    MARKUP, RECORD_MS, admin_lines, column, commit, html, status, status_code, wait_finding,
+};
 
 const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
@@ -317,6 +319,13 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
                     .any(|text| text.contains("took the leadership") && text.contains("Ask broker"))
         });
     }
+
+    // Broker 2 has no event of its own about the loss.
+    wait_finding(two.page(), "broker-down", |one| {
+        one["why"]
+            .as_str()
+            .is_some_and(|why| why.ends_with("(Recorded by broker 1.)"))
+    });
 
     browser.open(&format!("http://{}/?paused", two.page()));
     assert!(browser.text("#curves").contains("Records per second"));

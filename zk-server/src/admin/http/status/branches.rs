@@ -14,6 +14,8 @@ const MAX_BRANCHES: usize = 20;
 const MAX_LEVELS: usize = 10;
 /// Znodes that a search finds.
 const MAX_MATCHES: usize = 1000;
+/// Bytes of their paths.
+const MAX_MATCHED_BYTES: usize = 1 << 20;
 
 fn closed_branch(tree: &PublicTree, id: NodeId) -> Branch {
     let (name, path) = match id == ROOT {
@@ -72,6 +74,7 @@ pub(super) fn add_matches(
     // Of a path the last name is looked for.
     let name = lower.rsplit('/').next().unwrap_or_default();
     let (mut found, mut unvisited) = (Vec::new(), vec![top]);
+    let mut bytes = 0;
     'walk: while let Some(parent) = unvisited.pop() {
         for (own, id) in tree.children(parent) {
             unvisited.push(id);
@@ -79,11 +82,13 @@ pub(super) fn add_matches(
             let Some(path) = path.filter(|path| path.to_lowercase().contains(&lower)) else {
                 continue;
             };
-            if found.len() == MAX_MATCHES {
+            if found.len() == MAX_MATCHES || bytes > MAX_MATCHED_BYTES {
+                let count = found.len();
                 page.notes
-                    .push(format!("The search ends after {MAX_MATCHES} znodes."));
+                    .push(format!("The search ends after {count} znodes."));
                 break 'walk;
             }
+            bytes += path.len();
             found.push((path, id));
         }
     }

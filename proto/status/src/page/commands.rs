@@ -25,6 +25,8 @@ impl Place<'_> {
         match self.runner {
             Runner::Container => format!("in its container: {command}"),
             _ if self.is_local() => command.to_owned(),
+            // sudo asks for its password on a terminal.
+            _ if command.starts_with("sudo ") => format!("ssh -t {} {command}", self.host()),
             _ => format!("ssh {} {command}", self.host()),
         }
     }

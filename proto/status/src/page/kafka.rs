@@ -634,8 +634,8 @@ mod tests {
                 [
                     "ping -c 3 pi2",
                     "ping -c 3 pi3",
-                    "ssh pi4 sudo systemctl start kafka",
-                    "ssh HOST sudo systemctl start kafka",
+                    "ssh -t pi4 sudo systemctl start kafka",
+                    "ssh -t HOST sudo systemctl start kafka",
                 ],
             ),
             (

@@ -370,6 +370,14 @@ impl Cluster {
         Ok(response)
     }
 
+    /// Returns the text of an error, with the likely reason if a broker has closed a new connection.
+    pub fn explain_failed_call(&self, error: &CallError) -> String {
+        match error {
+            CallError::Closed(_) => format!("{error}{}", self.options.security.mismatch_hint()),
+            _ => error.to_string(),
+        }
+    }
+
     /// Has users read why metadata has no partitions of a topic.
     pub fn explain_missing_topic(&self, topic: &str, error: ErrorCode) -> String {
         let cause = match (error, self.brokers.len()) {

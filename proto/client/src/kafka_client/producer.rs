@@ -303,7 +303,7 @@ impl Producer {
                     warn_once!(&mut reported, line);
                 }
                 Ok(error) => return Err(error.to_string()),
-                Err(error) => warn_once!(&mut reported, error.to_string()),
+                Err(error) => warn_once!(&mut reported, self.cluster.explain_failed_call(&error)),
             }
             sleep(self.options.retry_backoff).await;
         }

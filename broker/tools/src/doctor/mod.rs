@@ -8,11 +8,13 @@ mod stores;
 #[cfg(test)]
 mod tests;
 
+use std::path::Path;
 use std::time::Duration;
 
 use broker_common::arguments::print_version;
 use broker_common::config::{keys, strip_listener_prefix};
 use broker_common::zk::protection::apply_login_and_tls;
+use nix::unistd::{AccessFlags, access};
 use proto::escape;
 use proto::java::properties::Properties;
 use proto_client::zk_client::ClientConfig;
@@ -102,6 +104,13 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
     }
 }
 
+/// Returns the client's file that `secure.sh` and `deploy.sh` install for a broker that needs it, if this user can read it.
+fn client_file_next_to(file: &ConfigFile) -> Option<String> {
+    let path = Path::new(&file.path).with_file_name("tls/client.properties");
+    let is_usable = servers::is_protected(file) && access(&path, AccessFlags::R_OK).is_ok();
+    is_usable.then(|| path.to_string_lossy().into_owned())
+}
+
 async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let brokers = facts.files(Kind::Broker);
     let own = brokers.filter_map(|(machine, file)| {
@@ -117,7 +126,15 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let Some(address) = options.bootstrap_server.clone().or(own) else {
         return;
     };
-    let config = options.command_config.as_deref();
+    let is_own = options.bootstrap_server.is_none() && options.ssh.is_none();
+    let installed = || {
+        facts
+            .files(Kind::Broker)
+            .filter(|_| is_own)
+            .find_map(|(_, file)| client_file_next_to(file))
+    };
+    facts.command_config = options.command_config.clone().or_else(installed);
+    let config = facts.command_config.as_deref();
     let is_protected = |(_, file): (_, &ConfigFile)| servers::is_protected(file);
     let needs_keys = config.is_none() && facts.files(Kind::Broker).any(is_protected);
     let answers = servers::query_kafka(&address, config).await;

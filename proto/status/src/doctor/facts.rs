@@ -279,6 +279,8 @@ pub struct Facts {
     pub machines: Vec<Machine>,
     /// `None`: not asked
     pub kafka: Option<Result<Kafka, Unanswered>>,
+    /// the file of the client that has asked the brokers
+    pub command_config: Option<String>,
     /// the broker of `--restart`
     pub restart: Option<i32>,
     /// this machine has no `kafka-doctor.sh`

@@ -132,6 +132,7 @@ impl Harmless {
         let facts = Facts {
             machines,
             kafka,
+            command_config: None,
             ..*facts
         };
         Ok(Self { facts, names })

@@ -157,6 +157,7 @@ fn sound() -> Facts {
     };
     let brokers = (1..=3).map(|id| (id, format!("pi{id}:9092")));
     Facts {
+        command_config: None,
         machines: (1..=3).map(machine).collect(),
         restart: None,
         is_kafka_missing: false,
@@ -313,6 +314,8 @@ fn advice_for_a_replica_out_of_sync_fits_its_broker() {
     assert!(advice(&facts).ends_with(": make room on the full disk of broker 3"));
     kafka(&mut facts).brokers.remove(&3);
     assert!(advice(&facts).ends_with(": start broker 3, or read its log if it runs"));
+    facts.command_config = Some("my keys".to_owned());
+    assert!(advice(&facts).contains(" --command-config 'my keys' --describe"));
 }
 
 #[test]

@@ -18,7 +18,7 @@ usage: quickstart.sh [stop]
   cluster: the same with three servers of each service; status: prints the leaders and the replicas in sync
   cluster stop broker 2: ends one server cleanly; kill: at once; start: starts it again. Only a number: both of its servers
 environment: QUICKSTART_DIR (default: quickstart-data of this checkout), QUICKSTART_ZK_PORT (2181),
-  QUICKSTART_KAFKA_PORT (9092). A cluster also uses the two ports after each
+  QUICKSTART_KAFKA_PORT (9092). A cluster also uses the two ports after each. QUICKSTART_PAGE_PORT (7071) is for a single broker
 TEXT
 }
 case ${1:-}:${2:-} in
@@ -156,6 +156,7 @@ free_port zk-server "$zk_port"
 free_port broker "$kafka_port"
 build
 
+page_port=${QUICKSTART_PAGE_PORT:-7071}
 mkdir -p "$data/zookeeper" "$data/kafka" "$data/logs"
 cat > "$data/zoo.cfg" <<CFG
 tickTime=2000
@@ -172,6 +173,8 @@ log.dirs=$data/kafka
 zookeeper.connect=127.0.0.1:$zk_port
 offsets.topic.replication.factor=1
 group.initial.rebalance.delay.ms=0
+metrics.http.port=$page_port
+metrics.http.host=127.0.0.1
 CFG
 
 step "Starting zk-server on 127.0.0.1:$zk_port and the broker on 127.0.0.1:$kafka_port (data in $data)"
@@ -208,6 +211,7 @@ for path in /brokers/ids /brokers/topics /controller; do
 done
 
 step "Both services go on running"
+! grep -qs "Serving metrics.*:$page_port" "$data/logs/server.log" || echo "See the records at: http://127.0.0.1:$page_port/?records=quickstart"
 echo "Look around with: scripts/zkCli.sh -server 127.0.0.1:$zk_port"
 echo "            and: scripts/kafka-topics.sh --bootstrap-server 127.0.0.1:$kafka_port --describe"
 echo "Check them with: scripts/kafka-doctor.sh --config $(printf %q "$data")"

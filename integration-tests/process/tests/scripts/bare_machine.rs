@@ -189,11 +189,13 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
             fs::copy(script.path(), copy).unwrap();
         }
     }
-    let (zk, kafka) = (Port::reserve(), Port::reserve());
-    let [zk_port, kafka_port] = [&zk, &kafka].map(|port| port.number().to_string());
+    let (zk, kafka, page) = (Port::reserve(), Port::reserve(), Port::reserve());
+    let [zk_port, kafka_port, page_port] =
+        [&zk, &kafka, &page].map(|port| port.number().to_string());
     let ports = [
         ("QUICKSTART_ZK_PORT", &*zk_port),
         ("QUICKSTART_KAFKA_PORT", &*kafka_port),
+        ("QUICKSTART_PAGE_PORT", &*page_port),
     ];
     let started = Started(&machine);
     let finished = machine.run("quickstart.sh", &ports);
@@ -204,6 +206,7 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
         "\none\ntwo\nthree, at ",
         "/brokers/ids: [0]",
         "\"brokerid\":0",
+        &format!("http://127.0.0.1:{page_port}/?records=quickstart"),
         "Stop them with: QUICKSTART_DIR=",
         "scripts/quickstart.sh stop",
     ] {

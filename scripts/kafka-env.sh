@@ -13,7 +13,8 @@ export LOG_DIR
 # Prints the path of one of our programs: next to an installation's scripts, or as cargo built it.
 kafka_binary() {
   local dir
-  for dir in "$kafka_home/libs" "$kafka_home/lib" "$kafka_home"/target/{release,quickstart,debug}; do
+  for dir in "$kafka_home/libs" "$kafka_home/lib" "$kafka_home"/target/{release,quickstart,debug} \
+    "$kafka_home/target/$HOSTTYPE-unknown-linux-gnu/packaged"; do
     if [ -x "$dir/$1" ]; then
       echo "$dir/$1"
       return

@@ -56,7 +56,8 @@ export SERVER_JVMFLAGS CLIENT_JVMFLAGS JVMFLAGS
 # Prints the path of one of our programs: next to an installation's scripts, or as cargo built it.
 zoo_binary() {
   local dir
-  for dir in "$ZOOBINDIR/../lib" "$ZOOBINDIR/../libs" "$ZOOBINDIR" "$ZOOBINDIR"/../target/{release,quickstart,debug}; do
+  for dir in "$ZOOBINDIR/../lib" "$ZOOBINDIR/../libs" "$ZOOBINDIR" "$ZOOBINDIR"/../target/{release,quickstart,debug} \
+    "$ZOOBINDIR/../target/$HOSTTYPE-unknown-linux-gnu/packaged"; do
     if [ -x "$dir/$1" ]; then
       echo "$dir/$1"
       return

@@ -47,7 +47,7 @@ connect() { # number
   local answer password=${passwords[$1 - 1 < 0 ? 0 : $1 - 1]:-} tries=0
   # shellcheck disable=SC2016 # for the machine's shell
   answer=$(run_ssh "$1" 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n true 2> /dev/null; then echo sudo; else command -v sudo || echo none; fi' < /dev/null) ||
-    fail "ssh ${targets[$1]} fails. Check the name, and allow your key with: ssh-copy-id ${targets[$1]}"
+    fail "ssh ${targets[$1]} fails. Check the name and that the machine runs, and allow your key with: ssh-copy-id ${targets[$1]}"
   case $answer in
     *$'\n'*) fail "the shell of ${targets[$1]} prints text before each command. Let its .bashrc print only in a terminal" ;;
     root) sudo_commands[$1]='' ;;

@@ -71,7 +71,10 @@ grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")
 [ $reads = no ] || grant+=(--consumer "--group=$group")
 call 0 run_acls "$address" "${grant[@]}" > "$work/output" 2>&1 || fail "the ACLs were not added: $(cat "$work/output")"
 
+tools=$(printf %q "$(realpath --relative-base=. "$root/scripts")")
 file=$(printf %q "$keys/users/$name/client.properties")
 echo "User:CN=$name has its certificate in $keys/users/$name. On another machine, correct the two paths in client.properties."
-[ $writes = no ] || echo "  kafka-console-producer.sh --bootstrap-server $address --producer.config $file --topic $topic"
-[ $reads = no ] || echo "  kafka-console-consumer.sh --bootstrap-server $address --consumer.config $file --topic $topic --group $(printf %q "$group") --from-beginning"
+[ $writes = no ] || echo "  $tools/kafka-console-producer.sh --bootstrap-server $address --producer.config $file --topic $topic"
+[ $reads = no ] || echo "  $tools/kafka-console-consumer.sh --bootstrap-server $address --consumer.config $file --topic $topic --group $(printf %q "$group") --from-beginning"
+[ $reads = no ] || echo "  $tools/kafka-browse.sh --bootstrap-server $address --command-config $file"
+"$root/scripts/kafka-topics.sh" --version > /dev/null 2>&1 || echo "These tools are not built for this machine yet: $tools/package.sh builds them."

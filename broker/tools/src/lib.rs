@@ -9,6 +9,7 @@
 mod acls;
 mod api_versions;
 mod backup;
+mod browse;
 mod cluster;
 mod configs;
 pub mod consumer;
@@ -312,6 +313,13 @@ static TOOLS: &[Tool] = &[
         classes: &[],
         command: proto_status::why::command,
         run: |args| Box::pin(why::run(args)),
+    },
+    Tool {
+        script: "kafka-browse.sh",
+        summary: "Show the records of topics in a browser, with the rights of your own login",
+        classes: &[],
+        command: browse::Options::command,
+        run: |args| Box::pin(browse::run(args)),
     },
     Tool {
         script: "kafka-backup.sh",

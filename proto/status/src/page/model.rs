@@ -129,6 +129,15 @@ impl Page {
         }
     }
 
+    /// The page of a subject that the viewer may not see.
+    pub fn forbidden(title: String, note: String) -> Self {
+        Self {
+            notes: vec![note],
+            is_forbidden: true,
+            ..Self::titled(title)
+        }
+    }
+
     /// Adds a table, unless it has no rows.
     pub fn add(&mut self, table: Table) {
         if table.total > 0 {

@@ -23,13 +23,13 @@ use proto_status::http::{Request, Response};
 use proto_status::page::ensemble::{self, Server, State};
 use proto_status::page::events::{self, Answers};
 use proto_status::page::kafka::{BrokerState, Cluster};
+use proto_status::page::records::Records;
 use proto_status::page::{Address, Cell, Page, Query, Route, Shared, Site, Subject};
 
 use crate::service::{Broker, Connections, inquiry, why};
 use charts::Charts;
 use cluster::{Asker, Memberships};
 use reasons::Reasons;
-use records::Records;
 
 const MENU: &[(&str, &str)] = &[
     ("Overview", "?"),
@@ -146,9 +146,7 @@ impl StatusPage {
         let mut page = match (&query.subject, cluster.topics.get(name)) {
             (Subject::Records(_), Some(topic)) => {
                 let sources = (&self.asker, &*cluster);
-                self.records
-                    .page((&self.site, query), sources, (name, topic))
-                    .await
+                records::page(&self.records, (&self.site, query), sources, (name, topic)).await
             }
             (Subject::Settings(_), Some(_)) => {
                 settings::settings_page(query, &self.asker.broker, name).await

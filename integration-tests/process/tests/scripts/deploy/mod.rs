@@ -15,6 +15,7 @@ mod refusals;
 use std::fs;
 
 use harness::proc::{run, wait_until};
+use harness::zk::http_get;
 use nix::sys::signal::Signal;
 
 use pis::{NAMES, Pis, follow};
@@ -44,6 +45,32 @@ fn assert_only_tls_is_open(pis: &Pis) {
         "! grep -E '^(portUnification|authorizer.dry|allow.everyone)' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE}"
     );
     pis.on_each(&weak);
+}
+
+/// Runs the command for records that `deploy.sh` has printed in `log`.
+fn assert_tunnel_shows_records(pis: &Pis, log: &str) {
+    let line = log
+        .lines()
+        .find_map(|line| line.strip_prefix("Records:"))
+        .unwrap();
+    let mut ssh = pis.spawn("ssh", pis.ssh(line.trim().strip_prefix("ssh ").unwrap()));
+    wait_until("the address", || {
+        ssh.assert_running();
+        ssh.log().contains("Ctrl-C")
+    });
+    let printed = ssh.log();
+    let mut words = printed.split_whitespace();
+    let path = words
+        .find_map(|word| word.strip_prefix("http://127.0.0.1:7072"))
+        .unwrap();
+    wait_until("a record in the page", || {
+        let page = http_get(
+            ([127, 0, 0, 1], 7072).into(),
+            &format!("{path}status.json?records={TOPIC}"),
+            &[],
+        );
+        page.json()["records"][0]["value"]["text"].is_string()
+    });
 }
 
 #[test]
@@ -82,7 +109,7 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     let importer = Some("keys/users/importer/client.properties");
     let secured = Producer::start(&pis, 2, importer);
     let mut acknowledged = plain.finish();
-    pis.deploy("--packages 2 --secure", 0);
+    let log = pis.deploy("--packages 2 --secure", 0);
     acknowledged.extend(secured.finish());
     assert_all_stored(&pis, Some(ADMIN), &acknowledged);
     assert_only_tls_is_open(&pis);
@@ -101,6 +128,13 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     assert!(!topics(importer, "--create --topic other").status.success());
     topics(Some(ADMIN), "--create --topic other").success();
     assert_eq!(topics(importer, "--list").success(), "orders\n");
+    assert_tunnel_shows_records(&pis, &log);
+    // The doctor finds the machine's own keys.
+    let findings = pis.try_on(0, "kafka-doctor.sh").stdout;
+    assert!(
+        !findings.is_empty() && !findings.contains("not asked"),
+        "{findings}"
+    );
     let greet = |store: &str| {
         let line = format!(
             "printf srvr | openssl s_client -quiet -connect 10.77.0.1:2281 -cert keys/{store}/client.pem 2>&1 || true"

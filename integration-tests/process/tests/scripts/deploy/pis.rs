@@ -211,6 +211,10 @@ impl Pis {
         self.on_laptop(binary("kafka-tools"), line)
     }
 
+    pub(super) fn ssh(&self, line: &str) -> Command {
+        self.on_laptop("ssh".into(), &format!("-F ssh_config {line}"))
+    }
+
     pub(super) fn script(&self, name: &str, line: &str) -> Command {
         let line = format!("--ssh-config ssh_config --keys keys {line}");
         self.on_laptop(repo_root().join("scripts").join(name), &line)

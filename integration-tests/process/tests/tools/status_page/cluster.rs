@@ -21,14 +21,14 @@ const AUTHORIZER: [&str; 2] = [
     "super.users=User:ANONYMOUS",
 ];
 
-struct Broker {
-    config: BrokerConfig,
+pub(super) struct Broker {
+    pub(super) config: BrokerConfig,
     web: Port,
     process: Process,
 }
 
 impl Broker {
-    fn start(dir: &Path, id: i32, connect: &str, own: &[&str]) -> Self {
+    pub(super) fn start(dir: &Path, id: i32, connect: &str, own: &[&str]) -> Self {
         let web = Port::reserve();
         let port = format!("metrics.http.port={}", web.number());
         let lines = [&*port, "metrics.http.host=127.0.0.1", "log.retention.ms=-1"];
@@ -43,11 +43,11 @@ impl Broker {
         }
     }
 
-    fn page(&self) -> SocketAddr {
+    pub(super) fn page(&self) -> SocketAddr {
         self.web.addr()
     }
 
-    fn create(&self, topic: &str, replicas: &[&[i32]]) {
+    pub(super) fn create(&self, topic: &str, replicas: &[&[i32]]) {
         let mut request = create_on(topic, replicas.iter().map(|ids| ids.to_vec()));
         request.topics[0].configs.push(CreatableTopicConfig {
             name: "max.message.bytes".into(),
@@ -62,7 +62,7 @@ impl Broker {
     }
 
     /// Appends one batch of values with their times, each with a key and a header.
-    fn append(
+    pub(super) fn append(
         &self,
         (topic, partition): (&str, i32),
         compression: Compression,

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod advice;
+mod browse;
 mod browser;
 mod cluster;
 mod refusals;
@@ -189,6 +190,14 @@ fn page_of_zk_server_guards_access_and_znodes() {
         ["/many/204", "/many/203"]
     );
     assert_eq!(found["tables"]["matches"]["total"], 5);
+    // Each match repeats the long name above it.
+    let long = format!("/many/000/{}", "n".repeat(300_000));
+    create(&mut client, &long, b"", &open);
+    for child in 0..6 {
+        create(&mut client, &format!("{long}/deep{child}"), b"", &open);
+    }
+    let found = status(addr, "znode=/many&search=deep");
+    assert_eq!(found["notes"][0], "The search ends after 4 znodes.");
     let shared = status(addr, "znode=/shared/");
     assert_eq!(column(&shared, "acl", "id"), ["anyone", "bob"]);
     assert!(shared["data"].as_str().unwrap().starts_with("ff ff "));

@@ -1,16 +1,23 @@
-//! The records of a topic on the page. A broker reads them.
+//! The records of a topic on the page. A broker reads them, or `kafka-browse.sh` does.
 //!
 //! | file | content |
 //! | --- | --- |
 //! | `selection` | the records that a URL asks for |
+//! | `reading` | the partitions of one page, and its limits |
+//! | `reader` | the fetches of one partition |
+//! | `decode` | batches into records that are cut |
 //! | `field` | keys, values and headers as text |
 //! | `render` | HTML and JSON |
 
+mod decode;
 mod field;
+mod reader;
+mod reading;
 mod render;
 mod selection;
 
 pub use field::{Field, Format};
+pub use reading::{Leaders, Records};
 pub(super) use render::{records_json, render_records};
 pub use selection::{Selection, Start, Wanted};
 

@@ -7,8 +7,8 @@ use proto_status::page::{Audience, Viewer};
 
 const KEY: &str = "metrics.http.records";
 
-pub(super) const HAS_AUTHORIZER: &str = "The cluster has an authorizer, so the page shows no records. Read them with \
-    kafka-console-consumer.sh and your own login.";
+pub(super) const HAS_AUTHORIZER: &str = "The cluster has an authorizer, so this page shows no records. kafka-browse.sh \
+    shows them with your own login: give it --bootstrap-server, and your client's file as --command-config.";
 
 /// The error is a sentence for the viewer. `tunnel` is the command that makes a viewer local, except in a container.
 pub(super) fn check(

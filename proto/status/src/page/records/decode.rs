@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use proto::kafka::messages::fetch::PartitionData;
 use proto::records::{self, Batch, Batches, RecordsError};
-use proto_status::page::records::{Field, Record};
+
+use super::{Field, Record};
 
 /// Bytes to which a batch may decompress.
 pub(super) const MAX_BATCH_BYTES: usize = 16 << 20;

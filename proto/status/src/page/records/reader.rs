@@ -5,15 +5,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use proto::records::RecordsError;
 use proto_client::kafka_client::Connection;
-use proto_status::page::records::Record;
+use proto_client::kafka_client::offsets::TopicPartition;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
+use super::Record;
 use super::decode::{Filter, MAX_BATCH_BYTES, decode};
 
 /// The last version of Fetch that names the topic, and gets no other replica in place of the records.
@@ -48,7 +48,7 @@ pub(super) type Found = (VecDeque<Record>, Range<i64>);
 impl Reader {
     async fn fetch(&self, fetch_offset: i64, isolation_level: i8) -> Result<PartitionData, String> {
         let partition = FetchPartition {
-            partition: self.partition.partition,
+            partition: self.partition.1,
             fetch_offset,
             partition_max_bytes: FETCH_BYTES,
             ..FetchPartition::default()
@@ -57,7 +57,7 @@ impl Reader {
             max_bytes: FETCH_BYTES,
             isolation_level,
             topics: vec![FetchTopic {
-                topic: (&*self.partition.topic).into(),
+                topic: self.partition.0.clone(),
                 partitions: vec![partition],
                 ..FetchTopic::default()
             }],
@@ -75,6 +75,9 @@ impl Reader {
         let topics = response.map_err(|error| error.to_string())?.responses;
         match topics.into_iter().flat_map(|topic| topic.partitions).next() {
             Some(data) if data.error_code == ErrorCode::NONE => Ok(data),
+            Some(data) if data.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+                Err("no ACL lets this login read the topic".to_owned())
+            }
             Some(data) => Err(format!("its leader answers {:?}", data.error_code)),
             None => Err("a quota delays the answer".to_owned()),
         }

@@ -173,7 +173,9 @@ async fn to_member(target: &Target, answer: &Answer) -> Member {
         Answer::NoQuorum => member.is_waiting = true,
         Answer::Silent | Answer::Refused(_) => {}
     }
-    let server = target.server.as_ref();
+    // A single `server.N` line makes no ensemble.
+    let is_member = member.mode.as_deref() != Some("standalone");
+    let server = target.server.as_ref().filter(|_| is_member);
     if let Some((host, quorum, election)) = server.and_then(|server| server.addresses.first()) {
         // only a leader listens on its quorum port
         let quorum = member.is_leader().then_some(*quorum);

@@ -146,11 +146,13 @@ fn servers_are_process_1_and_have_their_files() {
 #[test]
 fn zookeeper_image_has_doctor_and_why() {
     let Some(engine) = Engine::new() else { return };
-    let servers = start_healthy(&engine, &[service("zoo1", "")]);
+    let single = service("zoo1", "ZOO_SERVERS=server.1=zoo1:2888:3888;2181");
+    let servers = start_healthy(&engine, &[single]);
     servers[0].exec("zkWhy.sh --leader", "").success();
     // The doctor prints its findings, and fails with some of them.
     let doctor = servers[0].exec("zkDoctor.sh", "");
     assert!(!doctor.stdout.is_empty(), "{doctor:?}");
+    assert!(!doctor.stdout.contains("cannot be reached"), "{doctor:?}");
     stop_all(servers);
 }
 

@@ -137,7 +137,7 @@ service_files() {
   # An image has neither man nor a shell that loads completions.
   rm -rf "$tree/opt/$service/share"
   install -m 644 scripts/package/image/wait.sh "$tree/opt/container/"
-  install -m 755 scripts/package/image/{cub,dub,wait-for-port} "$tree/usr/bin/"
+  install -m 755 scripts/package/image/{cub,dub,sh,wait-for-port} "$tree/usr/bin/"
   install -m 755 "scripts/package/image/$service-start" "$tree/opt/container/start"
   install -m 755 "scripts/package/image/$service-health" "$tree/opt/container/health"
   install -D -m 644 LICENSE "$tree/usr/share/doc/$name/copyright"

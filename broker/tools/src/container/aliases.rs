@@ -93,9 +93,13 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
     for name in ["HOSTNAME_COMMAND", "PORT_COMMAND"] {
         let mark = format!("_{{{name}}}");
         let is_default_name = name == "HOSTNAME_COMMAND"
-            && !["KAFKA_ADVERTISED_HOST_NAME", "KAFKA_LISTENERS"]
-                .iter()
-                .any(|it| variables.has(it));
+            && ![
+                "KAFKA_ADVERTISED_HOST_NAME",
+                "KAFKA_LISTENERS",
+                "KAFKA_ADVERTISED_LISTENERS",
+            ]
+            .iter()
+            .any(|it| variables.has(it));
         let users = variables.iter().filter(|(_, value)| value.contains(&mark));
         let users: Vec<_> = users
             .map(|(user, value)| (user.to_owned(), value.to_owned()))
@@ -111,7 +115,39 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
             variables.set("KAFKA_ADVERTISED_HOST_NAME", output);
         }
     }
+    resolve_protocol_names(variables);
     Ok(())
+}
+
+/// Early versions of wurstmeister's image make two listeners from names and ports.
+fn resolve_protocol_names(variables: &mut Variables) {
+    let outer = variables.remove("KAFKA_ADVERTISED_PROTOCOL_NAME");
+    let inner = variables.remove("KAFKA_PROTOCOL_NAME").or(outer.clone());
+    let has_names = variables.has("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP")
+        && variables
+            .first_of(&["KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS"])
+            .is_none();
+    let Some(inner) = inner.filter(|_| has_names) else {
+        return;
+    };
+    let mut take = |name: &str| variables.remove(name).filter(|value| !value.is_empty());
+    let (host, port) = (take("KAFKA_HOST_NAME"), take("KAFKA_PORT"));
+    let mut bound = format!(
+        "{inner}://{}:{}",
+        host.unwrap_or_default(),
+        port.as_deref().unwrap_or("9092")
+    );
+    let mut advertised = bound.clone();
+    let host = take("KAFKA_ADVERTISED_HOST_NAME").unwrap_or_default();
+    if let (Some(outer), Some(port)) = (outer, take("KAFKA_ADVERTISED_PORT")) {
+        bound = format!("{outer}://:{port},{bound}");
+        advertised = format!("{outer}://{host}:{port},{advertised}");
+    }
+    variables.set("KAFKA_LISTENERS", bound);
+    variables.set("KAFKA_ADVERTISED_LISTENERS", advertised);
+    if !variables.has("KAFKA_SECURITY_INTER_BROKER_PROTOCOL") {
+        set_default(variables, "KAFKA_INTER_BROKER_LISTENER_NAME", Some(inner));
+    }
 }
 
 fn run(variables: &Variables, name: &str, host: &dyn Host) -> Result<String> {

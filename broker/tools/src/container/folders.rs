@@ -1,10 +1,10 @@
 //! The choice of `log.dirs`: existing data decides, then the volumes.
 
-use proto::java::properties::Properties;
-use proto_container::{Host, Result, refuse};
+use proto_container::{Host, Result};
 
 use super::aliases::Family;
 use super::config::Config;
+use super::former::{self, Cluster};
 
 const CONFLUENT: &str = "/var/lib/kafka/data";
 const BITNAMI: &str = "/bitnami/kafka/data";
@@ -16,7 +16,7 @@ pub(super) fn has_data(host: &dyn Host, folder: &str) -> bool {
 /// Returns the folders of the data, and sets `log.dirs` if the user has named none.
 pub(super) fn choose(
     config: &mut Config,
-    family: Family,
+    (family, cluster): (Family, &Cluster),
     host: &dyn Host,
     notes: &mut Vec<String>,
 ) -> Result<Vec<String>> {
@@ -26,7 +26,7 @@ pub(super) fn choose(
         if config.settings.get("log.dir").is_some_and(is_for_log_files) {
             config.settings.retain(|key| key != "log.dir");
         }
-        if let Some(folder) = choose_default(config, family, host)? {
+        if let Some(folder) = choose_default(config, (family, cluster), host)? {
             config.settings.set("log.dirs", folder);
         }
     }
@@ -57,27 +57,28 @@ fn all_with_data(host: &dyn Host) -> Vec<String> {
         .collect()
 }
 
-fn is_in_use(host: &dyn Host, folder: &str) -> bool {
+pub(super) fn is_in_use(host: &dyn Host, folder: &str) -> bool {
     host.is_locked(&format!("{folder}/.lock"))
 }
 
 /// Returns `None` if `log.dir` is in effect.
-fn choose_default(config: &Config, family: Family, host: &dyn Host) -> Result<Option<String>> {
+fn choose_default(
+    config: &Config,
+    (family, cluster): (Family, &Cluster),
+    host: &dyn Host,
+) -> Result<Option<String>> {
     let id = config.get("broker.id").filter(|id| *id != "-1");
     let debezium = format!("/kafka/data/{}", id.unwrap_or("1"));
-    let wurstmeister = wurstmeister_folder(id, host)?;
+    let wurstmeister = former::choose_folder(id, cluster, host)?;
     let (first, second) = match family {
         Family::Debezium => (debezium, wurstmeister),
         _ => (wurstmeister, debezium),
     };
     let known = [CONFLUENT, BITNAMI, &first, &second, "/tmp/kafka-logs"];
     let used = known.into_iter().find(|folder| has_data(host, folder));
-    let is_mounted = |folder: &&str| match *folder {
-        // A volume at /tmp is usually not meant for data.
-        "/tmp/kafka-logs" => host.mounts().is_point(folder) && host.is_on_volume(folder),
-        folder => host.is_on_volume(folder),
-    };
-    let mounted = [BITNAMI].into_iter().chain(known).find(is_mounted);
+    // No image keeps new data in /tmp/kafka-logs.
+    let mut mounted = [BITNAMI, CONFLUENT, &first, &second].into_iter();
+    let mounted = mounted.find(|folder| host.is_on_volume(folder));
     // Confluent's and wurstmeister's images ignore KAFKA_LOG_DIR, and Apache's does not.
     let chosen = match config.get("log.dir") {
         Some(named)
@@ -90,29 +91,4 @@ fn choose_default(config: &Config, family: Family, host: &dyn Host) -> Result<Op
         None => used.or(mounted).or(Some(CONFLUENT)),
     };
     Ok(chosen.map(str::to_owned))
-}
-
-/// Returns the folder in `/kafka`. It is named after the container, whose name changes. Several brokers may share the volume.
-fn wurstmeister_folder(id: Option<&str>, host: &dyn Host) -> Result<String> {
-    let own = format!("/kafka/kafka-logs-{}", host.name());
-    let names = host.list("/kafka").into_iter();
-    let names = names.filter(|name| name.starts_with("kafka-logs-"));
-    let folders = names.map(|name| format!("/kafka/{name}"));
-    let is_of_this_broker = |folder: &String| {
-        let meta = host.read(&format!("{folder}/meta.properties"));
-        let meta = meta.and_then(|text| Properties::parse("", &text).ok());
-        meta.is_some_and(|meta| match id {
-            Some(_) => meta.trimmed_value("broker.id") == id,
-            None => !is_in_use(host, folder),
-        })
-    };
-    match &folders.filter(is_of_this_broker).collect::<Vec<_>>()[..] {
-        _ if has_data(host, &own) => Ok(own),
-        [former] => Ok(former.clone()),
-        several @ [_, _, ..] if id.is_some() => refuse(format!(
-            "Several folders have data of this broker's id: name the right one of {} in KAFKA_LOG_DIRS.",
-            several.join(", ")
-        )),
-        _ => Ok(own),
-    }
 }

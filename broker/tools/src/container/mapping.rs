@@ -4,6 +4,7 @@ use proto_container::{Host, Plan, Result, Variables, refuse};
 
 use super::aliases::{self, Family};
 use super::config::Config;
+use super::former::Cluster;
 use super::security::{Scram, Security};
 use super::{folders, keys, listeners, topics};
 
@@ -17,7 +18,7 @@ pub(super) struct Start {
     pub(super) topics: Vec<String>,
 }
 
-pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
+pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) -> Result<Start> {
     variables.read_secret_files(host)?;
     let family = Family::find(&variables, host);
     aliases::resolve(&mut variables, family, host)?;
@@ -45,7 +46,7 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             "Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.",
         );
     }
-    for folder in folders::choose(&mut config, family, host, &mut plan.notes)? {
+    for folder in folders::choose(&mut config, (family, cluster), host, &mut plan.notes)? {
         plan.add_data_folder(host, &folder);
     }
     let has_default_port =

@@ -6,6 +6,7 @@ mod aliases;
 mod commands;
 mod config;
 mod folders;
+mod former;
 mod keys;
 mod listeners;
 mod mapping;
@@ -71,7 +72,8 @@ async fn dispatch(arguments: &[String]) -> Result<()> {
 async fn serve(variables: Variables, options: &[String]) -> Result<()> {
     let host = Container::inspect();
     link_mounted_files(&variables, &host);
-    let mut start = mapping::map(variables, &host)?;
+    let cluster = former::Cluster::read(&variables, &host).await;
+    let mut start = mapping::map(variables, &cluster, &host)?;
     let options = [&start.options, options].concat();
     driver::prepare_folders(&mut start.plan, CONFIG_DIR, "meta.properties")?;
     driver::create_private_folder(CONFIG_DIR)?;

@@ -7,8 +7,9 @@ use proto_container::host::FakeHost;
 
 use super::commands::{Action, choose};
 use super::config::read_check_output;
+use super::former::Cluster;
 use super::listeners::health_address;
-use super::mapping::{Start, map};
+use super::mapping::{self, Start};
 
 const CONNECT: &str = "KAFKA_ZOOKEEPER_CONNECT=z:2181";
 
@@ -18,6 +19,10 @@ fn variables(lines: &str) -> Variables {
         true => Variables::from_lines(lines),
         false => Variables::from_lines(&format!("{CONNECT}\n{lines}")),
     }
+}
+
+fn map(variables: Variables, host: &FakeHost) -> proto_container::Result<Start> {
+    mapping::map(variables, &Cluster::Unknown, host)
 }
 
 fn start(lines: &str, host: &FakeHost) -> Start {
@@ -64,6 +69,12 @@ fn each_image_has_its_variables() {
         (
             "ZOOKEEPER_CONNECT=z\nKAFKA_BROKER_ID=0\nKAFKA_LOG_DIRS=/l\nKAFKA_DATA=/d\nHOST_NAME=h\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1",
             "broker.id=1 log.dirs=/d/1 listeners=PLAINTEXT://h:9092",
+        ),
+        ("HOSTNAME_COMMAND=false\nKAFKA_ADVERTISED_LISTENERS=A://a:1", "advertised.host.name"),
+        (
+            "HOSTNAME_COMMAND=echo h\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=I:SSL,O:SSL\nKAFKA_PROTOCOL_NAME=I
+             KAFKA_ADVERTISED_PROTOCOL_NAME=O\nKAFKA_ADVERTISED_PORT=1",
+            "listeners=O://:1,I://:9092 advertised.listeners=O://h:1,I://:9092 inter.broker.listener.name=I advertised.port",
         ),
         ("HOSTNAME_COMMAND=echo h", "advertised.host.name=h"),
         (
@@ -168,7 +179,6 @@ fn data_goes_to_the_volume_of_any_image() {
             "/kafka/data",
             "/kafka/data/2",
         ),
-        ("", "/tmp/kafka-logs", "/tmp/kafka-logs"),
         (
             "KAFKA_LOG_DIR=/d",
             "/var/lib/kafka/data",
@@ -184,7 +194,7 @@ fn data_goes_to_the_volume_of_any_image() {
         assert_eq!(plan.data_folders, [folder]);
         assert_eq!(plan.notes, [""; 0]);
     }
-    let plan = start("", &FakeHost::default().with_volume("/tmp")).plan;
+    let plan = start("", &FakeHost::default().with_volume("/tmp/kafka-logs")).plan;
     assert!(plan.notes[0].starts_with("/var/lib/kafka/data is not on a volume"));
     let host = FakeHost::default().with_volume("/bitnami");
     let host = host.with_file("/var/lib/kafka/data/meta.properties", "");
@@ -212,6 +222,29 @@ fn new_container_finds_the_folder_of_the_former_one() {
         notes,
         ["This broker starts without data, and does not use that in /kafka/kafka-logs-b."]
     );
+}
+
+#[test]
+fn folder_of_another_cluster_is_not_continued() {
+    let host = FakeHost::default().with_volume("/kafka");
+    let host = host.with_file(
+        "/kafka/kafka-logs-a/meta.properties",
+        "broker.id=1\ncluster.id=A",
+    );
+    let host = host.with_file(
+        "/kafka/kafka-logs-b/meta.properties",
+        "broker.id=1\ncluster.id=B",
+    );
+    for (cluster, name) in [
+        (Cluster::Id("B".into()), "b"),
+        (Cluster::Id("C".into()), "box"),
+        (Cluster::Missing, "box"),
+    ] {
+        let plan = mapping::map(variables("KAFKA_BROKER_ID=1"), &cluster, &host)
+            .unwrap()
+            .plan;
+        assert_eq!(plan.data_folders, [format!("/kafka/kafka-logs-{name}")]);
+    }
 }
 
 #[test]

@@ -63,6 +63,18 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
     let second = start("kafka2");
     assert_eq!(read_in_group(&second[0], "kafka2:9092", "g"), "kept\n");
     stop_all(second);
+
+    // ZooKeeper has lost its data. As with wurstmeister's image the broker begins a new folder, and keeps the former one.
+    fs::remove_dir_all(engine.volume("tree/version-2")).unwrap();
+    let third = start("kafka3");
+    assert!(
+        third[0]
+            .process
+            .log()
+            .contains("does not use that in /kafka/kafka-logs-kafka1.")
+    );
+    assert!(engine.volume("records/kafka-logs-kafka1/t-0").exists());
+    stop_all(third);
 }
 
 #[test]
@@ -184,6 +196,8 @@ fn health_checks_and_tools_of_other_images_work() {
         "dub wait zoo1 2181 600 && dub ensure KAFKA_HOME && dub path /bitnami/kafka/data exists",
         "wait-for-port --host=zoo1 --state=inuse --timeout=600 2181",
         "pgrep -f kafka",
+        // sh is bash in Confluent's images, and dash in the others.
+        r#"[[ $(echo -e 'a\nb' | wc -l)$(echo 'a\nb' | wc -l) = 22 ]] && source /dev/null"#,
         // The sample file names a folder without data.
         "kafka-why.sh --controller",
     ] {

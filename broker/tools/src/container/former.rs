@@ -1,0 +1,92 @@
+//! The folder that a former container has left in `/kafka`. wurstmeister's image names it after the container, whose name
+//! changes. Several brokers may share the volume.
+
+use broker_common::zk::{json, paths};
+use proto::java::properties::Properties;
+use proto_container::{Host, Result, Variables, refuse};
+
+use super::folders::{has_data, is_in_use};
+use crate::shared::znodes;
+
+/// The cluster that ZooKeeper has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Cluster {
+    Unknown,
+    /// ZooKeeper is new, for example because it has no volume.
+    Missing,
+    Id(String),
+}
+
+impl Cluster {
+    /// Asks ZooKeeper, but only if there is a folder to choose.
+    pub(super) async fn read(variables: &Variables, host: &dyn Host) -> Self {
+        let is_needed = !has_data(host, &own_folder(host)) && !all_folders(host).is_empty();
+        let connect = variables
+            .get("KAFKA_ZOOKEEPER_CONNECT")
+            .filter(|_| is_needed);
+        let Some(connect) = connect.filter(|_| !variables.has("KAFKA_LOG_DIRS")) else {
+            return Self::Unknown;
+        };
+        let Ok((client, _events)) = znodes::connect(connect, znodes::CONNECT_TIMEOUT, "").await
+        else {
+            return Self::Unknown;
+        };
+        let node = znodes::read(&client, paths::CLUSTER_ID, false).await;
+        client.close().await;
+        match node {
+            Ok(None) => Self::Missing,
+            Ok(Some(data)) => json::decode_cluster_id(&data).map_or(Self::Unknown, Self::Id),
+            Err(_) => Self::Unknown,
+        }
+    }
+
+    /// Brokers before Kafka 2.4 store no id of their cluster.
+    fn may_have(&self, stored: Option<&str>) -> bool {
+        match self {
+            Self::Unknown => true,
+            Self::Missing => false,
+            Self::Id(id) => stored.is_none_or(|stored| stored == id),
+        }
+    }
+}
+
+fn own_folder(host: &dyn Host) -> String {
+    format!("/kafka/kafka-logs-{}", host.name())
+}
+
+fn all_folders(host: &dyn Host) -> Vec<String> {
+    let names = host.list("/kafka").into_iter();
+    let names = names.filter(|name| name.starts_with("kafka-logs-"));
+    names
+        .map(|name| format!("/kafka/{name}"))
+        .filter(|folder| has_data(host, folder))
+        .collect()
+}
+
+/// Returns the folder of this broker in this cluster, or else a new one.
+pub(super) fn choose_folder(
+    id: Option<&str>,
+    cluster: &Cluster,
+    host: &dyn Host,
+) -> Result<String> {
+    let is_of_this_broker = |folder: &String| {
+        let meta = host.read(&format!("{folder}/meta.properties"));
+        let meta = meta.and_then(|text| Properties::parse("", &text).ok());
+        let meta = meta.filter(|meta| cluster.may_have(meta.trimmed_value("cluster.id")));
+        meta.is_some_and(|meta| match id {
+            Some(_) => meta.trimmed_value("broker.id") == id,
+            None => !is_in_use(host, folder),
+        })
+    };
+    let (own, mut found) = (own_folder(host), all_folders(host));
+    found.retain(is_of_this_broker);
+    match &found[..] {
+        _ if has_data(host, &own) => Ok(own),
+        [former] => Ok(former.clone()),
+        [_, _, ..] if id.is_some() => refuse(format!(
+            "Several folders have data of this broker's id: name the right one of {} in KAFKA_LOG_DIRS.",
+            found.join(", ")
+        )),
+        _ => Ok(own),
+    }
+}

@@ -20,6 +20,7 @@ use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
 use proto_client::zk_client::ZkClient;
 use proto_runtime::net::names;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::runner::Runner;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::warn;
@@ -67,12 +68,15 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
 
 /// The key that gives the advertised addresses, and its line.
 fn advertised_key(config: &KafkaConfig) -> (&'static str, String) {
-    let key = if config.settings.is_set("advertised.listeners") {
-        "advertised.listeners"
-    } else {
-        "listeners"
-    };
-    (key, config.settings.location_of(key))
+    let keys = [
+        "advertised.listeners",
+        "advertised.port",
+        "advertised.host.name",
+    ];
+    match keys.into_iter().find(|key| config.settings.is_set(key)) {
+        Some(key) => (keys[0], config.settings.location_of(key)),
+        None => ("listeners", config.settings.location_of("listeners")),
+    }
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -188,7 +192,8 @@ pub(crate) async fn check_advertised(
         let is_for_brokers = point.name == config.inter_broker_listener;
         let addresses = match tokio::net::lookup_host((point.host.as_str(), point.port)).await {
             Ok(addresses) => addresses,
-            Err(error) if is_for_brokers => {
+            // A container's name may get its address only after the start, or once the container is ready.
+            Err(error) if is_for_brokers && Runner::of_this_process() != Runner::Container => {
                 return Err(StartError(format!(
                     "{place}: {key}={point}: {} has no address ({error}), so neither brokers nor clients \
                      of this network can connect: set advertised.listeners={}://ADDRESS:{} with an \

@@ -218,3 +218,22 @@ fn health_checks_and_tools_of_other_images_work() {
     assert!(!facts.contains("/tmp/kafka-logs"), "{facts}");
     stop_all(all);
 }
+
+#[test]
+fn broker_starts_before_its_name_has_an_address() {
+    let Some(engine) = Engine::new() else { return };
+    let broker = service(
+        "kafka1",
+        "KAFKA_ZOOKEEPER_CONNECT=zoo1\nKAFKA_ADVERTISED_HOST_NAME=later\nKAFKA_CREATE_TOPICS=t:1:1",
+    );
+    let mut all = start_healthy(&engine, &[broker, service("zoo1", "")]);
+    all[0].wait_for_log("advertised.listeners=PLAINTEXT://later:9092: later has no address here");
+    let hosts = fs::read_to_string(engine.volume("hosts")).unwrap();
+    fs::write(
+        engine.volume("hosts"),
+        hosts.replace(" kafka1", " kafka1 later"),
+    )
+    .unwrap();
+    wait_for_topic(&all[0], "kafka1:9092", "t", "Leader: 1001");
+    stop_all(all);
+}

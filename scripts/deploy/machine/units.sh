@@ -9,7 +9,8 @@ write_drop_in() { # service
   [ ! -e "$file" ] && [ ! -e "$units/$1.service" ] || return 0
   user=$(user_of "$1")
   folders=$(data_folders "$1" | paste -sd ' ')
-  [ "$folders" = "/opt/$1_data" ] || text+=$'[Unit]\n'"RequiresMountsFor=$folders"$'\n[Service]\n'"ReadWritePaths=$folders"$'\n'
+  # With "-" the unit also starts if a folder is gone, as one in /tmp is after a boot.
+  [ "$folders" = "/opt/$1_data" ] || text+=$'[Unit]\n'"RequiresMountsFor=$folders"$'\n[Service]\n'"ReadWritePaths=-${folders// / -}"$'\n'
   [ "$user" = "$1" ] || text+=$'[Service]\n'"User=$user"$'\n'
   [ "$user" != root ] || text+=$'CapabilityBoundingSet=~\n'
   if [ "${config[$1]}" != "${default_config[$1]}" ]; then

@@ -9,6 +9,7 @@ const OFFICIAL: &str = "/data";
 const CONFLUENT: &str = "/var/lib/zookeeper/data";
 const BITNAMI: &str = "/bitnami/zookeeper/data";
 const DEBEZIUM: &str = "/zookeeper/data";
+pub(super) const DEBEZIUM_LOGS: &str = "/zookeeper/txns";
 const OFFICIAL_LOGS: &str = "/datalog";
 const CONFLUENT_LOGS: &str = "/var/lib/zookeeper/log";
 
@@ -107,7 +108,7 @@ fn choose_log_dir(
 ) -> Result<Option<&'static str>> {
     let usual = match data {
         _ if data.starts_with("/bitnami/") => return Ok(None),
-        DEBEZIUM => "/zookeeper/txns",
+        DEBEZIUM => DEBEZIUM_LOGS,
         _ if data.starts_with("/var/lib/zookeeper/") => CONFLUENT_LOGS,
         _ => OFFICIAL_LOGS,
     };

@@ -60,6 +60,7 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             for entry in file.iter() {
                 settings.set(&entry.key, proto::java::text::trim(&entry.value));
             }
+            refuse_incomplete_file(&variables, host, &settings, &path)?;
             let note = format!("{path} is in effect, and of the variables only the id.");
             plan.notes.push(note);
             Place::Mounted(folder)
@@ -84,6 +85,38 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
         }
     }
     Ok(Start { plan, place, id })
+}
+
+/// Debezium's image adds the members to a mounted file, and has a volume for the logs that it names.
+fn refuse_incomplete_file(
+    variables: &Variables,
+    host: &dyn Host,
+    file: &Settings,
+    path: &str,
+) -> Result<()> {
+    let has_members = file
+        .iter()
+        .any(|(key, _)| is_member_key(key) || key == "dynamicConfigFile");
+    if variables
+        .get("SERVER_COUNT")
+        .is_some_and(|count| count.trim() != "1")
+        && !has_members
+    {
+        return refuse(format!(
+            "SERVER_COUNT has no effect with the mounted {path}: write the server.N lines into that file."
+        ));
+    }
+    let logs = folders::DEBEZIUM_LOGS;
+    let is_kept = file
+        .get("dataDir")
+        .is_some_and(|data| host.is_on_volume(data));
+    if file.get("dataLogDir") == Some(logs) && is_kept && host.mounts().covering(logs).is_none() {
+        return refuse(format!(
+            "The snapshots are on a volume, and their transaction logs are not: mount one at {logs}. If a former container has data, \
+             mount its volume, which may be an anonymous one."
+        ));
+    }
+    Ok(())
 }
 
 pub(super) fn stored_id(host: &dyn Host, data: &str) -> Option<String> {

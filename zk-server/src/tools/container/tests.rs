@@ -197,6 +197,17 @@ fn mounted_file_drops_no_protection() {
 }
 
 #[test]
+fn mounted_file_of_debezium_needs_its_members_and_its_logs() {
+    let text = "dataDir=/zookeeper/data\ndataLogDir=/zookeeper/txns";
+    let host = bare().with_file("/zookeeper/conf/zoo.cfg", text);
+    assert!(refusal("SERVER_COUNT=3", &host).contains("write the server.N lines"));
+    let host = host.with_volume("/zookeeper/data");
+    assert!(refusal("", &host).contains("mount one at /zookeeper/txns."));
+    let plan = start("SERVER_COUNT=1", &host.with_volume("/zookeeper/txns")).plan;
+    assert_eq!(plan.data_folders, ["/zookeeper/data", "/zookeeper/txns"]);
+}
+
+#[test]
 fn logins_come_from_variables_or_the_mounted_jaas_file() {
     let lines = "ZOO_ENABLE_AUTH=yes\nZOO_SERVER_USERS=a\nZOO_SERVER_PASSWORDS=b";
     let host = FakeHost::default();

@@ -108,16 +108,16 @@ zookeeper_files() { # tree
 }
 
 kafka_files() { # tree
-  local folder client
+  local client
   variables+=',"KAFKA_HOME=/opt/kafka"'
   ports=(9092/tcp)
   volumes=(/var/lib/kafka/data)
   writable=(var/lib/kafka kafka{,/data} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config)
   # The entry point compares the sample in a volume with its own.
   install -m 644 conf/server.properties "$1/opt/container/"
-  for folder in etc/kafka kafka/config; do
-    install -D -m 644 -t "$1/$folder" conf/{server,zookeeper,producer,consumer}.properties
-  done
+  install -D -m 644 -t "$1/etc/kafka" conf/{server,zookeeper,producer,consumer}.properties
+  # A volume at /kafka would keep a sample of server.properties, which a later image would take for the user's file.
+  install -D -m 644 -t "$1/kafka/config" conf/{zookeeper,producer,consumer}.properties
   for client in producer consumer; do
     link_to "$1" "/opt/kafka/config/$client.properties" "opt/bitnami/kafka/config/$client.properties"
   done

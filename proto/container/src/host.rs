@@ -25,11 +25,6 @@ pub trait Host {
         self.mounts().covering(path) == Some(Storage::Volume)
     }
 
-    /// Whether the file exists, and differs from the sample that the image has in its place.
-    fn is_changed(&self, path: &str, sample: &str) -> bool {
-        self.exists(path) && self.read(path) != self.read(sample)
-    }
-
     /// Reads a file that a variable names.
     fn read_for(&self, variable: &str, path: &str) -> Result<Vec<u8>> {
         self.read(path).ok_or_else(|| {

@@ -2,6 +2,8 @@
 
 use proto_container::{Host, Result, Variables, refuse};
 
+use super::folders::has_data;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Family {
     Bitnami,
@@ -17,6 +19,9 @@ impl Family {
         // Kubernetes sets the address too, but only `docker run --link` sets the name.
         let is_linked = variables.linked_address("ZOOKEEPER", 2181).is_some()
             && variables.has("ZOOKEEPER_NAME");
+        let id = variables.first_of(&["NODE_ID", "BROKER_ID"]);
+        let has_data_of_debezium =
+            id.is_some_and(|id| has_data(host, &format!("/kafka/data/{id}")));
         if variables
             .iter()
             .any(|(name, _)| name.starts_with("KAFKA_CFG_"))
@@ -24,7 +29,7 @@ impl Family {
             || host.is_on_volume("/bitnami/kafka/data")
         {
             Self::Bitnami
-        } else if !variables.has("KAFKA_ZOOKEEPER_CONNECT")
+        } else if (!variables.has("KAFKA_ZOOKEEPER_CONNECT") || has_data_of_debezium)
             && (variables.has("ZOOKEEPER_CONNECT") || is_linked)
         {
             Self::Debezium

@@ -51,6 +51,19 @@ impl Mounted {
     }
 }
 
+/// Whether the file exists, and has other keys or values than the sample.
+fn is_edited(host: &dyn Host, path: &str) -> bool {
+    let entries = |path: &str| {
+        let keys = Properties::parse(path, &host.read(path)?).ok()?;
+        Some(
+            keys.iter()
+                .map(|one| (one.key.clone(), one.value.clone()))
+                .collect::<Vec<_>>(),
+        )
+    };
+    host.exists(path) && entries(path) != entries(SAMPLE)
+}
+
 pub(super) fn bitnami_mounted_dir(variables: &Variables) -> &str {
     let named = variables.get("KAFKA_MOUNTED_CONF_DIR");
     named.unwrap_or("/bitnami/kafka/config")
@@ -77,9 +90,9 @@ impl Config {
             .into_iter()
             .chain(bitnami_dirs(variables));
         let own = own.find(|folder| host.exists(&file(folder)));
-        // The image has a sample in these two, and a new named volume gets a copy of it.
+        // The image has a sample in the first one, and a new named volume gets a copy of it.
         let mut edited = ["/opt/kafka/config", "/kafka/config"].into_iter();
-        let edited = edited.find(|folder| host.is_changed(&file(folder), SAMPLE));
+        let edited = edited.find(|folder| is_edited(host, &file(folder)));
         let mut mounted = own
             .or(edited)
             .map(|folder| Mounted::read(folder, host))

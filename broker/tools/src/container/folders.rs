@@ -67,6 +67,13 @@ fn choose_default(
     (family, cluster): (Family, &Cluster),
     host: &dyn Host,
 ) -> Result<Option<String>> {
+    // Confluent's and wurstmeister's images ignore KAFKA_LOG_DIR, and Apache's does not: existing data decides.
+    if let Some(used) = [CONFLUENT, BITNAMI]
+        .into_iter()
+        .find(|it| has_data(host, it))
+    {
+        return Ok(Some(used.to_owned()));
+    }
     let id = config.get("broker.id").filter(|id| *id != "-1");
     let debezium = format!("/kafka/data/{}", id.unwrap_or("1"));
     let wurstmeister = former::choose_folder(id, cluster, host)?;
@@ -74,18 +81,13 @@ fn choose_default(
         Family::Debezium => (debezium, wurstmeister),
         _ => (wurstmeister, debezium),
     };
-    let known = [CONFLUENT, BITNAMI, &first, &second, "/tmp/kafka-logs"];
+    let known = [&first, &second, "/tmp/kafka-logs"];
     let used = known.into_iter().find(|folder| has_data(host, folder));
     // No image keeps new data in /tmp/kafka-logs.
     let mut mounted = [BITNAMI, CONFLUENT, &first, &second].into_iter();
     let mounted = mounted.find(|folder| host.is_on_volume(folder));
-    // Confluent's and wurstmeister's images ignore KAFKA_LOG_DIR, and Apache's does not.
     let chosen = match config.get("log.dir") {
-        Some(named)
-            if has_data(host, named) && used != Some(CONFLUENT) && used != Some(BITNAMI) =>
-        {
-            None
-        }
+        Some(named) if has_data(host, named) => None,
         Some(named) if host.is_on_volume(named) => used,
         Some(_) => used.or(mounted),
         None => used.or(mounted).or(Some(CONFLUENT)),

@@ -63,6 +63,17 @@ fn all_folders(host: &dyn Host) -> Vec<String> {
         .collect()
 }
 
+/// Returns a value of a folder's `meta.properties`.
+fn stored(host: &dyn Host, folder: &str, key: &str) -> Option<String> {
+    let text = host.read(&format!("{folder}/meta.properties"))?;
+    Some(
+        Properties::parse("", &text)
+            .ok()?
+            .trimmed_value(key)?
+            .to_owned(),
+    )
+}
+
 /// Returns the folder of this broker in this cluster, or else a new one.
 pub(super) fn choose_folder(
     id: Option<&str>,
@@ -70,16 +81,21 @@ pub(super) fn choose_folder(
     host: &dyn Host,
 ) -> Result<String> {
     let is_of_this_broker = |folder: &String| {
-        let meta = host.read(&format!("{folder}/meta.properties"));
-        let meta = meta.and_then(|text| Properties::parse("", &text).ok());
-        let meta = meta.filter(|meta| cluster.may_have(meta.trimmed_value("cluster.id")));
-        meta.is_some_and(|meta| match id {
-            Some(_) => meta.trimmed_value("broker.id") == id,
-            None => !is_in_use(host, folder),
-        })
+        cluster.may_have(stored(host, folder, "cluster.id").as_deref())
+            && match id {
+                Some(_) => stored(host, folder, "broker.id").as_deref() == id,
+                None => !is_in_use(host, folder),
+            }
     };
     let (own, mut found) = (own_folder(host), all_folders(host));
     found.retain(is_of_this_broker);
+    // A folder that names this cluster is more recent than those that name none.
+    let is_proven = |folder: &String| {
+        stored(host, folder, "cluster.id").map(Cluster::Id).as_ref() == Some(cluster)
+    };
+    if found.iter().any(is_proven) {
+        found.retain(is_proven);
+    }
     match &found[..] {
         _ if has_data(host, &own) => Ok(own),
         [former] => Ok(former.clone()),

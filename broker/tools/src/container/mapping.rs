@@ -124,6 +124,8 @@ fn set_internal_topics(config: &mut Config, is_bitnami: bool) {
 }
 
 fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<String>) {
+    let mounted = config.mounted.iter();
+    notes.extend(mounted.map(|file| format!("{}/server.properties is in effect.", file.folder)));
     let has_port = ["advertised.port", "listeners"]
         .iter()
         .any(|key| config.get(key).is_some());

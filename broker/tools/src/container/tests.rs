@@ -248,6 +248,34 @@ fn folder_of_another_cluster_is_not_continued() {
 }
 
 #[test]
+fn stale_folders_do_not_hide_the_live_one() {
+    let stale = |host: FakeHost, name| {
+        host.with_file(
+            &format!("/kafka/kafka-logs-{name}/meta.properties"),
+            "broker.id=1",
+        )
+    };
+    let host = || ["a", "b"].into_iter().fold(FakeHost::default(), stale);
+    let folder = |lines, host: &FakeHost| {
+        let started = mapping::map(variables(lines), &Cluster::Id("C".into()), host);
+        started.unwrap().plan.data_folders.concat()
+    };
+    for live in ["/kafka/kafka-logs-c", "/var/lib/kafka/data"] {
+        let host = host().with_file(
+            &format!("{live}/meta.properties"),
+            "broker.id=1\ncluster.id=C",
+        );
+        assert_eq!(
+            [folder("", &host), folder("KAFKA_BROKER_ID=1", &host)],
+            [live; 2]
+        );
+    }
+    let host = FakeHost::default().with_file("/kafka/data/2/meta.properties", "");
+    let both = "ZOOKEEPER_CONNECT=z\nKAFKA_ZOOKEEPER_CONNECT=z\nBROKER_ID=2";
+    assert_eq!(folder(both, &host), "/kafka/data/2");
+}
+
+#[test]
 fn edited_sample_applies_and_hides_no_data() {
     let sample = "broker.id=0\nlog.dirs=/tmp/kafka-logs\nzookeeper.connect=s\nlisteners=A://:1";
     let with = |path: &str, text: &str| {
@@ -255,7 +283,11 @@ fn edited_sample_applies_and_hides_no_data() {
         let host = host.with_file("/var/lib/kafka/data/meta.properties", "");
         host.with_file(&format!("{path}/server.properties"), text)
     };
-    assert_keys("", &with("/kafka/config", sample), "listeners");
+    assert_keys(
+        "",
+        &with("/opt/kafka/config", &format!("# old\n{sample}")),
+        "listeners",
+    );
     let edited = format!("{sample}\nlog.retention.hours=-1");
     let kept = "log.retention.hours=-1 log.dirs=/var/lib/kafka/data";
     let host = with("/opt/kafka/config", &edited);

@@ -83,7 +83,8 @@ print_addresses() {
   echo "Status pages: ssh -N -L 7071:localhost:7071 -L 8080:localhost:8080 $first, then http://localhost:7071/"
   # With ACLs the status pages show no records.
   [ -z "$options" ] ||
-    echo "Records:      ssh -t -L 7072:127.0.0.1:7072 $first sudo /opt/kafka/bin/kafka-browse.sh --bootstrap-server ${plain[0]}$options"
+    echo "All records:  ssh -t -o ExitOnForwardFailure=yes -L 7073:127.0.0.1:7073 $first sudo /opt/kafka/bin/kafka-browse.sh" \
+      "--port 7073 --bootstrap-server ${plain[0]}$options"
   [ "$lowest_stage" = 3 ] || echo "Any program that reaches the ports without TLS can read and change all data. --secure closes them."
 }
 

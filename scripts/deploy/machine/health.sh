@@ -100,13 +100,16 @@ print_plain_clients() {
 run_doctor() {
   local options=()
   find_servers
-  if [ -z "$(plain_listener)" ] && [ "${setting[kafka:security.inter.broker.protocol]:-}" = SSL ]; then
+  # It finds the client's file that deploy.sh has installed.
+  if [ ! -e "${config[kafka]%/*}/tls/client.properties" ] && [ -z "$(plain_listener)" ] && [ "${setting[kafka:security.inter.broker.protocol]:-}" = SSL ]; then
     client_file=$(mktemp)
     trap 'rm -f "$client_file"' EXIT
     { echo security.protocol=SSL; read_properties "${config[kafka]}" | grep -E '^ssl\.(key|trust)' || true; } > "$client_file"
     options=(--command-config "$client_file")
   fi
-  run_tool kafka-doctor.sh --config "${config[zookeeper]}" "${config[kafka]}" "${options[@]}"
+  run_tool kafka-doctor.sh --config "${config[zookeeper]}" "${config[kafka]}" "${options[@]}" |
+    sed "s#${client_file:-/nonexistent}#admin.properties#g"
+  return "${PIPESTATUS[0]}"
 }
 
 run_acls() { # address, options of kafka-acls.sh

@@ -50,6 +50,15 @@ receive_package() {
   mv -f "$given/package.deb" $state/package.deb
 }
 
+# Findings name tools without a folder. sudo and ssh find them in this one. Files of other software stay.
+link_tools() {
+  local tool
+  mkdir -p /usr/local/bin
+  for tool in /opt/zookeeper/bin/zk*.sh /opt/kafka/bin/kafka-*.sh; do
+    [ ! -x "$tool" ] || [ -e "/usr/local/bin/${tool##*/}" ] || ln -sfn "$tool" "/usr/local/bin/${tool##*/}"
+  done
+}
+
 install_package() {
   local end=$((SECONDS + 600))
   # SYSTEMD_OFFLINE keeps the package from restarting the services. Updates of the system may hold dpkg's lock.
@@ -58,6 +67,7 @@ install_package() {
     sleep 2
   done
   systemctl daemon-reload
+  link_tools
   sha256sum < $state/package.deb | replace_file $state/package.sha256
   rm $state/package.deb
 }

@@ -224,7 +224,15 @@ impl Site {
 
     pub fn respond(&self, query: &Query, mut page: Page) -> Response {
         let now_ms = proto_runtime::process::clock::now_ms();
-        page.findings.sort_by_key(|finding| Reverse(finding.level));
+        // A lost server is the likely cause of other findings of its level.
+        let lost = [
+            Rule::ServerDown,
+            Rule::ServerSilent,
+            Rule::BrokerDown,
+            Rule::BrokerSilent,
+        ];
+        page.findings
+            .sort_by_key(|finding| (Reverse(finding.level), !lost.contains(&finding.rule)));
         if query.subject == Subject::Overview {
             self.set_first_seen(&mut page, now_ms);
             if let Some(id) = &query.table {

@@ -1,4 +1,4 @@
-//! Runs a tool on another machine, by ssh. That machine has its installation in the same place, of any released version.
+//! Runs a tool on another machine, by ssh. That machine has its installation in the same place or in `/opt`, of any released version.
 #![allow(clippy::disallowed_methods, reason = "starts ssh")]
 
 use std::path::Path;
@@ -57,8 +57,13 @@ pub(crate) fn run_tool(host: &str, scripts: Scripts, arguments: &str) -> Result<
         path(&own.kafka, scripts.kafka),
         path(&own.zookeeper, scripts.zookeeper),
     );
-    let command =
-        format!("tool={kafka}; [ -x \"$tool\" ] || tool={zookeeper}; \"$tool\" {arguments}");
+    let packaged = format!(
+        "/opt/kafka/bin/{} /opt/zookeeper/bin/{}",
+        scripts.kafka, scripts.zookeeper
+    );
+    let command = format!(
+        "for tool in {kafka} {zookeeper} {packaged} {zookeeper}; do [ ! -x \"$tool\" ] || break; done; \"$tool\" {arguments}"
+    );
     let shown = if own.kafka.exists() { kafka } else { zookeeper };
     run_as(host, &command, &format!("{shown} {arguments}"))
 }

@@ -112,6 +112,8 @@ pub struct Machine {
     pub servers: Vec<Server>,
     /// `kafka` and `zookeeper`, if systemd runs the machine and has these units
     pub units: Vec<String>,
+    /// the doctor's user may not read `myid`, or its folder
+    pub is_myid_private: bool,
     pub taken_ports: Vec<TakenPort>,
     /// hosts of the configuration that have no address here
     pub unknown_hosts: Vec<String>,

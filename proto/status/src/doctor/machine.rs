@@ -123,6 +123,9 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
         if key == "dataDir" {
             let myid = path.join("myid").display().to_string();
             machine.files.extend(ConfigFile::read(&myid).ok());
+            let opened = std::fs::File::open(&myid);
+            machine.is_myid_private |=
+                opened.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
         }
         if let Some(folder) = &mut folder {
             folder.snapshot_bytes = storage::snapshot_bytes(path);

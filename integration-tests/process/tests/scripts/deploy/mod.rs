@@ -51,7 +51,7 @@ fn assert_only_tls_is_open(pis: &Pis) {
 fn assert_tunnel_shows_records(pis: &Pis, log: &str) {
     let line = log
         .lines()
-        .find_map(|line| line.strip_prefix("Records:"))
+        .find_map(|line| line.strip_prefix("All records:"))
         .unwrap();
     let mut ssh = pis.spawn("ssh", pis.ssh(line.trim().strip_prefix("ssh ").unwrap()));
     wait_until("the address", || {
@@ -61,11 +61,11 @@ fn assert_tunnel_shows_records(pis: &Pis, log: &str) {
     let printed = ssh.log();
     let mut words = printed.split_whitespace();
     let path = words
-        .find_map(|word| word.strip_prefix("http://127.0.0.1:7072"))
+        .find_map(|word| word.strip_prefix("http://127.0.0.1:7073"))
         .unwrap();
     wait_until("a record in the page", || {
         let page = http_get(
-            ([127, 0, 0, 1], 7072).into(),
+            ([127, 0, 0, 1], 7073).into(),
             &format!("{path}status.json?records={TOPIC}"),
             &[],
         );
@@ -125,12 +125,15 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
         );
         run(pis.tool(&line), b"")
     };
+    assert!(!log.contains("/tmp/tmp."), "{log}");
+    let without_sudo = run(pis.ssh("pi-node13 zkDoctor.sh"), b"").stdout;
+    assert!(without_sudo.contains("may not read myid"), "{without_sudo}");
     assert!(!topics(importer, "--create --topic other").status.success());
     topics(Some(ADMIN), "--create --topic other").success();
     assert_eq!(topics(importer, "--list").success(), "orders\n");
     assert_tunnel_shows_records(&pis, &log);
     // The doctor finds the machine's own keys.
-    let findings = pis.try_on(0, "kafka-doctor.sh").stdout;
+    let findings = run(pis.ssh("pi-node13 sudo kafka-doctor.sh"), b"").stdout;
     assert!(
         !findings.is_empty() && !findings.contains("not asked"),
         "{findings}"

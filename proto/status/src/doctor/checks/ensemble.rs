@@ -55,6 +55,12 @@ pub(super) fn check_myid(facts: &Facts) -> Vec<Finding> {
                     );
                 }
             }
+            if machine.is_myid_private {
+                let sentence = "not checked: this user may not read myid and the data next to it";
+                let finding = Rule::MyId.warning(sentence, "run the doctor with sudo");
+                found.push(finding.at_key(machine, config, "dataDir"));
+                continue;
+            }
             // files alone may be those of several machines
             if !machine.name.is_empty() && is_here(Kind::MyId).next().is_none() {
                 let folder = config.value("dataDir").unwrap_or("dataDir");

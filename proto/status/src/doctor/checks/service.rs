@@ -51,6 +51,10 @@ pub fn start_command(facts: &Facts, kind: Kind) -> String {
     let mut units = facts.machines.iter().flat_map(|machine| &machine.units);
     match Runner::infer(service, &running, units.any(|unit| unit == service.unit())) {
         Runner::Container => Runner::Container.start_command(service),
+        // A client's machine does not show how the servers are run.
+        Runner::Script if running.is_empty() && facts.files(kind).next().is_none() => {
+            "on its machine: start its unit, its container or its script".to_owned()
+        }
         runner => format!("on its machine: {}", runner.start_command(service)),
     }
 }

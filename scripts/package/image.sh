@@ -4,10 +4,10 @@
 # shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
 
 # The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
-# Health checks of users call nc, curl and pgrep, and `kubectl cp` calls tar.
+# Health checks of users call nc, curl and pgrep, commands call openssl, and `kubectl cp` calls tar.
 image_packages=(
   base-files bash busybox coreutils curl dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 libproc2-0
-  netcat-openbsd sed tar
+  netcat-openbsd openssl sed tar
 )
 # Further commands that compose files and charts call.
 busybox_commands=(awk find ifconfig ip less netstat nslookup pidof rev route telnet vi wget which xargs)

@@ -150,6 +150,8 @@ pub struct Member {
     pub lag: u64,
     /// its addresses that take no connection
     pub closed: Vec<String>,
+    /// its port for elections takes connections
+    pub is_electing: bool,
 }
 
 impl Member {

@@ -128,6 +128,16 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
                 opened.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
         }
         if let Some(folder) = &mut folder {
+            // A container that runs as root can write all files, whichever user the image gives the folder.
+            let is_root = |one: &ServerProcess| {
+                one.user == 0 && Runner::of_process(one.pid) == Runner::Container
+            };
+            if ServerProcess::with_file(&file.path)
+                .as_ref()
+                .is_some_and(is_root)
+            {
+                folder.foreign = None;
+            }
             folder.snapshot_bytes = storage::snapshot_bytes(path);
             folder.sync_ms = (key == log_key).then(|| storage::sync_ms(path)).flatten();
         }

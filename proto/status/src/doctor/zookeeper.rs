@@ -183,6 +183,8 @@ async fn to_member(target: &Target, answer: &Answer) -> Member {
             let peer = address(host, port);
             if !is_open(&peer).await {
                 member.closed.push(peer);
+            } else if port == *election {
+                member.is_electing = true;
             }
         }
     }

@@ -75,6 +75,9 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
     };
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let topics: BTreeSet<&str> = topics.map(|topic| topic.name.as_str()).collect();
+    let starts_small = facts
+        .files(Kind::Broker)
+        .any(|(_, file)| file.value("internal.topics.start.small") == Some("true"));
     let check = |(key, level, effect): (&str, Level, &str)| {
         findings_for_key(facts, key, |value| {
             let factor = usize::try_from(value)
@@ -82,7 +85,7 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
                 .filter(|factor| *factor > count)?;
             // More than half of the brokers create this topic, and add the other replicas later.
             let (level, effect) = match key == OFFSETS_FACTOR
-                && (2 * count > factor || topics.contains(OFFSETS_TOPIC))
+                && (2 * count > factor || starts_small || topics.contains(OFFSETS_TOPIC))
             {
                 true => (Level::Warning, "the offsets of groups have fewer replicas"),
                 false => (level, effect),

@@ -55,6 +55,7 @@ fn certificate(days_left: i64) -> Certificate {
 
 fn ensemble() -> Ensemble {
     let member = |id: i32| Member {
+        is_electing: false,
         id: Some(id.into()),
         address: format!("pi{id}:2181"),
         is_waiting: false,

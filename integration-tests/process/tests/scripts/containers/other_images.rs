@@ -118,6 +118,11 @@ fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
         service(hostname, &variables)
     };
     let first = start_healthy(&engine, &[broker("kafka1"), service("zoo1", "")]);
+    let findings = first[0].exec("kafka-doctor.sh", "").stdout;
+    assert!(
+        findings.contains("offsets of groups have fewer replicas"),
+        "{findings}"
+    );
     let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
     first[0].exec(produce, "read\n").success();
     assert_eq!(read_in_group(&first[0], "kafka1:9092", "g"), "read\n");
@@ -196,6 +201,7 @@ fn health_checks_and_tools_of_other_images_work() {
         "dub wait zoo1 2181 600 && dub ensure KAFKA_HOME && dub path /bitnami/kafka/data exists",
         "wait-for-port --host=zoo1 --state=inuse --timeout=600 2181",
         "pgrep -f kafka",
+        "openssl rand -hex 1",
         // sh is bash in Confluent's images, and dash in the others.
         r#"[[ $(echo -e 'a\nb' | wc -l)$(echo 'a\nb' | wc -l) = 22 ]] && source /dev/null"#,
         // The sample file names a folder without data.
@@ -236,4 +242,46 @@ fn broker_starts_before_its_name_has_an_address() {
     .unwrap();
     wait_for_topic(&all[0], "kafka1:9092", "t", "Leader: 1001");
     stop_all(all);
+}
+
+#[test]
+fn commands_that_bypass_the_entry_point_are_healthy() {
+    let Some(engine) = Engine::new() else { return };
+    let write = |file: &str, lines: &str| format!("printf '%s\\n' {lines} > /dev/shm/{file}");
+    let zookeeper = write("z.cfg", "dataDir=/data clientPort=2181")
+        + "; exec zookeeper-server-start /dev/shm/z.cfg";
+    let broker = write("k", "zookeeper.connect=zoo1 log.dirs=/var/lib/kafka/data")
+        + "; exec kafka-server-start /dev/shm/k";
+    let all = [
+        (service("zoo1", ""), zookeeper.as_str()),
+        (service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1"), &broker),
+        (
+            service("kafka2", "KAFKA_ZOOKEEPER_CONNECT=ignored"),
+            "exec sleep infinity",
+        ),
+    ];
+    let all = start_healthy(
+        &engine,
+        &all.map(|(one, line)| with_command(one, &["sh", "-c", line])),
+    );
+    all[2]
+        .shell("cub kafka-ready -b kafka1:9092 1 600")
+        .success();
+}
+
+#[test]
+fn doctor_sees_a_quorum_of_members_with_other_client_ports() {
+    let Some(engine) = Engine::new() else { return };
+    let member = |id: u8| {
+        let variables = format!(
+            "ZOOKEEPER_SERVER_ID={id}\nZOOKEEPER_CLIENT_PORT={id}2181\nZOOKEEPER_SERVERS=zoo1:2888:3888;zoo2:2888:3888"
+        );
+        service(&format!("zoo{id}"), &variables)
+    };
+    let all = start_healthy(&engine, &[member(1), member(2)]);
+    wait_until("a finding without an error", || {
+        let findings = all[0].exec("zkDoctor.sh", "").stdout;
+        findings.contains("zoo2:12181 runs, and takes no connection")
+            && !findings.contains("no majority")
+    });
 }

@@ -308,7 +308,12 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
         .filter(|one| !facts.is_serving(one))
         .collect();
     let serving = members.len() - away.len();
-    let has_quorum = serving * 2 > members.len();
+    // A leader or a follower shows a quorum, also of members that cannot be asked.
+    let is_in_quorum = |one: &Member| matches!(one.mode.as_deref(), Some("leader" | "follower"));
+    let is_unasked = |one: &Member| one.is_electing && !one.is_open();
+    let unasked = away.iter().filter(|one| is_unasked(one)).count();
+    let has_quorum = serving * 2 > members.len()
+        || members.iter().any(is_in_quorum) && (serving + unasked) * 2 > members.len();
     let finding = |member: &&Member| {
         let views = || facts.views_of(member);
         let remote = views().find(|one| !is_local(host_of(&one.address)));
@@ -321,6 +326,12 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
                 "read its log: it may hang, or refuse this client's certificate or address";
             (
                 "accepts connections, and does not answer",
+                command.to_owned(),
+            )
+        } else if views().any(is_unasked) {
+            let command = "if it has another port for clients, end its server.N line with ;PORT. Else open this port for this machine";
+            (
+                "runs, and takes no connection at this port",
                 command.to_owned(),
             )
         } else {

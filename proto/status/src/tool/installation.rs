@@ -57,7 +57,7 @@ impl Installation {
                 running.map(|server| server.line.file.clone()).collect();
             if files.is_empty() {
                 files.insert(match kind {
-                    Kind::Broker => self.kafka.join("config/server.properties"),
+                    Kind::Broker => self.broker_file(),
                     _ => self.zoo_cfg(),
                 });
             }
@@ -68,6 +68,15 @@ impl Installation {
             .flat_map(of_kind)
             .filter(|file| file.exists())
             .collect()
+    }
+
+    /// In the container image the file in `config` is only a sample. Root in `docker exec` may not inspect the broker's process.
+    fn broker_file(&self) -> PathBuf {
+        let written = Path::new("/dev/shm/kafka/server.properties");
+        match Path::new("/opt/container/start").exists() && written.exists() {
+            true => written.to_owned(),
+            false => self.kafka.join("config/server.properties"),
+        }
     }
 
     /// Returns the file that `zkServer.sh` starts with. The container image sets `ZOOCFGDIR`.

@@ -20,11 +20,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path};
 use std::process::ExitCode;
 
-use nix::dir::Dir;
-use nix::errno::Errno;
-use nix::fcntl::{AT_FDCWD, AtFlags, OFlag, openat};
-use nix::sys::stat::{FileStat, Mode, SFlag, fstat, fstatat, mkdirat};
-use nix::unistd::{Gid, Uid, fchown, fchownat, getgroups};
+use rustix::fs::{
+    AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, chownat, fchown, fstat, mkdirat, openat,
+    statat,
+};
+use rustix::io::{Errno, Result};
+use rustix::process::{Gid, Uid, geteuid, getgid, getgroups, getuid};
 
 use crate::mounts::Mounts;
 
@@ -43,12 +44,12 @@ const ENTER: u32 = 1;
 const MAX_DEPTH: usize = 8;
 
 pub fn main() -> ExitCode {
-    if !Uid::effective().is_root() || Uid::current().is_root() || use_up_turn().is_err() {
+    if !geteuid().is_root() || getuid().is_root() || use_up_turn().is_err() {
         return ExitCode::FAILURE;
     }
     let claim = Claim {
-        uid: Uid::current(),
-        gid: Gid::current(),
+        uid: getuid(),
+        gid: getgid(),
         groups: getgroups().unwrap_or_default(),
         mounts: Mounts::read(),
     };
@@ -58,7 +59,7 @@ pub fn main() -> ExitCode {
         match claim.take_folder(folder) {
             Ok(None) => {}
             Ok(Some(former)) => {
-                let (folder, uid) = (folder.display(), claim.uid);
+                let (folder, uid) = (folder.display(), claim.uid.as_raw());
                 let note =
                     format!("The user {uid} has taken over {folder} from the user {former}.");
                 let _ = writeln!(io::stdout(), "{note}");
@@ -103,13 +104,13 @@ struct Claim {
 
 impl Claim {
     /// Creates a missing folder. Returns the former owner, if the folder was there and anything has changed its owner.
-    fn take_folder(&self, path: &Path) -> nix::Result<Option<u32>> {
+    fn take_folder(&self, path: &Path) -> Result<Option<u32>> {
         if !is_allowed(path, &self.mounts) {
-            return Err(Errno::EPERM);
+            return Err(Errno::PERM);
         }
-        let (mut folder, mut is_new) = (open_folder(AT_FDCWD, OsStr::new("/"))?, false);
+        let (mut folder, mut is_new) = (open_folder(CWD, OsStr::new("/"))?, false);
         for name in path.iter().skip(1) {
-            is_new = mkdirat(&folder, name, Mode::from_bits_truncate(0o755)).is_ok();
+            is_new = mkdirat(&folder, name, Mode::from_raw_mode(0o755)).is_ok();
             folder = open_folder(&folder, name)?;
         }
         let mut entries = list(&folder)?;
@@ -118,16 +119,18 @@ impl Claim {
                 .iter()
                 .any(|(name, found)| name == wanted && kind_of(found) == kind)
         };
-        let is_of_broker = has("meta.properties", SFlag::S_IFREG);
-        let has_data =
-            is_of_broker || has("version-2", SFlag::S_IFDIR) || has("myid", SFlag::S_IFREG);
+        let is_of_broker = has("meta.properties", FileType::RegularFile);
+        let has_data = is_of_broker
+            || has("version-2", FileType::Directory)
+            || has("myid", FileType::RegularFile);
         // Docker also creates the bind folders of other services, which may be inside this one.
         let is_on_volume = self.mounts.covering(path).is_some();
         let is_unused = entries.iter().all(|(name, found)| {
-            is_on_volume && (kind_of(found) == SFlag::S_IFDIR || name.as_bytes().starts_with(b"."))
+            is_on_volume
+                && (kind_of(found) == FileType::Directory || name.as_bytes().starts_with(b"."))
         });
         if !has_data && !is_unused {
-            return Err(Errno::ENOTEMPTY);
+            return Err(Errno::NOTEMPTY);
         }
         entries.retain(|(name, _)| {
             is_of_broker || has_data && ZOOKEEPER_NAMES.split(' ').any(|own| name == own)
@@ -149,7 +152,7 @@ impl Claim {
         path: &Path,
         entries: Entries,
         depth: usize,
-    ) -> nix::Result<Option<u32>> {
+    ) -> Result<Option<u32>> {
         let mut former = None;
         for (name, found) in entries {
             let path = path.join(&name);
@@ -158,54 +161,57 @@ impl Claim {
                 continue;
             }
             match kind_of(&found) {
-                SFlag::S_IFDIR if depth > 0 => {
+                FileType::Directory if depth > 0 => {
                     let inner = open_folder(folder, &name)?;
                     former =
                         former.or(self.take_entries(&inner, &path, list(&inner)?, depth - 1)?);
                 }
                 // A file with a second name may be any file of the volume.
-                SFlag::S_IFREG if found.st_nlink == 1 => {}
+                FileType::RegularFile if found.st_nlink == 1 => {}
                 _ => continue,
             }
             if is_taken {
                 let (uid, gid) = (Some(self.uid), Some(self.gid));
-                fchownat(folder, &*name, uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)?;
+                chownat(folder, &*name, uid, gid, AtFlags::SYMLINK_NOFOLLOW)?;
                 former = Some(found.st_uid);
             }
         }
         Ok(former)
     }
 
-    fn is_taken(&self, found: &FileStat) -> bool {
+    fn is_taken(&self, found: &Stat) -> bool {
         found.st_uid != self.uid.as_raw() && FORMER_OWNERS.contains(&found.st_uid)
     }
 
     /// Whether the user has these rights to a file of another user.
-    fn has_access(&self, found: &FileStat, rights: u32) -> bool {
-        let group = Gid::from_raw(found.st_gid);
-        let is_member = group == self.gid || self.groups.contains(&group);
+    fn has_access(&self, found: &Stat, rights: u32) -> bool {
+        let is_member = self
+            .groups
+            .iter()
+            .chain([&self.gid])
+            .any(|group| group.as_raw() == found.st_gid);
         let granted = found.st_mode >> if is_member { 3 } else { 0 };
         granted & rights == rights
     }
 }
 
-type Entries = Vec<(OsString, FileStat)>;
+type Entries = Vec<(OsString, Stat)>;
 
-fn kind_of(found: &FileStat) -> SFlag {
-    SFlag::from_bits_truncate(found.st_mode) & SFlag::S_IFMT
+fn kind_of(found: &Stat) -> FileType {
+    FileType::from_raw_mode(found.st_mode)
 }
 
-fn open_folder(parent: impl AsFd, name: &OsStr) -> nix::Result<OwnedFd> {
-    let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+fn open_folder(parent: impl AsFd, name: &OsStr) -> Result<OwnedFd> {
+    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     openat(parent, name, flags, Mode::empty())
 }
 
-fn list(folder: &OwnedFd) -> nix::Result<Entries> {
+fn list(folder: &OwnedFd) -> Result<Entries> {
     let mut entries = Vec::new();
-    for entry in Dir::from_fd(open_folder(folder, OsStr::new("."))?)?.iter() {
+    for entry in Dir::read_from(folder)? {
         let name = OsStr::from_bytes(entry?.file_name().to_bytes()).to_owned();
         if name != "." && name != ".." {
-            let found = fstatat(folder, &*name, AtFlags::AT_SYMLINK_NOFOLLOW)?;
+            let found = statat(folder, &*name, AtFlags::SYMLINK_NOFOLLOW)?;
             entries.push((name, found));
         }
     }

@@ -68,6 +68,8 @@ impl Runtime {
             command.arg("--root").arg(storage);
             command.arg("--runroot").arg(state.join("run"));
             command.arg("--tmpdir").arg(state.join("tmp"));
+            // podman would mount its storage on itself, and that mount would outlive the test.
+            command.arg("--storage-opt=overlay.skip_mount_home=true");
             command.args(["--events-backend=none", "--log-level=error"]);
         }
         command.args(words);

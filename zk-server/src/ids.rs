@@ -139,14 +139,9 @@ mod tests {
     #[test]
     fn successor_leaves_no_hole() {
         let previous = Epoch(2).zxid(7);
-        for (epoch, counter, is_successor) in [
-            (2, 8, true),
-            (4, 1, true),
-            (2, 7, false),
-            (2, 9, false),
-            (3, 2, false),
-            (1, 1, false),
-        ] {
+        for (epoch, counter, is_successor) in
+            [(2, 8, true), (4, 1, true), (2, 7, false), (2, 9, false), (3, 2, false), (1, 1, false)]
+        {
             let zxid = Epoch(epoch).zxid(counter);
             assert_eq!(zxid.is_successor_of(previous), is_successor, "{zxid:x}");
         }

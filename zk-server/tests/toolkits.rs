@@ -1,9 +1,5 @@
 //! The command line tools on files that Java wrote, against the output of Java's tools.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "tests read and write files"
-)]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests read and write files")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,17 +10,11 @@ const SNAPSHOT: &str = env!("CARGO_BIN_EXE_zk-snapshot");
 const CLEANUP: &str = env!("CARGO_BIN_EXE_zk-cleanup");
 
 fn golden(writer: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../integration-tests/golden")
-        .join(writer)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../integration-tests/golden").join(writer)
 }
 
 fn run(program: &str, args: &[&str]) -> Output {
-    Command::new(program)
-        .args(args)
-        .env("TZ", "UTC")
-        .output()
-        .unwrap()
+    Command::new(program).args(args).env("TZ", "UTC").output().unwrap()
 }
 
 fn stdout(program: &str, args: &[&str]) -> String {
@@ -92,10 +82,7 @@ fn a_wrong_checksum_is_shown_and_repaired() {
     fs::write(&log, &bad).unwrap();
     let log = log.to_str().unwrap();
     let text = stdout(TXNLOG, &[log]);
-    assert!(
-        text.lines().nth(1).unwrap().starts_with("CRC ERROR - "),
-        "{text}"
-    );
+    assert!(text.lines().nth(1).unwrap().starts_with("CRC ERROR - "), "{text}");
     let text = stdout(TXNLOG, &["-ry", log]);
     assert!(text.contains("\nCRC FIXED - "), "{text}");
     assert!(text.ends_with(&format!(
@@ -107,10 +94,7 @@ fn a_wrong_checksum_is_shown_and_repaired() {
     let again = run(TXNLOG, &["-ry", log]);
     assert_eq!(again.status.code(), Some(1));
     let message = String::from_utf8(again.stderr).unwrap();
-    assert_eq!(
-        message,
-        format!("Recovery file {log}.fixed already exists or not writable\n")
-    );
+    assert_eq!(message, format!("Recovery file {log}.fixed already exists or not writable\n"));
 }
 
 #[test]

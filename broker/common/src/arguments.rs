@@ -124,12 +124,7 @@ fn answer_version_and_warn(given: &ParsedArgs) -> Result<(), i32> {
 }
 
 /// Options whose values are text of records, or between them.
-const TEXTS: [&str; 4] = [
-    "property",
-    "formatter-property",
-    "reader-property",
-    "payload-delimiter",
-];
+const TEXTS: [&str; 4] = ["property", "formatter-property", "reader-property", "payload-delimiter"];
 
 /// A line for each value with a character that came with pasted text. It counts as it stands: names may have it.
 fn stray_character_warnings(given: &ParsedArgs) -> Vec<String> {
@@ -137,11 +132,7 @@ fn stray_character_warnings(given: &ParsedArgs) -> Vec<String> {
     let lines = names.filter_map(|(name, value)| {
         let stray = Stray::find(value)?;
         let at = stray.position;
-        let value = if mentions_secret(name) || mentions_secret(value) {
-            HIDDEN
-        } else {
-            value
-        };
+        let value = if mentions_secret(name) || mentions_secret(value) { HIDDEN } else { value };
         Some(format!(
             "--{name} {value} has {stray} as its character {at}: if you pasted it, type it again"
         ))
@@ -152,10 +143,7 @@ fn stray_character_warnings(given: &ParsedArgs) -> Vec<String> {
 /// Words that belong to no option are passed over with a warning. One that was meant to be an option is refused. A word
 /// behind an argument that names a secret is not shown: it may be the part of that secret after a blank.
 pub fn check_extra_words(words: &[String], args: &[String]) -> Result<(), i32> {
-    let harmless: Vec<&String> = args
-        .iter()
-        .take_while(|one| !mentions_secret(one))
-        .collect();
+    let harmless: Vec<&String> = args.iter().take_while(|one| !mentions_secret(one)).collect();
     for word in words {
         let name = word.trim_start_matches(['\u{2014}', '\u{2013}']);
         if name.len() < word.len() {
@@ -165,11 +153,7 @@ pub fn check_extra_words(words: &[String], args: &[String]) -> Result<(), i32> {
                 "'{word}' begins with a long dash instead of two hyphens: write --{name}"
             )));
         }
-        let word = if harmless.contains(&word) {
-            word
-        } else {
-            HIDDEN
-        };
+        let word = if harmless.contains(&word) { word } else { HIDDEN };
         tracing::warn!("'{word}' belongs to no option and is ignored");
     }
     Ok(())
@@ -182,9 +166,9 @@ mod tests {
 
     #[test]
     fn own_tool_refuses_a_switch_with_a_value() {
-        crate::options!(Switches {
-            execute: bool = flags::flag("Execute"),
-        });
+        crate::options! {
+            Switches { execute: bool = flags::flag("Execute"), }
+        }
         let executes = |arg: &str| {
             let command = flags::command("tool", &own_flags::<Switches>());
             parse_own::<Switches>(command, vec![arg.to_owned()]).map(|options| options.execute)
@@ -196,10 +180,7 @@ mod tests {
 
     #[test]
     fn pasted_characters_are_named_unless_they_are_text() {
-        let flags = [
-            takes_value("", "").named("topic"),
-            takes_value("", "").named("property"),
-        ];
+        let flags = [takes_value("", "").named("topic"), takes_value("", "").named("property")];
         let lines = |args: [&str; 2]| {
             let given = ParsedArgs::parse(&flags, args.map(str::to_owned)).unwrap();
             stray_character_warnings(&given)

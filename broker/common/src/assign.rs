@@ -51,19 +51,11 @@ pub fn assign_replicas(
         return Err(AssignError::Factor);
     }
     if factor > brokers.len() {
-        return Err(AssignError::Brokers {
-            factor,
-            brokers: brokers.len(),
-        });
+        return Err(AssignError::Brokers { factor, brokers: brokers.len() });
     }
-    let with_rack = brokers
-        .iter()
-        .filter(|broker| broker.rack.is_some())
-        .count();
+    let with_rack = brokers.iter().filter(|broker| broker.rack.is_some()).count();
     if with_rack == 0 {
-        return Ok(assign_rack_unaware(
-            brokers, partitions, factor, first, start,
-        ));
+        return Ok(assign_rack_unaware(brokers, partitions, factor, first, start));
     }
     if with_rack < brokers.len() {
         return Err(AssignError::Racks);
@@ -104,18 +96,13 @@ fn assign_rack_unaware(
 fn alternate_racks(brokers: &[Candidate]) -> Vec<i32> {
     let mut racks: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for broker in brokers {
-        racks
-            .entry(broker.rack.as_deref().unwrap_or(""))
-            .or_default()
-            .push(broker.id);
+        racks.entry(broker.rack.as_deref().unwrap_or("")).or_default().push(broker.id);
     }
     for ids in racks.values_mut() {
         ids.sort_unstable();
     }
     let longest = racks.values().map(Vec::len).max().unwrap_or(0);
-    (0..longest)
-        .flat_map(|at| racks.values().filter_map(move |ids| ids.get(at).copied()))
-        .collect()
+    (0..longest).flat_map(|at| racks.values().filter_map(move |ids| ids.get(at).copied())).collect()
 }
 
 fn assign_rack_aware(
@@ -125,10 +112,8 @@ fn assign_rack_aware(
     first: usize,
     start: Start,
 ) -> BTreeMap<i32, Vec<i32>> {
-    let rack_of: BTreeMap<i32, &str> = brokers
-        .iter()
-        .map(|broker| (broker.id, broker.rack.as_deref().unwrap_or("")))
-        .collect();
+    let rack_of: BTreeMap<i32, &str> =
+        brokers.iter().map(|broker| (broker.id, broker.rack.as_deref().unwrap_or(""))).collect();
     let racks = rack_of.values().collect::<BTreeSet<_>>().len();
     let ids = alternate_racks(brokers);
     let mut shift = start.shift;
@@ -205,12 +190,7 @@ mod tests {
 
     fn brokers(racks: &[Option<&str>]) -> Vec<Candidate> {
         let with_id = racks.iter().zip(0..);
-        with_id
-            .map(|(rack, id)| Candidate {
-                id,
-                rack: rack.map(str::to_owned),
-            })
-            .collect()
+        with_id.map(|(rack, id)| Candidate { id, rack: rack.map(str::to_owned) }).collect()
     }
 
     #[test]
@@ -236,14 +216,7 @@ mod tests {
 
     #[test]
     fn replicas_lie_in_different_racks() {
-        let six = brokers(&[
-            Some("a"),
-            Some("b"),
-            Some("c"),
-            Some("a"),
-            Some("b"),
-            Some("c"),
-        ]);
+        let six = brokers(&[Some("a"), Some("b"), Some("c"), Some("a"), Some("b"), Some("c")]);
         assert_eq!(alternate_racks(&six), [0, 1, 2, 3, 4, 5]);
         for (_, replicas) in assign_replicas(&six, 12, 3, 0, Start { index: 2, shift: 1 }).unwrap()
         {
@@ -261,10 +234,7 @@ mod tests {
         );
         assert_eq!(
             assign_replicas(&brokers(&[None]), 1, 2, 0, start),
-            Err(AssignError::Brokers {
-                factor: 2,
-                brokers: 1
-            })
+            Err(AssignError::Brokers { factor: 2, brokers: 1 })
         );
         assert_eq!(
             assign_replicas(&brokers(&[None, Some("a")]), 1, 1, 0, start),

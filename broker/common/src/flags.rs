@@ -53,26 +53,17 @@ pub const fn flag(help: &'static str) -> Flag {
 
 /// An option with a value, which the help calls `value`. Shells complete a `FILE` and a `DIR`.
 pub const fn takes_value(value: &'static str, help: &'static str) -> Flag {
-    Flag {
-        value: Value::Needed(value),
-        ..flag(help)
-    }
+    Flag { value: Value::Needed(value), ..flag(help) }
 }
 
 /// An option with one value or more, as argparse4j's have them.
 pub const fn takes_values(value: &'static str, help: &'static str) -> Flag {
-    Flag {
-        value: Value::Many(value),
-        ..flag(help)
-    }
+    Flag { value: Value::Many(value), ..flag(help) }
 }
 
 /// An option whose value is `default` if it is omitted.
 pub const fn may_take(value: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag {
-        value: Value::Optional(value, default),
-        ..flag(help)
-    }
+    Flag { value: Value::Optional(value, default), ..flag(help) }
 }
 
 impl Flag {
@@ -87,26 +78,17 @@ impl Flag {
 
     /// Allows the option only with these actions.
     pub const fn only_with(self, actions: &'static [&'static str]) -> Self {
-        Self {
-            allowed_with: Some(actions),
-            ..self
-        }
+        Self { allowed_with: Some(actions), ..self }
     }
 
     /// Requires the option with these actions, and allows it with no other.
     pub const fn needed_with(self, actions: &'static [&'static str]) -> Self {
-        Self {
-            needed_with: actions,
-            ..self.only_with(actions)
-        }
+        Self { needed_with: actions, ..self.only_with(actions) }
     }
 
     /// Stands for an empty value of another option, in the order of the arguments.
     pub const fn clears_option(self, other: &'static str) -> Self {
-        Self {
-            empties: other,
-            ..self
-        }
+        Self { empties: other, ..self }
     }
 
     pub fn with_default_name(self, field: &'static str) -> Self {
@@ -282,14 +264,8 @@ impl ParsedArgs {
         args: impl IntoIterator<Item = String>,
     ) -> Result<Self, clap::Error> {
         let matches = command.try_get_matches_from_mut(respell(flags, args))?;
-        let values_of = |id: &str| {
-            matches
-                .try_get_many::<String>(id)
-                .ok()
-                .flatten()
-                .into_iter()
-                .flatten()
-        };
+        let values_of =
+            |id: &str| matches.try_get_many::<String>(id).ok().flatten().into_iter().flatten();
         let mut values = Vec::new();
         for flag in flags {
             let name = flag.name();
@@ -403,12 +379,8 @@ fn option_name(arg: &str) -> Option<&str> {
 
 /// The option of that name, or the only one whose name begins so.
 fn find<'a>(flags: &'a [Flag], typed: &str) -> Option<&'a Flag> {
-    let exact = flags
-        .iter()
-        .find(|flag| flag.names().any(|name| name == typed));
-    let mut begin = flags
-        .iter()
-        .filter(|flag| flag.names().any(|name| name.starts_with(typed)));
+    let exact = flags.iter().find(|flag| flag.names().any(|name| name == typed));
+    let mut begin = flags.iter().filter(|flag| flag.names().any(|name| name.starts_with(typed)));
     exact.or_else(|| begin.next().filter(|_| begin.next().is_none()))
 }
 
@@ -450,10 +422,7 @@ impl<T: FromStr> Argument for Option<T> {
     fn read(values: &[String]) -> Result<Self, BadValue> {
         match values {
             [] => Ok(None),
-            [one] => one
-                .parse()
-                .map(Some)
-                .map_err(|_| BadValue::Bad(one.clone())),
+            [one] => one.parse().map(Some).map_err(|_| BadValue::Bad(one.clone())),
             _ => Err(BadValue::Many),
         }
     }
@@ -503,10 +472,7 @@ mod tests {
             ("stray --bogus=1", "bogus is not a recognized option"),
             ("-bogus", "bogus is not a recognized option"),
             ("--partitions", "Option partitions requires an argument"),
-            (
-                "--partitions x",
-                "Cannot parse argument 'x' of option partitions",
-            ),
+            ("--partitions x", "Cannot parse argument 'x' of option partitions"),
             (
                 "--partitions 1 -part=2",
                 "Found multiple arguments for option partitions, but you asked for only one",

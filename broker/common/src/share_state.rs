@@ -35,10 +35,7 @@ impl ShareState {
     pub const WITHOUT_START: Self = Self::starting_at(-1);
 
     pub const fn starting_at(start_offset: i64) -> Self {
-        Self {
-            start_offset,
-            runs: Vec::new(),
-        }
+        Self { start_offset, runs: Vec::new() }
     }
 
     /// Returns the number of offsets after the start offset that have ended.
@@ -118,10 +115,7 @@ fn parse_runs(mut text: &str) -> Option<Vec<StateRun>> {
             "" => 1,
             digits => digits.parse().ok()?,
         };
-        runs.push(StateRun {
-            len,
-            delivery_count,
-        });
+        runs.push(StateRun { len, delivery_count });
         text = rest;
     }
     Some(runs)
@@ -135,10 +129,7 @@ mod tests {
 
     #[test]
     fn metadata_is_read_back() {
-        let run = |len, delivery_count| StateRun {
-            len,
-            delivery_count,
-        };
+        let run = |len, delivery_count| StateRun { len, delivery_count };
         let stored = StoredShareState {
             topic_id: Uuid([1; 16]),
             leader_epoch: LeaderEpoch(3),

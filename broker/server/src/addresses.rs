@@ -32,21 +32,9 @@ use crate::start_error::{StartError, to_start_error};
 fn advertised_end_points(config: &KafkaConfig, net: &Net) -> Result<Vec<EndPoint>, StartError> {
     let mut end_points = Vec::new();
     for point in &config.advertised_listeners {
-        let host = if point.host.is_empty() {
-            host_name(config)?
-        } else {
-            point.host.clone()
-        };
-        let port = if point.port == 0 {
-            net.port(&point.name).unwrap_or(0)
-        } else {
-            point.port
-        };
-        end_points.push(EndPoint {
-            host,
-            port,
-            ..point.clone()
-        });
+        let host = if point.host.is_empty() { host_name(config)? } else { point.host.clone() };
+        let port = if point.port == 0 { net.port(&point.name).unwrap_or(0) } else { point.port };
+        end_points.push(EndPoint { host, port, ..point.clone() });
     }
     Ok(end_points)
 }
@@ -58,21 +46,14 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
         jmx_port: -1,
         rack: config.broker_rack.clone(),
         timestamp_ms: now_ms(),
-        lease: config.lease_ms().map(|ms| LeaseTerms {
-            ms,
-            mark: LeaseMark::Held,
-        }),
+        lease: config.lease_ms().map(|ms| LeaseTerms { ms, mark: LeaseMark::Held }),
         group_protocols: config.group_protocols(),
     })
 }
 
 /// The key that gives the advertised addresses, and its line.
 fn advertised_key(config: &KafkaConfig) -> (&'static str, String) {
-    let keys = [
-        "advertised.listeners",
-        "advertised.port",
-        "advertised.host.name",
-    ];
+    let keys = ["advertised.listeners", "advertised.port", "advertised.host.name"];
     match keys.into_iter().find(|key| config.settings.is_set(key)) {
         Some(key) => (keys[0], config.settings.location_of(key)),
         None => ("listeners", config.settings.location_of("listeners")),
@@ -114,10 +95,7 @@ pub(crate) async fn check_end_points(
     let (id, info) = own;
     let live = access::children(client, paths::BROKER_IDS, false).await;
     let others = live.map_err(to_start_error)?.into_iter();
-    for other in others
-        .filter_map(|name| name.parse().ok())
-        .filter(|other| *other != id)
-    {
+    for other in others.filter_map(|name| name.parse().ok()).filter(|other| *other != id) {
         let node = access::get(client, &paths::broker_id(other), false).await;
         let Some((data, _)) = node.map_err(to_start_error)? else {
             continue;
@@ -241,10 +219,9 @@ pub(crate) async fn dial_advertised(
         let security = match point.protocol {
             SecurityProtocol::Plaintext => Security::default(),
             _ if point.name == config.inter_broker_listener => config.peer_security.clone(),
-            SecurityProtocol::Ssl if config.peer_security.tls.is_some() => Security {
-                login: None,
-                ..config.peer_security.clone()
-            },
+            SecurityProtocol::Ssl if config.peer_security.tls.is_some() => {
+                Security { login: None, ..config.peer_security.clone() }
+            }
             // this broker has no certificates or no user for it
             _ => continue,
         };
@@ -339,10 +316,7 @@ mod tests {
             let line = warning("127.0.0.1:1,pi-2:2181/kafka", host);
             let begin =
                 format!("f, line 2: listeners=PLAINTEXT://{host}:9092: brokers and clients on");
-            assert!(
-                line.starts_with(&begin) && line.contains("such as pi-2,"),
-                "{line}"
-            );
+            assert!(line.starts_with(&begin) && line.contains("such as pi-2,"), "{line}");
             assert_eq!(warning("localhost:2181,127.0.0.1:2182", host), "");
         }
         assert_eq!(warning("pi-2:2181", "pi-1"), "");

@@ -23,56 +23,23 @@ const CLASSES: &[(&str, &str)] = &[
     ("broker::handlers::fetch", "kafka.server.ReplicaManager"),
     ("broker::replication", "kafka.server.ReplicaManager"),
     ("broker::controller", "kafka.controller.KafkaController"),
-    (
-        "broker::controller::channel",
-        "kafka.controller.RequestSendThread",
-    ),
-    (
-        "broker::coordinator",
-        "kafka.coordinator.group.GroupMetadataManager",
-    ),
-    (
-        "broker::group",
-        "kafka.coordinator.group.GroupMetadataManager",
-    ),
-    (
-        "broker::group::driver",
-        "kafka.coordinator.group.GroupCoordinator",
-    ),
-    (
-        "broker::txn",
-        "kafka.coordinator.transaction.TransactionCoordinator",
-    ),
-    (
-        "broker::txn::markers",
-        "kafka.coordinator.transaction.TransactionMarkerChannelManager",
-    ),
-    (
-        "broker::txn::producer_id_blocks",
-        "kafka.coordinator.transaction.ZkProducerIdManager",
-    ),
+    ("broker::controller::channel", "kafka.controller.RequestSendThread"),
+    ("broker::coordinator", "kafka.coordinator.group.GroupMetadataManager"),
+    ("broker::group", "kafka.coordinator.group.GroupMetadataManager"),
+    ("broker::group::driver", "kafka.coordinator.group.GroupCoordinator"),
+    ("broker::txn", "kafka.coordinator.transaction.TransactionCoordinator"),
+    ("broker::txn::markers", "kafka.coordinator.transaction.TransactionMarkerChannelManager"),
+    ("broker::txn::producer_id_blocks", "kafka.coordinator.transaction.ZkProducerIdManager"),
     ("broker::log", "kafka.log.UnifiedLog"),
     ("broker::log::segment", "kafka.log.LogSegment"),
     ("broker::log::load", "kafka.log.LogLoader"),
-    (
-        "broker::log::producer",
-        "org.apache.kafka.storage.internals.log.ProducerStateManager",
-    ),
+    ("broker::log::producer", "org.apache.kafka.storage.internals.log.ProducerStateManager"),
     ("broker::shard", "kafka.log.LogManager"),
     ("broker::zk", "kafka.zk.KafkaZkClient"),
     ("broker::membership", "kafka.zk.KafkaZkClient"),
-    (
-        "broker::membership::configs",
-        "kafka.server.DynamicConfigManager",
-    ),
-    (
-        "service_common::oauth",
-        "org.apache.kafka.common.security.oauthbearer",
-    ),
-    (
-        "service_common::zk_client",
-        "org.apache.zookeeper.ClientCnxn",
-    ),
+    ("broker::membership::configs", "kafka.server.DynamicConfigManager"),
+    ("service_common::oauth", "org.apache.kafka.common.security.oauthbearer"),
+    ("service_common::zk_client", "org.apache.zookeeper.ClientCnxn"),
 ];
 
 /// The logger of a `tracing` target.
@@ -115,10 +82,7 @@ fn apply_level(now: &mut LogConfig, written: &LogConfig, logger: &str, level: Op
     for (module, _) in CLASSES.iter().filter(|(_, class)| *class == logger) {
         // those below that are other loggers stay as they are
         let below = CLASSES.iter().filter(|(name, class)| {
-            *class != logger
-                && name
-                    .strip_prefix(module)
-                    .is_some_and(|rest| rest.starts_with("::"))
+            *class != logger && name.strip_prefix(module).is_some_and(|rest| rest.starts_with("::"))
         });
         for (name, _) in below {
             let stays = now.effective_level(name);
@@ -136,34 +100,15 @@ mod tests {
     fn a_loggers_level_is_its_own() {
         let written = LogConfig::from_yaml("levels:\n  broker::net: warn\n").unwrap();
         let mut now = written.clone();
-        apply_level(
-            &mut now,
-            &written,
-            "kafka.server.KafkaApis",
-            Some(Level::DEBUG),
-        );
-        assert_eq!(
-            now.effective_level("broker::handlers::metadata"),
-            Level::DEBUG
-        );
+        apply_level(&mut now, &written, "kafka.server.KafkaApis", Some(Level::DEBUG));
+        assert_eq!(now.effective_level("broker::handlers::metadata"), Level::DEBUG);
         assert_eq!(now.effective_level("broker::handlers::fetch"), Level::INFO);
         assert_eq!(logger_levels(&now)["kafka.server.KafkaApis"], Level::DEBUG);
         apply_level(&mut now, &written, "kafka.server.KafkaApis", None);
-        assert_eq!(
-            now.effective_level("broker::handlers::metadata"),
-            Level::INFO
-        );
-        apply_level(
-            &mut now,
-            &written,
-            "kafka.network.SocketServer",
-            Some(Level::TRACE),
-        );
+        assert_eq!(now.effective_level("broker::handlers::metadata"), Level::INFO);
+        apply_level(&mut now, &written, "kafka.network.SocketServer", Some(Level::TRACE));
         apply_level(&mut now, &written, "kafka.network.SocketServer", None);
-        assert_eq!(
-            logger_levels(&now)["kafka.network.SocketServer"],
-            Level::WARN
-        );
+        assert_eq!(logger_levels(&now)["kafka.network.SocketServer"], Level::WARN);
         apply_level(&mut now, &written, ROOT, Some(Level::ERROR));
         assert_eq!(now.effective_level("elsewhere"), Level::ERROR);
     }
@@ -175,10 +120,7 @@ mod tests {
             ("broker::log::load", "kafka.log.LogLoader"),
             ("broker::log::append", "kafka.log.UnifiedLog"),
             ("broker::logs", "broker::logs"),
-            (
-                "broker::controller::driver",
-                "kafka.controller.KafkaController",
-            ),
+            ("broker::controller::driver", "kafka.controller.KafkaController"),
             ("hyper::proto", "hyper::proto"),
         ] {
             assert_eq!(logger_name(target), logger);

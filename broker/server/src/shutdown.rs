@@ -24,10 +24,7 @@ pub(crate) async fn shut_down(
 ) {
     info!("[KafkaServer id={}] shutting down", broker.id);
     if broker.config().controlled_shutdown_enable {
-        broker
-            .metrics
-            .state
-            .set(BrokerState::PendingControlledShutdown);
+        broker.metrics.state.set(BrokerState::PendingControlledShutdown);
         controlled_shutdown(broker).await;
     }
     broker.metrics.state.set(BrokerState::ShuttingDown);
@@ -127,9 +124,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
         return Err(format!("{:?}", answer.error_code));
     }
     let left = answer.remaining_partitions.iter();
-    Ok(left
-        .map(|one| TopicPartition::new(&one.topic_name, one.partition_index))
-        .collect())
+    Ok(left.map(|one| TopicPartition::new(&one.topic_name, one.partition_index)).collect())
 }
 
 async fn ask_own_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {

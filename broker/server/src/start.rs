@@ -1,10 +1,7 @@
 //! One broker from its configuration to the signal that stops it: the order of the parts, and a
 //! sentence for each reason why it cannot start. Mirrors kafka.server.KafkaServer.startup and
 //! shutdown.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts the broker's tasks and reads its files"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts the broker's tasks and reads its files")]
 
 pub mod arguments;
 mod config_file;
@@ -95,15 +92,10 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     others.extend(config.group_warnings());
     others.extend(config.cleaner_warning());
     others.extend(localhost_warning(config));
-    others.extend(jvm::ignored_option_notes(
-        jvm::variables().filter_map(variable),
-    ));
+    others.extend(jvm::ignored_option_notes(jvm::variables().filter_map(variable)));
     let dirs = config.log_dirs.iter();
     let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
-    [
-        others,
-        volatile.chain(old_log_dir_warnings(config)).collect(),
-    ]
+    [others, volatile.chain(old_log_dir_warnings(config)).collect()]
 }
 
 /// Describes the records that a power cut of all machines would lose, which no replica prevents.
@@ -114,10 +106,7 @@ fn power_cut_line(config: &KafkaConfig) -> String {
             "{what} nothing that acks=all has acknowledged here is lost (log.flush.before.ack=true)"
         );
     }
-    let (messages, ms) = (
-        config.topic_defaults.flush_messages,
-        config.topic_defaults.flush_ms,
-    );
+    let (messages, ms) = (config.topic_defaults.flush_messages, config.topic_defaults.flush_ms);
     let every_ms = config.log_flush_scheduler_interval_ms;
     match (messages, ms.max(every_ms)) {
         (1, _) => {
@@ -135,13 +124,9 @@ fn power_cut_line(config: &KafkaConfig) -> String {
 
 /// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
 fn old_log_dir_warnings(config: &KafkaConfig) -> Vec<String> {
-    let text = config
-        .key_of_log_dirs()
-        .and_then(|key| config.settings.text(key));
+    let text = config.key_of_log_dirs().and_then(|key| config.settings.text(key));
     let dirs = text.map_or("", |(text, _)| text).split(',');
-    let renamed = dirs
-        .map(|dir| (dir.trim(), trim(dir)))
-        .filter(|(former, dir)| former != dir);
+    let renamed = dirs.map(|dir| (dir.trim(), trim(dir))).filter(|(former, dir)| former != dir);
     let has_data = |former: &str| Path::new(former).join("meta.properties").exists();
     let found = renamed.filter(|(former, _)| has_data(former)).map(|(former, dir)| {
         format!(
@@ -157,10 +142,7 @@ fn old_log_dir_warnings(config: &KafkaConfig) -> Vec<String> {
 fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<String> {
     let why = if is_tmpfs(Path::new(dir)) {
         "is in memory (tmpfs) and lost when the machine stops"
-    } else if ["/tmp", "/var/tmp"]
-        .iter()
-        .any(|tmp| Path::new(dir).starts_with(tmp))
-    {
+    } else if ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(dir).starts_with(tmp)) {
         "is in a folder that the system empties, at the next boot at the latest"
     } else {
         return None;
@@ -208,16 +190,8 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
             return Ok(());
         }
     };
-    let PreparedBroker {
-        broker,
-        net,
-        membership,
-        events,
-        stop,
-        is_started,
-        failures,
-        doubtful,
-    } = prepared;
+    let PreparedBroker { broker, net, membership, events, stop, is_started, failures, doubtful } =
+        prepared;
     let described = Arc::downgrade(&broker);
     dump.describe(move |out| match described.upgrade() {
         Some(broker) => monitor::overview::write(&broker, out),
@@ -317,10 +291,7 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
             return Err(error_at(config.place_of_log_dirs())(error));
         }
         if !warned {
-            warn!(
-                "{error} Waiting {} s for it to end",
-                SHUTDOWN_TIMEOUT.as_secs()
-            );
+            warn!("{error} Waiting {} s for it to end", SHUTDOWN_TIMEOUT.as_secs());
             warned = true;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -333,11 +304,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let mut log_dirs = open_dirs(&config).await?;
     let mut net = Net::bind_ports(&config).map_err(to_start_error)?;
     let mut doubtful = check_advertised(&config, &net).await?;
-    let first_dir = log_dirs
-        .paths()
-        .next()
-        .map(Path::to_owned)
-        .unwrap_or_default();
+    let first_dir = log_dirs.paths().next().map(Path::to_owned).unwrap_or_default();
     let client_config = client_config(&config).map_err(to_start_error)?;
     for warning in certificate_warnings(&client_config) {
         tracing::warn!(target: proto_runtime::logging::STARTUP, "{warning}");
@@ -351,12 +318,8 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         why = stored::mistake_in_file(&config) => return Err(why),
     };
     let mut info = broker_info(&config, &net)?;
-    let Identity {
-        cluster_id,
-        id,
-        ids,
-        was_other,
-    } = resolve_identity(&config, &client, &mut log_dirs, &info).await?;
+    let Identity { cluster_id, id, ids, was_other } =
+        resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     let of_file = config;
     let config = stored::load(&of_file, &client, id).await?;
     if config.listeners != of_file.listeners
@@ -370,9 +333,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let net = net.protect(&config).map_err(to_start_error)?;
     check_end_points(&config, &client, (id, &info)).await?;
     info!("{}", power_cut_line(&config));
-    let overrides = configs::load_topics(&client)
-        .await
-        .map_err(to_start_error)?;
+    let overrides = configs::load_topics(&client).await.map_err(to_start_error)?;
     let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     if was_other {
@@ -383,19 +344,11 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let failures = logs.watch_failed_dirs();
     boot.set_failed_dirs(failures.clone());
     let (sender, commands) = mpsc::channel(16);
-    let broker = Arc::new(Broker::new(
-        id,
-        cluster_id,
-        config,
-        (logs.shards().clone(), Some(logs)),
-        sender,
-    ));
+    let broker =
+        Arc::new(Broker::new(id, cluster_id, config, (logs.shards().clone(), Some(logs)), sender));
     let shards = broker.shards().threads().runtime_metrics();
     broker.metrics.handlers.set_runtimes(shards);
-    let _ = broker
-        .metrics
-        .zookeeper_latency
-        .set(client_config.latency.clone());
+    let _ = broker.metrics.zookeeper_latency.set(client_config.latency.clone());
     broker.set_all_topic_overrides(overrides);
     users::set_users(&broker, &quotas);
     if let Some(line) = open_secrets(&broker.config(), &client).await {
@@ -410,22 +363,14 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     acls::load(&broker, &client).await?;
     let settings = crate::membership::groups::load_settings(&client, &broker).await;
     settings.map_err(to_start_error)?;
-    tokens::load(&broker, &client)
-        .await
-        .map_err(to_start_error)?;
+    tokens::load(&broker, &client).await.map_err(to_start_error)?;
     let access = broker.clone();
     let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
     let (groups, transactions) = (attach_groups(&broker), attach_transactions(&broker));
-    broker
-        .replicas
-        .set_listeners(vec![Box::new(groups), Box::new(transactions)]);
-    let fetchers = Fetchers::new(
-        BrokerId(id),
-        broker.clone(),
-        broker.shards().clone(),
-        net.threads(),
-    );
+    broker.replicas.set_listeners(vec![Box::new(groups), Box::new(transactions)]);
+    let fetchers =
+        Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
     isr_sender::start(&broker);
     crate::service::full_disk::start(&broker);
@@ -445,16 +390,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         stop: stopped,
         started: Some(started),
     };
-    Ok(PreparedBroker {
-        broker,
-        net,
-        membership,
-        events,
-        stop,
-        is_started,
-        failures,
-        doubtful,
-    })
+    Ok(PreparedBroker { broker, net, membership, events, stop, is_started, failures, doubtful })
 }
 
 /// Waits for the registration, and logs that the broker serves.
@@ -506,24 +442,13 @@ async fn join_cluster(
     let left = || limit.saturating_sub(begun.elapsed());
     info!("Connecting to zookeeper on {}", config.zookeeper_connect);
     if let Some((servers, chroot)) = config.zookeeper_connect.split_once('/') {
-        let rooted = ClientConfig {
-            connect: servers.to_owned(),
-            ..client_config.clone()
-        };
-        let (client, _events) = connect::connect(&rooted, left())
-            .await
-            .map_err(unreachable)?;
-        access::create_all(&client, &format!("/{chroot}"), None)
-            .await
-            .map_err(to_start_error)?;
+        let rooted = ClientConfig { connect: servers.to_owned(), ..client_config.clone() };
+        let (client, _events) = connect::connect(&rooted, left()).await.map_err(unreachable)?;
+        access::create_all(&client, &format!("/{chroot}"), None).await.map_err(to_start_error)?;
         client.close().await;
     }
-    connect::close_old(client_config, first_dir, left())
-        .await
-        .map_err(unreachable)?;
-    connect::connect(client_config, left())
-        .await
-        .map_err(unreachable)
+    connect::close_old(client_config, first_dir, left()).await.map_err(unreachable)?;
+    connect::connect(client_config, left()).await.map_err(unreachable)
 }
 
 /// Identity of this broker.
@@ -553,9 +478,7 @@ async fn resolve_identity(
     };
     let new = crate::controller::driver::new_topic_id().to_string();
     let known = log_dirs.cluster_id().map_err(to_start_error)?;
-    let had = access::get(client, paths::CLUSTER_ID, false)
-        .await
-        .map_err(to_start_error)?;
+    let had = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
     let is_new = known.is_none();
     if let (None, Some(known)) = (had, known) {
         // Java makes a new id, and then refuses because it differs
@@ -571,16 +494,10 @@ async fn resolve_identity(
             log_dirs.partition_count(),
         )));
     }
-    access::create_all(
-        client,
-        paths::CLUSTER_ID,
-        Some(&json::encode_cluster_id(&new)),
-    )
-    .await
-    .map_err(to_start_error)?;
-    let node = access::get(client, paths::CLUSTER_ID, false)
+    access::create_all(client, paths::CLUSTER_ID, Some(&json::encode_cluster_id(&new)))
         .await
         .map_err(to_start_error)?;
+    let node = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
     let (data, stat) =
         node.ok_or_else(|| StartError("/cluster/id is gone right after it was made".into()))?;
     let cluster_id = json::decode_cluster_id(&data).map_err(to_start_error)?;
@@ -614,23 +531,14 @@ async fn resolve_identity(
         }
     };
     let ids = log_dirs.ids_to_store(&cluster_id, id);
-    Ok(Identity {
-        cluster_id,
-        id,
-        was_other: ids.is_new_broker && heir.is_none(),
-        ids,
-    })
+    Ok(Identity { cluster_id, id, was_other: ids.is_new_broker && heir.is_none(), ids })
 }
 
 /// The version of /brokers/seqid counts (KafkaZkClient.generateBrokerSequenceId).
 async fn generate_broker_id(config: &KafkaConfig, client: &ZkClient) -> Result<i32, StartError> {
-    access::create_all(client, paths::BROKER_SEQUENCE, None)
-        .await
-        .map_err(to_start_error)?;
-    let stat = client
-        .set_data(paths::BROKER_SEQUENCE, Some(b""), -1)
-        .await
-        .map_err(to_start_error)?;
+    access::create_all(client, paths::BROKER_SEQUENCE, None).await.map_err(to_start_error)?;
+    let stat =
+        client.set_data(paths::BROKER_SEQUENCE, Some(b""), -1).await.map_err(to_start_error)?;
     Ok(config.reserved_broker_max_id.saturating_add(stat.version))
 }
 
@@ -643,17 +551,12 @@ async fn open_logs(
     let (config, overrides) = (config.clone(), overrides.clone());
     let opening = tokio::task::spawn_blocking(move || {
         LogManager::start(log_dirs, &settings, |topic| {
-            let values = overrides
-                .get(topic)
-                .map(|overrides| config.topic_config(overrides));
+            let values = overrides.get(topic).map(|overrides| config.topic_config(overrides));
             let values = values.as_ref().unwrap_or(&config.topic_defaults);
             LogConfig::from_topic(values, config.producer_id_expiration_ms.into())
         })
     });
-    opening
-        .await
-        .map_err(to_start_error)?
-        .map_err(to_start_error)
+    opening.await.map_err(to_start_error)?.map_err(to_start_error)
 }
 
 /// Warns the operator if an internal topic cannot be created. Groups wait until their topic exists.
@@ -668,9 +571,7 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
     };
     let config = broker.config();
     let factor = config.offsets_topic_replication_factor;
-    let place = config
-        .settings
-        .location_of("offsets.topic.replication.factor");
+    let place = config.settings.location_of("offsets.topic.replication.factor");
     let needed = usize::try_from(factor / 2 + 1).unwrap_or(1);
     if needed <= live.len() || config.internal_topics_start_small {
         return;

@@ -1,9 +1,5 @@
 //! Connections over loopback: pipelining, limits, and what strangers send. No ZooKeeper, no logs.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a test drives real sockets"
-)]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test drives real sockets")]
 
 use std::sync::Arc;
 
@@ -39,23 +35,12 @@ fn start(extra: &str) -> Server {
     let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
     let logs =
         LogManager::start(dirs, &LogManagerSettings::default(), |_| Default::default()).unwrap();
-    net.serve(
-        &Arc::new(Broker::without_zookeeper(0, config, logs.shards().clone())),
-        &stopped,
-    );
-    Server {
-        port,
-        inside,
-        _stop: stop,
-        _logs: logs,
-        _dir: dir,
-    }
+    net.serve(&Arc::new(Broker::without_zookeeper(0, config, logs.shards().clone())), &stopped);
+    Server { port, inside, _stop: stop, _logs: logs, _dir: dir }
 }
 
 async fn connect(server: &Server) -> TcpStream {
-    TcpStream::connect(("127.0.0.1", server.port))
-        .await
-        .unwrap()
+    TcpStream::connect(("127.0.0.1", server.port)).await.unwrap()
 }
 
 fn api_versions(correlation_id: i32) -> Vec<u8> {
@@ -90,12 +75,7 @@ async fn answers_pipelined_requests_in_order() {
         let body = answer(&mut stream).await;
         let (id, response) = frame::read_response::<ApiVersionsRequest>(&body, 0).unwrap();
         assert_eq!(id, expected);
-        assert!(
-            response
-                .api_keys
-                .iter()
-                .any(|api| api.api_key == ApiKey::ApiVersions as i16)
-        );
+        assert!(response.api_keys.iter().any(|api| api.api_key == ApiKey::ApiVersions as i16));
     }
 }
 
@@ -176,9 +156,7 @@ async fn brokers_are_let_in_at_the_cost_of_the_idlest_client() {
     ask(&mut idlest).await;
     let mut busy = connect(&server).await;
     ask(&mut busy).await;
-    let mut broker = TcpStream::connect(("127.0.0.1", server.inside.unwrap()))
-        .await
-        .unwrap();
+    let mut broker = TcpStream::connect(("127.0.0.1", server.inside.unwrap())).await.unwrap();
     ask(&mut broker).await;
     assert!(rest(&mut idlest).await.is_empty());
     ask(&mut busy).await;

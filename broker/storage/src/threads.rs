@@ -5,10 +5,7 @@
 //!
 //! One runtime a thread and not one over all: what a log has finished wakes the thread that waits
 //! for it and no other, and threads do not hand the system's events to each other.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts threads and what runs on them"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts threads and what runs on them")]
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -88,10 +85,7 @@ impl ThreadSlot {
 impl Threads {
     /// `count` threads, one at least.
     pub fn start(purpose: Purpose, count: usize) -> io::Result<Self> {
-        let this = Self {
-            purpose,
-            pool: Mutex::default(),
-        };
+        let this = Self { purpose, pool: Mutex::default() };
         this.resize(count)?;
         Ok(this)
     }
@@ -179,10 +173,7 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
     };
     let handle = std::thread::Builder::new().name(name).spawn(serve)?;
     let runtime = builder.build()?;
-    let seat = ThreadSlot {
-        runtime: runtime.handle().clone(),
-        _held: held,
-    };
+    let seat = ThreadSlot { runtime: runtime.handle().clone(), _held: held };
     // the thread waits for it
     let _ = hand_over.send(runtime);
     Ok(Thread { seat, handle })
@@ -192,11 +183,7 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
 mod tests {
     use super::*;
 
-    const PURPOSE: Purpose = Purpose {
-        name: "test",
-        sockets: false,
-        blocking: 1,
-    };
+    const PURPOSE: Purpose = Purpose { name: "test", sockets: false, blocking: 1 };
 
     fn name_of(seat: ThreadSlot) -> String {
         let (reply, answer) = oneshot::channel();

@@ -38,10 +38,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| execute(&options).await).await
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
@@ -62,23 +59,16 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 
 fn format_versions(served: &[(i16, VersionRange)]) -> String {
     // name and latest version of what this program knows
-    let known = ApiKey::ALL
-        .iter()
-        .map(|key| (*key as i16, (format!("{key:?}"), key.versions().max)));
-    let of_kraft = OF_KRAFT
-        .iter()
-        .map(|(key, name, max)| (*key, ((*name).to_owned(), *max)));
+    let known =
+        ApiKey::ALL.iter().map(|key| (*key as i16, (format!("{key:?}"), key.versions().max)));
+    let of_kraft = OF_KRAFT.iter().map(|(key, name, max)| (*key, ((*name).to_owned(), *max)));
     let known: BTreeMap<i16, (String, i16)> = known.chain(of_kraft).collect();
     let mut lines: BTreeMap<i16, String> = known
         .range(..=LAST_OF_3_9)
         .map(|(key, (name, _))| (*key, format!("{name}({key}): UNSUPPORTED")))
         .collect();
     for (key, VersionRange { min, max }) in served {
-        let range = if min == max {
-            min.to_string()
-        } else {
-            format!("{min} to {max}")
-        };
+        let range = if min == max { min.to_string() } else { format!("{min} to {max}") };
         let line = match known.get(key) {
             None => format!("UNKNOWN({key}): {range}"),
             Some((name, latest)) if latest < min => {

@@ -30,21 +30,14 @@ use crate::shared::options::{
 const ABOUT: &str =
     "Shows the records of topics in a browser on this machine, with the rights of your own login.";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: Some(ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 const DEFAULT_PORT: i32 = 7072;
 const MENU: &[(&str, &str)] = &[("Topics", "?table=topics&page=1")];
 /// Time for the brokers to answer one question.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-const HTTP_LIMITS: Limits = Limits {
-    idle: Duration::from_secs(30),
-    connections: 32,
-    crowded_from: u64::MAX,
-};
+const HTTP_LIMITS: Limits =
+    Limits { idle: Duration::from_secs(30), connections: 32, crowded_from: u64::MAX };
 
 options! {
     Options {
@@ -67,9 +60,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 async fn serve(options: &Options) -> Result<(), Failure> {
     let Some(servers) = options.bootstrap_server.as_deref() else {
-        return Err(Failure::new(
-            "Missing required option(s) [bootstrap-server]",
-        ));
+        return Err(Failure::new("Missing required option(s) [bootstrap-server]"));
     };
     let port = u16::try_from(options.port.unwrap_or(DEFAULT_PORT));
     let port = port.map_err(|_| Failure::new("--port takes a number from 0 to 65535."))?;
@@ -78,18 +69,12 @@ async fn serve(options: &Options) -> Result<(), Failure> {
             "Cannot listen on 127.0.0.1:{port}: {error}. Choose another port with --port."
         ))
     };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .await
-        .map_err(cannot_listen)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(cannot_listen)?;
     let port = listener.local_addr().map_err(cannot_listen)?.port();
     let mut secret = [0; 16];
     getrandom::fill(&mut secret).map_err(|error| Failure(format!("No random bytes: {error}.")))?;
-    let address = Address {
-        service: "Kafka".to_owned(),
-        port,
-        is_https: false,
-        client_ports: Vec::new(),
-    };
+    let address =
+        Address { service: "Kafka".to_owned(), port, is_https: false, client_ports: Vec::new() };
     let pages = Arc::new(Pages {
         prefix: format!("/{:032x}", u128::from_be_bytes(secret)),
         site: Site::new(
@@ -121,10 +106,7 @@ struct Pages {
 
 impl Pages {
     async fn answer(&self, mut request: Request) -> Response {
-        let (prefix, path) = request
-            .path
-            .split_at_checked(self.prefix.len())
-            .unwrap_or_default();
+        let (prefix, path) = request.path.split_at_checked(self.prefix.len()).unwrap_or_default();
         if !proto::sasl::constant_time_eq(prefix.as_bytes(), self.prefix.as_bytes()) {
             return Site::forbidden("Open the address that kafka-browse.sh has printed.\n");
         }
@@ -153,10 +135,7 @@ impl Pages {
             let note = "This topic does not exist, or your login may not see it.";
             return Page::missing(format!("Topic {name}"), note);
         };
-        let leaders = TopicLeaders {
-            cluster: &self.cluster,
-            name,
-        };
+        let leaders = TopicLeaders { cluster: &self.cluster, name };
         self.records.page(query, &leaders, (name, topic)).await
     }
 
@@ -177,10 +156,7 @@ fn describe(topic: MetadataResponseTopic) -> Option<(String, Topic)> {
         leader: one.leader_id,
         ..Partition::default()
     });
-    let mut described = Topic {
-        partitions: partitions.collect(),
-        ..Topic::default()
-    };
+    let mut described = Topic { partitions: partitions.collect(), ..Topic::default() };
     described.partitions.sort_by_key(|one| one.index);
     Some((name.to_string(), described))
 }
@@ -194,13 +170,7 @@ fn topics_page(query: &Query, topics: &BTreeMap<String, Topic>) -> Page {
         vec![link, Cell::count(topic.partitions.len())]
     };
     let mut page = Page::titled("Records".to_owned());
-    page.add(Table::new(
-        query,
-        ("topics", "Topics"),
-        &["Topic", "Partitions"],
-        topics.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("topics", "Topics"), &["Topic", "Partitions"], topics.len(), &row));
     if topics.is_empty() {
         page.notes.push("Your login sees no topic.".to_owned());
     }
@@ -214,22 +184,14 @@ struct TopicLeaders<'a> {
 
 impl Leaders for TopicLeaders<'_> {
     async fn fetch_offsets(&self, partitions: &[i32], timestamp: i64) -> HashMap<i32, i64> {
-        let times = partitions
-            .iter()
-            .map(|index| ((self.name.into(), *index), timestamp));
+        let times = partitions.iter().map(|index| ((self.name.into(), *index), timestamp));
         let (times, mut cluster) = (times.collect(), self.cluster.lock().await);
-        let Ok(Ok((found, _))) = timeout(
-            ANSWER_TIMEOUT,
-            list_reachable_offsets(&mut cluster, &times, 0),
-        )
-        .await
+        let Ok(Ok((found, _))) =
+            timeout(ANSWER_TIMEOUT, list_reachable_offsets(&mut cluster, &times, 0)).await
         else {
             return HashMap::new();
         };
-        found
-            .into_iter()
-            .filter_map(|((_, index), offset)| Some((index, offset.ok()?)))
-            .collect()
+        found.into_iter().filter_map(|((_, index), offset)| Some((index, offset.ok()?))).collect()
     }
 
     async fn connect(&self, id: i32) -> Result<Option<Connection>, String> {

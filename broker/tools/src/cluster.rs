@@ -15,11 +15,7 @@ use crate::shared::options::{
 const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
                      The Kafka cluster tool. Options may be shortened to -b, -C, -c and -i.";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: None,
-    bad_value: usage_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: usage_error };
 
 const COMMANDS: [&str; 2] = ["cluster-id", "unregister"];
 const SHORT_NAMES: [(&str, &str); 4] = [
@@ -121,11 +117,8 @@ async fn execute(options: &Options) -> Result<String, Failure> {
     if let Some(controllers) = &options.bootstrap_controller {
         return Err(refuse_controllers(controllers, options).await);
     }
-    let mut cluster = connect(
-        options.bootstrap_server.as_deref(),
-        options.config.as_deref(),
-    )
-    .await?;
+    let mut cluster =
+        connect(options.bootstrap_server.as_deref(), options.config.as_deref()).await?;
     if options.id.is_some() {
         return unregister(&mut cluster).await;
     }
@@ -137,11 +130,7 @@ async fn execute(options: &Options) -> Result<String, Failure> {
 
 async fn unregister(cluster: &mut Cluster) -> Result<String, Failure> {
     let connection = cluster.connect_any().await?;
-    if connection
-        .versions()
-        .iter()
-        .any(|(key, _)| *key == UNREGISTER_BROKER)
-    {
+    if connection.versions().iter().any(|(key, _)| *key == UNREGISTER_BROKER) {
         return Err(Failure::new(
             "This cluster runs on KRaft. Unregister its brokers with Apache's tool.",
         ));
@@ -151,10 +140,8 @@ async fn unregister(cluster: &mut Cluster) -> Result<String, Failure> {
 
 /// Returns the answer of a broker that is taken for a controller.
 async fn refuse_controllers(servers: &str, options: &Options) -> Failure {
-    let request = DescribeClusterRequest {
-        endpoint_type: CONTROLLERS,
-        ..DescribeClusterRequest::default()
-    };
+    let request =
+        DescribeClusterRequest { endpoint_type: CONTROLLERS, ..DescribeClusterRequest::default() };
     let ask = async {
         let mut cluster = connect(Some(servers), options.config.as_deref()).await?;
         Ok::<_, Failure>(cluster.connect_any().await?.call(&request).await?)

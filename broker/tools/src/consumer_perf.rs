@@ -51,10 +51,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        run_benchmark(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| run_benchmark(&options).await).await
 }
 
 async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
@@ -71,25 +68,14 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
             "WARNING: option [threads] and [num-fetch-threads] have been deprecated and will be ignored by the test"
         );
     }
-    let pattern = options
-        .date_format
-        .as_deref()
-        .unwrap_or("yyyy-MM-dd HH:mm:ss:SSS");
+    let pattern = options.date_format.as_deref().unwrap_or("yyyy-MM-dd HH:mm:ss:SSS");
     let dates = DateFormat::new(pattern)?;
     let mut set = Settings::load(options.consumer_config.as_deref(), "consumer.config", &[])?;
-    set.override_with_flag(
-        "max.partition.fetch.bytes",
-        "fetch-size",
-        options.fetch_size,
-    );
+    set.override_with_flag("max.partition.fetch.bytes", "fetch-size", options.fetch_size);
     set.set_default("check.crcs", false);
     // the flag's, and not the file's
     set.get("auto.offset.reset");
-    let reset = if options.from_latest {
-        Reset::Latest
-    } else {
-        Reset::Earliest
-    };
+    let reset = if options.from_latest { Reset::Latest } else { Reset::Earliest };
     let consuming = consumer_options(&mut set, reset, true)?;
     let random = || format!("perf-consumer-{}", RandomState::new().hash_one(0) % 100_000);
     let group = options.group.clone().unwrap_or_else(random);
@@ -106,22 +92,11 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     }
     let mut interrupt = Interrupt::listen()?;
     let subscription = Subscription::Topics(vec![topic.into()]);
-    let begun = Progress {
-        time: now_ms(),
-        ..Progress::default()
-    };
-    let mut consumer = connect(
-        set,
-        (servers, CLIENT_ID),
-        Some(group),
-        subscription,
-        consuming,
-    )
-    .await?;
+    let begun = Progress { time: now_ms(), ..Progress::default() };
+    let mut consumer =
+        connect(set, (servers, CLIENT_ID), Some(group), subscription, consuming).await?;
     let mut read = begun;
-    let interval = options
-        .show_detailed_stats
-        .then_some((interval as i64, &dates));
+    let interval = options.show_detailed_stats.then_some((interval as i64, &dates));
     let work = consume(&mut consumer, options, &mut read, interval);
     let ended = match interrupt.run_until_signal(work).await {
         Ok(done) => done.map(|()| None)?,
@@ -131,10 +106,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     read.rebalancing = millis(consumer.rebalancing());
     Interrupt::close(ended, consumer.close()).await;
     if !options.show_detailed_stats {
-        let (start, end) = (
-            dates.format_millis(begun.time),
-            dates.format_millis(read.time),
-        );
+        let (start, end) = (dates.format_millis(begun.time), dates.format_millis(read.time));
         println!("{start}, {end}, {}", read.format_since(&begun));
     }
     if options.print_metrics {
@@ -176,16 +148,10 @@ impl Progress {
         let fetching = self.time - before.time - rebalancing;
         let fetch_seconds = fetching as f64 / 1000.0;
         let per_second = |amount: f64| {
-            if fetching <= 0 {
-                0.0
-            } else {
-                amount / fetch_seconds
-            }
+            if fetching <= 0 { 0.0 } else { amount / fetch_seconds }
         };
-        let (new, count) = (
-            megabytes(self.bytes - before.bytes),
-            (self.messages - before.messages) as f64,
-        );
+        let (new, count) =
+            (megabytes(self.bytes - before.bytes), (self.messages - before.messages) as f64);
         format!(
             "{:.4}, {:.4}, {}, {:.4}, {rebalancing}, {fetching}, {:.4}, {:.4}",
             megabytes(self.bytes),
@@ -226,11 +192,7 @@ async fn consume(
         if let Some((_, dates)) = interval.filter(|(ms, _)| now - reported.time >= *ms) {
             read.time = now;
             read.rebalancing = millis(consumer.rebalancing());
-            println!(
-                "{}, 0, {}",
-                dates.format_millis(now),
-                read.format_since(&reported)
-            );
+            println!("{}, 0, {}", dates.format_millis(now), read.format_since(&reported));
             reported = *read;
         }
     }

@@ -54,10 +54,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| execute(&options).await).await
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
@@ -68,9 +65,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         ));
     };
     if let Some(missing) = options.missing_with(action) {
-        return Err(Failure(format!(
-            "Missing required argument \"[{missing}]\""
-        )));
+        return Err(Failure(format!("Missing required argument \"[{missing}]\"")));
     }
     if let Some(unfit) = options.unfit_with(action) {
         return Err(Failure(format!(
@@ -130,10 +125,7 @@ fn check(code: ErrorCode) -> Result<(), Failure> {
         ErrorCode::INVALID_PRINCIPAL_TYPE => "write each renewer as User:NAME",
         _ => return Err(Failure::from_code(code, None)),
     };
-    Err(Failure(format!(
-        "{}: {why}",
-        Failure::from_code(code, None)
-    )))
+    Err(Failure(format!("{}: {why}", Failure::from_code(code, None))))
 }
 
 async fn create(
@@ -163,10 +155,7 @@ async fn create(
     }
     let created = broker.call(&request).await?;
     check(created.error_code)?;
-    println!(
-        "Created delegation token with tokenId : {}",
-        created.token_id
-    );
+    println!("Created delegation token with tokenId : {}", created.token_id);
     let renewer = |renewer: CreatableRenewers| DescribedDelegationTokenRenewer {
         principal_type: renewer.principal_type,
         principal_name: renewer.principal_name,
@@ -200,11 +189,8 @@ async fn renew_or_expire(
     let (hmac, period) = (hmac.into(), period.unwrap_or(-1));
     println!("Calling {action} token operation with hmac :{text} , {action}-time-period :{period}");
     let (code, expiry) = if options.renew {
-        let request = RenewDelegationTokenRequest {
-            hmac,
-            renew_period_ms: period,
-            ..Default::default()
-        };
+        let request =
+            RenewDelegationTokenRequest { hmac, renew_period_ms: period, ..Default::default() };
         let answer = broker.call(&request).await?;
         (answer.error_code, answer.expiry_timestamp_ms)
     } else {
@@ -217,10 +203,7 @@ async fn renew_or_expire(
         (answer.error_code, answer.expiry_timestamp_ms)
     };
     check(code)?;
-    println!(
-        "Completed {action} operation. New expiry date : {}",
-        format_date(expiry)?
-    );
+    println!("Completed {action} operation. New expiry date : {}", format_date(expiry)?);
     Ok(())
 }
 

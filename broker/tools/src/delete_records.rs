@@ -1,9 +1,6 @@
 //! `kafka-delete-records`: deletes the records of partitions up to the offsets that a file names (Java:
 //! `DeleteRecordsCommand` of 2.7 and 3.9).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the file that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,10 +35,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| execute(&options).await).await
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
@@ -60,11 +54,9 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         let name = format!("partition: {topic}-{partition}");
         match begin {
             Ok(begin) => println!("{name}\tlow_watermark: {begin}"),
-            Err(code) => println!(
-                "{name}\terror: {}{}",
-                errors::format_exception(code),
-                advice_for(code)
-            ),
+            Err(code) => {
+                println!("{name}\terror: {}{}", errors::format_exception(code), advice_for(code))
+            }
         }
     }
     Ok(0)
@@ -85,10 +77,7 @@ fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     }
     let mut offsets = Vec::new();
     for one in json_file::list(&json, "partitions")? {
-        offsets.push((
-            json_file::parse_partition(one)?,
-            json_file::number_field(one, "offset")?,
-        ));
+        offsets.push((json_file::parse_partition(one)?, json_file::number_field(one, "offset")?));
     }
     let names: Vec<&TopicPartition> = offsets.iter().map(|(partition, _)| partition).collect();
     match json_file::describe_duplicates(&names) {
@@ -114,10 +103,7 @@ mod tests {
                 "The input string is not a valid JSON: expected value at line 1 column 1",
             ),
             (r#"{"version":1}"#.to_owned(), "Missing partitions field"),
-            (
-                r#"{"version":2}"#.to_owned(),
-                "Not supported version field value 2",
-            ),
+            (r#"{"version":2}"#.to_owned(), "Not supported version field value 2"),
             (
                 r#"{"partitions":[{"topic":"t","partition":1}]}"#.to_owned(),
                 "No such field exists: `offset`, there is `topic`, `partition`",

@@ -30,10 +30,7 @@ const USAGE: &str = "USAGE: kafka-e2e-latency.sh broker_list topic num_messages 
 const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 
 const REQUIRED_ARGUMENTS: [(&str, &str); 5] = [
-    (
-        "broker_list",
-        "Brokers to connect to: host:port, separated by commas",
-    ),
+    ("broker_list", "Brokers to connect to: host:port, separated by commas"),
     ("topic", "Topic to send the messages through"),
     ("num_messages", "Number of messages to send"),
     ("producer_acks", "Acknowledgements to wait for: 1 or all"),
@@ -42,12 +39,7 @@ const REQUIRED_ARGUMENTS: [(&str, &str); 5] = [
 const PROPERTIES_FILE: &str = "properties_file";
 
 pub(super) fn command(name: &'static str) -> Command {
-    let required = |(id, help)| {
-        Arg::new(id)
-            .help(help)
-            .required(true)
-            .value_hint(ValueHint::Other)
-    };
+    let required = |(id, help)| Arg::new(id).help(help).required(true).value_hint(ValueHint::Other);
     let file = Arg::new(PROPERTIES_FILE).help("Property file for the producer and the consumer");
     Command::new(name)
         .disable_help_flag(true)
@@ -68,8 +60,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     let [servers, topic, count, acks, size] = REQUIRED_ARGUMENTS.map(|(id, _)| value(id));
     let file = Some(value(PROPERTIES_FILE)).filter(|file| !file.trim().is_empty());
     let number = |text: &str| {
-        text.parse::<usize>()
-            .map_err(|_| Failure(format!("For input string: \"{text}\"")))
+        text.parse::<usize>().map_err(|_| Failure(format!("For input string: \"{text}\"")))
     };
     let test = async {
         let (count, size) = (number(count)?, number(size)?);
@@ -100,16 +91,11 @@ async fn run_benchmark(
     set.get("bootstrap.servers");
     let security = set.finish()?;
     let mut producer = connect(servers, &client_id, topic, producing, security.clone()).await?;
-    let client = ClientOptions {
-        client_id: Str::from(&client_id),
-        security,
-        ..ClientOptions::default()
-    };
+    let client =
+        ClientOptions { client_id: Str::from(&client_id), security, ..ClientOptions::default() };
     let mut cluster = Cluster::new(parse_addresses(servers)?, client);
     let partitions = ensure_topic(&mut cluster, topic).await?;
-    let times: BTreeMap<_, _> = (0..partitions)
-        .map(|n| ((Str::from(topic), n), LATEST))
-        .collect();
+    let times: BTreeMap<_, _> = (0..partitions).map(|n| ((Str::from(topic), n), LATEST)).collect();
     let mut fetcher = Fetcher::new(cluster, FetchOptions::default());
     for (partition, end) in list_offsets(fetcher.cluster(), &times, 0).await? {
         let end = end.map_err(|error| Failure::from_code(error, None))?;
@@ -137,10 +123,7 @@ fn millis(time: Duration) -> f64 {
 /// Number of the topic's partitions. Creates the topic if it is missing.
 async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> {
     let count = |known: &proto::kafka::messages::metadata::MetadataResponse| {
-        let topic = known
-            .topics
-            .first()
-            .filter(|topic| topic.error_code.is_none());
+        let topic = known.topics.first().filter(|topic| topic.error_code.is_none());
         topic.map_or(0, |topic| topic.partitions.len() as i32)
     };
     let known = count(&cluster.fetch_metadata(Some(&[topic])).await?);
@@ -161,26 +144,19 @@ async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure
         ..CreateTopicsRequest::default()
     };
     let made = cluster.call_controller(&request, |made| {
-        made.topics
-            .iter()
-            .any(|topic| topic.error_code == ErrorCode::NOT_CONTROLLER)
+        made.topics.iter().any(|topic| topic.error_code == ErrorCode::NOT_CONTROLLER)
     });
     let made = made.await?;
     let refused = made.topics.iter().find(|topic| topic.error_code.is_some());
     if let Some(topic) = refused {
         println!("Creation of topic {} failed", topic.name);
-        return Err(Failure::from_code(
-            topic.error_code,
-            topic.error_message.as_ref(),
-        ));
+        return Err(Failure::from_code(topic.error_code, topic.error_message.as_ref()));
     }
     let begun = Instant::now();
     while begun.elapsed() < RECORD_TIMEOUT {
         let known = cluster.fetch_metadata(Some(&[topic])).await?;
         let has_leader = |t: &proto::kafka::messages::metadata::MetadataResponseTopic| {
-            t.partitions
-                .iter()
-                .all(|partition| partition.leader_id >= 0)
+            t.partitions.iter().all(|partition| partition.leader_id >= 0)
         };
         if count(&known) > 0 && known.topics.iter().all(has_leader) {
             return Ok(count(&known));
@@ -224,18 +200,10 @@ async fn measure_round_trip(
     let latency = begun.elapsed();
     let mut read = Vec::new();
     let drained = fetcher.drain_records(&mut |message| {
-        read.push(
-            message
-                .record
-                .value
-                .map(Bytes::copy_from_slice)
-                .unwrap_or_default(),
-        );
+        read.push(message.record.value.map(Bytes::copy_from_slice).unwrap_or_default());
         ControlFlow::Continue(())
     });
-    drained
-        .map_err(|error| Failure(error.to_string()))
-        .map(drop)?;
+    drained.map_err(|error| Failure(error.to_string())).map(drop)?;
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     match &read[..] {
         [one] if *one == value => Ok(latency),
@@ -256,16 +224,8 @@ fn print_results(latencies: &mut [Duration]) {
         return;
     }
     let total: Duration = latencies.iter().sum();
-    println!(
-        "Avg latency: {:.4} ms",
-        millis(total) / latencies.len() as f64
-    );
+    println!("Avg latency: {:.4} ms", millis(total) / latencies.len() as f64);
     latencies.sort_unstable();
     let at = |part: f64| latencies[(latencies.len() as f64 * part) as usize].as_millis();
-    println!(
-        "Percentiles: 50th = {}, 99th = {}, 99.9th = {}",
-        at(0.5),
-        at(0.99),
-        at(0.999)
-    );
+    println!("Percentiles: 50th = {}, 99th = {}, 99.9th = {}", at(0.5), at(0.99), at(0.999));
 }

@@ -16,11 +16,7 @@ use crate::shared::options::{
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: Some(ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 /// Times with names, as `ListOffsets` has them.
 const NAMED_TIMES: [(&str, i64); 5] = [
@@ -74,9 +70,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let servers = options.bootstrap_server.as_ref();
     let servers = servers.or(options.broker_list.as_ref());
     if servers.is_none() {
-        return Err(Failure::new(
-            "Missing required option(s) [bootstrap-server]",
-        ));
+        return Err(Failure::new("Missing required option(s) [bootstrap-server]"));
     }
     let rules = parse_rules(options)?;
     let time = parse_time(options.time.as_deref().unwrap_or("latest"))?;
@@ -171,10 +165,7 @@ impl Rule {
         };
         let refused = || Failure::new(format!("Invalid rule specification: {text}"));
         let (from, to) = range.ok_or_else(refused)?;
-        Ok(Self {
-            topics: TopicFilter::new(topic)?,
-            partitions: Partitions::Between(from..to),
-        })
+        Ok(Self { topics: TopicFilter::new(topic)?, partitions: Partitions::Between(from..to) })
     }
 }
 
@@ -210,9 +201,7 @@ mod tests {
     fn allowed(line: &str) -> Result<String, String> {
         let options = Options::parse(line.split_whitespace().map(str::to_owned)).unwrap();
         let rules = parse_rules(&options).map_err(|failure| failure.0)?;
-        let all = ["a", "b"]
-            .into_iter()
-            .flat_map(|topic| (0..5).map(move |p| (topic, p)));
+        let all = ["a", "b"].into_iter().flat_map(|topic| (0..5).map(move |p| (topic, p)));
         let all = all.filter(|(topic, p)| rules.iter().any(|rule| rule.allows(topic, *p)));
         Ok(all.map(|(topic, p)| format!("{topic}{p}")).collect())
     }
@@ -229,10 +218,7 @@ mod tests {
             assert_eq!(allowed(line).as_deref(), Ok(expected), "{line}");
         }
         for (line, begin) in [
-            (
-                "--topic a --topic-partitions b",
-                "--topic-partitions cannot",
-            ),
+            ("--topic a --topic-partitions b", "--topic-partitions cannot"),
             ("--partitions x", "--partitions expects"),
             ("--topic-partitions a:x", "Invalid rule specification: a:x"),
         ] {

@@ -66,20 +66,14 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-topics.sh",
         summary: "Create, delete, describe or change topics",
-        classes: &[
-            "org.apache.kafka.tools.TopicCommand",
-            "kafka.admin.TopicCommand",
-        ],
+        classes: &["org.apache.kafka.tools.TopicCommand", "kafka.admin.TopicCommand"],
         command: topics::options::Options::command,
         run: |args| Box::pin(topics::run(args)),
     },
     Tool {
         script: "kafka-console-producer.sh",
         summary: "Send the lines of standard input to a topic",
-        classes: &[
-            "kafka.tools.ConsoleProducer",
-            "org.apache.kafka.tools.ConsoleProducer",
-        ],
+        classes: &["kafka.tools.ConsoleProducer", "org.apache.kafka.tools.ConsoleProducer"],
         command: producer::options::Options::command,
         run: |args| Box::pin(producer::run(args)),
     },
@@ -130,20 +124,14 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-cluster.sh",
         summary: "Print the id of the cluster",
-        classes: &[
-            "org.apache.kafka.tools.ClusterTool",
-            "kafka.tools.ClusterTool",
-        ],
+        classes: &["org.apache.kafka.tools.ClusterTool", "kafka.tools.ClusterTool"],
         command: cluster::command,
         run: |args| Box::pin(cluster::run(args)),
     },
     Tool {
         script: "kafka-streams-application-reset.sh",
         summary: "Reset a Kafka Streams application, so that it processes its input again",
-        classes: &[
-            "org.apache.kafka.tools.StreamsResetter",
-            "kafka.tools.StreamsResetter",
-        ],
+        classes: &["org.apache.kafka.tools.StreamsResetter", "kafka.tools.StreamsResetter"],
         command: groups::streams_reset::Options::command,
         run: |args| Box::pin(groups::streams_reset::run(args)),
     },
@@ -167,10 +155,7 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-log-dirs.sh",
         summary: "Print the size of each replica in the log directories",
-        classes: &[
-            "org.apache.kafka.tools.LogDirsCommand",
-            "kafka.admin.LogDirsCommand",
-        ],
+        classes: &["org.apache.kafka.tools.LogDirsCommand", "kafka.admin.LogDirsCommand"],
         command: log_dirs::Options::command,
         run: |args| Box::pin(log_dirs::run(args)),
     },
@@ -187,10 +172,7 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-get-offsets.sh",
         summary: "Print the offsets of partitions",
-        classes: &[
-            "org.apache.kafka.tools.GetOffsetShell",
-            "kafka.tools.GetOffsetShell",
-        ],
+        classes: &["org.apache.kafka.tools.GetOffsetShell", "kafka.tools.GetOffsetShell"],
         command: get_offsets::Options::command,
         run: |args| Box::pin(get_offsets::run(args)),
     },
@@ -238,10 +220,7 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-consumer-perf-test.sh",
         summary: "Measure the throughput of a consumer",
-        classes: &[
-            "org.apache.kafka.tools.ConsumerPerformance",
-            "kafka.tools.ConsumerPerformance",
-        ],
+        classes: &["org.apache.kafka.tools.ConsumerPerformance", "kafka.tools.ConsumerPerformance"],
         command: consumer_perf::Options::command,
         run: |args| Box::pin(consumer_perf::run(args)),
     },
@@ -262,10 +241,7 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-e2e-latency.sh",
         summary: "Measure the time from a producer to a consumer",
-        classes: &[
-            "org.apache.kafka.tools.EndToEndLatency",
-            "kafka.tools.EndToEndLatency",
-        ],
+        classes: &["org.apache.kafka.tools.EndToEndLatency", "kafka.tools.EndToEndLatency"],
         command: end_to_end::command,
         run: |args| Box::pin(end_to_end::run(args)),
     },
@@ -332,9 +308,7 @@ static TOOLS: &[Tool] = &[
 
 /// Returns the summary and the command line of each tool, for the manual pages and completions.
 pub fn commands() -> impl Iterator<Item = (&'static str, Command)> {
-    TOOLS
-        .iter()
-        .map(|tool| (tool.summary, (tool.command)(tool.script)))
+    TOOLS.iter().map(|tool| (tool.summary, (tool.command)(tool.script)))
 }
 
 /// Runs the tool with this name or Java class on this thread. Returns its exit code.
@@ -348,9 +322,7 @@ pub fn run(name: &str, args: Vec<String>) -> i32 {
     if let Err(error) = proto_runtime::logging::init_for_tool() {
         eprintln!("{error}");
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
         Ok(runtime) => runtime.block_on(run(args)),
         Err(error) => {
@@ -405,10 +377,7 @@ mod tests {
         let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
         for name in TOOLS.iter().map(Tool::name) {
             let script = std::fs::read_to_string(scripts.join(format!("{name}.sh"))).unwrap();
-            assert!(
-                script.contains(&format!("\nexec \"$program\" {name} \"$@\"")),
-                "{name}"
-            );
+            assert!(script.contains(&format!("\nexec \"$program\" {name} \"$@\"")), "{name}");
         }
     }
 

@@ -29,10 +29,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| execute(&options).await).await
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
@@ -58,10 +55,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         let dirs: Vec<Value> = dirs.iter().map(|dir| dir_json(dir, &topics)).collect();
         brokers.push(json!({ "broker": id, "logDirs": dirs }));
     }
-    println!(
-        "Received log directory information from brokers {}",
-        join_ids(&asked)
-    );
+    println!("Received log directory information from brokers {}", join_ids(&asked));
     println!("{}", json!({ "brokers": brokers, "version": 1 }));
     Ok(0)
 }

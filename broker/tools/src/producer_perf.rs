@@ -53,10 +53,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        run_benchmark(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| run_benchmark(&options).await).await
 }
 
 /// Payload of the records.
@@ -69,18 +66,12 @@ enum Payload {
 impl Payload {
     fn from_options(options: &Options) -> Result<Self, Failure> {
         const WAYS: &str = "--record-size --payload-file --payload-monotonic";
-        match (
-            options.record_size,
-            &options.payload_file,
-            options.payload_monotonic,
-        ) {
+        match (options.record_size, &options.payload_file, options.payload_monotonic) {
             (Some(size), None, false) => Ok(Self::Random(size)),
             (None, None, true) => Ok(Self::Numbers),
             (None, Some(file), false) => Self::read(file, options.payload_delimiter.as_deref()),
             (None, None, false) => Err(Failure(format!("one of the arguments {WAYS} is required"))),
-            _ => Err(Failure(format!(
-                "only one of the arguments {WAYS} is allowed"
-            ))),
+            _ => Err(Failure(format!("only one of the arguments {WAYS} is allowed"))),
         }
     }
 
@@ -163,10 +154,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
             Some((Duration::from_millis(ms), transactions))
         }
     };
-    let client_id = set
-        .get("client.id")
-        .unwrap_or("perf-producer-client")
-        .to_owned();
+    let client_id = set.get("client.id").unwrap_or("perf-producer-client").to_owned();
     let servers = set.get("bootstrap.servers").unwrap_or_default().to_owned();
     let security = set.finish()?;
     let topic = options.topic.as_deref().unwrap_or_default();
@@ -222,13 +210,7 @@ struct Window {
 
 impl Window {
     fn new() -> Self {
-        Self {
-            begun: Instant::now(),
-            count: 0,
-            bytes: 0,
-            latency: 0,
-            most: 0,
-        }
+        Self { begun: Instant::now(), count: 0, bytes: 0, latency: 0, most: 0 }
     }
 
     fn record(&mut self, latency: i64, bytes: usize) {
@@ -293,9 +275,7 @@ impl Stats {
             seen += **count;
             seen > rank
         });
-        reached
-            .next()
-            .map_or(self.all.most, |(latency, _)| *latency)
+        reached.next().map_or(self.all.most, |(latency, _)| *latency)
     }
 
     fn print_total(&self) {
@@ -344,15 +324,9 @@ mod tests {
     fn percentiles_are_those_of_sorted_latencies() {
         let mut stats = Stats::new();
         let now = now_ms();
-        let records = (0..1000).map(|n| ProducerRecord {
-            timestamp: now - n,
-            ..ProducerRecord::default()
-        });
-        stats.record(&Acked {
-            partition: 0,
-            base_offset: 0,
-            records: records.collect(),
-        });
+        let records =
+            (0..1000).map(|n| ProducerRecord { timestamp: now - n, ..ProducerRecord::default() });
+        stats.record(&Acked { partition: 0, base_offset: 0, records: records.collect() });
         let least = stats.latencies.keys().next().copied().unwrap();
         for (part, wanted) in [(0.0, 0), (0.5, 500), (0.99, 990), (1.0, 999)] {
             assert_eq!(stats.percentile(part) - least, wanted, "{part}");

@@ -56,10 +56,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| execute(&options).await).await
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
@@ -67,9 +64,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         "secure" => acl_for_path,
         "unsecure" => |_: &str| vec![OwnedAcl::OPEN],
         other => {
-            return Err(Failure(format!(
-                "--zookeeper.acl={other}: write secure or unsecure"
-            )));
+            return Err(Failure(format!("--zookeeper.acl={other}: write secure or unsecure")));
         }
     };
     let hosts = options.connect.as_deref().unwrap_or("localhost:2181");

@@ -34,11 +34,7 @@ const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [
                      detect and recover from hanging transactions.\n\n\
                      commands: list, describe, describe-producers, abort, find-hanging";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: None,
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: on_standard_error };
 
 /// Time limit of the search for a coordinator.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,13 +45,7 @@ const DESCRIBE: &[&str] = &["describe"];
 const PRODUCERS: &[&str] = &["describe-producers", "find-hanging"];
 const OF_PARTITION: &[&str] = &["describe-producers", "find-hanging", "abort"];
 const ABORT: &[&str] = &["abort"];
-const COMMANDS: [&str; 5] = [
-    "list",
-    "describe",
-    "describe-producers",
-    "abort",
-    "find-hanging",
-];
+const COMMANDS: [&str; 5] = ["list", "describe", "describe-producers", "abort", "find-hanging"];
 
 options! {
     Options {
@@ -158,18 +148,13 @@ fn failure_with_cause(what: &str, why: impl std::fmt::Display) -> Failure {
 fn print_table(headers: &[&str], rows: &[Vec<String>]) {
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].chars().count());
-        cells
-            .chain([headers[column].len()])
-            .max()
-            .unwrap_or_default()
+        cells.chain([headers[column].len()]).max().unwrap_or_default()
     };
     let widths: Vec<usize> = (0..headers.len()).map(width).collect();
     let headers = headers.iter().map(|header| (*header).to_owned()).collect();
     for row in std::iter::once(&headers).chain(rows) {
         let cells = row.iter().zip(&widths);
-        let line: String = cells
-            .map(|(cell, width)| format!("{cell:width$}\t"))
-            .collect();
+        let line: String = cells.map(|(cell, width)| format!("{cell:width$}\t")).collect();
         println!("{line}");
     }
 }
@@ -181,11 +166,7 @@ async fn list_transactions(
 ) -> Result<Vec<(i32, Listed)>, Failure> {
     let failed =
         |why: &dyn std::fmt::Display| failure_with_cause("Failed to list transactions", why);
-    let brokers: Vec<i32> = cluster
-        .brokers()
-        .iter()
-        .map(|broker| broker.node_id)
-        .collect();
+    let brokers: Vec<i32> = cluster.brokers().iter().map(|broker| broker.node_id).collect();
     let mut all = Vec::new();
     for id in brokers {
         let connection = cluster.connect_broker(id).await.map_err(|e| failed(&e))?;
@@ -203,23 +184,15 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
         duration_filter: options.duration_filter.unwrap_or(-1),
         ..ListTransactionsRequest::default()
     };
-    let rows = list_transactions(cluster, &request)
-        .await?
-        .into_iter()
-        .map(|(broker, one)| {
-            vec![
-                one.transactional_id.to_string(),
-                broker.to_string(),
-                one.producer_id.to_string(),
-                one.transaction_state.to_string(),
-            ]
-        });
-    let headers = [
-        "TransactionalId",
-        "Coordinator",
-        "ProducerId",
-        "TransactionState",
-    ];
+    let rows = list_transactions(cluster, &request).await?.into_iter().map(|(broker, one)| {
+        vec![
+            one.transactional_id.to_string(),
+            broker.to_string(),
+            one.producer_id.to_string(),
+            one.transaction_state.to_string(),
+        ]
+    });
+    let headers = ["TransactionalId", "Coordinator", "ProducerId", "TransactionState"];
     print_table(&headers, &rows.collect::<Vec<_>>());
     Ok(())
 }
@@ -229,15 +202,9 @@ async fn fetch_state(
     cluster: &mut Cluster,
     id: &str,
 ) -> Result<Option<(i32, TransactionState)>, Failure> {
-    let coordinator = cluster
-        .find_txn_coordinator(id, COORDINATOR_TIMEOUT)
-        .await?;
+    let coordinator = cluster.find_txn_coordinator(id, COORDINATOR_TIMEOUT).await?;
     let coordinator = coordinator.map_err(|(error, why)| {
-        Failure(if why.is_empty() {
-            errors::message(error, None)
-        } else {
-            why
-        })
+        Failure(if why.is_empty() { errors::message(error, None) } else { why })
     })?;
     let request = DescribeTransactionsRequest {
         transactional_ids: vec![id.into()],
@@ -269,9 +236,7 @@ fn partitions_of(state: &TransactionState) -> Vec<TopicPartition> {
 async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let id = options.transactional_id.as_deref().unwrap_or_default();
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
-    let state = fetch_state(cluster, id)
-        .await
-        .map_err(|why| failure_with_cause(&what, why))?;
+    let state = fetch_state(cluster, id).await.map_err(|why| failure_with_cause(&what, why))?;
     let Some((coordinator, state)) = state else {
         let why = format!(
             "DescribeTransactions request for transactionalId `{id}` failed because the ID could not be found"
@@ -280,10 +245,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
     };
     let begun = Some(state.transaction_start_time_ms).filter(|begun| *begun >= 0);
     let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |n| n.to_string());
-    let partitions: Vec<String> = partitions_of(&state)
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let partitions: Vec<String> = partitions_of(&state).iter().map(ToString::to_string).collect();
     let row = vec![
         coordinator.to_string(),
         id.to_owned(),
@@ -326,27 +288,16 @@ async fn choose_broker(
         return Ok(named);
     }
     let known = cluster.fetch_metadata(Some(&[&*of.topic])).await?;
-    let topic = known
-        .topics
-        .iter()
-        .find(|topic| topic.name.as_deref() == Some(&*of.topic));
-    let error = topic.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |topic| {
-        topic.error_code
-    });
+    let topic = known.topics.iter().find(|topic| topic.name.as_deref() == Some(&*of.topic));
+    let error = topic.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |topic| topic.error_code);
     if error.is_some() {
         return Err(Failure(errors::message(error, None)));
     }
     let mut partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
     match partitions.find(|one| one.partition_index == of.partition) {
         Some(one) if one.leader_id >= 0 => Ok(one.leader_id),
-        Some(_) => Err(Failure(errors::message(
-            ErrorCode::LEADER_NOT_AVAILABLE,
-            None,
-        ))),
-        None => Err(Failure(errors::message(
-            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            None,
-        ))),
+        Some(_) => Err(Failure(errors::message(ErrorCode::LEADER_NOT_AVAILABLE, None))),
+        None => Err(Failure(errors::message(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None))),
     }
 }
 
@@ -360,13 +311,11 @@ async fn fetch_producers(
     for one in partitions {
         topics.entry(&one.topic).or_default().push(one.partition);
     }
-    let topics = topics
-        .into_iter()
-        .map(|(name, partition_indexes)| TopicRequest {
-            name: name.into(),
-            partition_indexes,
-            ..TopicRequest::default()
-        });
+    let topics = topics.into_iter().map(|(name, partition_indexes)| TopicRequest {
+        name: name.into(),
+        partition_indexes,
+        ..TopicRequest::default()
+    });
     let request = DescribeProducersRequest {
         topics: topics.collect(),
         ..DescribeProducersRequest::default()
@@ -376,17 +325,10 @@ async fn fetch_producers(
     for topic in answer.topics {
         for one in topic.partitions {
             if one.error_code.is_some() {
-                return Err(Failure(errors::message(
-                    one.error_code,
-                    one.error_message.as_ref(),
-                )));
+                return Err(Failure(errors::message(one.error_code, one.error_message.as_ref())));
             }
             let name = TopicPartition::new(&topic.name, one.partition_index);
-            all.extend(
-                one.active_producers
-                    .into_iter()
-                    .map(|state| (name.clone(), state)),
-            );
+            all.extend(one.active_producers.into_iter().map(|state| (name.clone(), state)));
         }
     }
     Ok(all)
@@ -399,9 +341,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
         fetch_producers(cluster, replica, std::slice::from_ref(&partition)).await
     };
     let found = asked.await.map_err(|why| {
-        let replica = options
-            .broker_id
-            .map_or("leader".to_owned(), |id| format!("broker {id}"));
+        let replica = options.broker_id.map_or("leader".to_owned(), |id| format!("broker {id}"));
         failure_with_cause(
             &format!("Failed to describe producers for partition {partition} on {replica}"),
             why,
@@ -445,12 +385,9 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
             ));
         }
         (None, Some(id)) => {
-            let epoch = options
-                .producer_epoch
-                .ok_or_else(|| missing("producer-epoch"))?;
-            let of_coordinator = options
-                .coordinator_epoch
-                .ok_or_else(|| missing("coordinator-epoch"))?;
+            let epoch = options.producer_epoch.ok_or_else(|| missing("producer-epoch"))?;
+            let of_coordinator =
+                options.coordinator_epoch.ok_or_else(|| missing("coordinator-epoch"))?;
             (id, epoch, of_coordinator)
         }
         (Some(begun), _) => {
@@ -461,9 +398,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
                     why,
                 )
             })?;
-            let found = all
-                .iter()
-                .find(|(_, state)| state.current_txn_start_offset == begun);
+            let found = all.iter().find(|(_, state)| state.current_txn_start_offset == begun);
             let (_, state) = found.ok_or_else(|| {
                 Failure(format!(
                     "Could not find any open transactions starting at offset {begun} on partition {partition}"
@@ -486,10 +421,8 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
         coordinator_epoch: coordinator_epoch.max(0),
         ..WritableTxnMarker::default()
     };
-    let request = WriteTxnMarkersRequest {
-        markers: vec![marker],
-        ..WriteTxnMarkersRequest::default()
-    };
+    let request =
+        WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
     let answer = cluster.connect_broker(leader).await?.call(&request).await?;
     let topics = answer.markers.iter().flat_map(|marker| &marker.topics);
     let mut written = topics.flat_map(|topic| &topic.partitions);
@@ -508,9 +441,7 @@ async fn partitions_to_search(
     options: &Options,
 ) -> Result<BTreeMap<i32, Vec<TopicPartition>>, CallError> {
     let topic = options.topic.as_deref();
-    let known = cluster
-        .fetch_metadata(topic.as_ref().map(std::slice::from_ref))
-        .await?;
+    let known = cluster.fetch_metadata(topic.as_ref().map(std::slice::from_ref)).await?;
     let mut found: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
     for topic in &known.topics {
         let Some(name) = &topic.name else { continue };
@@ -520,10 +451,7 @@ async fn partitions_to_search(
                 Some(id) => id,
                 None => one.leader_id,
             };
-            if options
-                .partition
-                .is_none_or(|wanted| wanted == one.partition_index)
-            {
+            if options.partition.is_none_or(|wanted| wanted == one.partition_index) {
                 let partition = TopicPartition::new(name, one.partition_index);
                 found.entry(broker).or_default().push(partition);
             }
@@ -540,28 +468,21 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
         ));
     }
     if options.partition.is_some() && options.topic.is_none() {
-        return Err(Failure::new(
-            "The --partition argument requires --topic to be provided",
-        ));
+        return Err(Failure::new("The --partition argument requires --topic to be provided"));
     }
-    let longest = options
-        .max_transaction_timeout
-        .unwrap_or(15)
-        .saturating_mul(60_000);
+    let longest = options.max_transaction_timeout.unwrap_or(15).saturating_mul(60_000);
     let mut open = Vec::new();
     for (broker, partitions) in partitions_to_search(cluster, options).await? {
         for some in partitions.chunks(MAX_PARTITIONS_PER_REQUEST) {
-            let active = fetch_producers(cluster, broker, some)
-                .await
-                .map_err(|why| {
-                    let count = some.len();
-                    failure_with_cause(
-                        &format!(
-                            "Failed to describe producers for {count} partitions on broker {broker}"
-                        ),
-                        why,
-                    )
-                })?;
+            let active = fetch_producers(cluster, broker, some).await.map_err(|why| {
+                let count = some.len();
+                failure_with_cause(
+                    &format!(
+                        "Failed to describe producers for {count} partitions on broker {broker}"
+                    ),
+                    why,
+                )
+            })?;
             let now = now_ms();
             open.extend(active.into_iter().filter(|(_, state)| {
                 state.current_txn_start_offset >= 0 && now - state.last_timestamp > longest

@@ -19,21 +19,14 @@ fn unknown_tool_is_refused_with_the_names_of_all() {
     assert!(err.starts_with("kafka-tools has no kafka-topic; it has: kafka-topics, "));
     let (code, _, err) = run(&[]);
     assert_eq!(code, Some(1));
-    assert!(
-        err.starts_with("usage: kafka-tools NAME ARGUMENTS"),
-        "{err}"
-    );
+    assert!(err.starts_with("usage: kafka-tools NAME ARGUMENTS"), "{err}");
 }
 
 #[test]
 fn tool_is_found_by_its_class_in_java() {
     let (code, classes, _) = run(&["--classes"]);
     assert_eq!(code, Some(0));
-    assert!(
-        classes
-            .lines()
-            .any(|class| class == "kafka.admin.TopicCommand")
-    );
+    assert!(classes.lines().any(|class| class == "kafka.admin.TopicCommand"));
     for name in ["kafka-topics", "kafka.admin.TopicCommand"] {
         let (code, version, _) = run(&[name, "--version"]);
         assert_eq!((code, version.as_str()), (Some(0), "3.9.2\n"));

@@ -50,9 +50,7 @@ pub(super) fn start(dir: &Path, replicas: i32) -> Result<Vec<Side>> {
 
 /// Serves one connection at a time, until the process is killed. A leader is the client of its followers.
 pub fn serve(addr: SocketAddr, dir: &Path, followers: &[SocketAddr]) -> Result<()> {
-    let followers = followers
-        .iter()
-        .map(|addr| Link::new(TcpStream::connect(addr)?));
+    let followers = followers.iter().map(|addr| Link::new(TcpStream::connect(addr)?));
     let mut followers = followers.collect::<Result<Vec<_>>>()?;
     let mut log = Log::create(dir)?;
     let (answer, mut request) = (answer()?, Vec::new());

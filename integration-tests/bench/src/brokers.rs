@@ -1,10 +1,7 @@
 //! Three brokers of ours against three of Apache's, on three servers of ours each: records that all replicas have,
 //! and the loss of the leader and of the controller.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a benchmark reads clocks and makes folders"
-)]
+#![allow(clippy::disallowed_methods, reason = "a benchmark reads clocks and makes folders")]
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -77,8 +74,7 @@ impl Cluster<'_> {
         let leader = self.leader()?;
         self.lose(leader, &|addr| {
             let load = KafkaLoad::connect(addr, TOPIC, -1);
-            load.and_then(|mut load| load.produce(1_000, 1, Until::Count(1)))
-                .is_ok()
+            load.and_then(|mut load| load.produce(1_000, 1, Until::Count(1))).is_ok()
         })
     }
 
@@ -99,10 +95,7 @@ impl Cluster<'_> {
 
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Brokers, load);
-    if ![SMALL_PRODUCE_LOAD, LARGE_PRODUCE_LOAD, KILLED, CONTROLLER]
-        .into_iter()
-        .any(wants)
-    {
+    if ![SMALL_PRODUCE_LOAD, LARGE_PRODUCE_LOAD, KILLED, CONTROLLER].into_iter().any(wants) {
         return Ok(());
     }
     let programs = plan.programs(&ON_ZOOKEEPER);
@@ -115,13 +108,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let per_request: fn(&Round) -> f64 = Round::cpu_us_per_operation;
     for (name, size, window, metric, cpu) in [
         (SMALL_PRODUCE_LOAD, 1_000, 16, CPU_PER_REQUEST, per_request),
-        (
-            LARGE_PRODUCE_LOAD,
-            64_000,
-            4,
-            CPU_PER_GB,
-            Round::cpu_s_per_gb,
-        ),
+        (LARGE_PRODUCE_LOAD, 64_000, 4, CPU_PER_GB, Round::cpu_s_per_gb),
     ] {
         if wants(name) {
             let produce = |load: &mut KafkaLoad, until| load.produce(size, window, until);

@@ -6,11 +6,8 @@ use crate::program::Program;
 use crate::report::{Report, Row, rounded};
 use crate::summary::{HEADLINES, Headline};
 
-const BARS: [(Program, &str); 3] = [
-    (Program::Ours, "#0072b2"),
-    (Program::Apache, "#8c8c8c"),
-    (Program::Kraft, "#e69f00"),
-];
+const BARS: [(Program, &str); 3] =
+    [(Program::Ours, "#0072b2"), (Program::Apache, "#8c8c8c"), (Program::Kraft, "#e69f00")];
 
 /// Sizes in pixels.
 const WIDTH: usize = 820;
@@ -50,10 +47,7 @@ pub(crate) fn draw(report: &Report) -> String {
 fn draw_row(body: &mut String, headline: &Headline, row: &Row, top: usize) -> usize {
     let bars = BARS.map(|(program, color)| Some((row.median(program)?, color)));
     let bars: Vec<_> = bars.into_iter().flatten().collect();
-    let largest = bars
-        .iter()
-        .map(|(value, _)| *value)
-        .fold(f64::MIN_POSITIVE, f64::max);
+    let largest = bars.iter().map(|(value, _)| *value).fold(f64::MIN_POSITIVE, f64::max);
     let Headline { label, unit, .. } = headline;
     let middle = top + bars.len() * BAR_STEP / 2 + 3;
     let _ = writeln!(

@@ -53,17 +53,17 @@ impl<'a> Cluster<'a> {
         // A topic that is created sooner may get fewer replicas.
         for broker in &cluster.brokers {
             let mut client = KafkaLoad::connect(broker.addr, "none", -1)?;
-            wait_for("all brokers", || {
-                Ok(client.metadata("none")?.brokers.len() == SIZE as usize)
-            })?;
+            wait_for(
+                "all brokers",
+                || Ok(client.metadata("none")?.brokers.len() == SIZE as usize),
+            )?;
         }
         Ok(cluster)
     }
 
     pub(crate) fn side(&self, id: i32) -> Result<&Side> {
         let at = usize::try_from(id - 1).ok();
-        at.and_then(|at| self.brokers.get(at))
-            .with_context(|| format!("no broker {id}"))
+        at.and_then(|at| self.brokers.get(at)).with_context(|| format!("no broker {id}"))
     }
 
     /// A connection to the broker that creates topics.

@@ -37,10 +37,7 @@ const BATCHES: [(&str, usize, usize, u64); 2] = [
 
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Disk, load);
-    if ![IDLE, SETS[0].0, SETS[1].0, BATCHES[0].0, BATCHES[1].0]
-        .into_iter()
-        .any(wants)
-    {
+    if ![IDLE, SETS[0].0, SETS[1].0, BATCHES[0].0, BATCHES[1].0].into_iter().any(wants) {
         return Ok(());
     }
     let servers = zookeeper::start_each(plan, &dir.join("zookeeper"))?;
@@ -49,20 +46,15 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         "{} is kept in memory, and nothing is written to disk there: name another folder with --dir",
         dir.display()
     );
-    let singles = Each::try_new(&plan.programs(&BROKERS), |program| {
-        Single::start(plan, program, dir, "")
-    })?;
+    let singles =
+        Each::try_new(&plan.programs(&BROKERS), |program| Single::start(plan, program, dir, ""))?;
     let brokers = singles.try_map(|_, single| Ok(&single.broker))?;
     if wants(IDLE) {
         let servers = servers.try_map(|_, server| Ok(server))?;
         idle(report, [("zk-server", &servers), ("broker", &brokers)])?;
     }
-    let mut sides = servers.try_map(|_, server| {
-        Ok(Measured::new(
-            [server],
-            ZkLoad::prepare(server.addr, "load")?,
-        ))
-    })?;
+    let mut sides = servers
+        .try_map(|_, server| Ok(Measured::new([server], ZkLoad::prepare(server.addr, "load")?)))?;
     for (name, window, count) in SETS.into_iter().filter(|load| wants(load.0)) {
         let set = |load: &mut ZkLoad| load.run(ZkOp::Set, window, Until::Count(count));
         add_written(plan, report, name, &mut sides, DATA, set)?;
@@ -94,9 +86,7 @@ fn idle(report: &mut Report, services: [(&str, &Each<&Side>); 2]) -> Result<()> 
         let written =
             before.try_map(|_, (pid, bytes)| Ok(process::written_bytes(*pid)? - bytes))?;
         let load = format!("{name}, {IDLE}");
-        report.add_values(&load, "KB an hour", &[written], |&bytes| {
-            bytes as f64 / 1e3 / hours
-        });
+        report.add_values(&load, "KB an hour", &[written], |&bytes| bytes as f64 / 1e3 / hours);
     }
     Ok(())
 }

@@ -37,10 +37,8 @@ const KILLED: &str = "leader killed, tickTime=2000";
 /// Everything that one ensemble of each program goes through.
 pub(crate) fn under_load(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let names = loads().map(|load| load.0);
-    if !plan.wants_any(
-        Group::Ensemble,
-        names.chain([watch_fanout::LOAD, KILLED].map(String::from)),
-    ) {
+    if !plan.wants_any(Group::Ensemble, names.chain([watch_fanout::LOAD, KILLED].map(String::from)))
+    {
         return Ok(());
     }
     let mut ensembles = Each::try_new(&plan.programs(&PROGRAMS), |program| start(dir, program))?;
@@ -99,8 +97,7 @@ fn run_on_each(loads: &mut [ZkLoad], op: ZkOp, window: usize, until: Until) -> R
         let running = running.map(|load| scope.spawn(move || load.run(op, window, until)));
         let running: Vec<_> = running.collect();
         let join = running.into_iter().map(|thread| thread.join());
-        join.map(|done| done.unwrap_or_else(|_| bail!("a load generator panicked")))
-            .collect()
+        join.map(|done| done.unwrap_or_else(|_| bail!("a load generator panicked"))).collect()
     });
     let mut whole = Round::default();
     for round in rounds {
@@ -145,9 +142,7 @@ fn operations(
                 return Ok(Measured { pids, load });
             };
             let tag = |id| format!("{op:?}-{window}-{id}");
-            let load = ensemble
-                .ids()
-                .map(|id| ZkLoad::prepare(ensemble.addr(id), &tag(id)));
+            let load = ensemble.ids().map(|id| ZkLoad::prepare(ensemble.addr(id), &tag(id)));
             let (pids, load) = (pids(ensemble), load.collect::<Result<_>>()?);
             Ok(Measured { pids, load })
         })?;
@@ -168,15 +163,10 @@ fn election(program: Program, ensemble: &mut Ensemble) -> Result<f64> {
     let mut client = ZkClient::connect(ensemble.addr(1), SESSION_MS).map_err(|_| Refused)?;
     // From the second round on it is there already.
     let made = Request::create(OpCode::Create, ELECTED, Some(b"0"), Acls::Open, 0);
-    client
-        .call(OpCode::Create, &made.body)
-        .map_err(|_| Refused)?;
+    client.call(OpCode::Create, &made.body).map_err(|_| Refused)?;
     let leader = ensemble.wait_serving();
-    let addrs: Vec<SocketAddr> = ensemble
-        .ids()
-        .filter(|&id| id != leader)
-        .map(|id| ensemble.addr(id))
-        .collect();
+    let addrs: Vec<SocketAddr> =
+        ensemble.ids().filter(|&id| id != leader).map(|id| ensemble.addr(id)).collect();
     ensemble.kill(leader);
     let begun = Instant::now();
     let limit = Duration::from_secs(1);

@@ -45,12 +45,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     })?;
     // It also warms the JVM for the joins.
     let rounds = compare(plan, &mut sides, Kind::Timed, &Consumers::send_heartbeats)?;
-    report.add(
-        HEARTBEAT,
-        CPU_PER_REQUEST,
-        &rounds,
-        Round::cpu_us_per_operation,
-    );
+    report.add(HEARTBEAT, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
     if wants(JOIN) {
         let rounds = sides.rounds(plan.rounds, |_, side| side.load.add_member())?;
         report.add_values(JOIN, SHARE_TIME, &rounds, |join| join.time.as_secs_f64());
@@ -81,11 +76,6 @@ fn run_queue(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result
 
 /// The first request creates the topic of offsets.
 fn await_coordinator(load: &mut KafkaLoad, group: &str) -> Result<()> {
-    let find = FindCoordinatorRequest {
-        key: group.into(),
-        ..FindCoordinatorRequest::default()
-    };
-    wait_for("a coordinator", || {
-        Ok(load.call(3, &find)?.error_code == ErrorCode::NONE)
-    })
+    let find = FindCoordinatorRequest { key: group.into(), ..FindCoordinatorRequest::default() };
+    wait_for("a coordinator", || Ok(load.call(3, &find)?.error_code == ErrorCode::NONE))
 }

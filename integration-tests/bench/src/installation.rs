@@ -1,9 +1,6 @@
 //! The files of a broker, ours or Apache's, and the process that coordinates its cluster.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts servers on files of their own"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts servers on files of their own")]
 
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
@@ -18,12 +15,8 @@ use crate::side::{Side, answers_api_versions, class_path, free_addr};
 use crate::zookeeper;
 
 /// All brokers, in the order of their turns. The first one sets the number of requests in a round.
-pub(crate) const BROKERS: [Program; 4] = [
-    Program::Apache,
-    Program::Kraft,
-    Program::Ours,
-    Program::Baseline,
-];
+pub(crate) const BROKERS: [Program; 4] =
+    [Program::Apache, Program::Kraft, Program::Ours, Program::Baseline];
 /// For loads that need ZooKeeper, or keys of its time.
 pub(crate) const ON_ZOOKEEPER: [Program; 3] = [Program::Apache, Program::Ours, Program::Baseline];
 
@@ -78,53 +71,30 @@ fn kraft_lines(role: &str, id: i32, controller: SocketAddr) -> String {
 fn command(plan: &Plan, program: Program, dir: &Path, id: i32, lines: &str) -> Result<Command> {
     let (config, logs) = (dir.join("server.properties"), dir.join("logs"));
     fs::create_dir_all(dir)?;
-    fs::write(
-        &config,
-        format!("log.dirs={}\n{LINES}\n{lines}\n", logs.display()),
-    )?;
+    fs::write(&config, format!("log.dirs={}\n{LINES}\n{lines}\n", logs.display()))?;
     if !program.is_java() {
         let mut command = Command::new(plan.binaries_of(program).join("broker"));
         command.arg(&config).env("LOG_DIR", dir);
         return Ok(command);
     }
     let is_kraft = program == Program::Kraft;
-    let class_path = class_path(if is_kraft {
-        "kafka-4.4.0"
-    } else {
-        "kafka-3.9.2"
-    })?;
+    let class_path = class_path(if is_kraft { "kafka-4.4.0" } else { "kafka-3.9.2" })?;
     if is_kraft && !logs.exists() {
         format_storage(&class_path, &config, id)?;
     }
     let mut command = Command::new("java");
-    command
-        .args(JAVA_OPTIONS)
-        .args(["-cp", &class_path, "kafka.Kafka"]);
+    command.args(JAVA_OPTIONS).args(["-cp", &class_path, "kafka.Kafka"]);
     command.arg(&config);
     Ok(command)
 }
 
 fn format_storage(class_path: &str, config: &Path, id: i32) -> Result<()> {
     let mut format = Command::new("java");
-    format.args([
-        "-XX:TieredStopAtLevel=1",
-        "-Dpeer.log=WARN",
-        "-cp",
-        class_path,
-    ]);
-    format.args([
-        "kafka.tools.StorageTool",
-        "format",
-        "--cluster-id",
-        CLUSTER_ID,
-        "--config",
-    ]);
+    format.args(["-XX:TieredStopAtLevel=1", "-Dpeer.log=WARN", "-cp", class_path]);
+    format.args(["kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config"]);
     let output = format.arg(config).output()?;
     let text = String::from_utf8_lossy(&output.stderr);
-    anyhow::ensure!(
-        output.status.success(),
-        "node {id} cannot be formatted: {text}"
-    );
+    anyhow::ensure!(output.status.success(), "node {id} cannot be formatted: {text}");
     Ok(())
 }
 
@@ -209,10 +179,6 @@ impl<'a> Single<'a> {
         lines: &'a str,
     ) -> Result<Self> {
         let (files, coordinator) = Installation::alone(plan, program, dir, lines)?;
-        Ok(Self {
-            broker: files.start()?,
-            files,
-            coordinator,
-        })
+        Ok(Self { broker: files.start()?, files, coordinator })
     }
 }

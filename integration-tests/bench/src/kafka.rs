@@ -29,10 +29,8 @@ const FILL_BATCHES: u64 = 1_000;
 
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Kafka, load);
-    if !plan.wants_any(
-        Group::Kafka,
-        [START, SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH],
-    ) && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
+    if !plan.wants_any(Group::Kafka, [START, SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH])
+        && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
     {
         return Ok(());
     }
@@ -66,9 +64,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     }
     if wants(FETCH) {
         sides.try_map_mut(|_, side| side.load.produce(64_000, 4, Until::Count(FILL_BATCHES)))?;
-        let rounds = compare(plan, &mut sides, Kind::Timed, &|load, until| {
-            load.fetch(2, until)
-        })?;
+        let rounds = compare(plan, &mut sides, Kind::Timed, &|load, until| load.fetch(2, until))?;
         report.add(FETCH, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
         report.add_latencies(FETCH, &rounds);
     }

@@ -29,10 +29,7 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
     Ok([
         (CSV, report.to_csv()),
         (CHART, chart::draw(report)),
-        (
-            MANUAL,
-            with_section(root, MANUAL, "headlines", &headlines(report))?,
-        ),
+        (MANUAL, with_section(root, MANUAL, "headlines", &headlines(report))?),
         (METHOD, with_section(root, METHOD, "goals", &goals(report))?),
     ])
 }
@@ -44,10 +41,7 @@ pub fn write(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
     for (path, text) in render(root, report)? {
         write(path, text)?;
     }
-    write(
-        MANUAL,
-        with_section(root, MANUAL, "run", &provenance(plan))?,
-    )
+    write(MANUAL, with_section(root, MANUAL, "run", &provenance(plan))?)
 }
 
 /// Writes the manual's section on Kafka 4's groups.
@@ -59,10 +53,8 @@ pub fn write_groups(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
 
 fn group_goals(report: &Report) -> String {
     let other = Program::Kraft.title();
-    let mut table = format!(
-        "| load | metric | ours | {other} | ratio | goal |\n|{}\n",
-        " --- |".repeat(6)
-    );
+    let mut table =
+        format!("| load | metric | ours | {other} | ratio | goal |\n|{}\n", " --- |".repeat(6));
     for (load, metric, bound) in GROUP_GOALS {
         let Some(row) = report.row(load, metric) else {
             continue;
@@ -114,10 +106,7 @@ pub fn goals(report: &Report) -> String {
         };
         let (load, metric, limit) = (goal.load, goal.metric, goal.limit);
         let other = goal.next_to.map_or("-", Program::title);
-        let _ = writeln!(
-            table,
-            "| {load} | {metric} | {other} | {limit} | {value} | {verdict} |"
-        );
+        let _ = writeln!(table, "| {load} | {metric} | {other} | {limit} | {value} | {verdict} |");
     }
     table
 }
@@ -140,18 +129,13 @@ fn provenance(plan: &Plan) -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cpu = read("/proc/cpuinfo");
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name"));
-    let model = model.map_or(std::env::consts::ARCH, |rest| {
-        rest.trim_start_matches([' ', '\t', ':'])
-    });
+    let model =
+        model.map_or(std::env::consts::ARCH, |rest| rest.trim_start_matches([' ', '\t', ':']));
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let kernel = read("/proc/sys/kernel/osrelease");
     let kernel = kernel.trim().split('-').next().unwrap_or_default();
-    let version = Command::new(plan.binaries.join("broker"))
-        .arg("--version")
-        .output();
-    let version = version
-        .map(|output| [output.stdout, output.stderr].concat())
-        .unwrap_or_default();
+    let version = Command::new(plan.binaries.join("broker")).arg("--version").output();
+    let version = version.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
     let version = String::from_utf8_lossy(&version);
     let now = LocalTime::from_millis(now_ms());
     format!(
@@ -161,10 +145,7 @@ fn provenance(plan: &Plan) -> String {
         now.day,
         plan.rounds,
         plan.time,
-        version
-            .lines()
-            .find(|line| line.contains("commit"))
-            .unwrap_or_default(),
+        version.lines().find(|line| line.contains("commit")).unwrap_or_default(),
     )
 }
 

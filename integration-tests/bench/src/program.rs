@@ -16,13 +16,7 @@ pub enum Program {
 }
 
 impl Program {
-    pub const ALL: [Self; 5] = [
-        Self::Ours,
-        Self::Baseline,
-        Self::Apache,
-        Self::Kraft,
-        Self::Bare,
-    ];
+    pub const ALL: [Self; 5] = [Self::Ours, Self::Baseline, Self::Apache, Self::Kraft, Self::Bare];
 
     /// The name in folders and in the CSV file.
     pub fn key(self) -> &'static str {

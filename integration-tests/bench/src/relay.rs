@@ -41,9 +41,7 @@ pub(crate) struct Relays {
 impl Relays {
     pub(crate) fn start(dir: &Path) -> Result<(Self, Vec<ZkLoad>)> {
         let (quorum, addrs) = (free_addr()?, [free_addr()?, free_addr()?, free_addr()?]);
-        let mut relays = Self {
-            children: Vec::new(),
-        };
+        let mut relays = Self { children: Vec::new() };
         for (id, addr) in addrs.iter().enumerate() {
             let mut command = command("zookeeper")?;
             command
@@ -52,9 +50,7 @@ impl Relays {
                 .arg(dir.join(format!("relay-{id}")))
                 .stdin(Stdio::null());
             let child = command.spawn();
-            relays
-                .children
-                .push(child.with_context(|| format!("cannot start {command:?}"))?);
+            relays.children.push(child.with_context(|| format!("cannot start {command:?}"))?);
         }
         let loads = addrs.iter().enumerate().map(|(id, &addr)| {
             // It listens in a moment.
@@ -118,11 +114,7 @@ struct Pipe {
 impl Pipe {
     fn new(stream: TcpStream) -> Result<Self> {
         stream.set_nodelay(true)?;
-        Ok(Self {
-            stream,
-            inbox: Vec::new(),
-            out: Vec::new(),
-        })
+        Ok(Self { stream, inbox: Vec::new(), out: Vec::new() })
     }
 
     /// False at its end.
@@ -194,10 +186,7 @@ pub fn serve(id: usize, client: SocketAddr, quorum: SocketAddr, path: &Path) -> 
     let clients = TcpListener::bind(client)?;
     let links = if id == LEADER {
         let listener = TcpListener::bind(quorum)?;
-        vec![
-            Pipe::new(listener.accept()?.0)?,
-            Pipe::new(listener.accept()?.0)?,
-        ]
+        vec![Pipe::new(listener.accept()?.0)?, Pipe::new(listener.accept()?.0)?]
     } else {
         vec![Pipe::new(connect_with_retries(quorum)?)?]
     };
@@ -324,11 +313,7 @@ impl Relay {
         // The load's connection is the last one.
         if let Some((client, _)) = self.clients.last_mut() {
             frame(&mut client.out, |out| {
-                let header = ReplyHeader {
-                    xid: 1,
-                    zxid: 1,
-                    err: 0,
-                };
+                let header = ReplyHeader { xid: 1, zxid: 1, err: 0 };
                 header.write(out);
                 Stat::default().write(out);
             });
@@ -368,11 +353,6 @@ impl Relay {
 
 /// The client has closed; its end is read next.
 fn gone(error: &anyhow::Error) -> bool {
-    let kind = error
-        .downcast_ref::<std::io::Error>()
-        .map(|error| error.kind());
-    matches!(
-        kind,
-        Some(ErrorKind::BrokenPipe | ErrorKind::ConnectionReset)
-    )
+    let kind = error.downcast_ref::<std::io::Error>().map(|error| error.kind());
+    matches!(kind, Some(ErrorKind::BrokenPipe | ErrorKind::ConnectionReset))
 }

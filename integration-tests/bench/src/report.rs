@@ -84,12 +84,7 @@ impl Row {
     /// A line below [`table_header`].
     pub fn line(&self) -> String {
         let cells = Program::ALL.map(|program| self.cell(program, ""));
-        format!(
-            "| {} | {} | {} |",
-            self.load,
-            self.metric,
-            cells.join(" | ")
-        )
+        format!("| {} | {} | {} |", self.load, self.metric, cells.join(" | "))
     }
 }
 
@@ -177,20 +172,12 @@ impl Report {
 
     pub fn to_csv(&self) -> String {
         let mut text = format!("{CSV_HEADER}\n");
-        for Row {
-            load,
-            metric,
-            samples,
-        } in &self.rows
-        {
+        for Row { load, metric, samples } in &self.rows {
             for (at, sample) in samples.iter().enumerate() {
                 let earlier = samples[..=at].iter();
                 let round = earlier.filter(|s| s.program == sample.program).count();
                 let (key, value, behind) = (sample.program.key(), sample.value, sample.is_behind);
-                let _ = writeln!(
-                    text,
-                    "\"{load}\",\"{metric}\",{key},{round},{value},{behind}"
-                );
+                let _ = writeln!(text, "\"{load}\",\"{metric}\",{key},{round},{value},{behind}");
             }
         }
         text
@@ -249,9 +236,7 @@ mod tests {
             Each::try_new(&programs, |program| Ok(round(program))).unwrap()
         });
         let mut report = Report::default();
-        report.add("a load, paced", "count", &rounds, |r| {
-            r.operations as f64 / 3.0
-        });
+        report.add("a load, paced", "count", &rounds, |r| r.operations as f64 / 3.0);
         report
     }
 
@@ -259,10 +244,7 @@ mod tests {
     fn program_that_fell_behind_has_no_figure() {
         let row = &report().rows[0];
         assert_eq!(row.cell(Program::Ours, "s"), "0.67 s (0.33-1.0)");
-        assert_eq!(
-            row.cell(Program::Apache, "s"),
-            "fell behind in 1 of 3 rounds"
-        );
+        assert_eq!(row.cell(Program::Apache, "s"), "fell behind in 1 of 3 rounds");
         assert_eq!(row.median(Program::Apache), None);
         assert_eq!(row.cell(Program::Kraft, "s"), "-");
     }

@@ -51,20 +51,10 @@ impl Side {
     ) -> Result<Self> {
         let log = dir.join("out.log");
         let out = File::create(&log)?;
-        command
-            .stdin(Stdio::null())
-            .stdout(out.try_clone()?)
-            .stderr(out);
+        command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out);
         let start = Instant::now();
-        let child = command
-            .spawn()
-            .with_context(|| format!("cannot start {command:?}"))?;
-        let mut side = Self {
-            child,
-            addr,
-            ready: Duration::ZERO,
-            log,
-        };
+        let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
+        let mut side = Self { child, addr, ready: Duration::ZERO, log };
         while !answers(addr) {
             if side.child.try_wait()?.is_some() || start.elapsed() > START_TIMEOUT {
                 let output = fs::read_to_string(&side.log).unwrap_or_default();
@@ -81,10 +71,7 @@ impl Side {
         signal::kill(Pid::from_raw(self.pid() as i32), Signal::SIGTERM)?;
         let begun = Instant::now();
         while self.child.try_wait()?.is_none() {
-            ensure!(
-                begun.elapsed() < START_TIMEOUT,
-                "it has not stopped in time"
-            );
+            ensure!(begun.elapsed() < START_TIMEOUT, "it has not stopped in time");
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(())

@@ -47,10 +47,7 @@ const LINES: &str = "offsets.topic.replication.factor=3\n\
 type Producers = Vec<KafkaLoad>;
 
 enum Servers<'a> {
-    Brokers {
-        cluster: Cluster<'a>,
-        _coordinator: Side,
-    },
+    Brokers { cluster: Cluster<'a>, _coordinator: Side },
     Bare(Vec<Side>),
 }
 
@@ -62,10 +59,7 @@ impl<'a> Servers<'a> {
         let _coordinator = start_coordinator(plan, program, dir)?;
         let cluster = Cluster::start(plan, program, dir, &[_coordinator.addr], LINES)?;
         cluster.create_internal()?;
-        Ok(Self::Brokers {
-            cluster,
-            _coordinator,
-        })
+        Ok(Self::Brokers { cluster, _coordinator })
     }
 
     fn connect(&self, topic: &str, partitions: i32) -> Result<Measured<Producers>> {
@@ -92,10 +86,7 @@ fn paced(to: &Producers, records: usize, interval: Duration, until: Until) -> Re
 /// The clusters serve one load after the other, so that Apache's start once.
 pub(crate) fn three(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Steady, load);
-    if ![RATE, SPREAD, LONE, CROWDED[0].0, CROWDED[1].0]
-        .into_iter()
-        .any(wants)
-    {
+    if ![RATE, SPREAD, LONE, CROWDED[0].0, CROWDED[1].0].into_iter().any(wants) {
         return Ok(());
     }
     let programs = plan.programs(&[&BROKERS[..], &[Program::Bare]].concat());

@@ -18,12 +18,7 @@ const fn headline(
     label: &'static str,
     unit: &'static str,
 ) -> Headline {
-    Headline {
-        load,
-        metric,
-        label,
-        unit,
-    }
+    Headline { load, metric, label, unit }
 }
 
 #[rustfmt::skip]
@@ -58,12 +53,7 @@ const fn goal(
     next_to: Option<Program>,
     limit: f64,
 ) -> Goal {
-    Goal {
-        load,
-        metric,
-        next_to,
-        limit,
-    }
+    Goal { load, metric, next_to, limit }
 }
 
 const APACHE: Option<Program> = Some(Program::Apache);

@@ -28,22 +28,17 @@ struct Progress {
 
 impl Progress {
     fn is_warm_after(&mut self, cost: f64, cpu: Duration, compilers: Duration) -> bool {
-        if self
-            .cheapest
-            .is_none_or(|cheapest| cost < cheapest * CHEAPER)
-        {
+        if self.cheapest.is_none_or(|cheapest| cost < cheapest * CHEAPER) {
             self.cheapest = Some(cost);
             self.stable.clear();
             return false;
         }
         self.stable.push((cpu, compilers));
-        self.stable
-            .last_chunk::<STABLE_ROUNDS>()
-            .is_some_and(|last| {
-                let cpu: Duration = last.iter().map(|round| round.0).sum();
-                let compilers: Duration = last.iter().map(|round| round.1).sum();
-                compilers <= cpu.mul_f64(MAX_COMPILER_SHARE)
-            })
+        self.stable.last_chunk::<STABLE_ROUNDS>().is_some_and(|last| {
+            let cpu: Duration = last.iter().map(|round| round.0).sum();
+            let compilers: Duration = last.iter().map(|round| round.1).sum();
+            compilers <= cpu.mul_f64(MAX_COMPILER_SHARE)
+        })
     }
 }
 
@@ -71,18 +66,12 @@ pub(crate) fn until_warm(pids: &[u32], mut round: impl FnMut() -> Result<Round>)
 fn compiler_times(pids: &[u32]) -> HashMap<u32, Duration> {
     let of_process = |&pid: &u32| {
         let threads = fs::read_dir(format!("/proc/{pid}/task"));
-        threads
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter_map(move |thread| {
-                let name = fs::read_to_string(thread.path().join("comm")).ok()?;
-                let id = thread.file_name().to_str()?.parse().ok()?;
-                let time = name
-                    .contains("CompilerThre")
-                    .then(|| process::thread_time(pid, id));
-                Some((id, time?.ok()?))
-            })
+        threads.into_iter().flatten().flatten().filter_map(move |thread| {
+            let name = fs::read_to_string(thread.path().join("comm")).ok()?;
+            let id = thread.file_name().to_str()?.parse().ok()?;
+            let time = name.contains("CompilerThre").then(|| process::thread_time(pid, id));
+            Some((id, time?.ok()?))
+        })
     };
     pids.iter().flat_map(of_process).collect()
 }
@@ -101,14 +90,8 @@ mod tests {
 
     #[test]
     fn jvm_is_warm_when_cost_and_compilers_rest() {
-        assert_eq!(
-            warm_after(&[(9.0, 0), (5.0, 0), (5.1, 0), (4.9, 0), (5.0, 0)]),
-            Some(5)
-        );
-        assert_eq!(
-            warm_after(&[(9.0, 0), (8.0, 0), (7.0, 0), (6.0, 0), (5.0, 0)]),
-            None
-        );
+        assert_eq!(warm_after(&[(9.0, 0), (5.0, 0), (5.1, 0), (4.9, 0), (5.0, 0)]), Some(5));
+        assert_eq!(warm_after(&[(9.0, 0), (8.0, 0), (7.0, 0), (6.0, 0), (5.0, 0)]), None);
         assert_eq!(warm_after(&[(9.0, 40); 8]), None);
     }
 }

@@ -1,10 +1,7 @@
 //! Ten thousand sessions on one server of an ensemble, each with a watch on one znode: what they take
 //! there, and how long it is until all of them are notified that it has changed.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a load generator reads the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -72,16 +69,13 @@ impl<'a> Storm<'a> {
         let connect = || ZkClient::connect(addr, SESSION_MS).map_err(|_| Refused);
         let mut writer = connect()?;
         let made = Request::create(OpCode::Create, PATH, Some(b"0"), Acls::Open, 0);
-        writer
-            .call(OpCode::Create, &made.body)
-            .map_err(|_| Refused)?;
+        writer.call(OpCode::Create, &made.body).map_err(|_| Refused)?;
         let resident = || -> Result<f64> { Ok(process::resident_kib(pid)? as f64 * 1024.0) };
         let empty = resident()?;
         let mut watchers = Vec::with_capacity(WATCHERS);
         while watchers.len() < WATCHERS {
-            let crowd: Vec<Watcher> = (0..CONCURRENT_CONNECTS)
-                .map(|_| Watcher::connect(addr))
-                .collect::<Result<_>>()?;
+            let crowd: Vec<Watcher> =
+                (0..CONCURRENT_CONNECTS).map(|_| Watcher::connect(addr)).collect::<Result<_>>()?;
             watchers.extend(crowd);
             let new = watchers.len() - CONCURRENT_CONNECTS;
             for watcher in &mut watchers[new..] {
@@ -148,10 +142,7 @@ impl Watcher {
     }
 
     fn watch(&mut self) -> Result<()> {
-        let request = PathWatchRequest {
-            path: PATH,
-            watch: true,
-        };
+        let request = PathWatchRequest { path: PATH, watch: true };
         let ask = frame(1, OpCode::GetData.code(), &request.to_vec());
         self.0.write_all(&ask)?;
         self.expect(1)
@@ -165,11 +156,7 @@ impl Watcher {
         self.frame(|frame| {
             let header = ReplyHeader::from_bytes(frame)?;
             if header.xid != xid || header.err != 0 {
-                bail!(
-                    "xid {} with error {} instead of {xid}",
-                    header.xid,
-                    header.err
-                );
+                bail!("xid {} with error {} instead of {xid}", header.xid, header.err);
             }
             Ok(())
         })

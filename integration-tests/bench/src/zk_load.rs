@@ -79,12 +79,7 @@ impl ZkLoad {
         if ConnectResponse::from_bytes(reply)?.session_id == 0 {
             bail!("the server refused the session");
         }
-        Ok(Self {
-            stream,
-            xid: 0,
-            counter: 0,
-            folder: String::new(),
-        })
+        Ok(Self { stream, xid: 0, counter: 0, folder: String::new() })
     }
 
     /// Creates `count` znodes, the n-th (from 0) where `name` says, `window` of them in flight.
@@ -124,12 +119,7 @@ impl ZkLoad {
 
     /// Runs one round of `op`.
     pub(crate) fn run(&mut self, op: ZkOp, window: usize, until: Until) -> Result<Round> {
-        let Self {
-            stream,
-            xid,
-            counter,
-            folder,
-        } = self;
+        let Self { stream, xid, counter, folder } = self;
         let mut path = String::new();
         pipelined(
             stream,
@@ -153,17 +143,9 @@ impl ZkLoad {
                     ZkOp::Create => create(out, *xid, &path),
                     ZkOp::Get => get(out, *xid, &path),
                     ZkOp::Set | ZkOp::Mix => frame(out, |out| {
-                        RequestHeader {
-                            xid: *xid,
-                            op: OpCode::SetData.code(),
-                        }
-                        .write(out);
-                        SetDataRequest {
-                            path: &path,
-                            data: Some(&[b'x'; DATA]),
-                            version: -1,
-                        }
-                        .write(out);
+                        RequestHeader { xid: *xid, op: OpCode::SetData.code() }.write(out);
+                        SetDataRequest { path: &path, data: Some(&[b'x'; DATA]), version: -1 }
+                            .write(out);
                     }),
                 }
             },
@@ -182,19 +164,9 @@ fn get(out: &mut Vec<u8>, xid: i32, path: &str) {
 
 fn create(out: &mut Vec<u8>, xid: i32, path: &str) {
     frame(out, |out| {
-        RequestHeader {
-            xid,
-            op: OpCode::Create.code(),
-        }
-        .write(out);
+        RequestHeader { xid, op: OpCode::Create.code() }.write(out);
         let data = Some([b'x'; DATA].as_slice());
-        CreateRequest {
-            path,
-            data,
-            acl: vec![Acl::OPEN],
-            flags: 0,
-        }
-        .write(out);
+        CreateRequest { path, data, acl: vec![Acl::OPEN], flags: 0 }.write(out);
     });
 }
 

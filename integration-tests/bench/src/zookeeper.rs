@@ -1,9 +1,6 @@
 //! One ZooKeeper server: start, idle memory, get, set, create.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts servers on files of their own"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts servers on files of their own")]
 
 use std::fs;
 use std::path::Path;
@@ -93,29 +90,17 @@ pub(crate) fn in_memory(plan: &Plan, _: &Path, report: &mut Report) -> Result<()
 }
 
 fn run(plan: &Plan, dir: &Path, loads: &[Load], report: &mut Report) -> Result<()> {
-    let wanted = loads
-        .iter()
-        .filter(|load| plan.wants(Group::Zookeeper, load.0));
+    let wanted = loads.iter().filter(|load| plan.wants(Group::Zookeeper, load.0));
     let wanted: Vec<_> = wanted.collect();
     if wanted.is_empty() {
         return Ok(());
     }
     let servers = start_each(plan, dir)?;
-    let mut sides = servers.try_map(|_, server| {
-        Ok(Measured::new(
-            [server],
-            ZkLoad::prepare(server.addr, "load")?,
-        ))
-    })?;
+    let mut sides = servers
+        .try_map(|_, server| Ok(Measured::new([server], ZkLoad::prepare(server.addr, "load")?)))?;
     for &(name, op, window) in wanted {
-        let kind = if op == ZkOp::Get {
-            Kind::Timed
-        } else {
-            Kind::Counted
-        };
-        let rounds = compare(plan, &mut sides, kind, &|load, until| {
-            load.run(op, window, until)
-        })?;
+        let kind = if op == ZkOp::Get { Kind::Timed } else { Kind::Counted };
+        let rounds = compare(plan, &mut sides, kind, &|load, until| load.run(op, window, until))?;
         report.add(name, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
         report.add_latencies(name, &rounds);
     }

@@ -70,11 +70,7 @@ impl BrokerConfig {
         }
         std::fs::create_dir_all(dir).expect("the broker's folder can be made");
         std::fs::write(dir.join("server.properties"), text).expect("server.properties");
-        Self {
-            dir: dir.to_owned(),
-            port,
-            open_files: None,
-        }
+        Self { dir: dir.to_owned(), port, open_files: None }
     }
 
     /// Limits the number of its open files.
@@ -177,11 +173,7 @@ impl RawKafka {
     fn on(stream: TcpStream, addr: SocketAddr, timeout: Duration) -> std::io::Result<Self> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
-        Ok(Self {
-            addr,
-            stream,
-            correlation_id: 0,
-        })
+        Ok(Self { addr, stream, correlation_id: 0 })
     }
 
     pub fn send<R: Request>(&mut self, version: i16, request: &R) -> std::io::Result<()> {
@@ -233,14 +225,9 @@ pub fn produce(topic: &str, acks: i16, records: impl Into<Bytes>) -> ProduceRequ
 
 /// A topic whose partitions have these replicas, one list each.
 pub fn create_on(topic: &str, replicas: impl IntoIterator<Item = Vec<i32>>) -> CreateTopicsRequest {
-    let assignments =
-        (0..)
-            .zip(replicas)
-            .map(|(partition_index, broker_ids)| CreatableReplicaAssignment {
-                partition_index,
-                broker_ids,
-                ..Default::default()
-            });
+    let assignments = (0..).zip(replicas).map(|(partition_index, broker_ids)| {
+        CreatableReplicaAssignment { partition_index, broker_ids, ..Default::default() }
+    });
     CreateTopicsRequest {
         topics: vec![CreatableTopic {
             name: topic.into(),
@@ -275,10 +262,7 @@ pub fn fetch(topic: &str, fetch_offset: i64) -> FetchRequest {
 /// Metadata of one topic.
 pub fn metadata(topic: &str, allow_auto_topic_creation: bool) -> MetadataRequest {
     MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic {
-            name: Some(topic.into()),
-            ..Default::default()
-        }]),
+        topics: Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]),
         allow_auto_topic_creation,
         ..Default::default()
     }
@@ -314,10 +298,7 @@ impl RawKafka {
     pub fn read_partition(&mut self, topic: &str, partition: i32, from: i64) -> Vec<(i64, String)> {
         let (mut found, mut next) = (Vec::new(), from);
         loop {
-            let mut request = FetchRequest {
-                max_wait_ms: 0,
-                ..fetch(topic, next)
-            };
+            let mut request = FetchRequest { max_wait_ms: 0, ..fetch(topic, next) };
             request.topics[0].partitions[0].partition = partition;
             let answer = self.call(11, &request).expect("an answer to Fetch");
             let partition = &answer.responses[0].partitions[0];

@@ -1,8 +1,5 @@
 //! Certificates and private keys of a test, made by openssl, and stores of them.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "writes files of a test, starts openssl"
-)]
+#![allow(clippy::disallowed_methods, reason = "writes files of a test, starts openssl")]
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -33,9 +30,7 @@ impl Authority {
             "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key -out ca.pem -days 99 \
              -subj /CN=ca",
         );
-        Self {
-            dir: dir.to_owned(),
-        }
+        Self { dir: dir.to_owned() }
     }
 
     pub fn path(&self, file: &str) -> PathBuf {

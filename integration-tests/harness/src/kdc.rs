@@ -1,8 +1,5 @@
 //! A Kerberos KDC of a test: Debian's `krb5kdc` with its files in a folder, on a loopback port.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "writes files of a test, starts the KDC"
-)]
+#![allow(clippy::disallowed_methods, reason = "writes files of a test, starts the KDC")]
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -30,11 +27,7 @@ impl Kdc {
             skipped("krb5-kdc or krb5-admin-server is not installed");
             return None;
         }
-        let mut kdc = Self {
-            dir: dir.join("kdc"),
-            port: Port::reserve(),
-            process: None,
-        };
+        let mut kdc = Self { dir: dir.join("kdc"), port: Port::reserve(), process: None };
         kdc.write_configs();
         let mut create = kdc.command("/usr/sbin/kdb5_util");
         create.args(["create", "-s", "-P", "master"]);
@@ -43,10 +36,7 @@ impl Kdc {
         for entry in principals {
             let name = entry.rsplit(' ').next().unwrap_or_default();
             let keytab = kdc.keytab(name);
-            script += &format!(
-                "addprinc -randkey {entry}\nktadd -k {} {name}\n",
-                keytab.display()
-            );
+            script += &format!("addprinc -randkey {entry}\nktadd -k {} {name}\n", keytab.display());
         }
         run(kdc.command("/usr/sbin/kadmin.local"), script.as_bytes()).success();
         kdc.start();
@@ -102,8 +92,7 @@ impl Kdc {
     }
 
     pub fn keytab(&self, principal: &str) -> PathBuf {
-        self.dir
-            .join(format!("{}.keytab", principal.replace('/', "_")))
+        self.dir.join(format!("{}.keytab", principal.replace('/', "_")))
     }
 
     /// A login module with the keytab of a principal, up to its `;`.
@@ -120,17 +109,9 @@ impl Kdc {
         let keytab = self.keytab(principal);
         let cache = keytab.with_extension("cache");
         let mut kinit = self.command("kinit");
-        kinit
-            .arg("-kt")
-            .arg(keytab)
-            .arg("-c")
-            .arg(&cache)
-            .arg(principal);
+        kinit.arg("-kt").arg(keytab).arg("-c").arg(&cache).arg(principal);
         run(kinit, b"").success();
-        let module = format!(
-            "{MODULE} useTicketCache=true ticketCache=\"{}\";",
-            cache.display()
-        );
+        let module = format!("{MODULE} useTicketCache=true ticketCache=\"{}\";", cache.display());
         (cache, module)
     }
 
@@ -139,22 +120,14 @@ impl Kdc {
         let file = self.dir.join(format!("{name}.jaas"));
         std::fs::write(&file, jaas).expect("a file of the test");
         [
-            (
-                "java.security.auth.login.config",
-                file.display().to_string(),
-            ),
-            (
-                "java.security.krb5.conf",
-                self.config().display().to_string(),
-            ),
+            ("java.security.auth.login.config", file.display().to_string()),
+            ("java.security.krb5.conf", self.config().display().to_string()),
         ]
     }
 
     /// Returns [`Self::properties`] as options of a Java machine.
     pub fn options(&self, name: &str, jaas: &str) -> String {
         let properties = self.properties(name, jaas);
-        properties
-            .map(|(name, value)| format!("-D{name}={value}"))
-            .join(" ")
+        properties.map(|(name, value)| format!("-D{name}={value}")).join(" ")
     }
 }

@@ -1,9 +1,6 @@
 //! A machine of a test: a host of a [`Net`] with a name, folders and processes of its own, made of
 //! namespaces. What runs on it ends when it is dropped, as by a power cut. Needs root.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts real processes, reads /proc"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts real processes, reads /proc")]
 
 use std::path::Path;
 use std::process::Command;
@@ -47,9 +44,7 @@ impl Machine {
     /// A shell command on the machine, as `ssh NAME COMMAND` gives it.
     pub fn shell(&self, command: &str) -> Command {
         let mut enter = Command::new("nsenter");
-        enter
-            .arg(format!("--target={}", self.pid))
-            .args(["--all", "sh", "-c", command]);
+        enter.arg(format!("--target={}", self.pid)).args(["--all", "sh", "-c", command]);
         enter
     }
 

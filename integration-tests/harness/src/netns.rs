@@ -1,10 +1,7 @@
 //! Hosts of a test on one machine: network namespaces joined by a switch, each host with its own
 //! address and its own loopback, and any of them cut off at will. Needs root and `ip` (iproute2).
 //! Packet loss also needs `nft` (nftables).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "drives ip, opens namespaces, reads /proc"
-)]
+#![allow(clippy::disallowed_methods, reason = "drives ip, opens namespaces, reads /proc")]
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -54,8 +51,7 @@ pub fn unavailable() -> Option<String> {
     let name = format!("{}probe", next_name());
     let made = ip(&["netns", "add", &name]);
     let _ = ip(&["netns", "del", &name]);
-    made.err()
-        .map(|why| format!("no network namespaces: {why} (needs root and iproute2)"))
+    made.err().map(|why| format!("no network namespaces: {why} (needs root and iproute2)"))
 }
 
 /// Why [`Net::lose`] does not work here, for a skipped test.
@@ -76,17 +72,7 @@ impl Net {
         let switch = net.switch();
         ip(&["netns", "add", &switch])?;
         ip(&["-n", &switch, "link", "set", "lo", "up"])?;
-        ip(&[
-            "-n",
-            &switch,
-            "link",
-            "add",
-            "sw",
-            "type",
-            "bridge",
-            "stp_state",
-            "0",
-        ])?;
+        ip(&["-n", &switch, "link", "add", "sw", "type", "bridge", "stp_state", "0"])?;
         ip(&["-n", &switch, "addr", "add", "10.77.0.254/24", "dev", "sw"])?;
         ip(&["-n", &switch, "link", "set", "sw", "up"])?;
         for host in 1..=hosts {
@@ -148,17 +134,7 @@ impl Net {
     /// first switch's namespace is on it too.
     pub fn join_second(&self) -> Result<(), String> {
         let switch = &self.switch();
-        ip(&[
-            "-n",
-            switch,
-            "link",
-            "add",
-            "sw2",
-            "type",
-            "bridge",
-            "stp_state",
-            "0",
-        ])?;
+        ip(&["-n", switch, "link", "add", "sw2", "type", "bridge", "stp_state", "0"])?;
         ip(&["-n", switch, "addr", "add", "10.78.0.254/24", "dev", "sw2"])?;
         ip(&["-n", switch, "link", "set", "sw2", "up"])?;
         for host in 1..=self.hosts {
@@ -249,10 +225,7 @@ fn remove_stale() {
 }
 
 fn ip<S: AsRef<OsStr>>(args: &[S]) -> Result<(), String> {
-    let output = Command::new("ip")
-        .args(args)
-        .output()
-        .map_err(|e| format!("ip: {e}"))?;
+    let output = Command::new("ip").args(args).output().map_err(|e| format!("ip: {e}"))?;
     if output.status.success() {
         Ok(())
     } else {

@@ -47,8 +47,7 @@ impl AllProgress {
 
     fn counts(&self) -> Vec<u64> {
         let all = self.0.iter();
-        all.map(|one| one.acknowledged.load(Ordering::Acquire))
-            .collect()
+        all.map(|one| one.acknowledged.load(Ordering::Acquire)).collect()
     }
 
     /// Waits until all clients together have `more` further acknowledgements. `check` panics when a client has failed.

@@ -30,10 +30,9 @@ pub fn knows(dir: &Path, target: SocketAddr, queries: &[&str]) {
     );
     std::fs::write(&config, scrape).unwrap();
     let web = Port::reserve();
-    for (name, feature) in [
-        ("text", None),
-        ("protobuf", Some("--enable-feature=native-histograms")),
-    ] {
+    for (name, feature) in
+        [("text", None), ("protobuf", Some("--enable-feature=native-histograms"))]
+    {
         let mut command = Command::new("prometheus");
         command
             .arg(format!("--config.file={}", config.display()))

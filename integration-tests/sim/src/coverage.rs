@@ -11,11 +11,7 @@ pub struct Tally(Vec<(&'static str, u64)>);
 
 impl Tally {
     pub fn count(&mut self, name: &'static str) {
-        match self
-            .0
-            .iter_mut()
-            .find(|(known, _)| std::ptr::eq(*known, name))
-        {
+        match self.0.iter_mut().find(|(known, _)| std::ptr::eq(*known, name)) {
             Some((_, count)) => *count += 1,
             None => self.0.push((name, 1)),
         }
@@ -115,10 +111,7 @@ impl fmt::Display for Coverage {
         let seconds = self.simulated_us / 1_000_000;
         let faults: u64 = self.faults.values().sum();
         let runs = self.runs;
-        writeln!(
-            f,
-            "{runs} runs, {seconds} simulated seconds, {faults} faults"
-        )?;
+        writeln!(f, "{runs} runs, {seconds} simulated seconds, {faults} faults")?;
         for (title, counts) in self.sections() {
             if !counts.is_empty() {
                 writeln!(f, "{title}:")?;

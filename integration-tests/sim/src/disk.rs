@@ -117,9 +117,7 @@ impl SimDisk {
         let world = self.world();
         let live = |inode: &u64| world.inodes.get(inode).map(|i| i.live.to_vec());
         let files = world.live.iter();
-        files
-            .map(|(path, inode)| (path.into(), live(inode).unwrap_or_default()))
-            .collect()
+        files.map(|(path, inode)| (path.into(), live(inode).unwrap_or_default())).collect()
     }
 
     pub fn powered(&self) -> bool {
@@ -225,11 +223,7 @@ impl SimDisk {
     pub fn files(&self) -> Vec<(PathBuf, usize)> {
         let world = self.world();
         let len = |inode: &u64| world.inodes.get(inode).map_or(0, |i| i.live.len());
-        world
-            .live
-            .iter()
-            .map(|(path, inode)| (path.into(), len(inode)))
-            .collect()
+        world.live.iter().map(|(path, inode)| (path.into(), len(inode))).collect()
     }
 
     /// Cuts the power, if it is still there, and brings the disk back with what it kept.
@@ -259,11 +253,7 @@ impl World {
     }
 
     fn alive(&self) -> io::Result<()> {
-        if self.powered {
-            Ok(())
-        } else {
-            Err(io::Error::other("the power is off"))
-        }
+        if self.powered { Ok(()) } else { Err(io::Error::other("the power is off")) }
     }
 
     fn find(&self, path: &Path) -> io::Result<u64> {
@@ -324,10 +314,7 @@ impl World {
 
 /// Copies on their way, and what was set aside, may be lost.
 fn counts(path: &OsStr) -> bool {
-    let name = Path::new(path)
-        .file_name()
-        .unwrap_or_default()
-        .to_string_lossy();
+    let name = Path::new(path).file_name().unwrap_or_default().to_string_lossy();
     let copies = ["writing.", "damaged.", "dropped."];
     !copies.iter().any(|copy| name.starts_with(copy)) && !name.ends_with(".tmp")
 }
@@ -344,28 +331,19 @@ impl Disk for SimDisk {
         world.live.insert(path.into(), inode);
         world.unsynced.push(Naming::Link(path.into(), inode));
         world.alive()?;
-        Ok(Box::new(SimFile {
-            disk: self.clone(),
-            inode,
-        }))
+        Ok(Box::new(SimFile { disk: self.clone(), inode }))
     }
 
     fn open(&self, path: &Path, _: Access) -> io::Result<Box<dyn DiskFile>> {
         let world = self.world();
         world.alive()?;
-        Ok(Box::new(SimFile {
-            disk: self.clone(),
-            inode: world.find(path)?,
-        }))
+        Ok(Box::new(SimFile { disk: self.clone(), inode: world.find(path)? }))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
         let world = self.world();
         world.alive()?;
-        let names = world
-            .live
-            .iter()
-            .map(|(path, inode)| (Path::new(path), inode));
+        let names = world.live.iter().map(|(path, inode)| (Path::new(path), inode));
         let names = names.filter(|(path, _)| path.parent() == Some(dir));
         Ok(names
             .filter_map(|(path, inode)| {
@@ -427,8 +405,6 @@ impl Disk for SimDisk {
     fn free_space(&self, _: &Path) -> io::Result<u64> {
         let world = self.world();
         world.alive()?;
-        Ok(world
-            .capacity
-            .map_or(u64::MAX, |c| c.saturating_sub(world.used())))
+        Ok(world.capacity.map_or(u64::MAX, |c| c.saturating_sub(world.used())))
     }
 }

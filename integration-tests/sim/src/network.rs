@@ -27,10 +27,7 @@ pub struct Cuts<L, T> {
 
 impl<L, T> Default for Cuts<L, T> {
     fn default() -> Self {
-        Self {
-            until: BTreeMap::new(),
-            held: Vec::new(),
-        }
+        Self { until: BTreeMap::new(), held: Vec::new() }
     }
 }
 
@@ -41,11 +38,7 @@ impl<L: PartialEq, T> Cuts<L, T> {
     }
 
     pub fn is_cut(&self, from: usize, to: usize, now: u64) -> bool {
-        !self.until.is_empty()
-            && self
-                .until
-                .get(&(from, to))
-                .is_some_and(|until| *until > now)
+        !self.until.is_empty() && self.until.get(&(from, to)).is_some_and(|until| *until > now)
     }
 
     /// Nothing is cut, as of the last release.

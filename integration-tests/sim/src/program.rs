@@ -112,9 +112,7 @@ pub fn main<S: Simulator>() -> ExitCode {
         text.is_none_or(|text| S::name(scenario) == text || S::is_about(scenario, text))
     };
     let scenarios: Vec<&S::Scenario> = S::SCENARIOS.iter().filter(wanted).collect();
-    let until = options
-        .minutes
-        .map(|minutes| begun + Duration::from_secs(minutes * 60));
+    let until = options.minutes.map(|minutes| begun + Duration::from_secs(minutes * 60));
     let next = AtomicU64::new(0);
     let found = Mutex::new(Found::default());
     std::thread::scope(|scope| {
@@ -141,11 +139,7 @@ pub fn main<S: Simulator>() -> ExitCode {
         println!("never exercised: {}", missing.join(", "));
         return ExitCode::FAILURE;
     }
-    if found.failures.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if found.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// The n-th run: seeds first, then the scenarios; in turns when there is no end.

@@ -16,11 +16,7 @@ pub struct Queue<E> {
 
 impl<E> Default for Queue<E> {
     fn default() -> Self {
-        Self {
-            times: BinaryHeap::new(),
-            events: Slab::new(),
-            scheduled: 0,
-        }
+        Self { times: BinaryHeap::new(), events: Slab::new(), scheduled: 0 }
     }
 }
 

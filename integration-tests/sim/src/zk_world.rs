@@ -78,18 +78,12 @@ impl Replay for Restoring {
     }
 
     fn loaded(&mut self, zxid: Zxid) -> Result<(), String> {
-        assert!(
-            self.database.finish_load(zxid),
-            "digest of the snapshot at {zxid:?}"
-        );
+        assert!(self.database.finish_load(zxid), "digest of the snapshot at {zxid:?}");
         Ok(())
     }
 
     fn apply(&mut self, _: &TxnHeader, record: &[u8]) -> Result<(), String> {
-        self.database
-            .apply_logged(record)
-            .map(drop)
-            .map_err(|e| e.to_string())
+        self.database.apply_logged(record).map(drop).map_err(|e| e.to_string())
     }
 
     fn image(&self) -> Image {
@@ -107,17 +101,10 @@ impl ZkWorld {
     ) -> Result<Self, Power> {
         let types = settings.types;
         let mut store = Store::open(Arc::new(disk.clone()), files)?;
-        let mut restoring = Restoring {
-            database: Database::new(types, true),
-            types,
-        };
+        let mut restoring = Restoring { database: Database::new(types, true), types };
         store.recover(&mut restoring)?;
         let database = restoring.database;
-        assert_eq!(
-            database.digest_mismatches(),
-            0,
-            "the log tells of another tree"
-        );
+        assert_eq!(database.digest_mismatches(), 0, "the log tells of another tree");
         Ok(Self {
             now,
             server: Server::new(settings, database, now),
@@ -159,9 +146,7 @@ impl ZkWorld {
             ..ConnectRequest::default()
         })?;
         let frames = self.receive(conn);
-        let response = frames
-            .first()
-            .map(|frame| ConnectResponse::from_bytes(frame));
+        let response = frames.first().map(|frame| ConnectResponse::from_bytes(frame));
         let session = response.and_then(Result::ok).map_or(0, |r| r.session_id);
         Ok((conn, session))
     }
@@ -170,10 +155,7 @@ impl ZkWorld {
     pub fn send(&mut self, conn: SimConn, frames: &[u8]) {
         if self.wires.get(&conn.0).is_some_and(|wire| !wire.closed) {
             let frames = Bytes::copy_from_slice(frames);
-            self.input(Input::Frames {
-                conn: conn.0,
-                frames,
-            });
+            self.input(Input::Frames { conn: conn.0, frames });
         }
     }
 

@@ -20,10 +20,7 @@ pub struct Limits {
 
 impl Limits {
     /// Limits for a word that an operator has chosen. `dump` and `wchp` list all ephemerals and watches.
-    pub const ANY_WORD: Self = Self {
-        step: Duration::from_secs(5),
-        answer_bytes: 1 << 30,
-    };
+    pub const ANY_WORD: Self = Self { step: Duration::from_secs(5), answer_bytes: 1 << 30 };
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -60,10 +57,7 @@ impl Srvr {
         tls: Option<&Connector>,
         step: Duration,
     ) -> Result<Self, Error> {
-        let limits = Limits {
-            step,
-            answer_bytes: Self::MAX_BYTES,
-        };
+        let limits = Limits { step, answer_bytes: Self::MAX_BYTES };
         Ok(Self::parse(&send(host, port, tls, "srvr", limits).await?))
     }
 
@@ -115,9 +109,7 @@ pub(crate) async fn connect(
         match (within(step, TcpStream::connect(address)).await, tls) {
             (Ok(socket), None) => return Ok(Stream::Plain(socket)),
             (Ok(socket), Some(tls)) => {
-                return within(step, tls.connect(host, socket))
-                    .await
-                    .map_err(Error::Exchange);
+                return within(step, tls.connect(host, socket)).await.map_err(Error::Exchange);
             }
             (Err(error), _) => last = error,
         }
@@ -154,10 +146,7 @@ mod tests {
 
     use super::*;
 
-    const TEST_LIMITS: Limits = Limits {
-        step: Duration::from_secs(60),
-        answer_bytes: 6,
-    };
+    const TEST_LIMITS: Limits = Limits { step: Duration::from_secs(60), answer_bytes: 6 };
 
     async fn listen() -> (TcpListener, u16) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -180,13 +169,8 @@ mod tests {
     #[tokio::test]
     async fn silent_server_times_out() {
         let (_listener, port) = listen().await;
-        let stream = connect("127.0.0.1", port, None, TEST_LIMITS.step)
-            .await
-            .unwrap();
-        let limits = Limits {
-            step: Duration::from_millis(10),
-            ..TEST_LIMITS
-        };
+        let stream = connect("127.0.0.1", port, None, TEST_LIMITS.step).await.unwrap();
+        let limits = Limits { step: Duration::from_millis(10), ..TEST_LIMITS };
         let error = exchange(stream, b"srvr", limits).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::TimedOut);
     }
@@ -194,10 +178,7 @@ mod tests {
     #[test]
     fn each_answer_to_srvr_identifies_zookeeper() {
         let serving = Srvr::parse("Zookeeper version: 3.9.5\nZxid: 0x1f\nMode: leader\n");
-        assert_eq!(
-            (serving.mode.as_deref(), serving.zxid),
-            (Some("leader"), Some(31))
-        );
+        assert_eq!((serving.mode.as_deref(), serving.zxid), (Some("leader"), Some(31)));
         let waiting = Srvr::parse("This ZooKeeper instance is not currently serving requests\n");
         let refusing = Srvr::parse("srvr is not executed because it is not in the whitelist.\n");
         assert!(waiting.is_not_serving && !refusing.is_not_serving);

@@ -32,14 +32,9 @@ pub async fn is_kafka(host: &str, port: u16) -> bool {
     };
     let request = request.into_bytes().unwrap_or_default();
     // The answer begins with its length and the number of the request.
-    let limits = Limits {
-        step: ANSWER_TIMEOUT,
-        answer_bytes: 8,
-    };
+    let limits = Limits { step: ANSWER_TIMEOUT, answer_bytes: 8 };
     let probe = async {
-        let stream = four_letter::connect(host, port, None, limits.step)
-            .await
-            .ok()?;
+        let stream = four_letter::connect(host, port, None, limits.step).await.ok()?;
         four_letter::exchange(stream, &request, limits).await.ok()
     };
     let answer = timeout(PROBE_TIMEOUT, probe).await.ok().flatten();

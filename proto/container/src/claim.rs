@@ -115,9 +115,7 @@ impl Claim {
         }
         let mut entries = list(&folder)?;
         let has = |wanted: &str, kind| {
-            entries
-                .iter()
-                .any(|(name, found)| name == wanted && kind_of(found) == kind)
+            entries.iter().any(|(name, found)| name == wanted && kind_of(found) == kind)
         };
         let is_of_broker = has("meta.properties", FileType::RegularFile);
         let has_data = is_of_broker
@@ -185,11 +183,8 @@ impl Claim {
 
     /// Whether the user has these rights to a file of another user.
     fn has_access(&self, found: &Stat, rights: u32) -> bool {
-        let is_member = self
-            .groups
-            .iter()
-            .chain([&self.gid])
-            .any(|group| group.as_raw() == found.st_gid);
+        let is_member =
+            self.groups.iter().chain([&self.gid]).any(|group| group.as_raw() == found.st_gid);
         let granted = found.st_mode >> if is_member { 3 } else { 0 };
         granted & rights == rights
     }

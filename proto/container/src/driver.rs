@@ -24,9 +24,7 @@ pub struct Container {
 
 impl Container {
     pub fn inspect() -> Self {
-        Self {
-            mounts: Mounts::read(),
-        }
+        Self { mounts: Mounts::read() }
     }
 }
 
@@ -123,11 +121,7 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
 fn check_writable(folder: &str, data_name: &str) -> Result<()> {
     let data = Path::new(folder).join(data_name);
     // The owner of this entry also owns the other data.
-    let written = if data.exists() {
-        &data
-    } else {
-        Path::new(folder)
-    };
+    let written = if data.exists() { &data } else { Path::new(folder) };
     if unistd::access(written, AccessFlags::W_OK).is_ok() {
         return Ok(());
     }
@@ -140,22 +134,14 @@ fn check_writable(folder: &str, data_name: &str) -> Result<()> {
         }
         _ => format!("mount a volume there, and give it to that user (chown -R {own})"),
     };
-    refuse(format!(
-        "The user {own} cannot write to {folder}: {advice}."
-    ))
+    refuse(format!("The user {own} cannot write to {folder}: {advice}."))
 }
 
 /// Returns the path without links, as far as it exists.
 fn resolve_links(folder: &str) -> PathBuf {
     let path = std::path::absolute(folder).unwrap_or_default();
-    let resolve = |above: &Path| {
-        Some(
-            above
-                .canonicalize()
-                .ok()?
-                .join(path.strip_prefix(above).ok()?),
-        )
-    };
+    let resolve =
+        |above: &Path| Some(above.canonicalize().ok()?.join(path.strip_prefix(above).ok()?));
     let resolved = path.ancestors().find_map(resolve).unwrap_or_default();
     resolved.components().collect()
 }

@@ -37,16 +37,11 @@ impl Login {
             ));
         }
         let pairs = users.into_iter().zip(passwords);
-        Ok(pairs
-            .map(|(user, password)| Self::new(user, password))
-            .collect())
+        Ok(pairs.map(|(user, password)| Self::new(user, password)).collect())
     }
 
     fn new(user: &str, password: &str) -> Self {
-        Self {
-            user: user.to_owned(),
-            password: password.to_owned(),
-        }
+        Self { user: user.to_owned(), password: password.to_owned() }
     }
 
     /// Returns the JAAS options with which a client logs in.

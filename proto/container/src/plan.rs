@@ -26,8 +26,7 @@ impl Plan {
                 Some("is not on a volume: its data is removed with the container")
             }
         };
-        self.notes
-            .extend(risk.map(|text| format!("{folder} {text}.")));
+        self.notes.extend(risk.map(|text| format!("{folder} {text}.")));
         self.data_folders.push(folder.to_owned());
     }
 
@@ -45,9 +44,7 @@ impl Plan {
     /// Adds `logging.yaml`. The level may be followed by log4j's appenders.
     pub fn set_log_level(&mut self, level: Option<&str>) -> Result<()> {
         let level = level.and_then(|level| level.split(',').next());
-        let level = level
-            .unwrap_or_default()
-            .replace(['"', '\'', ' ', '\t'], "");
+        let level = level.unwrap_or_default().replace(['"', '\'', ' ', '\t'], "");
         let level = level.to_ascii_lowercase();
         let level = match level.as_str() {
             "" => return Ok(()),

@@ -28,9 +28,7 @@ impl Variables {
     /// Replaces Bitnami's variables such as `ZOO_CLIENT_PASSWORD_FILE` by those without `_FILE`.
     pub fn read_secret_files(&mut self, host: &dyn Host) -> Result<()> {
         for (name, path) in self.values.clone() {
-            let Some(target) = name
-                .strip_suffix("_FILE")
-                .filter(|name| may_be_in_file(name))
+            let Some(target) = name.strip_suffix("_FILE").filter(|name| may_be_in_file(name))
             else {
                 continue;
             };
@@ -146,10 +144,7 @@ mod tests {
         assert!(refused.unwrap_err().0.contains("needs the file /p,"));
         let host = FakeHost::default().with_file("/p", " a b\r\n");
         variables.read_secret_files(&host).unwrap();
-        let expected = [
-            ("ZOO_SERVER_PASSWORDS", " a b"),
-            ("ZOO_TLS_CLIENT_KEYSTORE_FILE", "/k"),
-        ];
+        let expected = [("ZOO_SERVER_PASSWORDS", " a b"), ("ZOO_TLS_CLIENT_KEYSTORE_FILE", "/k")];
         assert_eq!(variables.iter().collect::<Vec<_>>(), expected);
     }
 

@@ -32,12 +32,7 @@ async fn join_until<F: Future>(
     poll_fn(|context| {
         loop {
             let room = MAX_CONCURRENT - under_way.len();
-            under_way.extend(
-                waiting
-                    .by_ref()
-                    .take(room)
-                    .map(|(at, one)| (at, Box::pin(one))),
-            );
+            under_way.extend(waiting.by_ref().take(room).map(|(at, one)| (at, Box::pin(one))));
             let (before, mut is_over) = (under_way.len(), under_way.is_empty());
             under_way.retain_mut(|(at, one)| match one.as_mut().poll(context) {
                 Poll::Pending => true,
@@ -82,11 +77,7 @@ mod tests {
         });
         let results = join_bounded(work.collect()).await;
         assert_eq!(results, (0..2 * MAX_CONCURRENT).collect::<Vec<_>>());
-        assert!(
-            join_bounded(Vec::<std::future::Ready<u8>>::new())
-                .await
-                .is_empty()
-        );
+        assert!(join_bounded(Vec::<std::future::Ready<u8>>::new()).await.is_empty());
     }
 
     #[tokio::test]

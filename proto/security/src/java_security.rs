@@ -43,12 +43,7 @@ pub struct Protection {
 #[derive(Debug, thiserror::Error)]
 pub enum RestrictionError {
     #[error("{variable}: -D{name}={value}: {restriction}")]
-    SystemProperty {
-        variable: String,
-        name: &'static str,
-        value: String,
-        restriction: Restriction,
-    },
+    SystemProperty { variable: String, name: &'static str, value: String, restriction: Restriction },
     #[error("{path}, line {line} (-D{FILE} of {variable}): {name}: {restriction}")]
     SecurityProperty {
         path: String,
@@ -172,10 +167,9 @@ impl Protection {
                 .iter()
                 .any(|port| port.ciphers.is_empty())
                 .then_some(Restriction::CipherSuites { key: suites }),
-            "jdk.tls.namedGroups" => GROUPS
-                .iter()
-                .any(|group| !has_item(value, group))
-                .then_some(Restriction::TlsLimit),
+            "jdk.tls.namedGroups" => {
+                GROUPS.iter().any(|group| !has_item(value, group)).then_some(Restriction::TlsLimit)
+            }
             "jdk.tls.maxCertificateChainLength" => is_below(10).then_some(Restriction::TlsLimit),
             "jdk.tls.server.maxInboundCertificateChainLength" => {
                 is_below(8).then_some(Restriction::TlsLimit)
@@ -258,10 +252,10 @@ impl Protection {
                 (!is_of_jdk(value)).then_some(Restriction::JavaClass)
             }
             _ if !self.has_tls() => None,
-            "ssl.TrustManagerFactory.algorithm" => (!TRUST_MANAGERS
-                .iter()
-                .any(|one| one.eq_ignore_ascii_case(value)))
-            .then_some(Restriction::JavaClass),
+            "ssl.TrustManagerFactory.algorithm" => {
+                (!TRUST_MANAGERS.iter().any(|one| one.eq_ignore_ascii_case(value)))
+                    .then_some(Restriction::JavaClass)
+            }
             "jdk.tls.disabledAlgorithms" | "jdk.certpath.disabledAlgorithms" => {
                 let mut entries =
                     items(value).flat_map(|entry| match entry.strip_prefix("include ") {
@@ -280,10 +274,7 @@ impl Protection {
         let capitals = entry.to_ascii_uppercase();
         let words: Vec<&str> = capitals.split_whitespace().collect();
         let is_served = |is_in: &dyn Fn(&Settings) -> bool, key| {
-            let why = || Restriction::ServedAlgorithm {
-                entry: entry.to_owned(),
-                key,
-            };
+            let why = || Restriction::ServedAlgorithm { entry: entry.to_owned(), key };
             self.ports.iter().any(is_in).then(why)
         };
         let is_harmless = match words[..] {
@@ -298,12 +289,7 @@ impl Protection {
                 return is_served(&is_listed, suites);
             }
             ["TLSV1" | "TLSV1.0" | "TLSV1.1" | "ECDH"] => true,
-            [
-                kind @ ("RSA" | "EC"),
-                "KEYSIZE",
-                operator @ ("<" | "<="),
-                bits,
-            ] => {
+            [kind @ ("RSA" | "EC"), "KEYSIZE", operator @ ("<" | "<="), bits] => {
                 let least = if kind == "RSA" { 2048 } else { 256 };
                 bits.parse::<u32>()
                     .is_ok_and(|bits| bits < least || bits == least && operator == "<")
@@ -312,15 +298,11 @@ impl Protection {
             [_, "JDKCA", ..] | [_, "USAGE", "SIGNEDJAR", ..] => true,
             [name, ..] => {
                 name.contains("CBC")
-                    || NEVER_USED
-                        .split_whitespace()
-                        .any(|begin| name.starts_with(begin))
+                    || NEVER_USED.split_whitespace().any(|begin| name.starts_with(begin))
             }
             [] => true,
         };
-        (!is_harmless).then(|| Restriction::UnknownAlgorithm {
-            entry: entry.to_owned(),
-        })
+        (!is_harmless).then(|| Restriction::UnknownAlgorithm { entry: entry.to_owned() })
     }
 }
 
@@ -329,8 +311,5 @@ fn may_name_served_suite(name: &str) -> bool {
     let fixed = name.split('*').next().unwrap_or_default();
     let families = ["TLS_AES_", "TLS_CHACHA20_", "TLS_ECDHE_"];
     let is_of = |family: &&str| fixed.starts_with(family) || family.starts_with(fixed);
-    families.iter().any(is_of)
-        && !["CBC", "RC4", "NULL"]
-            .iter()
-            .any(|part| name.contains(part))
+    families.iter().any(is_of) && !["CBC", "RC4", "NULL"].iter().any(|part| name.contains(part))
 }

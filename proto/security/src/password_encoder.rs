@@ -28,12 +28,7 @@ pub struct Parameters<'a> {
 
 impl Default for Parameters<'_> {
     fn default() -> Self {
-        Self {
-            cipher: CBC,
-            key_factory: "PBKDF2WithHmacSHA512",
-            key_bits: 128,
-            iterations: 4096,
-        }
+        Self { cipher: CBC, key_factory: "PBKDF2WithHmacSHA512", key_bits: 128, iterations: 4096 }
     }
 }
 
@@ -123,11 +118,7 @@ pub fn encode(password: &str, secret: &str, parameters: &Parameters<'_>) -> Resu
         parameters.iterations,
         password.encode_utf16().count(),
         STANDARD.encode(encrypted.ok_or(Error::Unsupported)?),
-        if is_gcm {
-            ",authenticationTagLength:128"
-        } else {
-            ""
-        },
+        if is_gcm { ",authenticationTagLength:128" } else { "" },
     ))
 }
 

@@ -58,10 +58,7 @@ fn is_key_character(c: char) -> bool {
 /// password of a URL.
 fn embedded_secret(value: &str) -> Option<&str> {
     let joined = value.match_indices(['=', ':']).find_map(|(at, separator)| {
-        let key = value[..at]
-            .trim_end()
-            .rsplit(|c| !is_key_character(c))
-            .next()?;
+        let key = value[..at].trim_end().rsplit(|c| !is_key_character(c)).next()?;
         let rest = value[at + 1..].trim();
         // `secrets.example.org:2181` is an address, and `USER_FACING:SSL` a listener.
         let is_address = rest.starts_with(|c: char| c.is_ascii_digit() || c == '/');
@@ -121,10 +118,7 @@ fn replacements(value: &str) -> Vec<(String, String)> {
     let start = before.char_indices().nth_back(CONTEXT_CHARS - 1);
     let context = &before[start.map_or(0, |(at, _)| at)..];
     // A line may quote one element of a list.
-    let element = secret
-        .split_once(',')
-        .map(|(first, _)| first)
-        .filter(|first| !first.is_empty());
+    let element = secret.split_once(',').map(|(first, _)| first).filter(|first| !first.is_empty());
     let replace = |part| (format!("{context}{part}"), format!("{context}{HIDDEN}"));
     [secret].into_iter().chain(element).map(replace).collect()
 }
@@ -190,12 +184,7 @@ mod tests {
         ] {
             assert_eq!(shown_value("key", value), shown);
         }
-        for value in [
-            "/etc/secrets/a",
-            "secrets.lab:2181",
-            "USER_A:SSL",
-            "${file:/secrets:id}",
-        ] {
+        for value in ["/etc/secrets/a", "secrets.lab:2181", "USER_A:SSL", "${file:/secrets:id}"] {
             assert_eq!(shown_value("key", value), value);
         }
     }

@@ -32,19 +32,12 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self {
-            bytes,
-            at: 0,
-            mended: None,
-        }
+        Self { bytes, at: 0, mended: None }
     }
 
     /// Reads jute text that is not UTF-8 as Java does: U+FFFD replaces invalid bytes.
     pub fn with_utf8_repair(bytes: &'a [u8], mended: &'a RepairedText) -> Self {
-        Self {
-            mended: Some(mended),
-            ..Self::new(bytes)
-        }
+        Self { mended: Some(mended), ..Self::new(bytes) }
     }
 
     /// Bytes read so far.
@@ -175,10 +168,7 @@ mod tests {
         let mended = RepairedText::default();
         let texts = Vec::<&str>::read(&mut Reader::with_utf8_repair(&bytes, &mended)).unwrap();
         assert_eq!(texts[27..29], ["b\u{fffd}", "c\u{fffd}"]);
-        assert_eq!(
-            <&str>::read(&mut Reader::new(&bytes[4..])),
-            Err(ReadError::BadUtf8)
-        );
+        assert_eq!(<&str>::read(&mut Reader::new(&bytes[4..])), Err(ReadError::BadUtf8));
     }
 
     /// The right side is what Java 17 makes of the left one.

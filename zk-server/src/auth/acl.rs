@@ -44,29 +44,21 @@ pub fn check(
     let subjects: Vec<&str> = of("x509").map(|id| &*id.id).collect();
     let users: Vec<&str> = of("sasl").map(|id| &*id.id).collect();
     let addresses: Vec<&str> = of("ip").map(|id| &*id.id).collect();
-    let allowed = acl
-        .iter()
-        .filter(|entry| entry.perms & perm != 0)
-        .any(|entry| match entry.id.scheme {
+    let allowed =
+        acl.iter().filter(|entry| entry.perms & perm != 0).any(|entry| match entry.id.scheme {
             "digest" => providers.digest_enabled && digests.contains(entry.id.id),
             "x509" => providers.x509 && subjects.contains(&entry.id.id),
             "sasl" => providers.sasl && is_sasl_user(providers, &users, entry.id.id),
             "ip" => addresses.iter().any(|ip| ip::matches(ip, entry.id.id)),
             _ => false,
         });
-    if allowed {
-        Ok(())
-    } else {
-        Err(ErrorCode::NoAuth)
-    }
+    if allowed { Ok(()) } else { Err(ErrorCode::NoAuth) }
 }
 
 /// Does an entry for this id count for one of `users` (Java: `SASLAuthenticationProvider.matches`)?
 fn is_sasl_user(providers: &Providers, users: &[&str], id: &str) -> bool {
     let is_for_all = providers.any_sasl_user.as_deref() == Some(id);
-    users
-        .iter()
-        .any(|user| is_for_all || *user == id || *user == "super")
+    users.iter().any(|user| is_for_all || *user == id || *user == "super")
 }
 
 /// The ACL that a znode gets when a client asks for `acl`: without duplicates, and with `auth` replaced by the client's
@@ -135,36 +127,24 @@ mod tests {
     #[test]
     fn permission_checks() {
         let p = Providers::default();
-        let me = [
-            Identity::new("ip", "10.0.0.1"),
-            Identity::new("digest", "a:h"),
-        ];
+        let me = [Identity::new("ip", "10.0.0.1"), Identity::new("digest", "a:h")];
         let mine = list(&[Acl::new(perms::READ, Id::new("digest", "a:h"))]);
         assert_eq!(check(&p, &mine, perms::READ, &me), Ok(()));
         assert_eq!(check(&p, &mine, perms::WRITE, &me), Err(ErrorCode::NoAuth));
-        assert_eq!(
-            check(&p, &mine, perms::READ, &me[..1]),
-            Err(ErrorCode::NoAuth)
-        );
+        assert_eq!(check(&p, &mine, perms::READ, &me[..1]), Err(ErrorCode::NoAuth));
         let superuser = [Identity::new("super", "")];
         assert_eq!(check(&p, &mine, perms::ADMIN, &superuser), Ok(()));
         let net = list(&[Acl::new(perms::ALL, Id::new("ip", "10.0.0.0/8"))]);
         assert_eq!(check(&p, &net, perms::CREATE, &me), Ok(()));
         assert_eq!(check(&p, &list(&[]), perms::ALL, &[]), Ok(()));
-        let skip = Providers {
-            skip_acl: true,
-            ..Providers::default()
-        };
+        let skip = Providers { skip_acl: true, ..Providers::default() };
         assert_eq!(check(&skip, &mine, perms::WRITE, &[]), Ok(()));
     }
 
     #[test]
     fn acl_validation() {
         let p = Providers::default();
-        let me = [
-            Identity::new("ip", "10.0.0.1"),
-            Identity::new("digest", "a:h"),
-        ];
+        let me = [Identity::new("ip", "10.0.0.1"), Identity::new("digest", "a:h")];
         let auth = Acl::new(perms::ALL, Id::new("auth", ""));
         assert_eq!(
             fixup(&p, &[auth.clone(), auth.clone(), Acl::OPEN], &me, 1000).unwrap(),

@@ -54,10 +54,7 @@ mod tests {
 
     #[test]
     fn the_digests_of_javas_tool() {
-        assert_eq!(
-            generate(Algorithm::Sha1, "super:test"),
-            "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
-        );
+        assert_eq!(generate(Algorithm::Sha1, "super:test"), "super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
         assert!(generate(Algorithm::Sha256, "a:b").starts_with("a:"));
         assert_eq!(Algorithm::from_name("SHA-256"), Some(Algorithm::Sha256));
         assert_eq!(Algorithm::from_name("MD5"), None);

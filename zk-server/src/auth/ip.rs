@@ -18,11 +18,7 @@ impl Bytes {
 }
 
 fn parse(address: &str) -> Option<Bytes> {
-    if address.contains(':') {
-        v6(address).map(Bytes::V6)
-    } else {
-        v4(address).map(Bytes::V4)
-    }
+    if address.contains(':') { v6(address).map(Bytes::V6) } else { v4(address).map(Bytes::V4) }
 }
 
 fn v4(address: &str) -> Option<[u8; 4]> {
@@ -43,8 +39,7 @@ fn parse_groups(part: &str, out: &mut [u8]) -> Option<()> {
             return None;
         }
         let value = u16::from_str_radix(group, 16).ok()?;
-        out.get_mut(2 * i..2 * i + 2)?
-            .copy_from_slice(&value.to_be_bytes());
+        out.get_mut(2 * i..2 * i + 2)?.copy_from_slice(&value.to_be_bytes());
     }
     Some(())
 }
@@ -127,14 +122,7 @@ mod tests {
 
     #[test]
     fn addresses_and_bits() {
-        for text in [
-            "1.2.3.4",
-            "1.2.3.4/0",
-            "1.2.3.4/32",
-            "::1",
-            "1::/64",
-            "1:2:3:4:5:6:7:8",
-        ] {
+        for text in ["1.2.3.4", "1.2.3.4/0", "1.2.3.4/32", "::1", "1::/64", "1:2:3:4:5:6:7:8"] {
             assert!(is_valid(text), "{text}");
         }
         for text in [

@@ -15,10 +15,7 @@ pub struct Identity {
 
 impl Identity {
     pub fn new(scheme: &str, id: &str) -> Self {
-        Self {
-            scheme: scheme.into(),
-            id: id.into(),
-        }
+        Self { scheme: scheme.into(), id: id.into() }
     }
 
     pub fn as_id(&self) -> Id<'_> {

@@ -115,23 +115,17 @@ impl SaslLogins {
 
     /// The identities of a client that has logged in with Kerberos.
     pub fn identities_of(&self, client: &Client) -> Result<Vec<Identity>, LoginFailure> {
-        let user = self
-            .kerberos
-            .as_ref()
-            .and_then(|kerberos| kerberos.user_of(client));
-        user.map(|user| self.identities(&user))
-            .ok_or_else(|| LoginFailure {
-                user: Some(client.principal.clone()),
-                why: LoginError::MalformedPrincipal,
-            })
+        let user = self.kerberos.as_ref().and_then(|kerberos| kerberos.user_of(client));
+        user.map(|user| self.identities(&user)).ok_or_else(|| LoginFailure {
+            user: Some(client.principal.clone()),
+            why: LoginError::MalformedPrincipal,
+        })
     }
 
     /// The nonce follows from the connection's number, so nothing has to be kept for it.
     fn start_exchange(&self, conn: ConnId) -> (DigestServer, Vec<u8>) {
-        let hash = Sha256::new()
-            .chain_update(self.secret)
-            .chain_update(conn.0.to_be_bytes())
-            .finalize();
+        let hash =
+            Sha256::new().chain_update(self.secret).chain_update(conn.0.to_be_bytes()).finalize();
         let mut random = [0; 24];
         random.copy_from_slice(&hash[..24]);
         DigestServer::new(Service::CLIENTS, &nonce(&random))
@@ -148,10 +142,8 @@ impl SaslLogins {
         conn: ConnId,
         response: &[u8],
     ) -> Result<(Vec<Identity>, Vec<u8>), LoginFailure> {
-        let failure = |user, why: SaslError| LoginFailure {
-            user,
-            why: LoginError::Digest(Box::new(why)),
-        };
+        let failure =
+            |user, why: SaslError| LoginFailure { user, why: LoginError::Digest(Box::new(why)) };
         let login = self.start_exchange(conn).0.read(response);
         let login = login.map_err(|why| failure(None, why))?;
         let user = login.user().to_owned();
@@ -190,19 +182,14 @@ mod tests {
             let service = Service::CLIENTS;
             let client = DigestClient { service };
             let challenge = logins.challenge(ConnId(7));
-            let (proof, answer) = client
-                .answer_challenge(&challenge, user, password, "n")
-                .unwrap();
+            let (proof, answer) = client.answer_challenge(&challenge, user, password, "n").unwrap();
             // The nonce is that of its own connection.
             assert!(logins.check(ConnId(8), &answer).is_err());
             let (ids, message) = logins.check(ConnId(7), &answer)?;
             proof.check(&message).unwrap();
             Ok::<_, LoginFailure>(ids)
         };
-        assert_eq!(
-            login("bob", "secret").unwrap(),
-            [Identity::new("sasl", "bob")]
-        );
+        assert_eq!(login("bob", "secret").unwrap(), [Identity::new("sasl", "bob")]);
         let root = [Identity::new("sasl", "root"), Identity::new("super", "")];
         assert_eq!(login("root", "toor").unwrap(), root);
         for (user, password) in [("bob", "toor"), ("eve", "secret")] {

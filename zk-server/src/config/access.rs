@@ -83,11 +83,7 @@ pub(super) fn read_access(
 ) -> Result<Access, ConfigError> {
     let logins = read_sasl_logins(set, jaas)?;
     let classes: Vec<String> = set.values_with_prefix("authProvider.");
-    let named = |class: &str| {
-        classes
-            .iter()
-            .any(|name| *name == format!("{PACKAGE}{class}"))
-    };
+    let named = |class: &str| classes.iter().any(|name| *name == format!("{PACKAGE}{class}"));
     let list =
         |text: String| -> Vec<String> { text.split(',').map(|s| trim(s).to_owned()).collect() };
     let is_sasl_required = set.bool("sessionRequireClientSASLAuth");

@@ -47,10 +47,7 @@ impl DynamicFiles {
 
     /// A configuration was proposed.
     pub fn write_proposed(&self, quorum: &QuorumConfig) -> io::Result<()> {
-        write_atomically(
-            &Self::next_path(&self.config),
-            config_lines(quorum, true).as_bytes(),
-        )
+        write_atomically(&Self::next_path(&self.config), config_lines(quorum, true).as_bytes())
     }
 
     /// A configuration is in use from here on.
@@ -61,10 +58,7 @@ impl DynamicFiles {
         let erase_client = own.is_some_and(|server| server.client.is_some());
         let text = std::fs::read(&self.config)?;
         let named = std::fs::canonicalize(&dynamic)?;
-        write_atomically(
-            &self.config,
-            &rewrite_static_config(&text, &named, erase_client),
-        )?;
+        write_atomically(&self.config, &rewrite_static_config(&text, &named, erase_client))?;
         match std::fs::remove_file(Self::next_path(&self.config)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -81,10 +75,8 @@ fn with_suffix(config: &Path, suffix: &str) -> PathBuf {
 /// The lines as Java sorts them; the version only where the file's name does not hold it.
 fn config_lines(quorum: &QuorumConfig, version: bool) -> String {
     let text = quorum.to_string();
-    let mut lines: Vec<&str> = text
-        .lines()
-        .filter(|line| version || !line.starts_with("version"))
-        .collect();
+    let mut lines: Vec<&str> =
+        text.lines().filter(|line| version || !line.starts_with("version")).collect();
     lines.sort_unstable();
     lines.join("\n")
 }
@@ -97,9 +89,7 @@ fn rewrite_static_config(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec
     let mut dropping = false;
     let mut continued = false;
     for line in natural_lines(&text) {
-        let blanks = line
-            .iter()
-            .take_while(|b| matches!(b, b' ' | b'\t' | b'\x0c'));
+        let blanks = line.iter().take_while(|b| matches!(b, b' ' | b'\t' | b'\x0c'));
         let begin = &line[blanks.count()..];
         if !continued {
             dropping = is_dynamic_line(begin, erase_client);
@@ -117,13 +107,7 @@ fn rewrite_static_config(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec
 }
 
 fn is_dynamic_line(line: &[u8], erase_client: bool) -> bool {
-    let dynamic = [
-        "server.",
-        "group",
-        "weight",
-        "dynamicConfigFile",
-        "peerType",
-    ];
+    let dynamic = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
     dynamic.iter().any(|key| line.starts_with(key.as_bytes()))
         || erase_client && line.starts_with(b"clientPort")
 }
@@ -170,10 +154,7 @@ mod tests {
         let named = named.join("zoo.cfg.dynamic.100000003");
         assert_eq!(
             read("zoo.cfg"),
-            format!(
-                "# ours\ntickTime=2000\ndataDir=/d\ndynamicConfigFile={}\n",
-                named.display()
-            )
+            format!("# ours\ntickTime=2000\ndataDir=/d\ndynamicConfigFile={}\n", named.display())
         );
     }
 

@@ -137,12 +137,7 @@ pub(super) fn read_members(
         Some(file) => Some(QuorumConfig::parse(file, true, multi)?),
         None => None,
     };
-    Ok(Members {
-        quorum,
-        in_config: files.dynamic.is_none(),
-        distributed,
-        last_seen,
-    })
+    Ok(Members { quorum, in_config: files.dynamic.is_none(), distributed, last_seen })
 }
 
 fn read_dynamic_members(
@@ -158,9 +153,7 @@ fn read_dynamic_members(
     }
     let outside = set.file().iter().find(|property| {
         let key = trim(&property.key);
-        ["server.", "group", "weight"]
-            .iter()
-            .any(|p| key.starts_with(p))
+        ["server.", "group", "weight"].iter().any(|p| key.starts_with(p))
     });
     if let Some(property) = outside {
         return Err(ConfigError::invalid(format!(
@@ -179,8 +172,7 @@ fn read_dynamic_members(
 fn version_from_name(file: &Path) -> i64 {
     let name = file.file_name().and_then(|name| name.to_str());
     let end = name.and_then(|name| name.rsplit_once('.'));
-    end.and_then(|(_, version)| i64::from_str_radix(version, 16).ok())
-        .unwrap_or(0)
+    end.and_then(|(_, version)| i64::from_str_radix(version, 16).ok()).unwrap_or(0)
 }
 
 /// Whether these servers make an ensemble (Java: `parseDynamicConfig`, `isDistributed`).
@@ -312,11 +304,7 @@ fn not_listed_error(
             format!("change the number in that file or add a line server.{id}=host:2888:3888"),
         ),
         Some(dynamic) => (
-            format!(
-                "{} ({})",
-                dynamic.source(),
-                set.describe_key("dynamicConfigFile")
-            ),
+            format!("{} ({})", dynamic.source(), set.describe_key("dynamicConfigFile")),
             format!(
                 "the ensemble wrote this file, and has taken this server out or not taken it in yet. To let it \
                  join, copy {file}.bak, which has your own lines, back to {file}, start this server, and say \
@@ -424,14 +412,10 @@ pub(super) fn read_ensemble(set: &mut Settings) -> Ensemble {
         leader_nodelay: set.bool("leader.nodelay"),
         follower_nodelay: set.bool("follower.nodelay"),
         read_only: set.bool("readonlymode.enabled"),
-        observer_port: u16::try_from(set.int("observerMasterPort"))
-            .ok()
-            .filter(|&port| port > 0),
+        observer_port: u16::try_from(set.int("observerMasterPort")).ok().filter(|&port| port > 0),
         observer_reconnect_delay_ms: ms(set.long("observer.reconnectDelayMs")),
         observer_election_delay_ms: ms(set.long("observer.election.DelayMs")),
-        oracle: Some(set.text("oraclePath"))
-            .filter(|path| !path.is_empty())
-            .map(PathBuf::from),
+        oracle: Some(set.text("oraclePath")).filter(|path| !path.is_empty()).map(PathBuf::from),
         // as in Java: the property counts
         sync_enabled: match set.value("observer.syncEnabled") {
             Some(_) => set.bool("observer.syncEnabled"),

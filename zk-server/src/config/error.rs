@@ -24,11 +24,7 @@ pub struct ConfigError {
 
 impl ConfigError {
     fn new(kind: ConfigErrorKind, message: String) -> Self {
-        Self {
-            kind,
-            message,
-            warnings: Vec::new(),
-        }
+        Self { kind, message, warnings: Vec::new() }
     }
 
     pub(super) fn invalid(message: impl Into<String>) -> Self {
@@ -47,10 +43,7 @@ impl ConfigError {
     /// operators see the last line first.
     pub(super) fn with_warnings(mut self, warnings: &[String]) -> Self {
         let (place, rest) = self.message.split_once(": ").unwrap_or_default();
-        let (place, key) = (
-            format!("{place}: "),
-            rest.split('=').next().unwrap_or_default(),
-        );
+        let (place, key) = (format!("{place}: "), rest.split('=').next().unwrap_or_default());
         let of_value = |warning: &&String| {
             let what = warning.strip_prefix(&place);
             what.is_some_and(|what| !key.is_empty() && what.contains(key))

@@ -32,8 +32,7 @@ impl JvmFlags {
         let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
         let value = value.trim_matches(QUOTES);
         self.properties.retain(|(known, ..)| known != name);
-        self.properties
-            .push((name.to_owned(), value.to_owned(), source.to_owned()));
+        self.properties.push((name.to_owned(), value.to_owned(), source.to_owned()));
     }
 
     /// Value and source of a system property.
@@ -62,10 +61,7 @@ mod tests {
     #[test]
     fn definitions_count_and_the_rest_is_collected() {
         let mut flags = JvmFlags::default();
-        flags.add(
-            "SERVER_JVMFLAGS",
-            "-Xmx1000m -Djute.maxbuffer=1 -XX:+UseG1GC",
-        );
+        flags.add("SERVER_JVMFLAGS", "-Xmx1000m -Djute.maxbuffer=1 -XX:+UseG1GC");
         flags.add("JVMFLAGS", " -Djute.maxbuffer=2 -Dflag -Da=b=c ");
         assert_eq!(flags.get("jute.maxbuffer"), Some(("2", "JVMFLAGS")));
         assert_eq!(flags.get("flag"), Some(("", "JVMFLAGS")));
@@ -78,10 +74,7 @@ mod tests {
         for options in ["'-Da=1' '-Db=2'", "\"-Da=1 -Db=2\"", "-Da=\"1\" -Db='2'"] {
             let mut flags = JvmFlags::default();
             flags.add("JVMFLAGS", options);
-            let read: Vec<_> = flags
-                .properties()
-                .map(|(name, value, _)| (name, value))
-                .collect();
+            let read: Vec<_> = flags.properties().map(|(name, value, _)| (name, value)).collect();
             assert_eq!(read, [("a", "1"), ("b", "2")], "{options}");
             assert!(flags.ignored().is_empty());
         }

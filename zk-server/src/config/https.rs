@@ -43,13 +43,7 @@ pub struct MetricsPorts {
 impl AdminTls {
     /// Reads the stores.
     pub fn acceptor(&self) -> Result<Acceptor, PortTlsError> {
-        acceptor(
-            "AdminServer",
-            &self.settings,
-            ADMIN_PREFIX,
-            &self.key_places,
-            &self.place,
-        )
+        acceptor("AdminServer", &self.settings, ADMIN_PREFIX, &self.key_places, &self.place)
     }
 }
 
@@ -98,19 +92,15 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
             set.describe_key("admin.needClientAuth")
         ));
     }
-    let key = ["admin.forceHttps", "admin.portUnification"]
-        .into_iter()
-        .find(|key| set.bool(key))?;
+    let key =
+        ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| set.bool(key))?;
     let client_auth = match needs_certificate {
         true => ClientAuth::Need,
         false => ClientAuth::None,
     };
     Some(AdminTls {
         is_unified: !is_forced,
-        settings: TlsSettings {
-            client_auth,
-            ..quorum.clone()
-        },
+        settings: TlsSettings { client_auth, ..quorum.clone() },
         key_places: KeyPlaces::read(set, ADMIN_PREFIX),
         place: set.describe_key(key),
     })

@@ -34,15 +34,9 @@ pub enum Status {
     /// The key is accepted without effect; the note gives the reason.
     Noted(&'static str),
     /// A value other than those listed is accepted with this warning: what it asks for is not served.
-    Warned {
-        unless: &'static [&'static str],
-        why: &'static str,
-    },
+    Warned { unless: &'static [&'static str], why: &'static str },
     /// A value other than those listed is refused with this sentence.
-    Refused {
-        unless: &'static [&'static str],
-        why: &'static str,
-    },
+    Refused { unless: &'static [&'static str], why: &'static str },
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -83,16 +77,7 @@ impl Key {
         since: &'static str,
         doc: &'static str,
     ) -> Self {
-        Self {
-            name,
-            place,
-            kind,
-            default,
-            since,
-            doc,
-            status: Status::Effective,
-            test: "",
-        }
+        Self { name, place, kind, default, since, doc, status: Status::Effective, test: "" }
     }
 
     pub(super) const fn cfg(

@@ -1,9 +1,6 @@
 //! Reads the files that a configuration is made of: zoo.cfg, the dynamic file, `myid`. The only
 //! part of `config/` that opens a file.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads configuration files, once, at start"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads configuration files, once, at start")]
 
 use std::io;
 use std::path::Path;
@@ -37,18 +34,10 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
     let mut loaded = load_properties(path, cfg, flags);
     match &mut loaded {
         Ok(config) => {
-            let lines = [
-                &mut config.warnings,
-                &mut config.notes,
-                &mut config.in_force,
-            ];
+            let lines = [&mut config.warnings, &mut config.notes, &mut config.in_force];
             lines.into_iter().flatten().for_each(hide);
         }
-        Err(error) => error
-            .warnings
-            .iter_mut()
-            .chain([&mut error.message])
-            .for_each(hide),
+        Err(error) => error.warnings.iter_mut().chain([&mut error.message]).for_each(hide),
     }
     Ok((loaded?, String::from_utf8_lossy(&text).into_owned()))
 }
@@ -72,9 +61,7 @@ fn load_properties(path: &Path, cfg: Properties, flags: JvmFlags) -> Result<Conf
         _ => None,
     };
     let folders = ["dataDir", "dataLogDir"].into_iter();
-    let warnings = folders
-        .filter_map(|key| old_folder_warning(&cfg, key))
-        .collect();
+    let warnings = folders.filter_map(|key| old_folder_warning(&cfg, key)).collect();
     let sources = Sources {
         jaas: read_jaas(&cfg, &flags)?,
         cfg,
@@ -95,12 +82,7 @@ pub fn load_arguments(arguments: &[String], flags: JvmFlags) -> Result<Config, C
     for (key, value) in keys.iter().zip(arguments) {
         cfg.set((*key).to_owned(), value.clone(), 0);
     }
-    Config::new(Sources {
-        jaas: read_jaas(&cfg, &flags)?,
-        cfg,
-        flags,
-        ..Sources::default()
-    })
+    Config::new(Sources { jaas: read_jaas(&cfg, &flags)?, cfg, flags, ..Sources::default() })
 }
 
 /// Returns the value of a key as a start reads it, or the number in `myid`. The scripts ask for these.
@@ -127,9 +109,7 @@ fn old_folder_warning(cfg: &Properties, key: &str) -> Option<String> {
 
 /// With what explains that `dynamicConfigFile` names no file: an accent in its name, a comment behind it.
 fn dynamic_file_error(mut error: ConfigError, cfg: &Properties) -> ConfigError {
-    let place = cfg
-        .location_of("dynamicConfigFile")
-        .map(|place| place.to_string());
+    let place = cfg.location_of("dynamicConfigFile").map(|place| place.to_string());
     let place = place.unwrap_or_default();
     for warning in lint_warnings(cfg) {
         if warning.starts_with(&format!("{place}: ")) {
@@ -182,10 +162,7 @@ fn read_jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, Con
             return Err(error);
         }
     };
-    Ok(Some(JaasText {
-        file: path.to_owned(),
-        text: decode(&bytes).into_owned(),
-    }))
+    Ok(Some(JaasText { file: path.to_owned(), text: decode(&bytes).into_owned() }))
 }
 
 /// The first line of `myid`; a standalone server needs none.
@@ -260,11 +237,7 @@ mod tests {
                 ("server.2", Some("b:1:2;2182")),
                 ("myid", Some("2")),
             ] {
-                assert_eq!(
-                    read_value(&file, key).unwrap().as_deref(),
-                    expected,
-                    "{key}"
-                );
+                assert_eq!(read_value(&file, key).unwrap().as_deref(), expected, "{key}");
             }
         }
     }
@@ -290,10 +263,7 @@ mod tests {
         let (_dir, file) = written("\u{a0}dataDir=/data\nclientPort=1\n", plain);
         let error = load(&file, JvmFlags::default()).unwrap_err();
         let part = "line 1: this line has a no-break space (U+00A0)";
-        assert!(
-            error.message.contains(part) && error.message.ends_with("key dataDir."),
-            "{error}"
-        );
+        assert!(error.message.contains(part) && error.message.ends_with("key dataDir."), "{error}");
     }
 
     #[test]
@@ -318,22 +288,10 @@ mod tests {
         let others = "server.2=b:1:2;3\nserver.3=c:1:2;3\n";
         let dynamic = dir.path().join("dynamic");
         for (line, part) in [
-            (
-                "server.1=a:1:2;3\nserver.1=d:1:2;3",
-                "dynamic, line 1: server.1 is set again",
-            ),
-            (
-                "server.1=\u{a0}a:1:2;3",
-                "server.1 has a no-break space (U+00A0)",
-            ),
-            (
-                "\u{a0}server.1=a:1:2;3",
-                "this line has a no-break space (U+00A0) in its key",
-            ),
-            (
-                "server.1=a:1:2;3 # first",
-                "a comment needs a line of its own",
-            ),
+            ("server.1=a:1:2;3\nserver.1=d:1:2;3", "dynamic, line 1: server.1 is set again"),
+            ("server.1=\u{a0}a:1:2;3", "server.1 has a no-break space (U+00A0)"),
+            ("\u{a0}server.1=a:1:2;3", "this line has a no-break space (U+00A0) in its key"),
+            ("server.1=a:1:2;3 # first", "a comment needs a line of its own"),
         ] {
             let said = check(&dynamic, &format!("{line}\n{others}"));
             assert!(said.contains(part), "{line}: {said}");
@@ -350,11 +308,7 @@ mod tests {
         let config = warnings();
         assert_eq!(config.data_dir, dir.path().join("universit\u{c3}\u{a0}"));
         assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
-        assert!(
-            config.warnings[0].contains("write "),
-            "{:?}",
-            config.warnings
-        );
+        assert!(config.warnings[0].contains("write "), "{:?}", config.warnings);
         std::fs::create_dir_all(dir.path().join("universit\u{c3}/version-2")).unwrap();
         let config = warnings();
         let part = "an earlier version of this server kept its data in";

@@ -39,12 +39,7 @@ pub fn find_shared_addresses(config: &QuorumConfig) -> Vec<SharedAddress<'_>> {
                     .any(|(name, taken)| taken == *port && name.eq_ignore_ascii_case(host))
             });
             if let Some((host, port)) = shared {
-                found.push(SharedAddress {
-                    server,
-                    other,
-                    host,
-                    port,
-                });
+                found.push(SharedAddress { server, other, host, port });
             }
         }
     }

@@ -18,11 +18,7 @@ const NO_JMX: &str = "JMX needs a JVM, and there is none: the metrics are in mnt
     for Prometheus with metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 /// Keys whose value is several words.
-const LISTS: [&str; 3] = [
-    "4lw.commands.whitelist",
-    "enforce.auth.schemes",
-    "ensembleAuthName",
-];
+const LISTS: [&str; 3] = ["4lw.commands.whitelist", "enforce.auth.schemes", "ensembleAuthName"];
 
 /// Keys of which operators want to know the default.
 const DEFAULTS: [&str; 8] = [
@@ -54,12 +50,7 @@ pub struct Settings {
 
 impl Settings {
     pub fn new(cfg: Properties, flags: JvmFlags, warnings: Vec<String>) -> Self {
-        Self {
-            cfg,
-            flags,
-            notes: Vec::new(),
-            warnings,
-        }
+        Self { cfg, flags, notes: Vec::new(), warnings }
     }
 
     /// Checks every key against the table; a refused one is an error.
@@ -110,13 +101,13 @@ impl Settings {
             ReadFrom::CfgOrProperty => {
                 in_file().or_else(|| self.flag_value(&format!("zookeeper.{name}")))
             }
-            ReadFrom::Property => in_file()
-                .or_else(|| self.flag_value(&format!("zookeeper.{name}")))
-                .or_else(|| {
+            ReadFrom::Property => {
+                in_file().or_else(|| self.flag_value(&format!("zookeeper.{name}"))).or_else(|| {
                     // Java reads this one without prefix as well (FileTxnLog).
                     let old = name == "fsync.warningthresholdms";
                     old.then(|| self.flag_value(name)).flatten()
-                }),
+                })
+            }
             ReadFrom::Bare => self.flag_value(name).or_else(in_file),
         }
     }
@@ -145,10 +136,7 @@ impl Settings {
         let property = self.cfg.get(name)?;
         Some(Value {
             text: trim(&property.value).to_owned(),
-            place: Place {
-                source: self.cfg.source().clone(),
-                line: property.line,
-            },
+            place: Place { source: self.cfg.source().clone(), line: property.line },
         })
     }
 
@@ -156,10 +144,7 @@ impl Settings {
         let (text, source) = self.flags.get(property)?;
         Some(Value {
             text: text.to_owned(),
-            place: Place {
-                source: format!("-D{property} of {source}").into(),
-                line: 0,
-            },
+            place: Place { source: format!("-D{property} of {source}").into(), line: 0 },
         })
     }
 
@@ -181,9 +166,7 @@ impl Settings {
             }
             // Java knows the lines of servers only behind this.
             let of_servers = ["server.", "group.", "weight."];
-            let of_servers = of_servers
-                .iter()
-                .any(|s| trim(&property.key).starts_with(s));
+            let of_servers = of_servers.iter().any(|s| trim(&property.key).starts_with(s));
             if of_servers || key.is_none_or(|key| !key.place.in_cfg()) {
                 let name = format!("zookeeper.{}", trim(&property.key));
                 set(name, trim(&property.value));
@@ -213,11 +196,7 @@ impl Settings {
     }
 
     fn check_flags(&mut self) -> Result<(), ConfigError> {
-        let set: Vec<String> = self
-            .flags
-            .properties()
-            .map(|(name, ..)| name.to_owned())
-            .collect();
+        let set: Vec<String> = self.flags.properties().map(|(name, ..)| name.to_owned()).collect();
         for property in set {
             let name = property.strip_prefix("zookeeper.").unwrap_or(&property);
             let Some(key) = keys::find(name) else {
@@ -253,13 +232,12 @@ impl Settings {
     fn check_value(&mut self, key: &Key, name: &str, value: &Value) -> Result<(), ConfigError> {
         match key.status {
             Status::Effective => self.warn_of_bad_switch(key, name, value),
-            Status::Noted(why) => self.notes.push(format!(
-                "{}: {name} is accepted and has no effect: {why}.",
-                value.place
-            )),
-            Status::Warned { unless, why } if !is_among(&value.text, unless) => self
-                .warnings
-                .push(format!("{}: {name}={}: {why}.", value.place, value.text)),
+            Status::Noted(why) => self
+                .notes
+                .push(format!("{}: {name} is accepted and has no effect: {why}.", value.place)),
+            Status::Warned { unless, why } if !is_among(&value.text, unless) => {
+                self.warnings.push(format!("{}: {name}={}: {why}.", value.place, value.text))
+            }
             Status::Refused { unless, why } if !is_among(&value.text, unless) => {
                 return Err(ConfigError::invalid(format!(
                     "{}: {name}={}: {why}.",
@@ -283,8 +261,7 @@ impl Settings {
             if let Some(key) = meant {
                 let (source, line) = (file.source(), property.line);
                 let what = invisible_key_warning(property, &key);
-                self.warnings
-                    .push(format!("{source}, line {line}: {what}."));
+                self.warnings.push(format!("{source}, line {line}: {what}."));
             }
         }
     }
@@ -351,8 +328,7 @@ impl Settings {
         if let Some((property, key)) = meant.filter(|(_, key)| keys::find(key).is_some()) {
             let (source, line) = (self.cfg.source(), property.line);
             let what = invisible_key_warning(property, &key);
-            self.warnings
-                .push(format!("{source}, line {line}: {what}."));
+            self.warnings.push(format!("{source}, line {line}: {what}."));
             return;
         }
         let place = self
@@ -429,9 +405,8 @@ impl Settings {
         let wide = self.long(name);
         i32::try_from(wide).unwrap_or_else(|_| {
             let fallback = default(name).parse().unwrap_or_default();
-            self.warnings.push(format!(
-                "{name}={wide} is out of range; the default {fallback} applies."
-            ));
+            self.warnings
+                .push(format!("{name}={wide} is out of range; the default {fallback} applies."));
             fallback
         })
     }
@@ -501,11 +476,7 @@ fn repeated_key_warnings(file: &Properties) -> Vec<String> {
     let is_named = |one: &&Repeated| {
         keys::find(&one.key).is_some() || !secrets::may_be_slipped(file, &one.key)
     };
-    file.repeated()
-        .iter()
-        .filter(is_named)
-        .map(warning)
-        .collect()
+    file.repeated().iter().filter(is_named).map(warning).collect()
 }
 
 /// Names an invisible character that makes a number or a switch unreadable.
@@ -532,10 +503,7 @@ fn parse_interval_ms(text: &str) -> Option<i64> {
         "d" => 24 * 3600 * 1000,
         _ => return None,
     };
-    number
-        .parse::<i32>()
-        .ok()
-        .map(|number| i64::from(number) * unit)
+    number.parse::<i32>().ok().map(|number| i64::from(number) * unit)
 }
 
 fn default(name: &str) -> &'static str {

@@ -38,10 +38,7 @@ fn protection(config: &Config) -> Protection {
     let metrics = &config.metrics.ports;
     let ports = [
         (clients.is_served(), &clients.settings),
-        (
-            has_quorum_tls || config.admin.tls.is_some(),
-            &quorum.settings,
-        ),
+        (has_quorum_tls || config.admin.tls.is_some(), &quorum.settings),
         (metrics.secure.is_some(), &metrics.settings),
     ];
     let ports = ports.into_iter().filter(|(is_open, _)| *is_open);

@@ -56,9 +56,7 @@ fn read_section(
     let users = modules.iter().flat_map(LoginModule::users);
     let found = Section {
         first: module.clone(),
-        users: users
-            .map(|(user, password)| (user.to_owned(), password.to_owned()))
-            .collect(),
+        users: users.map(|(user, password)| (user.to_owned(), password.to_owned())).collect(),
     };
     if Account::is_module(module) {
         return Ok(Some(found));
@@ -71,10 +69,7 @@ fn read_section(
         )));
     }
     // Java's servers of 3.9.6 refuse these logins unless it is false. No operator sets it to true by accident.
-    if set
-        .value("fips-mode")
-        .is_some_and(|value| is_word(&value.text, "true"))
-    {
+    if set.value("fips-mode").is_some_and(|value| is_word(&value.text, "true")) {
         return Err(ConfigError::invalid(format!(
             "{}: it forbids the logins by DIGEST-MD5 that the section {section} of {file} asks for: take one of them out.",
             set.describe_key("fips-mode")
@@ -92,10 +87,7 @@ fn server_account(
     let module = module.filter(|module| Account::is_module(module));
     let account = module.map(Account::for_server).transpose();
     account.map_err(|why| {
-        ConfigError::invalid(format!(
-            "{}: the section {section} {why}.",
-            set.describe_key(KEY)
-        ))
+        ConfigError::invalid(format!("{}: the section {section} {why}.", set.describe_key(KEY)))
     })
 }
 

@@ -309,20 +309,16 @@ fn warn_of_relative_path(set: &mut Settings, dir: &Path) {
             (_, true) => " No shell reads this file: a variable is the name of a folder here.",
             _ => "",
         };
-        set.warn(format!(
-            "{known}. Prepend ./ to indicate that you're sure!{more}"
-        ));
+        set.warn(format!("{known}. Prepend ./ to indicate that you're sure!{more}"));
     }
 }
 
 fn read_client_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
-    let host = set
-        .value("clientPortAddress")
-        .map(|value| match value.text {
-            // To Java no name is the name of the loopback address.
-            empty if empty.is_empty() => "localhost".to_owned(),
-            host => host,
-        });
+    let host = set.value("clientPortAddress").map(|value| match value.text {
+        // To Java no name is the name of the loopback address.
+        empty if empty.is_empty() => "localhost".to_owned(),
+        host => host,
+    });
     let Some(port) = set.value("clientPort") else {
         if host.is_some() {
             return Err(ConfigError::invalid(format!(
@@ -468,9 +464,8 @@ fn read_limits(set: &mut Settings) -> Limits {
         // No reply can be longer.
         multi_read_max_bytes: match set.long("multiRead.maxResponseBytes") {
             ..1 => LARGEST_FRAME as usize,
-            most => usize::try_from(most).map_or(LARGEST_FRAME as usize, |most| {
-                most.min(LARGEST_FRAME as usize)
-            }),
+            most => usize::try_from(most)
+                .map_or(LARGEST_FRAME as usize, |most| most.min(LARGEST_FRAME as usize)),
         },
     }
 }
@@ -513,9 +508,7 @@ fn read_files(set: &mut Settings) -> Files {
     let over_0 = |value: i64| u64::try_from(value).ok().filter(|&value| value > 0);
     let retain = set.int("autopurge.snapRetainCount");
     if retain < 3 {
-        set.warn(format!(
-            "Invalid autopurge.snapRetainCount: {retain}. Defaulting to 3"
-        ));
+        set.warn(format!("Invalid autopurge.snapRetainCount: {retain}. Defaulting to 3"));
     }
     let snap_count = set.int("snapCount");
     if snap_count < 2 {
@@ -554,10 +547,8 @@ fn read_files(set: &mut Settings) -> Files {
 fn read_four_letter(set: &Settings) -> FourLetter {
     let text = set.text("4lw.commands.whitelist");
     let words = text.split(',').map(trim);
-    let mut enabled: Vec<String> = words
-        .filter(|word| !word.is_empty() && *word != "*")
-        .map(str::to_owned)
-        .collect();
+    let mut enabled: Vec<String> =
+        words.filter(|word| !word.is_empty() && *word != "*").map(str::to_owned).collect();
     let mut always = vec!["srvr"];
     if set.text("readonlymode.enabled") == "true" {
         always.push("isro");
@@ -567,10 +558,7 @@ fn read_four_letter(set: &Settings) -> FourLetter {
             enabled.push(word.to_owned());
         }
     }
-    FourLetter {
-        enabled,
-        all: text.split(',').any(|word| trim(word) == "*"),
-    }
+    FourLetter { enabled, all: text.split(',').any(|word| trim(word) == "*") }
 }
 
 fn read_admin(set: &mut Settings) -> Result<Admin, ConfigError> {

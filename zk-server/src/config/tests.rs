@@ -98,32 +98,19 @@ fn is_independent(key: &Key) -> bool {
 
 #[test]
 fn effective_keys_reach_the_settings() {
-    let settings = |config: Config| Config {
-        properties: Vec::new(),
-        in_force: Vec::new(),
-        ..config
-    };
+    let settings =
+        |config: Config| Config { properties: Vec::new(), in_force: Vec::new(), ..config };
     let before = settings(with("").unwrap());
     for key in effective().filter(|key| is_independent(key)) {
         let value = other_value(key);
-        let base = BASE
-            .lines()
-            .filter(|line| !line.starts_with(&format!("{}=", key.name)));
+        let base = BASE.lines().filter(|line| !line.starts_with(&format!("{}=", key.name)));
         let base: Vec<&str> = base.collect();
         let cfg = format!("{}\n{}={value}\n", base.join("\n"), key.name);
         let after = settings(config_of(&cfg, "", None).unwrap());
-        assert_ne!(
-            before, after,
-            "{}={value} in zoo.cfg changes nothing",
-            key.name
-        );
+        assert_ne!(before, after, "{}={value} in zoo.cfg changes nothing", key.name);
         if let Some(property) = key.property_name() {
             let after = config_of(BASE, &format!("-D{property}={value}"), None).unwrap();
-            assert_ne!(
-                before,
-                settings(after),
-                "-D{property}={value} changes nothing"
-            );
+            assert_ne!(before, settings(after), "-D{property}={value} changes nothing");
         }
     }
 }
@@ -140,11 +127,7 @@ fn noted_keys_are_accepted_with_their_note() {
         }
         let config = with(&format!("{name}={}\n", other_value(key))).unwrap();
         let noted = |note: &&String| note.contains(why) && note.contains("zoo.cfg, line 3");
-        assert!(
-            config.notes.iter().any(|n| noted(&n)),
-            "{name}: {:?}",
-            config.notes
-        );
+        assert!(config.notes.iter().any(|n| noted(&n)), "{name}: {:?}", config.notes);
         if let Some(property) = key.property_name() {
             let property = property.replace('*', "some");
             let flag = format!("-D{property}={}", other_value(key));
@@ -188,10 +171,7 @@ fn refused_keys_name_key_file_and_line() {
             let property = property.replace('*', "some");
             let flag = format!("-D{property}={}", other_value(key));
             let error = config_of(BASE, &flag, None).unwrap_err();
-            assert!(
-                error.contains("SERVER_JVMFLAGS") && error.contains(why),
-                "{error}"
-            );
+            assert!(error.contains("SERVER_JVMFLAGS") && error.contains(why), "{error}");
         }
     }
 }
@@ -232,11 +212,7 @@ fn keys_are_unique_and_each_names_one_test() {
             key.test
         );
         // That a value arrives in the settings does not show what it does.
-        assert_ne!(
-            key.test, "effective_keys_reach_the_settings",
-            "{}",
-            key.name
-        );
+        assert_ne!(key.test, "effective_keys_reach_the_settings", "{}", key.name);
     }
 }
 
@@ -253,15 +229,9 @@ fn keys_held_by_stories_reach_what_the_stories_are_about() {
     ]);
     let given = |lines: &str| {
         let config = with(lines).unwrap();
-        let settings = Settings {
-            seed: 0,
-            ..prepare::core_settings(&config)
-        };
+        let settings = Settings { seed: 0, ..prepare::core_settings(&config) };
         let files = prepare::store_config(&config);
-        format!(
-            "{settings:?} {files:?} {:?}",
-            prepare::database_settings(&config)
-        )
+        format!("{settings:?} {files:?} {:?}", prepare::database_settings(&config))
     };
     let before = given("");
     let in_a_story = |key: &&Key| stories.iter().any(|story| *story == key.test);
@@ -283,11 +253,7 @@ fn keys_held_by_stories_reach_what_the_stories_are_about() {
             _ => before.clone(),
         };
         let line = format!("{with}{}={value}\n", key.name);
-        assert_ne!(
-            given(&line),
-            without,
-            "{line} reaches neither core nor files"
-        );
+        assert_ne!(given(&line), without, "{line} reaches neither core nor files");
     }
 }
 
@@ -310,43 +276,22 @@ fn defaults_are_those_of_java() {
 #[test]
 fn broken_files_are_refused_with_the_line_to_change() {
     for (lines, part) in [
-        (
-            "tickTime=0",
-            "zoo.cfg, line 3: tickTime=0: tickTime is not set",
-        ),
-        (
-            "tickTime=2s",
-            "zoo.cfg, line 3: tickTime=2s: write a whole number",
-        ),
+        ("tickTime=0", "zoo.cfg, line 3: tickTime=0: tickTime is not set"),
+        ("tickTime=2s", "zoo.cfg, line 3: tickTime=2s: write a whole number"),
         ("tickTime=2000 # ms", "and the comment on a line of its own"),
-        (
-            "minSessionTimeout=90000",
-            "minSessionTimeout must not be larger",
-        ),
+        ("minSessionTimeout=90000", "minSessionTimeout must not be larger"),
         ("clientPort=70000", "port out of range"),
-        (
-            "reconfigEnabled=yes",
-            "Invalid option yes for reconfigEnabled",
-        ),
+        ("reconfigEnabled=yes", "Invalid option yes for reconfigEnabled"),
         ("peerType=king", "Unrecognised peertype"),
-        (
-            "metricsProvider.className=no.Such",
-            "metrics provider class was not found",
-        ),
+        ("metricsProvider.className=no.Such", "metrics provider class was not found"),
         ("electionAlg=0", "Only 3 is supported"),
-        (
-            "DigestAuthenticationProvider.digestAlg=MD0",
-            "not a digest algorithm",
-        ),
+        ("DigestAuthenticationProvider.digestAlg=MD0", "not a digest algorithm"),
     ] {
         let error = with(lines).unwrap_err();
         assert!(error.contains(part), "{lines}: {error}");
     }
     for (lines, part) in [
-        (
-            "enforce.auth.enabled=true",
-            "enforce.auth.schemes is not set",
-        ),
+        ("enforce.auth.enabled=true", "enforce.auth.schemes is not set"),
         (
             "enforce.auth.enabled=true\nenforce.auth.schemes=ip,sasl",
             "line 4: enforce.auth.schemes=ip,sasl: Authentication scheme sasl is not available",
@@ -370,20 +315,12 @@ fn members_make_an_ensemble() {
     let two = "server.1=a:1:2\nserver.2=b:1:2\n";
     let limits = "initLimit=10\nsyncLimit=5\n";
     let of = |cfg: &str, myid: &str| {
-        config_with(
-            &format!("{BASE}{cfg}"),
-            "",
-            None,
-            Some(myid).filter(|id| !id.is_empty()),
-        )
+        config_with(&format!("{BASE}{cfg}"), "", None, Some(myid).filter(|id| !id.is_empty()))
     };
     let error = of(two, "1").unwrap_err();
     assert!(error.contains("initLimit is not set"), "{error}");
     let error = of(&format!("{two}initLimit=10\nsyncLimit=0"), "1").unwrap_err();
-    assert!(
-        error.starts_with("zoo.cfg, line 6: syncLimit=0: syncLimit is not set"),
-        "{error}"
-    );
+    assert!(error.starts_with("zoo.cfg, line 6: syncLimit=0: syncLimit is not set"), "{error}");
     let error = of(&format!("{two}{limits}"), "").unwrap_err();
     let part =
         "zoo.cfg, line 1: dataDir=/data: myid file is missing: there is no /data/myid: write";
@@ -406,10 +343,7 @@ fn members_make_an_ensemble() {
             "zoo.cfg, line 7: server.3 and server.2 (zoo.cfg, line 4) both have B:1: two servers",
         ),
         ("server.3=c:1:2", ""),
-        (
-            "server.3=a:5:1",
-            "server.3 and server.1 (zoo.cfg, line 3) both have a:1:",
-        ),
+        ("server.3=a:5:1", "server.3 and server.1 (zoo.cfg, line 3) both have a:1:"),
         ("server.3=0.0.0.0:1:2\nserver.4=0.0.0.0:1:2", ""),
     ] {
         let warnings = of(&format!("{two}{limits}{line}"), "1").unwrap().warnings;
@@ -429,33 +363,20 @@ fn members_make_an_ensemble() {
     let config = of(&format!("{two}{limits}"), "2").unwrap();
     assert!(config.members.distributed);
     assert!(config.warnings[0].contains("You need at least 3 servers"));
-    for line in [
-        "sslQuorum=true",
-        "portUnification=true",
-        "quorum.auth.enableSasl=true",
-    ] {
+    for line in ["sslQuorum=true", "portUnification=true", "quorum.auth.enableSasl=true"] {
         let error = of(&format!("{two}{limits}{line}"), "1").unwrap_err();
         assert!(error.starts_with(&format!("zoo.cfg, line 7: {line}")));
     }
-    let config = of(
-        &format!("{two}{limits}commitLogCount=7\ncnxTimeout=900"),
-        "2",
-    )
-    .unwrap();
+    let config = of(&format!("{two}{limits}commitLogCount=7\ncnxTimeout=900"), "2").unwrap();
     let member = &config.ensemble;
     assert_eq!((member.init_limit, member.sync_limit), (10, 5));
-    assert_eq!(
-        (member.commit_log_count, member.connect_timeout_ms),
-        (7, 900)
-    );
+    assert_eq!((member.commit_log_count, member.connect_timeout_ms), (7, 900));
     assert_eq!((member.max_snap_syncs, member.max_diff_syncs), (10, 100));
     let none = format!("{two}{limits}leader.maxConcurrentSnapSyncs=0");
     let config = of(&none, "2").unwrap();
     assert_eq!(config.ensemble.max_snap_syncs, 1);
     let warned = |part: &str| config.warnings.iter().any(|text| text.contains(part));
-    assert!(warned(
-        "line 7: leader.maxConcurrentSnapSyncs=0: no observer"
-    ));
+    assert!(warned("line 7: leader.maxConcurrentSnapSyncs=0: no observer"));
     let config = of(&format!("{two}{limits}peerType=observer"), "1").unwrap();
     assert!(config.warnings[1].contains("doesn't match peerType"));
 
@@ -466,11 +387,7 @@ fn members_make_an_ensemble() {
     assert!(of(&one, "1").unwrap().members.distributed);
     let error = with("server.1=a:1:2:observer").unwrap_err();
     assert!(error.contains("Observers w/o participants"), "{error}");
-    assert!(
-        with("standaloneEnabled=false")
-            .unwrap_err()
-            .contains("number of participants")
-    );
+    assert!(with("standaloneEnabled=false").unwrap_err().contains("number of participants"));
     assert!(with("peerType=observer").is_ok());
 }
 
@@ -481,16 +398,10 @@ fn a_dynamic_file_is_read() {
     assert_eq!(config.client.unwrap().port, 2182);
     assert_eq!(config.members.quorum.version, 0x1f);
     let error = config_of(cfg, "", Some("tickTime=1")).unwrap_err();
-    assert!(
-        error.contains("Unrecognised parameter: tickTime"),
-        "{error}"
-    );
+    assert!(error.contains("Unrecognised parameter: tickTime"), "{error}");
     let both = format!("{cfg}server.1=a:1:2\n");
     let error = config_of(&both, "", Some("")).unwrap_err();
-    assert!(
-        error.contains("must be in a separate dynamic config file"),
-        "{error}"
-    );
+    assert!(error.contains("must be in a separate dynamic config file"), "{error}");
 }
 
 #[test]
@@ -499,11 +410,7 @@ fn unknown_keys_become_properties() {
     let set = |name: &str| config.properties.iter().any(|(known, _)| known == name);
     assert!(set("zookeeper.controlled.shutdown.enable"));
     assert!(config.notes[0].contains("zookeeper.controlled.shutdown.enable"));
-    assert!(
-        config.warnings[0].contains("write tickTime"),
-        "{:?}",
-        config.warnings
-    );
+    assert!(config.warnings[0].contains("write tickTime"), "{:?}", config.warnings);
 }
 
 #[test]
@@ -521,10 +428,7 @@ fn options_for_the_jvm_count_as_in_java() {
     assert!(config.notes[0].ends_with("-Xmx1g"), "{:?}", config.notes);
     let has_jmx_note = |config: &Config| config.notes.iter().any(|note| note.contains("JMX needs"));
     assert!(!has_jmx_note(&config));
-    for option in [
-        "-Dcom.sun.management.jmxremote.port=9999",
-        "-javaagent:jmx.jar=7000:a.yml",
-    ] {
+    for option in ["-Dcom.sun.management.jmxremote.port=9999", "-javaagent:jmx.jar=7000:a.yml"] {
         assert!(has_jmx_note(&config_of(BASE, option, None).unwrap()));
     }
 }
@@ -561,10 +465,7 @@ fn a_tilde_is_warned_about() {
     for (dir, expected) in [("~/zookeeper", true), ("zookeeper", false), ("/~", false)] {
         let config = config_of(&format!("dataDir={dir}\nclientPort=1"), "", None).unwrap();
         assert_eq!(config.data_dir, Path::new(dir), "as Java takes it");
-        let warned = config
-            .warnings
-            .iter()
-            .any(|text| text.contains("not your home"));
+        let warned = config.warnings.iter().any(|text| text.contains("not your home"));
         assert_eq!(warned, expected, "{:?}", config.warnings);
     }
 }
@@ -595,9 +496,7 @@ fn a_switch_that_is_neither_on_nor_off_is_warned_about() {
 fn an_address_that_is_not_checked_has_the_whole_cnx_timeout() {
     let timeout = |line: &str| {
         let config = with(&format!("cnxTimeout=9000\n{line}\n")).unwrap();
-        member::election_net_settings(&config, ServerId(1), None)
-            .tcp_user_timeout(true)
-            .as_millis()
+        member::election_net_settings(&config, ServerId(1), None).tcp_user_timeout(true).as_millis()
     };
     assert_eq!(timeout(""), 1000);
     let off = "multiAddress.reachabilityCheckEnabled=false";
@@ -612,9 +511,7 @@ fn a_purge_comes_again_after_each_interval() {
     let config = with("autopurge.purgeInterval=30m\n").unwrap();
     assert_eq!(start::purge_interval(&config), Duration::from_secs(30 * 60));
     with("autopurge.purgeInterval=30x\n").unwrap_err();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     runtime.unwrap().block_on(async {
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
         let purged = move || sender.send(()).unwrap();

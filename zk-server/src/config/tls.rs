@@ -48,14 +48,11 @@ impl KeyPlaces {
             (Setting::CipherSuites, "ciphersuites"),
         ];
         let of_lists = has_lists(prefix).then_some((Setting::CrlFile, "crl.location"));
-        let places = keys
-            .into_iter()
-            .chain(of_lists)
-            .filter_map(|(setting, name)| {
-                let key = format!("{prefix}{name}");
-                let value = set.value(&key).filter(|value| !value.text.is_empty())?;
-                Some((setting, format!("{}: {key}", value.place)))
-            });
+        let places = keys.into_iter().chain(of_lists).filter_map(|(setting, name)| {
+            let key = format!("{prefix}{name}");
+            let value = set.value(&key).filter(|value| !value.text.is_empty())?;
+            Some((setting, format!("{}: {key}", value.place)))
+        });
         Self(places.collect())
     }
 
@@ -68,10 +65,7 @@ impl KeyPlaces {
 
     /// The error of a port without which the server does not start.
     pub fn start_error(&self, error: TlsError, port_line: &str) -> PortTlsError {
-        PortTlsError::Required {
-            place: self.place_of(&error, port_line),
-            error: Box::new(error),
-        }
+        PortTlsError::Required { place: self.place_of(&error, port_line), error: Box::new(error) }
     }
 }
 
@@ -220,15 +214,9 @@ pub(super) fn read_quorum_tls(
     let tls = QuorumTls {
         is_dialled,
         is_unified: set.bool("portUnification"),
-        settings: TlsSettings {
-            checks_names,
-            ..tls_settings(set, "ssl.quorum.")?
-        },
+        settings: TlsSettings { checks_names, ..tls_settings(set, "ssl.quorum.")? },
         key_places: KeyPlaces::read(set, "ssl.quorum."),
-        host_rule: HostRule {
-            knows_script: rule.knows_script && !asks_for_check,
-            ..rule
-        },
+        host_rule: HostRule { knows_script: rule.knows_script && !asks_for_check, ..rule },
         incoming_rule: (checks_names && set.bool(incoming)).then_some(rule),
         silence_ms: silence_ms(set, "ssl.quorum.handshakeDetectionTimeoutMillis"),
         place: set.describe_key(asking),
@@ -354,15 +342,11 @@ fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigE
             "{place}: TLSv1.2 and TLSv1.3 are served: write one or both, with a comma."
         )));
     }
-    let others = names
-        .iter()
-        .filter(|name| !matches!(**name, "TLSv1.2" | "TLSv1.3"));
+    let others = names.iter().filter(|name| !matches!(**name, "TLSv1.2" | "TLSv1.3"));
     let others: Vec<&str> = others.copied().collect();
     if !others.is_empty() {
         let others = others.join(", ");
-        set.warn(format!(
-            "{place}: {others} is not served: TLSv1.2 and TLSv1.3 are"
-        ));
+        set.warn(format!("{place}: {others} is not served: TLSv1.2 and TLSv1.3 are"));
     }
     Ok(served)
 }

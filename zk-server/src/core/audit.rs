@@ -64,10 +64,7 @@ impl Fields<'_> {
         }
         let result = if self.failed { "failure" } else { "success" };
         let _ = write!(text, "\tresult={result}");
-        Event::Audit {
-            text,
-            failed: self.failed,
-        }
+        Event::Audit { text, failed: self.failed }
     }
 }
 
@@ -174,20 +171,11 @@ impl Server {
                         "create" => mode_of(sub.path),
                         _ => "",
                     };
-                    self.write_audit(&Fields {
-                        operation,
-                        path: sub.path,
-                        mode,
-                        ..all
-                    });
+                    self.write_audit(&Fields { operation, path: sub.path, mode, ..all });
                 }
             }
             if failed {
-                self.write_audit(&Fields {
-                    operation: asked.operation,
-                    failed,
-                    ..all
-                });
+                self.write_audit(&Fields { operation: asked.operation, failed, ..all });
             }
             return;
         }

@@ -15,10 +15,7 @@ pub(crate) struct ByteArena {
 impl ByteArena {
     /// Chunks of `size` bytes.
     pub(crate) fn new(size: usize) -> Self {
-        Self {
-            chunk: BytesMut::new(),
-            size,
-        }
+        Self { chunk: BytesMut::new(), size }
     }
 
     /// The longest string that may share a chunk: its end must not be lost to the next one.

@@ -127,10 +127,7 @@ impl Conn {
             Some(like) if **like == address => like.clone(),
             _ => Arc::new(Vec::from(address)),
         };
-        let mut stats = ConnStats {
-            established_ms: now.wall_ms,
-            ..ConnStats::default()
-        };
+        let mut stats = ConnStats { established_ms: now.wall_ms, ..ConnStats::default() };
         stats.reset();
         Self {
             id,
@@ -260,10 +257,7 @@ mod tests {
 
     #[test]
     fn replies_keep_their_bytes_and_give_their_memory_back() {
-        let now = Now {
-            mono_us: 0,
-            wall_ms: 0,
-        };
+        let now = Now { mono_us: 0, wall_ms: 0 };
         let peer = SocketAddr::from(([127, 0, 0, 1], 1));
         let mut conns = Conns::default();
         let slots = [1, 2].map(|id| conns.add(ConnId(id), peer, now));

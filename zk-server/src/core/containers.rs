@@ -28,10 +28,6 @@ impl ContainerSweep {
     }
 
     pub(crate) fn next_us(&self) -> u64 {
-        if self.candidates.is_empty() {
-            self.next_check_us
-        } else {
-            self.next_delete_us
-        }
+        if self.candidates.is_empty() { self.next_check_us } else { self.next_delete_us }
     }
 }

@@ -122,16 +122,9 @@ pub struct QuotaExceeded {
 impl fmt::Display for QuotaExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = if self.hard { "hard" } else { "soft" };
-        let of = if self.what == "count" {
-            "Count"
-        } else {
-            "Byte"
-        };
+        let of = if self.what == "count" { "Count" } else { "Byte" };
         let (prefix, what, current, limit) = (&self.prefix, self.what, self.current, self.limit);
-        write!(
-            f,
-            "{prefix} [current {what}={current}, {kind}{of}Limit={limit}]"
-        )
+        write!(f, "{prefix} [current {what}={current}, {kind}{of}Limit={limit}]")
     }
 }
 

@@ -114,10 +114,7 @@ impl Server {
     pub fn watches_by_path(&self) -> BTreeMap<String, BTreeSet<SessionId>> {
         let mut map: BTreeMap<String, BTreeSet<SessionId>> = BTreeMap::new();
         self.watches.for_each_data(|path, watcher| {
-            let session = self
-                .conns
-                .get(watcher)
-                .map_or(SessionId::NONE, |conn| conn.session);
+            let session = self.conns.get(watcher).map_or(SessionId::NONE, |conn| conn.session);
             map.entry(path.to_owned()).or_default().insert(session);
         });
         map
@@ -127,10 +124,7 @@ impl Server {
     pub fn watches_by_session(&self) -> BTreeMap<SessionId, BTreeSet<String>> {
         let mut map: BTreeMap<SessionId, BTreeSet<String>> = BTreeMap::new();
         self.watches.for_each_data(|path, watcher| {
-            let session = self
-                .conns
-                .get(watcher)
-                .map_or(SessionId::NONE, |conn| conn.session);
+            let session = self.conns.get(watcher).map_or(SessionId::NONE, |conn| conn.session);
             map.entry(session).or_default().insert(path.to_owned());
         });
         map
@@ -143,11 +137,7 @@ impl Server {
             watchers.insert(watcher);
             total += 1;
         });
-        WatchesSummary {
-            connections: watchers.len(),
-            paths: paths.len(),
-            total,
-        }
+        WatchesSummary { connections: watchers.len(), paths: paths.len(), total }
     }
 
     /// Ephemeral znodes by the session that owns them.

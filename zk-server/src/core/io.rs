@@ -72,11 +72,7 @@ pub enum FromQuorum {
     /// Leader: a learner has got something from the client of this session.
     Touch { session: SessionId, timeout_ms: i32 },
     /// Leader: a learner asks whether this session lives, and owns it then.
-    Revalidate {
-        link: LinkId,
-        session: SessionId,
-        timeout_ms: i32,
-    },
+    Revalidate { link: LinkId, session: SessionId, timeout_ms: i32 },
     /// Learner: the leader's answer to [`ToQuorum::Revalidate`].
     Revalidated { session: SessionId, valid: bool },
     /// Leader, learner: the oldest `sync` may be answered.
@@ -97,21 +93,11 @@ pub enum FromQuorum {
 #[derive(Debug)]
 pub enum ToQuorum {
     /// Learner: this goes to the leader (Java: `Leader.REQUEST`); `sync` too. Leader: a `sync`.
-    Forward {
-        session: SessionId,
-        xid: i32,
-        op: i32,
-        body: Bytes,
-        ids: Arc<Vec<Identity>>,
-    },
+    Forward { session: SessionId, xid: i32, op: i32, body: Bytes, ids: Arc<Vec<Identity>> },
     /// Learner: ask the leader whether this session lives.
     Revalidate { session: SessionId, timeout_ms: i32 },
     /// Leader: the answer to [`FromQuorum::Revalidate`].
-    Revalidated {
-        link: LinkId,
-        session: SessionId,
-        valid: bool,
-    },
+    Revalidated { link: LinkId, session: SessionId, valid: bool },
     /// Leader, learner: a lease needs a confirmation before the next ping.
     Renew,
     /// Learner: a client depends on a confirmation, and has no lease once the leader has been silent for this time.
@@ -139,11 +125,7 @@ pub enum Input {
     /// The client has shown a certificate with this subject, and owns it.
     Certified { conn: ConnId, subject: String },
     /// The answer to `Output::CheckTicket`.
-    TicketChecked {
-        conn: ConnId,
-        xid: i32,
-        result: Box<Result<ServerStep, KerberosError>>,
-    },
+    TicketChecked { conn: ConnId, xid: i32, result: Box<Result<ServerStep, KerberosError>> },
     /// Whole frames, each with its 4-byte length, as one socket read brought them.
     Frames { conn: ConnId, frames: Bytes },
     /// The bytes that the connection was choked for have left.

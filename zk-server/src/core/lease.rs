@@ -33,10 +33,7 @@ pub(crate) struct ConnLease {
 impl ConnLease {
     /// For a request that is about to leave for the leader, which renews the session when it arrives.
     pub(crate) fn requested_at(now_us: u64) -> Self {
-        Self {
-            timeout_ms: 0,
-            reported_us: now_us,
-        }
+        Self { timeout_ms: 0, reported_us: now_us }
     }
 
     fn timeout_us(self) -> u64 {
@@ -184,11 +181,7 @@ impl Server {
             return;
         };
         conn.phase = Phase::Connecting;
-        self.leases.handshakes.push(Handshake {
-            slot,
-            conn: conn.id,
-            unknown_us,
-        });
+        self.leases.handshakes.push(Handshake { slot, conn: conn.id, unknown_us });
         self.leases.is_renewing = true;
         out.push(Output::Quorum(ToQuorum::Renew));
     }

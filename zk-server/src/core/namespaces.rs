@@ -91,11 +91,7 @@ mod tests {
     #[test]
     fn paths_belong_to_their_first_part() {
         assert_eq!(
-            (
-                first_segment("/a"),
-                first_segment("/a/b/c"),
-                first_segment("/")
-            ),
+            (first_segment("/a"), first_segment("/a/b/c"), first_segment("/")),
             (Some("a"), Some("a"), None)
         );
         let mut namespaces = Namespaces::default();

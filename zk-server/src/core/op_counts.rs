@@ -63,9 +63,7 @@ impl OpCounts {
         }
         let found = KINDS.iter().find(|(name, _)| *name == kind);
         let ops = found.map_or(&[][..], |(_, ops)| ops);
-        ops.iter()
-            .map(|op| self.0[(op.code() - FIRST_OP_CODE) as usize])
-            .sum()
+        ops.iter().map(|op| self.0[(op.code() - FIRST_OP_CODE) as usize]).sum()
     }
 }
 
@@ -76,20 +74,12 @@ mod tests {
     #[test]
     fn each_request_counts_under_one_name() {
         let mut counts = OpCounts::default();
-        let counted = OpCode::ALL
-            .iter()
-            .filter(|op| KINDS.iter().any(|(_, ops)| ops.contains(op)));
+        let counted = OpCode::ALL.iter().filter(|op| KINDS.iter().any(|(_, ops)| ops.contains(op)));
         for op in counted {
             counts.add(*op);
         }
-        assert_eq!(
-            (counts.count_of("create"), counts.count_of("delete")),
-            (4, 2)
-        );
-        assert_eq!(
-            (counts.count_of("ping"), counts.count_of("unknown")),
-            (1, 0)
-        );
+        assert_eq!((counts.count_of("create"), counts.count_of("delete")), (4, 2));
+        assert_eq!((counts.count_of("ping"), counts.count_of("unknown")), (1, 0));
         let sum: u64 = KINDS.iter().map(|(name, _)| counts.count_of(name)).sum();
         assert_eq!(counts.count_of("total"), sum);
     }

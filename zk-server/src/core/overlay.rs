@@ -162,8 +162,7 @@ impl Overlay {
         let mut own = self.spare.pop().unwrap_or_default();
         own.push_str(path);
         let path = own;
-        self.changes
-            .insert_unique(hash, Entry { hash, path, change }, |e| e.hash);
+        self.changes.insert_unique(hash, Entry { hash, path, change }, |e| e.hash);
         None
     }
 
@@ -193,20 +192,13 @@ impl Overlay {
     /// The tree's digest once everything on its way is applied.
     pub(crate) fn digest(&self, tree: &DataTree) -> Option<i64> {
         let now = tree.digest()?;
-        Some(if self.order.is_empty() {
-            now
-        } else {
-            self.digest
-        })
+        Some(if self.order.is_empty() { now } else { self.digest })
     }
 
     /// From here to [`Overlay::commit`] or [`Overlay::roll_back`] changes can be taken back.
     pub(crate) fn begin(&mut self) {
-        self.undo = Some(Undo {
-            changes: Vec::new(),
-            order: self.order.len(),
-            digest: self.digest,
-        });
+        self.undo =
+            Some(Undo { changes: Vec::new(), order: self.order.len(), digest: self.digest });
     }
 
     pub(crate) fn commit(&mut self) {
@@ -242,8 +234,7 @@ impl Overlay {
     /// session's takes the place of is not its own.
     pub(crate) fn adjust_ephemerals(&self, session: SessionId, paths: &mut BTreeSet<String>) {
         paths.retain(|path| {
-            self.pending_change(path)
-                .is_none_or(|change| change.owner() == session)
+            self.pending_change(path).is_none_or(|change| change.owner() == session)
         });
         if self.owned.contains_key(&session) {
             let own = self.changes.iter().filter(|e| e.change.owner() == session);
@@ -280,10 +271,7 @@ mod tests {
         assert!(owned(&overlay, SessionId(7), &["/lock"]).is_empty());
         overlay.put(&tree, "/lock", 3, lock(8));
         assert!(owned(&overlay, SessionId(7), &["/lock"]).is_empty());
-        assert_eq!(
-            owned(&overlay, SessionId(8), &["/other"]),
-            ["/lock", "/other"]
-        );
+        assert_eq!(owned(&overlay, SessionId(8), &["/other"]), ["/lock", "/other"]);
     }
 
     /// Ephemeral owners are counted down by every revert, replacement and commit.

@@ -45,11 +45,7 @@ pub(crate) struct Proposals {
 impl Proposals {
     pub(crate) fn push(&mut self, proposal: Proposal) {
         self.bytes += proposal.record.len();
-        debug_assert!(
-            self.queue
-                .back()
-                .is_none_or(|last| last.zxid < proposal.zxid)
-        );
+        debug_assert!(self.queue.back().is_none_or(|last| last.zxid < proposal.zxid));
         self.queue.push_back(proposal);
     }
 
@@ -69,9 +65,7 @@ impl Proposals {
 
     /// Proposals behind `after` up to `zxid`.
     pub(crate) fn between(&self, after: Zxid, zxid: Zxid) -> impl Iterator<Item = &Proposal> {
-        let from = self
-            .queue
-            .partition_point(|proposal| proposal.zxid <= after);
+        let from = self.queue.partition_point(|proposal| proposal.zxid <= after);
         let rest = self.queue.range(from..);
         rest.take_while(move |proposal| proposal.zxid <= zxid)
     }

@@ -16,10 +16,7 @@ pub(crate) struct RecordBuffer {
 
 impl Default for RecordBuffer {
     fn default() -> Self {
-        Self {
-            scratch: Vec::new(),
-            pieces: ByteArena::new(CHUNK),
-        }
+        Self { scratch: Vec::new(), pieces: ByteArena::new(CHUNK) }
     }
 }
 

@@ -130,20 +130,11 @@ impl Server {
 
     /// Ends the role: every client's connection is closed, and nothing is applied any more.
     pub fn retire(mut self, out: &mut Vec<Output>) -> Retired {
-        let slots: Vec<u32> = self
-            .conns
-            .slots
-            .iter()
-            .map(|(slot, _)| slot as u32)
-            .collect();
+        let slots: Vec<u32> = self.conns.slots.iter().map(|(slot, _)| slot as u32).collect();
         for slot in slots {
             self.close(slot, out);
         }
-        Retired {
-            stats: self.stats,
-            database: self.db,
-            unapplied: self.proposals.into_records(),
-        }
+        Retired { stats: self.stats, database: self.db, unapplied: self.proposals.into_records() }
     }
 
     fn from_parts(
@@ -274,10 +265,7 @@ impl Server {
         if passed {
             self.expire_sessions(out);
             self.sweep_containers(out);
-            let report = self
-                .top_paths
-                .as_mut()
-                .and_then(|paths| paths.report_if_due(now.mono_us));
+            let report = self.top_paths.as_mut().and_then(|paths| paths.report_if_due(now.mono_us));
             if let Some(report) = report {
                 self.push_event(report);
             }
@@ -299,10 +287,7 @@ impl Server {
         let sessions = self.tracker.next_deadline();
         let containers = self.should_sweep().then(|| self.containers.next_us());
         let top_paths = self.top_paths.as_ref().map(|paths| paths.next_us());
-        [sessions, containers, top_paths, self.leases.next_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [sessions, containers, top_paths, self.leases.next_deadline()].into_iter().flatten().min()
     }
 
     /// Whether writes that make the tree larger are refused: the disks are nearly full.

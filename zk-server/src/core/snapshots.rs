@@ -97,11 +97,7 @@ mod tests {
     fn the_first_after_half_of_snap_count_or_more_then_each_after_all_of_it() {
         let mut firsts = [0; 11];
         for seed in 0..100 {
-            let settings = Settings {
-                snap_count: 10,
-                seed,
-                ..Settings::default()
-            };
+            let settings = Settings { snap_count: 10, seed, ..Settings::default() };
             let mut s = Snapshots::new(&settings, (0, 0), 0);
             let mut rolled = Vec::new();
             for zxid in 1..=50 {
@@ -124,11 +120,8 @@ mod tests {
     #[test]
     fn a_large_tree_is_written_when_the_log_is_as_large() {
         for size in [400u64 << 20, 40 << 30] {
-            let settings = Settings {
-                snap_count: 100_000,
-                snap_size_bytes: 0,
-                ..Settings::default()
-            };
+            let settings =
+                Settings { snap_count: 100_000, snap_size_bytes: 0, ..Settings::default() };
             let mut s = Snapshots::new(&settings, (0, 0), size);
             let (record, records) = (size / 200_000, 1_000_000);
             let (mut written, mut behind, mut longest) = (0, 0, 0);
@@ -143,19 +136,13 @@ mod tests {
             }
             let logged = record * records as u64;
             assert!(written <= logged + size, "{written} for {logged}");
-            assert!(
-                longest <= size + size / 2 + MIN_LOG_BYTES,
-                "{longest} behind {size}"
-            );
+            assert!(longest <= size + size / 2 + MIN_LOG_BYTES, "{longest} behind {size}");
         }
     }
 
     #[test]
     fn a_snapshot_that_failed_comes_with_the_next_file() {
-        let settings = Settings {
-            snap_count: 10,
-            ..Settings::default()
-        };
+        let settings = Settings { snap_count: 10, ..Settings::default() };
         let mut s = Snapshots::new(&settings, (0, 0), 0);
         let next = |s: &mut Snapshots, from: i64| {
             let mut zxids = from..from + 100;

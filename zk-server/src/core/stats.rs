@@ -120,12 +120,7 @@ pub struct Stats {
 
 impl Stats {
     pub fn new() -> Self {
-        Self {
-            last_response: -1,
-            min_response: -1,
-            max_response: -1,
-            ..Self::default()
-        }
+        Self { last_response: -1, min_response: -1, max_response: -1, ..Self::default() }
     }
 
     /// The statistics for the next role of this process. Java's per-process counters continue (`ServerMetrics`), and its
@@ -157,9 +152,6 @@ impl Stats {
     pub fn reset(&mut self) {
         let mut namespaces = std::mem::take(&mut self.namespaces);
         namespaces.reset();
-        *self = Self {
-            namespaces,
-            ..Self::new()
-        };
+        *self = Self { namespaces, ..Self::new() };
     }
 }

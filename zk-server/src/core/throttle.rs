@@ -19,11 +19,7 @@ pub(crate) struct ConnectionThrottle {
 impl ConnectionThrottle {
     pub(crate) fn new(settings: ThrottleSettings, seed: i64, now_ms: u64) -> Self {
         // What is configured is meant for new sessions.
-        let weight = if settings.weighted {
-            settings.new_weight
-        } else {
-            1
-        };
+        let weight = if settings.weighted { settings.new_weight } else { 1 };
         let max = u64::from(settings.tokens) * u64::from(weight);
         Self {
             settings,
@@ -49,11 +45,7 @@ impl ConnectionThrottle {
         };
         let passed = now_ms.saturating_sub(self.filled_ms);
         if passed > settings.fill_time_ms {
-            let weight = if settings.weighted {
-                settings.new_weight
-            } else {
-                1
-            };
+            let weight = if settings.weighted { settings.new_weight } else { 1 };
             let count = u64::from(settings.fill_count) * u64::from(weight);
             let refill = passed.saturating_mul(count) / settings.fill_time_ms.max(1);
             self.tokens = self.tokens.saturating_add(refill).min(self.max);

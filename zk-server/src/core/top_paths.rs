@@ -111,11 +111,7 @@ impl TopPaths {
     fn current_slot(&mut self, now_us: u64) -> &mut Slot {
         let number = self.drop_old_slots(now_us);
         if self.slots.back().is_none_or(|slot| slot.number < number) {
-            self.slots.push_back(Slot {
-                number,
-                counts: Default::default(),
-                bytes: 0,
-            });
+            self.slots.push_back(Slot { number, counts: Default::default(), bytes: 0 });
         }
         let last = self.slots.len() - 1;
         &mut self.slots[last]
@@ -138,10 +134,7 @@ impl TopPaths {
         }
         self.next_report_us = now_us.saturating_add(self.settings.delay_us);
         self.drop_old_slots(now_us);
-        Some(Event::TopPaths {
-            reads: self.top_paths(READ),
-            writes: self.top_paths(WRITE),
-        })
+        Some(Event::TopPaths { reads: self.top_paths(READ), writes: self.top_paths(WRITE) })
     }
 
     fn top_paths(&self, kind: usize) -> Vec<(String, u64)> {
@@ -152,9 +145,7 @@ impl TopPaths {
         let mut all: Vec<_> = all.into_iter().collect();
         all.sort_unstable_by_key(|&(path, count)| (Reverse(count), path));
         all.truncate(self.settings.top);
-        let owned = all
-            .into_iter()
-            .map(|(path, count)| (path.to_owned(), count));
+        let owned = all.into_iter().map(|(path, count)| (path.to_owned(), count));
         owned.collect()
     }
 }
@@ -165,11 +156,7 @@ mod tests {
 
     #[test]
     fn paths_of_a_slot_are_limited() {
-        let settings = PathStats {
-            sample_rate: 1.0,
-            top: usize::MAX,
-            ..PathStats::default()
-        };
+        let settings = PathStats { sample_rate: 1.0, top: usize::MAX, ..PathStats::default() };
         let mut paths = TopPaths::new(settings, 0, 0);
         paths.count(OpCode::GetData, "/first", 0);
         for i in 0..10_000 {

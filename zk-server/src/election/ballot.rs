@@ -38,12 +38,7 @@ pub struct Vote {
 impl Vote {
     /// Every other vote is better than this one, whomever it names.
     pub(super) fn abstention(leader: ServerId, round: i64) -> Self {
-        Self {
-            leader,
-            zxid: Zxid(i64::MIN),
-            round,
-            peer_epoch: Epoch(i64::MIN),
-        }
+        Self { leader, zxid: Zxid(i64::MIN), round, peer_epoch: Epoch(i64::MIN) }
     }
 
     pub(super) fn is_abstention(&self) -> bool {
@@ -106,11 +101,7 @@ impl Ballot {
     }
 
     pub(super) fn looking(vote: Vote) -> Self {
-        Self {
-            vote,
-            state: PeerState::Looking,
-            version: 0,
-        }
+        Self { vote, state: PeerState::Looking, version: 0 }
     }
 
     /// Java does not keep the format with the votes of a round: those of servers that have a leader
@@ -136,8 +127,6 @@ pub(super) type Ballots = BTreeMap<ServerId, Ballot>;
 
 /// Servers with an equal ballot.
 pub(super) fn supporters(ballots: &Ballots, like: &Ballot) -> BTreeSet<ServerId> {
-    let same = ballots
-        .iter()
-        .filter(|(_, ballot)| like.agrees_with(ballot));
+    let same = ballots.iter().filter(|(_, ballot)| like.agrees_with(ballot));
     same.map(|(id, _)| *id).collect()
 }

@@ -9,10 +9,7 @@ use crate::quorum::View;
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// The newest for a server takes the place of an unsent older one.
-    Notify {
-        to: ServerId,
-        notification: Notification,
-    },
+    Notify { to: ServerId, notification: Notification },
     /// The election is over: this server leads (`vote.leader` is its own id), follows or observes.
     Decided { vote: Vote, state: PeerState },
     /// A voter has a newer configuration with other members. To take it: `set_views`, then `look`.

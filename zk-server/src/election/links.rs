@@ -198,10 +198,7 @@ impl Links {
 
     /// The first message on a connection that this server dials.
     pub fn initial_message(&self) -> InitialMessage {
-        InitialMessage {
-            server: self.me.0,
-            addresses: self.own.clone(),
-        }
+        InitialMessage { server: self.me.0, addresses: self.own.clone() }
     }
 
     /// A message for a server; `looking`: from one that looks for a leader.
@@ -284,11 +281,7 @@ impl Links {
             let text = format!("Cannot open channel to {server} at election address {reason}");
             // The servers of an ensemble start one after the other. One that stays away gets the warning below.
             let may_be_starting = refused && peer.last_message_at.is_none();
-            out.push(if may_be_starting {
-                Order::Info(text)
-            } else {
-                Order::Warn(text)
-            });
+            out.push(if may_be_starting { Order::Info(text) } else { Order::Warn(text) });
         } else if now.mono_us >= peer.warned_at + LOG_AGAIN_US {
             peer.warned_at = now.mono_us;
             let seconds = (now.mono_us - peer.failing_since) / 1_000_000;
@@ -481,10 +474,7 @@ impl Links {
         peer.retry_at = None;
         out.push(Order::Keep { wire, server });
         peer.wanted = false;
-        out.push(Order::Reach {
-            server,
-            gone: false,
-        });
+        out.push(Order::Reach { server, gone: false });
     }
 
     fn has_room_for(&self, server: ServerId) -> bool {
@@ -556,9 +546,7 @@ impl Peer {
     fn mark_reached(&mut self, server: ServerId, now: Now, out: &mut Vec<Order>) {
         if self.failures > 0 {
             let ms = (now.mono_us - self.failing_since) / 1000;
-            out.push(Order::Info(format!(
-                "Server {server} is within reach again, after {ms} ms"
-            )));
+            out.push(Order::Info(format!("Server {server} is within reach again, after {ms} ms")));
         }
         self.failures = 0;
         self.report_reachable(server, out);
@@ -591,10 +579,7 @@ impl Peer {
 
     fn report_reachable(&mut self, server: ServerId, out: &mut Vec<Order>) {
         if std::mem::take(&mut self.gone) {
-            out.push(Order::Reach {
-                server,
-                gone: false,
-            });
+            out.push(Order::Reach { server, gone: false });
         }
     }
 }

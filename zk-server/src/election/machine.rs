@@ -77,12 +77,7 @@ impl Election {
             oracle: None,
             next: None,
             round: 0,
-            vote: Vote {
-                leader: me,
-                zxid: basis.zxid,
-                round: 0,
-                peer_epoch: basis.epoch,
-            },
+            vote: Vote { leader: me, zxid: basis.zxid, round: 0, peer_epoch: basis.epoch },
             state: PeerState::Looking,
             looking: None,
             can_lead: true,
@@ -201,12 +196,7 @@ impl Election {
     pub fn designate_leader(&mut self, leader: ServerId, zxid: Zxid) -> PeerState {
         self.looking = None;
         self.backers = None;
-        self.vote = Vote {
-            leader,
-            zxid,
-            round: -1,
-            peer_epoch: Epoch(-1),
-        };
+        self.vote = Vote { leader, zxid, round: -1, peer_epoch: Epoch(-1) };
         self.state = self.role_under(leader);
         self.state
     }
@@ -301,9 +291,8 @@ impl Election {
         let looks = |ballot: &&Ballot| ballot.state == PeerState::Looking;
         let votes = looking.received.values().filter(looks).map(|b| b.vote);
         let mut best = looking.own;
-        let endorsed: BTreeSet<ServerId> = endorsed_votes(&looking.received, &best)
-            .map(|vote| vote.leader)
-            .collect();
+        let endorsed: BTreeSet<ServerId> =
+            endorsed_votes(&looking.received, &best).map(|vote| vote.leader).collect();
         let weight = |id| self.weight(id).max(i64::from(endorsed.contains(&id)));
         for vote in votes.filter(may_have) {
             if vote.is_better_than(&best, weight, |_| false) {
@@ -368,9 +357,7 @@ impl Election {
         let theirs = ballot.vote;
         let behind = theirs.round < self.round
             || (theirs.round == self.round
-                && self
-                    .vote
-                    .is_better_than(&theirs, |id| self.weight(id), |_| false));
+                && self.vote.is_better_than(&theirs, |id| self.weight(id), |_| false));
         if asks && behind && self.looking.is_some() {
             self.send(from, out);
         }
@@ -402,10 +389,8 @@ impl Election {
             || ballot.vote.covers_history(&basis)
             || mutants::is_active(Mutant::VoteById);
         let passed_over = |id| self.passed_over.contains(id);
-        let better = enough
-            && ballot
-                .vote
-                .is_better_than(&self.vote, |id| self.weight(id), passed_over);
+        let better =
+            enough && ballot.vote.is_better_than(&self.vote, |id| self.weight(id), passed_over);
         if better {
             self.vote = ballot.vote;
         }
@@ -549,10 +534,7 @@ impl Election {
         self.round = vote.round;
         self.vote = vote;
         self.state = self.role_under(vote.leader);
-        out.push(Effect::Decided {
-            vote,
-            state: self.state,
-        });
+        out.push(Effect::Decided { vote, state: self.state });
         if self.state != PeerState::Observing {
             self.send_all(out);
             self.notify_observers(out);
@@ -584,12 +566,7 @@ impl Election {
         let other = self.view.voters().iter().find(|&&id| id != self.me);
         match other {
             Some(&other) if !self.is_candidate() => Vote::abstention(other, round),
-            _ => Vote {
-                leader: self.me,
-                zxid: basis.zxid,
-                round,
-                peer_epoch: basis.epoch,
-            },
+            _ => Vote { leader: self.me, zxid: basis.zxid, round, peer_epoch: basis.epoch },
         }
     }
 
@@ -646,10 +623,7 @@ impl Election {
     }
 
     fn reply_to_non_voter(&mut self, from: ServerId, now: Now, out: &mut Vec<Effect>) {
-        let answer = Notification {
-            round: self.round,
-            ..self.own_notification()
-        };
+        let answer = Notification { round: self.round, ..self.own_notification() };
         if let Some((at, last)) = self.non_voters.get(&from) {
             if *last == answer && now.mono_us < at + NON_VOTER_PAUSE_US {
                 return;
@@ -659,10 +633,7 @@ impl Election {
             self.non_voters.clear();
         }
         self.non_voters.insert(from, (now.mono_us, answer.clone()));
-        out.push(Effect::Notify {
-            to: from,
-            notification: answer,
-        });
+        out.push(Effect::Notify { to: from, notification: answer });
     }
 
     fn send_all(&self, out: &mut Vec<Effect>) {
@@ -674,10 +645,7 @@ impl Election {
     }
 
     fn send(&self, to: ServerId, out: &mut Vec<Effect>) {
-        out.push(Effect::Notify {
-            to,
-            notification: self.own_notification(),
-        });
+        out.push(Effect::Notify { to, notification: self.own_notification() });
     }
 
     /// Current notification to the other servers.

@@ -24,10 +24,7 @@ pub(super) struct Table {
 }
 
 pub(super) fn basis(epoch: i64, zxid: i64) -> Basis {
-    Basis {
-        zxid: Zxid(zxid),
-        epoch: Epoch(epoch),
-    }
+    Basis { zxid: Zxid(zxid), epoch: Epoch(epoch) }
 }
 
 pub(super) fn view(lines: &str) -> View {
@@ -56,19 +53,13 @@ impl Table {
     }
 
     fn now(&self) -> Now {
-        Now {
-            mono_us: self.now_us,
-            wall_ms: 0,
-        }
+        Now { mono_us: self.now_us, wall_ms: 0 }
     }
 
     /// A server starts with this much in its log and looks for a leader.
     pub(super) fn start(&mut self, id: i64, epoch: i64, zxid: i64) {
         let basis = basis(epoch, zxid);
-        let settings = Settings {
-            reconfig: true,
-            ..Settings::default()
-        };
+        let settings = Settings { reconfig: true, ..Settings::default() };
         let election = Election::new(ServerId(id), settings, self.view.clone(), basis);
         self.bases.insert(id, basis);
         self.servers.insert(id, election);
@@ -77,15 +68,12 @@ impl Table {
 
     pub(super) fn look(&mut self, id: i64) {
         let basis = self.bases[&id];
-        self.with(id, |election, now, out| {
-            election.start_round(basis, now, out)
-        });
+        self.with(id, |election, now, out| election.start_round(basis, now, out));
     }
 
     pub(super) fn stop(&mut self, id: i64) {
         self.servers.remove(&id);
-        self.mail
-            .retain(|_, (to, from, _)| *to != id && *from != id);
+        self.mail.retain(|_, (to, from, _)| *to != id && *from != id);
     }
 
     pub(super) fn with(&mut self, id: i64, f: impl FnOnce(&mut Election, Now, &mut Vec<Effect>)) {
@@ -128,15 +116,14 @@ impl Table {
     /// The next thing happens: a message or a deadline, up to `until`.
     pub(super) fn step(&mut self, until: u64) -> bool {
         let deadlines = self.servers.iter();
-        let deadline = deadlines
-            .filter_map(|(id, election)| Some((election.next_deadline()?, *id)))
-            .min();
+        let deadline =
+            deadlines.filter_map(|(id, election)| Some((election.next_deadline()?, *id))).min();
         let mail = self.mail.keys().next().copied();
         let at = match (deadline, mail) {
             (None, None) => return false,
-            (deadline, mail) => deadline
-                .map_or(u64::MAX, |(at, _)| at)
-                .min(mail.map_or(u64::MAX, |(at, _)| at)),
+            (deadline, mail) => {
+                deadline.map_or(u64::MAX, |(at, _)| at).min(mail.map_or(u64::MAX, |(at, _)| at))
+            }
         };
         if at > until {
             self.now_us = until;

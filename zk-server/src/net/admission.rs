@@ -39,26 +39,17 @@ pub struct Place {
 
 impl Admission {
     pub fn new(per_address: u32, total: u32) -> Self {
-        Self {
-            per_address,
-            total,
-            open: Mutex::default(),
-            rejected: Counter::default(),
-        }
+        Self { per_address, total, open: Mutex::default(), rejected: Counter::default() }
     }
 
     pub fn admit(self: &Arc<Self>, address: IpAddr) -> Result<Place, Refusal> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let refused = if self.total > 0 && open.total >= self.total {
-            Some(Refusal::Total {
-                open: open.total,
-                max: self.total,
-            })
+            Some(Refusal::Total { open: open.total, max: self.total })
         } else {
             let held = open.by_address.get(&address).copied().unwrap_or(0);
-            (self.per_address > 0 && held >= self.per_address).then_some(Refusal::Address {
-                max: self.per_address,
-            })
+            (self.per_address > 0 && held >= self.per_address)
+                .then_some(Refusal::Address { max: self.per_address })
         };
         if let Some(refusal) = refused {
             self.rejected.add(1);
@@ -66,20 +57,13 @@ impl Admission {
         }
         open.total += 1;
         *open.by_address.entry(address).or_default() += 1;
-        Ok(Place {
-            admission: self.clone(),
-            address,
-        })
+        Ok(Place { admission: self.clone(), address })
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut open = self
-            .admission
-            .open
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.admission.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.total -= 1;
         if let Some(held) = open.by_address.get_mut(&self.address) {
             *held -= 1;
@@ -101,10 +85,7 @@ mod tests {
             ("127.0.0.1".parse().unwrap(), "127.0.0.2".parse().unwrap());
         let first = admission.admit(one).unwrap();
         let _second = admission.admit(one).unwrap();
-        assert_eq!(
-            admission.admit(one).unwrap_err(),
-            Refusal::Address { max: 2 }
-        );
+        assert_eq!(admission.admit(one).unwrap_err(), Refusal::Address { max: 2 });
         let _third = admission.admit(two).unwrap();
         let full = Refusal::Total { open: 3, max: 3 };
         assert_eq!(admission.admit(two).unwrap_err(), full);

@@ -102,9 +102,7 @@ async fn read_first_frame(
     loop {
         let mut first_bytes = |bytes: &[u8]| buffer.buffer_bytes(bytes);
         if !std::mem::take(&mut pending)
-            && !read_some(conn, read, &mut first_bytes)
-                .await
-                .unwrap_or(false)
+            && !read_some(conn, read, &mut first_bytes).await.unwrap_or(false)
         {
             net.counters.dropped.add(1);
             return None;
@@ -204,10 +202,7 @@ async fn finish(conn: &Arc<Conn>, read: &mut OwnedReadHalf) {
     let drained = async {
         let mut left = 1 << 20;
         let mut drop_bytes = |bytes: &[u8]| left -= bytes.len().min(left);
-        while read_some(conn, read, &mut drop_bytes)
-            .await
-            .unwrap_or(false)
-        {}
+        while read_some(conn, read, &mut drop_bytes).await.unwrap_or(false) {}
     };
     let _ = timeout(Duration::from_millis(200), drained).await;
 }

@@ -79,25 +79,12 @@ pub fn entries() -> Vec<(&'static str, String)> {
         ("java.library.path", na()),
         ("java.io.tmpdir", std::env::temp_dir().display().to_string()),
         ("java.compiler", na()),
-        (
-            "os.name",
-            system.map_or_else(na, |s| s.sysname().to_string_lossy().into_owned()),
-        ),
+        ("os.name", system.map_or_else(na, |s| s.sysname().to_string_lossy().into_owned())),
         ("os.arch", arch.to_owned()),
-        (
-            "os.version",
-            system.map_or_else(na, |s| s.release().to_string_lossy().into_owned()),
-        ),
+        ("os.version", system.map_or_else(na, |s| s.release().to_string_lossy().into_owned())),
         ("user.name", user_name()),
-        (
-            "user.home",
-            user.as_ref()
-                .map_or_else(na, |user| user.dir.display().to_string()),
-        ),
-        (
-            "user.dir",
-            dir.map_or_else(|_| na(), |dir| dir.display().to_string()),
-        ),
+        ("user.home", user.as_ref().map_or_else(na, |user| user.dir.display().to_string())),
+        ("user.dir", dir.map_or_else(|_| na(), |dir| dir.display().to_string())),
         ("os.memory.free", megabytes(memory.available)),
         ("os.memory.max", megabytes(memory.total)),
         ("os.memory.total", megabytes(memory.resident)),
@@ -154,10 +141,7 @@ mod tests {
     fn entries_have_the_names_of_java() {
         let names: Vec<&str> = entries().iter().map(|(name, _)| *name).collect();
         assert_eq!(names.len(), 21);
-        assert_eq!(
-            (names[0], names[17]),
-            ("zookeeper.version", "os.memory.total")
-        );
+        assert_eq!((names[0], names[17]), ("zookeeper.version", "os.memory.total"));
         let memory = Memory::read();
         assert!(memory.total > memory.resident && memory.resident > 0);
         assert!(full_version().starts_with(ZOOKEEPER));

@@ -46,10 +46,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
                  otherwise change the line {line}"
             ),
             (io::ErrorKind::AddrNotAvailable, None) => {
-                format!(
-                    "this machine has no such address: change {}Address",
-                    port.key
-                )
+                format!("this machine has no such address: change {}Address", port.key)
             }
             _ => format!("change {} or {0}Address", port.key),
         };
@@ -66,10 +63,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
             .collect(),
     };
     let backlog = port.backlog.and_then(|count| i32::try_from(count).ok());
-    let options = Options {
-        backlog: backlog.unwrap_or(BACKLOG),
-        ..Options::default()
-    };
+    let options = Options { backlog: backlog.unwrap_or(BACKLOG), ..Options::default() };
     let mut last = format!("{}: {}Address has no address.", port.place, port.key);
     for address in addresses {
         match listen::listen(address, &options) {

@@ -75,10 +75,7 @@ pub struct Todo {
 
 impl Conn {
     pub fn new(id: ConnId, peer: SocketAddr, write: Wire, backlog: &Backlog) -> Self {
-        let out = Outbox {
-            backlog: backlog.clone(),
-            ..Outbox::default()
-        };
+        let out = Outbox { backlog: backlog.clone(), ..Outbox::default() };
         Self {
             id,
             peer,
@@ -308,10 +305,7 @@ mod tests {
         let (stream, peer) = listener.accept().unwrap();
         stream.set_nonblocking(true).unwrap();
         let (_, write) = TcpStream::from_std(stream).unwrap().into_split();
-        (
-            Conn::new(ConnId(1), peer, Wire::Plain(write), backlog),
-            client,
-        )
+        (Conn::new(ConnId(1), peer, Wire::Plain(write), backlog), client)
     }
 
     #[tokio::test]

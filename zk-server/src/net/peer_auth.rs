@@ -236,14 +236,10 @@ async fn check_ticket(
     };
 
     if !client.authzid.is_empty() && client.authzid != client.principal {
-        return Err(PeerLoginError::OtherAuthzid {
-            user: client.principal,
-        });
+        return Err(PeerLoginError::OtherAuthzid { user: client.principal });
     }
     if !has_host(&client, hosts, auth.canonicalizes_hosts).await {
-        return Err(PeerLoginError::NotMember {
-            principal: client.principal,
-        });
+        return Err(PeerLoginError::NotMember { principal: client.principal });
     }
     send(stream, AuthStatus::Success, b"").await
 }
@@ -290,10 +286,7 @@ async fn check_password(
     let password = auth.users.get(&user).map(String::as_str);
     let last = login
         .check(password)
-        .map_err(|error| PeerLoginError::WrongPassword {
-            user: shown(),
-            error,
-        })?;
+        .map_err(|error| PeerLoginError::WrongPassword { user: shown(), error })?;
     send(stream, AuthStatus::Success, &last).await
 }
 
@@ -310,10 +303,7 @@ mod tests {
                 authzid: String::new(),
                 default_realm: "LAB".to_owned(),
             };
-            assert_eq!(
-                has_host(&client, vec!["pi1".to_owned()], false).await,
-                is_member
-            );
+            assert_eq!(has_host(&client, vec!["pi1".to_owned()], false).await, is_member);
         }
     }
 }

@@ -75,9 +75,7 @@ impl PeerTls {
         let mut lines = tls.settings.own_warnings(tls.settings.usages_among_peers());
         let certificate = tls.settings.own_certificate();
         let certificate = certificate.filter(|_| tls.settings.checks_names);
-        let own = config
-            .server_id
-            .and_then(|id| config.members.quorum.server(id));
+        let own = config.server_id.and_then(|id| config.members.quorum.server(id));
         let own = own.into_iter().flat_map(|server| &server.addresses);
         let hosts: Vec<String> = own.map(|(host, ..)| host.clone()).collect();
         async move {
@@ -86,11 +84,7 @@ impl PeerTls {
                     let Some(address) = address_for_others(host).await else {
                         continue;
                     };
-                    let remote = Remote {
-                        address,
-                        dialled: Some(host),
-                        members: &hosts,
-                    };
+                    let remote = Remote { address, dialled: Some(host), members: &hosts };
                     let refusal = tls.host_rule.verify(&certificate, remote).await.err();
                     lines.extend(
                         refusal.map(|why| format!("the other servers refuse this one: {why}")),
@@ -176,9 +170,7 @@ pub(super) async fn secure_incoming(
                 verified.map_err(PeerRefusal::Host)?;
             }
             let first = accepted.first_bytes;
-            Ok(Some(
-                Duplex::plain(stream).with_records(accepted.records, &first),
-            ))
+            Ok(Some(Duplex::plain(stream).with_records(accepted.records, &first)))
         }
         Err(Refusal::Silent) => Ok(None),
         Err(refusal) => {

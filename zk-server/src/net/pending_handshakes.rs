@@ -81,16 +81,8 @@ impl PendingHandshakes {
         places.next += 1;
         places.open += 1;
         let evicted = Arc::new(Notify::new());
-        places.waiting.push_back(Waiting {
-            id,
-            host,
-            evicted: evicted.clone(),
-        });
-        Place {
-            id,
-            all: self.clone(),
-            evicted,
-        }
+        places.waiting.push_back(Waiting { id, host, evicted: evicted.clone() });
+        Place { id, all: self.clone(), evicted }
     }
 }
 
@@ -195,11 +187,7 @@ impl HostWarnings {
         if hosts.len() >= HOSTS {
             return None;
         }
-        let fresh = LoggedHost {
-            since: now_us,
-            reasons: vec![why.to_owned()],
-            more: 0,
-        };
+        let fresh = LoggedHost { since: now_us, reasons: vec![why.to_owned()], more: 0 };
         let before = hosts.insert(host, fresh);
         Some(before.map_or(0, |logged| logged.more))
     }
@@ -217,19 +205,15 @@ mod tests {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().build().unwrap();
         let soon = std::time::Duration::from_millis(1);
-        runtime.block_on(async {
-            tokio::time::timeout(soon, place.wait_for_eviction())
-                .await
-                .is_ok()
-        })
+        runtime
+            .block_on(async { tokio::time::timeout(soon, place.wait_for_eviction()).await.is_ok() })
     }
 
     #[test]
     fn the_newest_of_a_host_takes_the_place_of_its_oldest() {
         let pending = Arc::new(PendingHandshakes::default());
-        let mut of_one: VecDeque<Place> = (0..PER_HOST)
-            .map(|_| pending.acquire(ip(1), false))
-            .collect();
+        let mut of_one: VecDeque<Place> =
+            (0..PER_HOST).map(|_| pending.acquire(ip(1), false)).collect();
         let other = pending.acquire(ip(2), false);
         let newest = pending.acquire(ip(1), false);
         assert!(is_evicted(&of_one[0]));
@@ -245,9 +229,7 @@ mod tests {
     #[test]
     fn many_hosts_share_and_the_largest_gives_way() {
         let pending = Arc::new(PendingHandshakes::default());
-        let flood: Vec<Place> = (0..PER_HOST)
-            .map(|_| pending.acquire(ip(0), false))
-            .collect();
+        let flood: Vec<Place> = (0..PER_HOST).map(|_| pending.acquire(ip(0), false)).collect();
         let rest = (ALL - PER_HOST) as u8;
         let others: Vec<Place> = (1..=rest).map(|n| pending.acquire(ip(n), false)).collect();
         let _newcomer = pending.acquire(ip(255), false);
@@ -274,16 +256,9 @@ mod tests {
         assert_eq!(warnings.count_suppressed(ip(1), 6, "HTTP"), None);
         assert_eq!(warnings.count_suppressed(ip(1), 7, "TLS"), Some(0));
         assert_eq!(warnings.count_suppressed(ip(2), 7, "HTTP"), Some(0));
-        let different = |n: u64| {
-            warnings
-                .count_suppressed(ip(1), 8, &n.to_string())
-                .is_some()
-        };
+        let different = |n: u64| warnings.count_suppressed(ip(1), 8, &n.to_string()).is_some();
         assert_eq!((0..100).filter(|n| different(*n)).count(), MAX_LINES - 2);
-        assert_eq!(
-            warnings.count_suppressed(ip(1), 5 + WINDOW_US, "HTTP"),
-            Some(99)
-        );
+        assert_eq!(warnings.count_suppressed(ip(1), 5 + WINDOW_US, "HTTP"), Some(99));
         for n in 0..1000u32 {
             warnings.count_suppressed(IpAddr::from(n.to_be_bytes()), 8 + WINDOW_US, "");
         }

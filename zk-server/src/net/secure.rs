@@ -45,11 +45,7 @@ pub enum SecureWordError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error("{host}:{port}: {error}")]
-    Exchange {
-        host: String,
-        port: u16,
-        error: four_letter::Error,
-    },
+    Exchange { host: String, port: u16, error: four_letter::Error },
 }
 
 #[derive(Debug)]
@@ -117,13 +113,7 @@ impl Secure {
         let own = config.server_id.and_then(|id| members.server(id));
         let own = own.into_iter().flat_map(|server| &server.addresses);
         let mut names: Vec<&str> = own.map(|(host, ..)| host.as_str()).collect();
-        names.extend(
-            config
-                .tls
-                .port
-                .as_ref()
-                .and_then(|port| port.host.as_deref()),
-        );
+        names.extend(config.tls.port.as_ref().and_then(|port| port.host.as_deref()));
         let own = self.certificates();
         let is_missing = |name: &&str| {
             !proto_runtime::net::listen::is_every_interface(name)
@@ -148,20 +138,12 @@ impl Secure {
         stream: &TcpStream,
         peer: SocketAddr,
     ) -> Result<Accepted, ClientRefusal> {
-        let accepted = self
-            .acceptor
-            .accept(stream)
-            .await
-            .map_err(|refusal| match refusal {
-                Refusal::Crowded => ClientRefusal::Crowded(refusal),
-                _ => ClientRefusal::Handshake(refusal),
-            })?;
+        let accepted = self.acceptor.accept(stream).await.map_err(|refusal| match refusal {
+            Refusal::Crowded => ClientRefusal::Crowded(refusal),
+            _ => ClientRefusal::Handshake(refusal),
+        })?;
         if let (Some(rule), Some(certificate)) = (self.host_rule, accepted.certificate()) {
-            let remote = Remote {
-                address: peer.ip(),
-                dialled: None,
-                members: &[],
-            };
+            let remote = Remote { address: peer.ip(), dialled: None, members: &[] };
             let verified = rule.verify(certificate, remote).await;
             verified.map_err(ClientRefusal::Host)?;
         }
@@ -185,9 +167,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let store = own.read().map_err(TlsError::KeyStore)?;
     for certificate in store.keys.iter().flat_map(|entry| &entry.chain) {
         let text = STANDARD.encode(certificate);
-        pem.push_str(&format!(
-            "-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"
-        ));
+        pem.push_str(&format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"));
     }
     let key = "ssl.keyStore.location".to_owned();
     let connector = Connector::new(
@@ -202,10 +182,8 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
             ..tls.settings.clone()
         },
     )?;
-    let host = port
-        .host
-        .as_deref()
-        .filter(|host| !proto_runtime::net::listen::is_every_interface(host));
+    let host =
+        port.host.as_deref().filter(|host| !proto_runtime::net::listen::is_every_interface(host));
     let host = host.unwrap_or("localhost");
     let answer = four_letter::send(host, port.port, Some(&connector), word, Limits::ANY_WORD).await;
     let (host, port) = (host.to_owned(), port.port);

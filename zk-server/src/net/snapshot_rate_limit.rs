@@ -58,10 +58,7 @@ pub struct RateLimiter {
 
 impl RateLimiter {
     fn new(interval: Duration) -> Self {
-        Self {
-            interval,
-            state: Mutex::new((Instant::now(), true)),
-        }
+        Self { interval, state: Mutex::new((Instant::now(), true)) }
     }
 
     pub(crate) fn try_acquire(&self) -> bool {

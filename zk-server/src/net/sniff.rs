@@ -75,15 +75,9 @@ mod tests {
             (b"GET / HTTP/1.1\r\n", Some(SniffedProtocol::Http)),
             (&[0x16, 3, 1, 2, 0, 1], Some(SniffedProtocol::Tls)),
             (&[0, 0, 0, 45, 0, 0, 0, 0], Some(SniffedProtocol::Frames)),
-            (
-                &[0, 0, 0, 26, 0, 18, 0, 3, 0, 0],
-                Some(SniffedProtocol::Kafka),
-            ),
+            (&[0, 0, 0, 26, 0, 18, 0, 3, 0, 0], Some(SniffedProtocol::Kafka)),
             (&[0, 0, 0, 45, 0, 18, 0, 3, 0, 0], None),
-            (
-                &[0xff, 0xf4, 0xff, 0xfd],
-                Some(SniffedProtocol::TelnetClose),
-            ),
+            (&[0xff, 0xf4, 0xff, 0xfd], Some(SniffedProtocol::TelnetClose)),
             (b"abcd", Some(SniffedProtocol::Frames)),
         ] {
             assert_eq!(detect_protocol(bytes), expected, "{bytes:?}");
@@ -97,11 +91,7 @@ mod tests {
             (15, 2, SniffedProtocol::Kafka),
             (0x6b61_666b, 1, SniffedProtocol::Kafka),
         ] {
-            let rest = if matches!(password, 0 | u32::MAX) {
-                0
-            } else {
-                16
-            };
+            let rest = if matches!(password, 0 | u32::MAX) { 0 } else { 16 };
             let mut bytes = u32::to_be_bytes(28 + rest + read_only).to_vec();
             bytes.extend([0, 18, 0, 3]);
             bytes.extend([0; 20]);

@@ -77,33 +77,16 @@ impl Peer {
             Effect::Propose { zxid, record } => self.propose(zxid, record, out),
             Effect::Commit { zxid } => self.notify_server(FromQuorum::Commit { zxid }, out),
             Effect::Request(request) => self.notify_server(FromQuorum::Remote(request), out),
-            Effect::Touch {
-                session,
-                timeout_ms,
-            } => {
-                let message = FromQuorum::Touch {
-                    session,
-                    timeout_ms,
-                };
+            Effect::Touch { session, timeout_ms } => {
+                let message = FromQuorum::Touch { session, timeout_ms };
                 self.notify_server(message, out);
             }
-            Effect::Revalidate {
-                link,
-                session,
-                timeout_ms,
-            } => {
-                let message = FromQuorum::Revalidate {
-                    link,
-                    session,
-                    timeout_ms,
-                };
+            Effect::Revalidate { link, session, timeout_ms } => {
+                let message = FromQuorum::Revalidate { link, session, timeout_ms };
                 self.notify_server(message, out);
             }
             Effect::Pinged { zxid } => self.report(Some(zxid), None, false),
-            Effect::Renew {
-                observer,
-                is_urgent,
-            } => self.report(None, Some(observer), is_urgent),
+            Effect::Renew { observer, is_urgent } => self.report(None, Some(observer), is_urgent),
             Effect::Renewed { age_us } => self.notify_server(FromQuorum::Renewed { age_us }, out),
             Effect::Confirmed { at_us } => self.notify_server(FromQuorum::Confirmed { at_us }, out),
             Effect::RoomChanged => self.update_growth_refusal(),
@@ -143,10 +126,7 @@ impl Peer {
             let reason = format!("transaction 0x{zxid:x} of the leader: {error}");
             return self.effects.push_front(Effect::Abandon { reason });
         }
-        let append = DiskOrder::Append {
-            zxid,
-            record: record.clone(),
-        };
+        let append = DiskOrder::Append { zxid, record: record.clone() };
         self.send_disk_order(append, out);
         let DatabaseOwner::Idle(database) = &mut self.db_owner else {
             return;
@@ -228,12 +208,8 @@ impl Peer {
             return;
         }
         self.seen = view.clone();
-        self.election
-            .set_views(self.active.clone(), Some(view.clone()));
-        out.push(PeerOutput::Configured {
-            view,
-            active: false,
-        });
+        self.election.set_views(self.active.clone(), Some(view.clone()));
+        out.push(PeerOutput::Configured { view, active: false });
     }
 
     /// Sends the server a message from the ensemble.
@@ -243,10 +219,8 @@ impl Peer {
 
     fn notify_views(&mut self, out: &mut Vec<PeerOutput>) {
         if matches!(self.role, Role::Leading(_)) {
-            let message = FromQuorum::Views {
-                active: self.active.clone(),
-                seen: self.seen.clone(),
-            };
+            let message =
+                FromQuorum::Views { active: self.active.clone(), seen: self.seen.clone() };
             self.notify_server(message, out);
         }
     }
@@ -281,8 +255,7 @@ impl Peer {
                     }
                     let copy = record.clone();
                     self.send_disk_order(DiskOrder::Append { zxid, record }, out);
-                    self.to_zab
-                        .push_back(ToZab::Appended { zxid, record: copy });
+                    self.to_zab.push_back(ToZab::Appended { zxid, record: copy });
                 }
                 Output::RollLog => self.send_disk_order(DiskOrder::Roll, out),
                 Output::Snapshot { image } => self.send_disk_order(DiskOrder::Snapshot(image), out),
@@ -337,10 +310,7 @@ impl Peer {
         // That takes the file of a proposed one away. A newer one, proposed while a learner was brought up to
         // date, has yet to be logged.
         if !mutants::is_active(Mutant::ForgetProposedConfig) {
-            out.extend(next.map(|view| PeerOutput::Configured {
-                view,
-                active: false,
-            }));
+            out.extend(next.map(|view| PeerOutput::Configured { view, active: false }));
         }
     }
 
@@ -364,31 +334,15 @@ impl Peer {
     fn handle_server_output(&mut self, message: ToQuorum) {
         let mut effects = std::mem::take(&mut self.spare);
         match (&mut self.role, message) {
-            (
-                Role::Learning(learner),
-                ToQuorum::Forward {
-                    session,
-                    xid,
-                    op,
-                    body,
-                    ids,
-                },
-            ) => learner.forward(session, xid, op, body, &ids, &mut effects),
-            (
-                Role::Learning(learner),
-                ToQuorum::Revalidate {
-                    session,
-                    timeout_ms,
-                },
-            ) => learner.revalidate(session, timeout_ms, &mut effects),
-            (
-                Role::Leading(leader),
-                ToQuorum::Revalidated {
-                    link,
-                    session,
-                    valid,
-                },
-            ) => leader.on_revalidated(link, session, valid, self.now, &mut effects),
+            (Role::Learning(learner), ToQuorum::Forward { session, xid, op, body, ids }) => {
+                learner.forward(session, xid, op, body, &ids, &mut effects)
+            }
+            (Role::Learning(learner), ToQuorum::Revalidate { session, timeout_ms }) => {
+                learner.revalidate(session, timeout_ms, &mut effects)
+            }
+            (Role::Leading(leader), ToQuorum::Revalidated { link, session, valid }) => {
+                leader.on_revalidated(link, session, valid, self.now, &mut effects)
+            }
             (Role::Leading(leader), ToQuorum::Forward { .. }) => {
                 leader.on_sync(None, self.now, &mut effects)
             }

@@ -54,23 +54,16 @@ impl Peer {
             let _ = self.stop_server(out);
             return self.reload_database(out);
         }
-        self.role = Role::Looking(Looking {
-            begun: true,
-            begin_us: 0,
-        });
+        self.role = Role::Looking(Looking { begun: true, begin_us: 0 });
         self.looking_since_us = self.now.mono_us;
         self.events.push(PeerEvent::Looking);
         if let Some((leader, zxid)) = self.designated.take() {
             self.election.designate_leader(leader, zxid);
             return self.begin_role(leader, out);
         }
-        let basis = Basis {
-            zxid: self.last_appended,
-            epoch: self.current_epoch,
-        };
+        let basis = Basis { zxid: self.last_appended, epoch: self.current_epoch };
         let mut from_election = Vec::new();
-        self.election
-            .start_round(basis, self.now, &mut from_election);
+        self.election.start_round(basis, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
     }
 
@@ -81,8 +74,7 @@ impl Peer {
         out: &mut Vec<PeerOutput>,
     ) {
         let mut from_election = Vec::new();
-        self.election
-            .on_notification(from, notification, self.now, &mut from_election);
+        self.election.on_notification(from, notification, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
         self.check_backing();
     }
@@ -94,8 +86,7 @@ impl Peer {
         out: &mut Vec<PeerOutput>,
     ) {
         let mut from_election = Vec::new();
-        self.election
-            .set_unreachable(server, gone, self.now, &mut from_election);
+        self.election.set_unreachable(server, gone, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
         match &mut self.role {
             Role::Leading(leader) => leader.set_unreachable(server, gone, self.now),
@@ -107,10 +98,7 @@ impl Peer {
     /// Asks a server's machine whether it is there.
     pub(super) fn probe(&self, server: ServerId, out: &mut Vec<PeerOutput>) {
         let notification = self.election.own_notification();
-        out.push(PeerOutput::Probe {
-            server,
-            notification,
-        });
+        out.push(PeerOutput::Probe { server, notification });
     }
 
     /// A leader may have lost those that elected it.
@@ -125,8 +113,7 @@ impl Peer {
     /// Whether this server could lead.
     pub(super) fn set_can_lead(&mut self, can_lead: bool, out: &mut Vec<PeerOutput>) {
         let mut from_election = Vec::new();
-        self.election
-            .set_can_lead(can_lead, self.now, &mut from_election);
+        self.election.set_can_lead(can_lead, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
     }
 
@@ -138,8 +125,7 @@ impl Peer {
         }
         self.effects.extend(effects);
         let mut from_election = Vec::new();
-        self.election
-            .set_oracle_grant(grants, self.now, &mut from_election);
+        self.election.set_oracle_grant(grants, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
     }
 
@@ -226,10 +212,7 @@ impl Peer {
         let wait = zab::Settings::jitter_us(longest, self.settings.id, self.now);
         let event = zab::Event::Waiting { ms: wait / 1000 };
         self.events.push(PeerEvent::Zab(event));
-        self.role = Role::Looking(Looking {
-            begun: false,
-            begin_us: self.now.mono_us + wait,
-        });
+        self.role = Role::Looking(Looking { begun: false, begin_us: self.now.mono_us + wait });
     }
 
     fn begin_role(&mut self, leader: ServerId, out: &mut Vec<PeerOutput>) {

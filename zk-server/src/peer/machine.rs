@@ -105,21 +105,10 @@ pub struct Peer {
 impl Peer {
     /// A peer that begins to look for a leader with the first `Tick`.
     pub fn new(settings: PeerSettings, start: PeerStart, now: Now) -> Self {
-        let PeerStart {
-            mut database,
-            current_epoch,
-            accepted_epoch,
-            active,
-            seen,
-        } = start;
-        database
-            .committed_mut()
-            .set_limit(settings.commit_log_count);
+        let PeerStart { mut database, current_epoch, accepted_epoch, active, seen } = start;
+        database.committed_mut().set_limit(settings.commit_log_count);
         let last = database.last_zxid();
-        let basis = Basis {
-            zxid: last,
-            epoch: current_epoch,
-        };
+        let basis = Basis { zxid: last, epoch: current_epoch };
         let mut election = Election::new(settings.id, settings.election, active.clone(), basis);
         election.set_views(active.clone(), seen.clone());
         if let Some(grants) = settings.oracle {
@@ -270,10 +259,7 @@ impl Peer {
                 }
             },
             DiskDone::SnapshotDone { zxid, ok } => {
-                let input = crate::core::io::Input::SnapshotDone {
-                    zxid: *zxid,
-                    ok: *ok,
-                };
+                let input = crate::core::io::Input::SnapshotDone { zxid: *zxid, ok: *ok };
                 return self.handle_client_input(input, out);
             }
             DiskDone::Logged { zxid } => {
@@ -344,10 +330,7 @@ impl Peer {
         };
         let server = self.server().and_then(Server::next_deadline);
         let election = self.election.next_deadline();
-        [role, server, election, self.restore_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [role, server, election, self.restore_deadline()].into_iter().flatten().min()
     }
 
     /// Events for the operator since the last call.
@@ -436,11 +419,8 @@ impl Peer {
         let (state, leader) = match &self.role {
             Role::Leading(_) => (PeerState::Leading, Some(self.settings.id)),
             Role::Learning(learner) => {
-                let state = if self.is_observer() {
-                    PeerState::Observing
-                } else {
-                    PeerState::Following
-                };
+                let state =
+                    if self.is_observer() { PeerState::Observing } else { PeerState::Following };
                 (state, Some(learner.leader()))
             }
             Role::Looking(_) | Role::Retiring(_) => (PeerState::Looking, None),
@@ -489,9 +469,7 @@ impl Peer {
             if too_much && matches!(self.db_owner, DatabaseOwner::Serving(_)) {
                 let reason =
                     "the disk of the log does not keep up with the ensemble (dmesg, iostat)";
-                self.effects.push_back(Effect::Abandon {
-                    reason: reason.to_owned(),
-                });
+                self.effects.push_back(Effect::Abandon { reason: reason.to_owned() });
             }
         }
         out.push(PeerOutput::Disk(order));

@@ -116,9 +116,7 @@ impl Peer {
         database.restore_at(zxid);
         let view = &self.active;
         database.set_config(view.text(), view.version(), self.now.wall_ms);
-        database
-            .committed_mut()
-            .set_limit(self.settings.commit_log_count);
+        database.committed_mut().set_limit(self.settings.commit_log_count);
         std::mem::swap(idle, database);
         let step = std::mem::replace(&mut restoring.step, Step::Kept);
         if let Step::Waits(before) = step {
@@ -144,11 +142,7 @@ impl Peer {
         }
         if mutants::is_active(Mutant::RestoreUnheard) {
             let (taken, ours) = (Zxid::ZERO, self.last_appended);
-            let replaced = Replaced {
-                at: zxid,
-                taken,
-                ours,
-            };
+            let replaced = Replaced { at: zxid, taken, ours };
             self.events.push(PeerEvent::Restored(replaced));
         }
     }
@@ -209,10 +203,7 @@ impl Peer {
     }
 
     pub(super) fn tick_restoring(&mut self) {
-        if self
-            .restore_deadline()
-            .is_some_and(|at| at <= self.now.mono_us)
-        {
+        if self.restore_deadline().is_some_and(|at| at <= self.now.mono_us) {
             self.end_restore("no quorum has elected this server in time (initLimit)");
         }
     }
@@ -237,12 +228,7 @@ impl Peer {
 
 /// A request that failed, as leaders log it.
 fn error_txn(zxid: Zxid, time: i64) -> Bytes {
-    let header = TxnHeader {
-        zxid: zxid.0,
-        time,
-        op: OpCode::Error.code(),
-        ..TxnHeader::default()
-    };
+    let header = TxnHeader { zxid: zxid.0, time, op: OpCode::Error.code(), ..TxnHeader::default() };
     let mut record = header.to_vec();
     let err = ErrorCode::RuntimeInconsistency.code();
     ErrorTxn { err }.write(&mut record);

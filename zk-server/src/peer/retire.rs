@@ -65,8 +65,7 @@ impl Peer {
         let serves = matches!(self.db_owner, DatabaseOwner::Serving(_));
         if !serves {
             let began_us = self.looking_since_us + self.election_us.unwrap_or(0);
-            self.retries
-                .record_fruitless_role(self.now.mono_us.saturating_sub(began_us));
+            self.retries.record_fruitless_role(self.now.mono_us.saturating_sub(began_us));
         }
         if matches!(self.role, Role::Leading(_)) {
             self.election.resign();
@@ -76,17 +75,14 @@ impl Peer {
                 self.masters_left += learner.tried_master_count();
                 if !serves {
                     let zab = &self.settings.zab;
-                    self.retries
-                        .schedule_retry(self.now, zab.ticks_us(zab.init_limit));
+                    self.retries.schedule_retry(self.now, zab.ticks_us(zab.init_limit));
                 }
                 // A server that has never led refuses connections because of that.
                 let was_leader = self.election.has_led(learner.leader());
                 if learner.never_reached_leader() && was_leader {
-                    self.election
-                        .on_leader_unreached(learner.leader(), self.now);
+                    self.election.on_leader_unreached(learner.leader(), self.now);
                 } else if !learner.has_connected() {
-                    self.retries
-                        .record_connect_failure(learner.leader(), self.now);
+                    self.retries.record_connect_failure(learner.leader(), self.now);
                 }
                 learner.role() == config::Role::Observer
             }
@@ -102,11 +98,7 @@ impl Peer {
         let pending = std::mem::take(&mut self.pending);
         let unapplied = self.stop_server(out).unwrap_or(pending);
         self.reconfig = None;
-        self.role = Role::Retiring(Retiring {
-            unapplied,
-            reload: false,
-            links: BTreeSet::new(),
-        });
+        self.role = Role::Retiring(Retiring { unapplied, reload: false, links: BTreeSet::new() });
     }
 
     /// Ends the server, if one runs. Returns what it has logged and not applied.
@@ -183,9 +175,7 @@ impl Peer {
 
     pub(super) fn set_commit_log_limit(&mut self) {
         if let DatabaseOwner::Idle(database) = &mut self.db_owner {
-            database
-                .committed_mut()
-                .set_limit(self.settings.commit_log_count);
+            database.committed_mut().set_limit(self.settings.commit_log_count);
         }
     }
 }

@@ -50,9 +50,7 @@ impl Retries {
     /// Time that a leader may keep this server waiting before another one is tried.
     pub(super) fn takeover_timeout_us(&self, leader: ServerId) -> u64 {
         let had = self.unconnected.filter(|(id, _)| *id == leader);
-        let left_us = self
-            .full_timeout_us()
-            .saturating_sub(had.map_or(0, |(_, us)| us));
+        let left_us = self.full_timeout_us().saturating_sub(had.map_or(0, |(_, us)| us));
         left_us.max(MIN_TAKEOVER_TIMEOUT_US)
     }
 

@@ -23,12 +23,7 @@ pub(super) struct UnloggedBytes {
 
 impl Default for UnloggedBytes {
     fn default() -> Self {
-        Self {
-            most: MAX_UNSYNCED_BYTES,
-            given: 0,
-            durable: 0,
-            marks: VecDeque::new(),
-        }
+        Self { most: MAX_UNSYNCED_BYTES, given: 0, durable: 0, marks: VecDeque::new() }
     }
 }
 
@@ -64,10 +59,7 @@ mod tests {
 
     #[test]
     fn unsynced_bytes_are_counted_within_a_step() {
-        let mut unlogged = UnloggedBytes {
-            most: 1 << 20,
-            ..UnloggedBytes::default()
-        };
+        let mut unlogged = UnloggedBytes { most: 1 << 20, ..UnloggedBytes::default() };
         let mut zxid = 0;
         let mut behind = |unlogged: &mut UnloggedBytes, records: i64| {
             (0..records).any(|_| {

@@ -38,12 +38,7 @@ impl View {
             *total = total.saturating_add(weight);
         }
         groups.retain(|_, weight| *weight > 0);
-        Self(Arc::new(Inner {
-            text: Bytes::from(config.to_string()),
-            config,
-            voters,
-            groups,
-        }))
+        Self(Arc::new(Inner { text: Bytes::from(config.to_string()), config, voters, groups }))
     }
 
     /// Reads what another server sent, or what a transaction or node holds.
@@ -53,10 +48,7 @@ impl View {
 
     /// Returns this view with another version.
     pub fn with_version(&self, version: Zxid) -> Self {
-        Self::new(QuorumConfig {
-            version: version.0,
-            ..self.0.config.clone()
-        })
+        Self::new(QuorumConfig { version: version.0, ..self.0.config.clone() })
     }
 
     /// Returns this view with the hosts of `known` for servers that are listed here as `0.0.0.0` or `::`. A server may have that
@@ -66,9 +58,8 @@ impl View {
         let mut config = self.0.config.clone();
         let mut is_changed = false;
         for server in &mut config.servers {
-            let hosts = known
-                .server(ServerId(server.id))
-                .map_or(&[][..], |server| &server.addresses);
+            let hosts =
+                known.server(ServerId(server.id)).map_or(&[][..], |server| &server.addresses);
             let hosts = hosts.iter().map(|(host, ..)| host);
             let hosts = hosts.filter(|host| !is_wildcard(host));
             let wildcards = server.addresses.iter_mut().map(|(host, ..)| host);
@@ -213,11 +204,7 @@ mod tests {
         assert!(!view.is_quorum(&ids(&[2, 3, 4, 5])), "half of the weight");
         assert!(view.is_quorum(&ids(&[1, 2, 4, 5])));
         assert_eq!(
-            (
-                view.weight(ServerId(1)),
-                view.weight(ServerId(2)),
-                view.weight(ServerId(7))
-            ),
+            (view.weight(ServerId(1)), view.weight(ServerId(2)), view.weight(ServerId(7))),
             (2, 1, 0)
         );
     }

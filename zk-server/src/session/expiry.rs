@@ -96,11 +96,8 @@ impl fmt::Display for Expiry {
         }
         write!(f, " expired: {}", self.reason())?;
         if self.ephemeral_count > 0 {
-            let names: Vec<String> = self
-                .ephemerals
-                .iter()
-                .map(|path| text::format_name(path))
-                .collect();
+            let names: Vec<String> =
+                self.ephemerals.iter().map(|path| text::format_name(path)).collect();
             let names = text::format_list(&names, self.ephemeral_count);
             write!(f, " Deleted with it: {names}.")?;
         }

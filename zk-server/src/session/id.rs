@@ -79,10 +79,8 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_set_back_brings_no_id_back() {
-        let (now, before) = (
-            first_id(ServerId(1), 1_700_000_000_000),
-            first_id(ServerId(1), 1_600_000_000_000),
-        );
+        let (now, before) =
+            (first_id(ServerId(1), 1_700_000_000_000), first_id(ServerId(1), 1_600_000_000_000));
         assert_eq!(next_id(now, Some(before.next())), now);
         assert!(next_id(before, Some(now.next())).0 > now.0 + (1 << 24));
         assert_eq!(next_id(now, None), now);
@@ -98,19 +96,11 @@ mod tests {
             let mut given: Vec<SessionId> = (0..1000)
                 .map(|ms| next_id(first_id(server, 1_600_000_000_000 + ms * 7), Some(known)))
                 .collect();
-            assert!(
-                given
-                    .iter()
-                    .all(|id| id.server_byte() == known.server_byte())
-            );
+            assert!(given.iter().all(|id| id.server_byte() == known.server_byte()));
             assert!(given.iter().all(|&id| id > known));
             // Each has room for the sessions of the time until the next one.
             given.sort_unstable();
-            assert!(
-                given
-                    .windows(2)
-                    .all(|pair| pair[1].0 - pair[0].0 >= 7 << 16)
-            );
+            assert!(given.windows(2).all(|pair| pair[1].0 - pair[0].0 >= 7 << 16));
         }
     }
 

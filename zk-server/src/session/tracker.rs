@@ -90,11 +90,8 @@ impl SessionTracker {
     }
 
     fn expiry_bucket(&self, timeout_ms: i32) -> u64 {
-        let timeout_ms = if mutants::is_active(Mutant::ForgetExpiry) {
-            i32::MAX
-        } else {
-            timeout_ms.max(0)
-        };
+        let timeout_ms =
+            if mutants::is_active(Mutant::ForgetExpiry) { i32::MAX } else { timeout_ms.max(0) };
         let at = self.now_ms + timeout_ms as u64;
         (at / self.tick_ms + 1) * self.tick_ms
     }
@@ -261,9 +258,7 @@ impl SessionTracker {
     pub fn by_expiry(&self) -> BTreeMap<u64, Vec<SessionId>> {
         let mut map: BTreeMap<u64, Vec<SessionId>> = BTreeMap::new();
         for (&id, session) in &self.sessions {
-            map.entry(session.deadline + self.stalled_us / 1000)
-                .or_default()
-                .push(id);
+            map.entry(session.deadline + self.stalled_us / 1000).or_default().push(id);
         }
         for ids in map.values_mut() {
             ids.sort_unstable();
@@ -297,10 +292,7 @@ mod tests {
         assert_eq!(run_to(&mut t, 3900), []);
         assert!(t.touch(SessionId(1), 3000));
         assert_eq!(run_to(&mut t, 20_000), [(6000, 2), (8000, 1)]);
-        assert!(
-            !t.is_alive(SessionId(1)) && !t.touch(SessionId(1), 3000),
-            "it is closing"
-        );
+        assert!(!t.is_alive(SessionId(1)) && !t.touch(SessionId(1), 3000), "it is closing");
         t.remove(SessionId(1));
         assert_eq!(t.len(), 1);
     }

@@ -68,8 +68,7 @@ fn rename_with_prefix(disk: &dyn Disk, path: &Path, prefix: &str) -> Result<Path
     let dir = folder_of(path);
     let name = path.file_name().and_then(|n| n.to_str()).unwrap_or(LOG);
     let kept = free_name(disk, dir, &format!("{prefix}{name}"))?;
-    disk.rename(path, &kept)
-        .map_err(StoreError::io("rename", path))?;
+    disk.rename(path, &kept).map_err(StoreError::io("rename", path))?;
     disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
     Ok(kept)
 }
@@ -91,18 +90,11 @@ pub fn discard_from_damage(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail
     let dir = folder_of(path);
     let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
     let logs = names::sorted_by_zxid(dir, &entries, LOG);
-    let at = logs
-        .iter()
-        .position(|f| f.path.file_name() == path.file_name());
+    let at = logs.iter().position(|f| f.path.file_name() == path.file_name());
     let (offset, used) = match LogReader::open(disk, path)? {
         Err(damage) => {
-            let file = disk
-                .open(path, Access::Read)
-                .map_err(StoreError::io("open", path))?;
-            (
-                damage.offset,
-                file.size().map_err(StoreError::io("read", path))?,
-            )
+            let file = disk.open(path, Access::Read).map_err(StoreError::io("open", path))?;
+            (damage.offset, file.size().map_err(StoreError::io("read", path))?)
         }
         Ok(mut reader) => loop {
             match reader.advance()? {
@@ -123,8 +115,7 @@ pub fn discard_from_damage(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail
     for file in later.iter().rev() {
         done.copies.push(set_aside_file(disk, &file.path)?);
     }
-    done.copies
-        .extend(cut_damaged_tail(disk, path, offset, used)?);
+    done.copies.extend(cut_damaged_tail(disk, path, offset, used)?);
     Ok(done)
 }
 
@@ -173,9 +164,7 @@ pub(super) fn finish_install(
 ) -> Result<(), StoreError> {
     let snap_dir = installing.parent().unwrap_or(Path::new("."));
     let name = installing.file_name().and_then(|n| n.to_str());
-    let name = name
-        .and_then(|n| n.strip_prefix(INSTALLING))
-        .unwrap_or_default();
+    let name = name.and_then(|n| n.strip_prefix(INSTALLING)).unwrap_or_default();
     let Some(zxid) = names::zxid_of(name, SNAPSHOT) else {
         return set_aside_file(disk, installing).map(|_| ());
     };
@@ -183,10 +172,8 @@ pub(super) fn finish_install(
     drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
     cut_logs(disk, log_dir, zxid)?;
     let path = snap_dir.join(name);
-    disk.rename(installing, &path)
-        .map_err(StoreError::io("rename", installing))?;
-    disk.sync_dir(snap_dir)
-        .map_err(StoreError::io("sync", snap_dir))
+    disk.rename(installing, &path).map_err(StoreError::io("rename", installing))?;
+    disk.sync_dir(snap_dir).map_err(StoreError::io("sync", snap_dir))
 }
 
 fn list(disk: &dyn Disk, dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
@@ -232,9 +219,7 @@ fn drop_newest_first<'a>(
 }
 
 fn shorten_file(disk: &dyn Disk, path: &Path, len: u64) -> Result<(), StoreError> {
-    let mut file = disk
-        .open(path, Access::ReadWrite)
-        .map_err(StoreError::io("open", path))?;
+    let mut file = disk.open(path, Access::ReadWrite).map_err(StoreError::io("open", path))?;
     file.set_len(len).map_err(StoreError::io("shorten", path))?;
     file.sync().map_err(StoreError::io("sync", path))?;
     Ok(())
@@ -244,10 +229,7 @@ fn shorten_file(disk: &dyn Disk, path: &Path, len: u64) -> Result<(), StoreError
 fn free_name(disk: &dyn Disk, dir: &Path, name: &str) -> Result<PathBuf, StoreError> {
     let mut path = dir.join(name);
     let mut n = 1;
-    while disk
-        .exists(&path)
-        .map_err(StoreError::io("look for", &path))?
-    {
+    while disk.exists(&path).map_err(StoreError::io("look for", &path))? {
         n += 1;
         path = dir.join(format!("{name}.{n}"));
     }
@@ -276,23 +258,17 @@ fn copy_bytes(
     start: u64,
     end: u64,
 ) -> Result<(), StoreError> {
-    let source = disk
-        .open(from, Access::Read)
-        .map_err(StoreError::io("open", from))?;
+    let source = disk.open(from, Access::Read).map_err(StoreError::io("open", from))?;
     let mut target = disk.create(to).map_err(StoreError::io("create", to))?;
     let mut buf = vec![0; clamp_len(CHUNK, end - start)];
     let mut at = start;
     while at < end {
         let want = clamp_len(buf.len(), end - at);
-        let n = source
-            .read_at(&mut buf[..want], at)
-            .map_err(StoreError::io("read", from))?;
+        let n = source.read_at(&mut buf[..want], at).map_err(StoreError::io("read", from))?;
         if n == 0 {
             break;
         }
-        target
-            .write_at(&buf[..n], at - start)
-            .map_err(StoreError::io("write to", to))?;
+        target.write_at(&buf[..n], at - start).map_err(StoreError::io("write to", to))?;
         at += n as u64;
     }
     target.sync().map_err(StoreError::io("sync", to))?;

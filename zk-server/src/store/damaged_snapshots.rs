@@ -82,9 +82,7 @@ pub(super) fn check_logs_cover(
     if is_in_logs && scan.last() >= newest.zxid && scan.gaps().is_empty() {
         return Ok(());
     }
-    let entries = disk
-        .list(log_dir)
-        .map_err(StoreError::io("list", log_dir))?;
+    let entries = disk.list(log_dir).map_err(StoreError::io("list", log_dir))?;
     let logs = names::sorted_by_zxid(log_dir, &entries, LOG);
     let snapshots = damaged.iter().map(|(file, _)| file);
     let later = logs.iter().rev().chain(snapshots);

@@ -50,8 +50,7 @@ pub fn read_unfinished(
 /// Whether ZooKeeper 3.4 died while it changed the epoch (its file `updatingEpoch`).
 pub fn was_updating(disk: &dyn Disk, dir: &Path) -> Result<bool, StoreError> {
     let path = dir.join("updatingEpoch");
-    disk.exists(&path)
-        .map_err(StoreError::io("look for", &path))
+    disk.exists(&path).map_err(StoreError::io("look for", &path))
 }
 
 fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<Epoch>, StoreError> {
@@ -61,19 +60,9 @@ fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<Epoch>, StoreError
         Err(e) => return Err(StoreError::io("read", &path)(e)),
     };
     let text = String::from_utf8_lossy(&bytes);
-    match text
-        .lines()
-        .next()
-        .unwrap_or_default()
-        .trim()
-        .parse()
-        .map(Epoch)
-    {
+    match text.lines().next().unwrap_or_default().trim().parse().map(Epoch) {
         Ok(epoch) if POSSIBLE.contains(&epoch) => Ok(Some(epoch)),
-        _ => Err(StoreError::BadEpoch {
-            text: text.into_owned(),
-            path,
-        }),
+        _ => Err(StoreError::BadEpoch { text: text.into_owned(), path }),
     }
 }
 
@@ -93,12 +82,8 @@ const UNFINISHED: &str = "currentEpoch.tmp";
 /// Until it is written again a start goes by the last transaction's epoch.
 pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
     let path = dir.join(EpochFile::Current.file_name());
-    if disk
-        .exists(&path)
-        .map_err(StoreError::io("look for", &path))?
-    {
-        disk.remove(&path)
-            .map_err(StoreError::io("remove", &path))?;
+    if disk.exists(&path).map_err(StoreError::io("look for", &path))? {
+        disk.remove(&path).map_err(StoreError::io("remove", &path))?;
         disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
     }
     Ok(())
@@ -108,18 +93,13 @@ fn write_file(disk: &dyn Disk, dir: &Path, name: &str, value: Epoch) -> Result<(
     let path = dir.join(name);
     // Not Java's `.tmp`: that one has a meaning of its own and must stay until this one is in force.
     let tmp = dir.join(format!("{WRITING}{name}"));
-    if disk
-        .exists(&tmp)
-        .map_err(StoreError::io("look for", &tmp))?
-    {
+    if disk.exists(&tmp).map_err(StoreError::io("look for", &tmp))? {
         disk.remove(&tmp).map_err(StoreError::io("remove", &tmp))?;
     }
     let mut file = disk.create(&tmp).map_err(StoreError::io("create", &tmp))?;
-    file.write_at(value.to_string().as_bytes(), 0)
-        .map_err(StoreError::io("write to", &tmp))?;
+    file.write_at(value.to_string().as_bytes(), 0).map_err(StoreError::io("write to", &tmp))?;
     file.sync().map_err(StoreError::io("sync", &tmp))?;
-    disk.rename(&tmp, &path)
-        .map_err(StoreError::io("rename", &tmp))?;
+    disk.rename(&tmp, &path).map_err(StoreError::io("rename", &tmp))?;
     disk.sync_dir(dir).map_err(StoreError::io("sync", dir))
 }
 
@@ -143,10 +123,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
         None => {
             write(disk, dir, EpochFile::Current, of_last)?;
             let unfinished = dir.join(UNFINISHED);
-            if disk
-                .exists(&unfinished)
-                .map_err(StoreError::io("look for", &unfinished))?
-            {
+            if disk.exists(&unfinished).map_err(StoreError::io("look for", &unfinished))? {
                 notes.push(interrupted_sync_message(of_last));
             } else if last > Zxid::ZERO {
                 notes.push(missing_file_message(EpochFile::Current, of_last));
@@ -162,11 +139,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             Err(StoreError::BadEpoch { .. }) => of_last,
             Ok(None) if was_updating(disk, dir)? => of_last,
             Ok(None) => {
-                return Err(StoreError::OldEpoch {
-                    dir: dir.to_owned(),
-                    current,
-                    last,
-                });
+                return Err(StoreError::OldEpoch { dir: dir.to_owned(), current, last });
             }
             Err(error) => return Err(error),
         };
@@ -187,30 +160,16 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
         }
     };
     if accepted >= current {
-        return Ok(Epochs {
-            current,
-            accepted,
-            notes,
-        });
+        return Ok(Epochs { current, accepted, notes });
     }
     // A Java server that could not rename its file has gone on with the new epoch in memory.
     match read_unfinished(disk, dir, EpochFile::Accepted) {
         Ok(Some(accepted)) if accepted >= current => {
             write(disk, dir, EpochFile::Accepted, accepted)?;
-            notes.push(format!(
-                "Took the accepted epoch {accepted} from acceptedEpoch.tmp"
-            ));
-            Ok(Epochs {
-                current,
-                accepted,
-                notes,
-            })
+            notes.push(format!("Took the accepted epoch {accepted} from acceptedEpoch.tmp"));
+            Ok(Epochs { current, accepted, notes })
         }
-        _ => Err(StoreError::OldAcceptedEpoch {
-            dir: dir.to_owned(),
-            current,
-            accepted,
-        }),
+        _ => Err(StoreError::OldAcceptedEpoch { dir: dir.to_owned(), current, accepted }),
     }
 }
 
@@ -264,10 +223,7 @@ mod tests {
         let fresh = load(&RealDisk, new.path(), Zxid(0)).unwrap();
         assert_eq!(fresh, Epochs::default(), "nothing to report");
         assert_eq!(found(dir.path(), 0x3_0000_0007).unwrap(), (3, 3));
-        assert_eq!(
-            read(&RealDisk, dir.path(), EpochFile::Accepted).unwrap(),
-            Some(Epoch(3))
-        );
+        assert_eq!(read(&RealDisk, dir.path(), EpochFile::Accepted).unwrap(), Some(Epoch(3)));
         std::fs::remove_file(dir.path().join("acceptedEpoch")).unwrap();
         std::fs::write(dir.path().join("currentEpoch"), "5").unwrap();
         assert_eq!(found(dir.path(), 0x3_0000_0007).unwrap(), (5, 5));
@@ -280,10 +236,7 @@ mod tests {
         put("currentEpoch", "1");
         put("acceptedEpoch", "4");
         let last = 0x2_0000_0001;
-        assert!(matches!(
-            found(dir.path(), last),
-            Err(StoreError::OldEpoch { .. })
-        ));
+        assert!(matches!(found(dir.path(), last), Err(StoreError::OldEpoch { .. })));
         write_unfinished(&RealDisk, dir.path(), Epoch(2)).unwrap();
         assert_eq!(found(dir.path(), last).unwrap(), (2, 4));
         put("currentEpoch", "1");
@@ -294,10 +247,7 @@ mod tests {
         put("updatingEpoch", "");
         assert_eq!(found(dir.path(), last).unwrap(), (2, 4));
         put("acceptedEpoch", "1");
-        assert!(matches!(
-            found(dir.path(), last),
-            Err(StoreError::OldAcceptedEpoch { .. })
-        ));
+        assert!(matches!(found(dir.path(), last), Err(StoreError::OldAcceptedEpoch { .. })));
         put("acceptedEpoch.tmp", "3");
         assert_eq!(found(dir.path(), last).unwrap(), (2, 3));
     }

@@ -14,11 +14,7 @@ pub(super) const REFILL: &str = "where the other members of its ensemble serve w
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     #[error("cannot {op} {path}: {source}")]
-    Io {
-        op: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { op: &'static str, path: PathBuf, source: io::Error },
 
     #[error(
         "{path} is in use by another server that runs (fuser -v {path} names it): give this one a dataDir of its \
@@ -34,13 +30,7 @@ pub enum StoreError {
         "{path} is damaged at offset {offset}: {why}. The last good transaction is 0x{:x}. {advice}",
         last_good.0
     )]
-    DamagedLog {
-        path: PathBuf,
-        offset: u64,
-        why: &'static str,
-        last_good: Zxid,
-        advice: String,
-    },
+    DamagedLog { path: PathBuf, offset: u64, why: &'static str, last_good: Zxid, advice: String },
 
     /// Java starts anyway, with a tree without the missing transactions.
     #[error(
@@ -48,12 +38,7 @@ pub enum StoreError {
          Restore the missing log or snapshot from a copy, or {}",
         next.0, last.0, discard_tail_advice(path, *last)
     )]
-    Hole {
-        path: PathBuf,
-        offset: u64,
-        last: Zxid,
-        next: Zxid,
-    },
+    Hole { path: PathBuf, offset: u64, last: Zxid, next: Zxid },
 
     #[error(
         "{path} is damaged: {why}. The last good transaction is 0x{:x}. {advice}",
@@ -80,13 +65,7 @@ pub enum StoreError {
          transaction is 0x{:x}. Restore the file from a copy, or {}",
         zxid.0, last_good.0, discard_tail_advice(path, *last_good)
     )]
-    Replay {
-        path: PathBuf,
-        offset: u64,
-        zxid: Zxid,
-        last_good: Zxid,
-        why: String,
-    },
+    Replay { path: PathBuf, offset: u64, zxid: Zxid, last_good: Zxid, why: String },
 
     #[error("zxid 0x{:x} cannot follow 0x{:x} in the transaction log", zxid.0, last.0)]
     OutOfOrder { zxid: Zxid, last: Zxid },
@@ -105,21 +84,13 @@ pub enum StoreError {
          transactions are known to be right, write {} into the file currentEpoch",
         last.0, last.epoch()
     )]
-    OldEpoch {
-        dir: PathBuf,
-        current: Epoch,
-        last: Zxid,
-    },
+    OldEpoch { dir: PathBuf, current: Epoch, last: Zxid },
 
     #[error(
         "The accepted epoch, {accepted:x} is less than the current epoch, {current:x}, in {dir}: restore \
          both files from one copy, or write {current} into the file acceptedEpoch"
     )]
-    OldAcceptedEpoch {
-        dir: PathBuf,
-        current: Epoch,
-        accepted: Epoch,
-    },
+    OldAcceptedEpoch { dir: PathBuf, current: Epoch, accepted: Epoch },
 
     #[error(
         "{path} holds {text:?}, which can't be an epoch of this ensemble: write the number that the same file has on the other servers into it, or, {REFILL}"
@@ -140,10 +111,7 @@ fn discard_tail_advice(path: &Path, last: Zxid) -> String {
 }
 
 pub(super) fn is_disk_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 impl StoreError {
@@ -154,10 +122,6 @@ impl StoreError {
     }
 
     pub(crate) fn io(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        move |source| Self::Io {
-            op,
-            path: path.to_owned(),
-            source,
-        }
+        move |source| Self::Io { op, path: path.to_owned(), source }
     }
 }

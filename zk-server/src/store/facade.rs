@@ -108,12 +108,7 @@ impl Store {
         prepare_dir(&*disk, &log_dir, "data", config.datadir_autocreate)?;
         prepare_dir(&*disk, &snap_dir, "snap", config.datadir_autocreate)?;
         if log_dir != snap_dir {
-            check_content(
-                &*disk,
-                &log_dir,
-                SNAPSHOT,
-                "Log directory has snapshot files",
-            )?;
+            check_content(&*disk, &log_dir, SNAPSHOT, "Log directory has snapshot files")?;
             check_content(&*disk, &snap_dir, LOG, "Snapshot directory has log files")?;
         }
         let snapshots = Snapshots::new(
@@ -150,12 +145,7 @@ impl Store {
         };
         let recovered = recovery.run(replay)?;
         self.damaged = false;
-        self.log = new_log(
-            &self.disk,
-            &self.log_dir,
-            &self.config,
-            Some(recovered.zxid),
-        );
+        self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(recovered.zxid));
         Ok(recovered)
     }
 
@@ -211,10 +201,7 @@ impl Store {
     }
 
     pub fn stats(&self) -> StoreStats {
-        StoreStats {
-            current_log_bytes: self.log.current_bytes(),
-            ..self.stats
-        }
+        StoreStats { current_log_bytes: self.log.current_bytes(), ..self.stats }
     }
 
     /// Keeps the newest `retain` snapshots and the logs that they need.
@@ -315,9 +302,7 @@ fn prepare_dir(
             io::ErrorKind::ReadOnlyFilesystem => "mount it for writing".to_owned(),
             _ => Runner::of_this_process().folder_access_advice(Service::ZooKeeper),
         };
-        StoreError::Datadir(format!(
-            "Cannot write to {what} directory {shown}: {e}: {advice}"
-        ))
+        StoreError::Datadir(format!("Cannot write to {what} directory {shown}: {e}: {advice}"))
     })
 }
 

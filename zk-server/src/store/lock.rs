@@ -46,9 +46,7 @@ fn lock(dir: &Path) -> Result<Option<Flock<File>>, StoreError> {
     let folder = File::open(dir).map_err(StoreError::io("open", dir))?;
     match Flock::lock(folder, FlockArg::LockExclusiveNonblock) {
         Ok(held) => Ok(Some(held)),
-        Err((_, Errno::EWOULDBLOCK)) => Err(StoreError::InUse {
-            path: dir.to_owned(),
-        }),
+        Err((_, Errno::EWOULDBLOCK)) => Err(StoreError::InUse { path: dir.to_owned() }),
         // A file system without locks.
         Err(_) => Ok(None),
     }
@@ -65,10 +63,7 @@ mod tests {
         std::fs::create_dir(dir.path().join(VERSION_DIR)).unwrap();
         let first = FolderLock::acquire(&config).unwrap();
         let second = FolderLock::acquire(&config).unwrap_err().to_string();
-        assert!(
-            second.contains("version-2 is in use by another"),
-            "{second}"
-        );
+        assert!(second.contains("version-2 is in use by another"), "{second}");
         // Another folder for logs does not make it two.
         config.log_dir = dir.path().join("logs");
         std::fs::create_dir_all(config.log_dir.join(VERSION_DIR)).unwrap();

@@ -124,20 +124,16 @@ fn find_effects(
     };
     match (target, body) {
         (Target::Session(id), _) if id != header.client_id => {}
-        (Target::Session(_), Body::CreateSession { timeout }) => add(Effect::SessionOpened {
-            timeout_ms: *timeout,
-        }),
+        (Target::Session(_), Body::CreateSession { timeout }) => {
+            add(Effect::SessionOpened { timeout_ms: *timeout })
+        }
         (Target::Session(_), Body::CloseSession(_)) => add(end),
         (Target::Znode(wanted), Body::Create(create)) if create.path == wanted => {
             add(Effect::Created(create.kind));
         }
         (Target::Znode(wanted), Body::Delete { path }) if *path == wanted => {
             let is_swept = op == OpCode::DeleteContainer.code();
-            add(if is_swept {
-                Effect::Swept
-            } else {
-                Effect::Deleted
-            });
+            add(if is_swept { Effect::Swept } else { Effect::Deleted });
         }
         (Target::Znode(wanted), Body::CloseSession(Some(paths))) if paths.contains(&wanted) => {
             add(end)

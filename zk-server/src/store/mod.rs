@@ -24,10 +24,7 @@
 //! | [`orders`] | carrying out what the core asks for | `SyncRequestProcessor` |
 //! | [`facade`] | [`Store`]: all of it for the log thread | `FileTxnSnapLog` |
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "this module is the driver of the data files"
-)]
+#![allow(clippy::disallowed_methods, reason = "this module is the driver of the data files")]
 
 pub mod cut;
 mod damaged_snapshots;

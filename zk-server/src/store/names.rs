@@ -45,8 +45,7 @@ pub fn zxid_of(name: &str, prefix: &str) -> Option<Zxid> {
 
 /// Whether Java counts the name as a log (`isLogFileName`) or snapshot, whatever follows the dot.
 pub fn has_prefix(name: &str, prefix: &str) -> bool {
-    name.strip_prefix(prefix)
-        .is_some_and(|rest| rest.starts_with('.'))
+    name.strip_prefix(prefix).is_some_and(|rest| rest.starts_with('.'))
 }
 
 /// A log or snapshot file.
@@ -92,15 +91,9 @@ mod tests {
         assert_eq!(zxid_of("log.5.bak", LOG), Some(Zxid(5)));
         assert_eq!(zxid_of("snapshot.5.gz", SNAPSHOT), Some(Zxid(5)));
         assert_eq!(zxid_of("snapshot.5.tmp", SNAPSHOT), Some(Zxid(5)));
-        for other in [
-            "log",
-            "log.",
-            "log.x",
-            "logs.5",
-            "snapshot.5",
-            "writing.snapshot.5",
-            "damaged.log.5",
-        ] {
+        for other in
+            ["log", "log.", "log.x", "logs.5", "snapshot.5", "writing.snapshot.5", "damaged.log.5"]
+        {
             assert_eq!(zxid_of(other, LOG), None, "{other}");
         }
         assert_eq!(log_name(Zxid(0x1_0000_0001)), "log.100000001");
@@ -118,12 +111,8 @@ mod tests {
                 modified_ms: 0,
             })
             .into();
-        let from = |z| -> Vec<i64> {
-            logs_after(&files, Zxid(z))
-                .iter()
-                .map(|f| f.zxid.0)
-                .collect()
-        };
+        let from =
+            |z| -> Vec<i64> { logs_after(&files, Zxid(z)).iter().map(|f| f.zxid.0).collect() };
         assert_eq!(from(0), [1, 5, 9]);
         assert_eq!(from(4), [1, 5, 9]);
         assert_eq!(from(5), [5, 9]);

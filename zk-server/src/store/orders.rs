@@ -50,11 +50,7 @@ pub enum DiskOrder {
     /// Read the database back from the files; answered by `Reloaded`.
     Reload,
     /// The transactions after `after` that are synced, at most about `bytes` of them; answered by `LogRead`.
-    ReadLog {
-        link: LinkId,
-        after: Zxid,
-        bytes: u64,
-    },
+    ReadLog { link: LinkId, after: Zxid, bytes: u64 },
 }
 
 /// Answers to [`DiskOrder`]s, in their order but for `SnapshotDone` and `LogRead`.
@@ -110,14 +106,10 @@ impl Job {
     /// The answer when it cannot even begin.
     pub fn failure_result(&self) -> DiskDone {
         match self {
-            Self::Snapshot { image, .. } => DiskDone::SnapshotDone {
-                zxid: image.0.zxid(),
-                ok: false,
-            },
-            Self::ReadLog { link, .. } => DiskDone::LogRead {
-                link: *link,
-                records: Vec::new(),
-            },
+            Self::Snapshot { image, .. } => {
+                DiskDone::SnapshotDone { zxid: image.0.zxid(), ok: false }
+            }
+            Self::ReadLog { link, .. } => DiskDone::LogRead { link: *link, records: Vec::new() },
         }
     }
 
@@ -134,21 +126,10 @@ impl Job {
         match self {
             Self::Snapshot { snapshots, image } => {
                 let written = snapshots.write(&*image.0);
-                let done = DiskDone::SnapshotDone {
-                    zxid: image.0.zxid(),
-                    ok: written.is_ok(),
-                };
+                let done = DiskDone::SnapshotDone { zxid: image.0.zxid(), ok: written.is_ok() };
                 (done, written.map(Some))
             }
-            Self::ReadLog {
-                disk,
-                log_dir,
-                snap_dir,
-                link,
-                after,
-                last,
-                bytes,
-            } => {
+            Self::ReadLog { disk, log_dir, snap_dir, link, after, last, bytes } => {
                 let read = scan::records_from(&*disk, &log_dir, &snap_dir, after, last, bytes);
                 let (records, result) = match read {
                     Ok(records) => (records, Ok(None)),
@@ -469,9 +450,7 @@ impl Worker {
     fn reload(&mut self, done: &mut Vec<DiskDone>) -> Result<(), StoreError> {
         let loaded = load(&mut self.store, self.settings)?;
         self.synced.set_last_zxid(self.store.last_zxid());
-        done.push(DiskDone::Reloaded {
-            database: Box::new(loaded.database),
-        });
+        done.push(DiskDone::Reloaded { database: Box::new(loaded.database) });
         Ok(())
     }
 
@@ -494,11 +473,7 @@ fn load(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreEr
     if found.zxid.0 < 0 {
         database.mark_untrusted();
     }
-    Ok(Loaded {
-        database,
-        found,
-        damage: None,
-    })
+    Ok(Loaded { database, found, damage: None })
 }
 
 /// Initial state of a server that needs all data from others.
@@ -507,10 +482,7 @@ fn empty_state(settings: DatabaseSettings, damage: StoreError) -> Loaded {
     database.mark_untrusted();
     Loaded {
         database,
-        found: Recovered {
-            zxid: Zxid(-1),
-            ..Recovered::default()
-        },
+        found: Recovered { zxid: Zxid(-1), ..Recovered::default() },
         damage: Some(damage),
     }
 }

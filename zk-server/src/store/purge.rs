@@ -48,8 +48,7 @@ pub fn purge(
     let mut removed = Vec::new();
     for file in files_to_purge(disk, log_dir, snap_dir, retain)? {
         each(&file);
-        disk.remove(&file.path)
-            .map_err(StoreError::io("remove", &file.path))?;
+        disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
         removed.push(file.path);
     }
     Ok(removed)

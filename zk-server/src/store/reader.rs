@@ -112,9 +112,7 @@ impl LogReader {
 
     /// Opens a file whatever its header is, for [`Self::inspect_tail`].
     pub fn open_unchecked(disk: &dyn Disk, path: &Path) -> Result<Self, StoreError> {
-        let file = disk
-            .open(path, Access::Read)
-            .map_err(StoreError::io("open", path))?;
+        let file = disk.open(path, Access::Read).map_err(StoreError::io("open", path))?;
         let len = file.size().map_err(StoreError::io("read", path))?;
         Ok(Self {
             path: path.to_owned(),
@@ -182,11 +180,7 @@ impl LogReader {
         let (offset, len, header) = self.current;
         // `advance` has brought it into the buffer, and nothing else reads before the next one
         let start = (offset + PREFIX_LEN as u64 - self.buf_at) as usize;
-        Entry {
-            offset,
-            header,
-            bytes: &self.buf[start..start + len],
-        }
+        Entry { offset, header, bytes: &self.buf[start..start + len] }
     }
 
     /// Judges what stands at `offset`: the length of a whole record, nothing, or why it is damaged.

@@ -57,10 +57,7 @@ impl<'a> LogRecord<'a> {
                 Body::CloseSession(None)
             }
             Ok(Body::CloseSession(Some(list)))
-                if !list
-                    .paths_to_delete
-                    .iter()
-                    .all(|path| path.starts_with('/')) =>
+                if !list.paths_to_delete.iter().all(|path| path.starts_with('/')) =>
             {
                 r = at_body;
                 Body::CloseSession(None)
@@ -72,11 +69,7 @@ impl<'a> LogRecord<'a> {
             Err(ReadError::Truncated { .. }) => None,
             Err(e) => return Err(e),
         };
-        Ok(Self {
-            header,
-            body,
-            digest,
-        })
+        Ok(Self { header, body, digest })
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
@@ -145,25 +138,12 @@ mod tests {
 
     #[test]
     fn a_closed_session_with_and_without_paths() {
-        for body in [
-            None,
-            Some(CloseSessionTxn {
-                paths_to_delete: vec!["/a", "/b"],
-            }),
-        ] {
-            for tree_digest in [
-                None,
-                Some(0x1234_5678_9abc_def0),
-                Some(5),
-                Some(u32::MAX.into()),
-            ] {
+        for body in [None, Some(CloseSessionTxn { paths_to_delete: vec!["/a", "/b"] })] {
+            for tree_digest in [None, Some(0x1234_5678_9abc_def0), Some(5), Some(u32::MAX.into())] {
                 round_trip(&LogRecord {
                     header: header(OpCode::CloseSession),
                     body: Body::CloseSession(body.clone()),
-                    digest: tree_digest.map(|tree_digest| TxnDigest {
-                        version: 2,
-                        tree_digest,
-                    }),
+                    digest: tree_digest.map(|tree_digest| TxnDigest { version: 2, tree_digest }),
                 });
             }
         }
@@ -188,10 +168,7 @@ mod tests {
         round_trip(&LogRecord {
             header: header(OpCode::Error),
             body: Body::Error(ErrorTxn { err: -101 }),
-            digest: Some(TxnDigest {
-                version: 2,
-                tree_digest: -5,
-            }),
+            digest: Some(TxnDigest { version: 2, tree_digest: -5 }),
         });
     }
 }

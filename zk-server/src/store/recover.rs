@@ -150,10 +150,7 @@ impl Recovery<'_> {
     }
 
     fn list_logs(&self) -> Result<Vec<Named>, StoreError> {
-        let entries = self
-            .disk
-            .list(self.log_dir)
-            .map_err(StoreError::io("list", self.log_dir))?;
+        let entries = self.disk.list(self.log_dir).map_err(StoreError::io("list", self.log_dir))?;
         Ok(names::sorted_by_zxid(self.log_dir, &entries, LOG))
     }
 
@@ -162,9 +159,7 @@ impl Recovery<'_> {
             for entry in self.disk.list(dir).map_err(StoreError::io("list", dir))? {
                 if entry.name.starts_with(WRITING) {
                     let path = dir.join(entry.name);
-                    self.disk
-                        .remove(&path)
-                        .map_err(StoreError::io("remove", &path))?;
+                    self.disk.remove(&path).map_err(StoreError::io("remove", &path))?;
                 }
             }
         }
@@ -237,9 +232,9 @@ impl Recovery<'_> {
         replay.begin_new();
         match broken.first() {
             // A server that died while it wrote its first snapshot had acknowledged nothing.
-            Some((file, why)) if file.zxid > Zxid(0) || !self.list_logs()?.is_empty() => Err(
-                damaged_snapshots::all_damaged_error(self.disk, self.log_dir, file, why)?,
-            ),
+            Some((file, why)) if file.zxid > Zxid(0) || !self.list_logs()?.is_empty() => {
+                Err(damaged_snapshots::all_damaged_error(self.disk, self.log_dir, file, why)?)
+            }
             Some(_) => {
                 for (file, why) in &broken {
                     let kept = cut::set_aside_file(self.disk, &file.path)?;
@@ -276,15 +271,13 @@ impl Recovery<'_> {
                     next,
                 });
             }
-            replay
-                .apply(&entry.header, entry.bytes)
-                .map_err(|why| StoreError::Replay {
-                    path: path.to_owned(),
-                    offset: entry.offset,
-                    zxid: entry.zxid(),
-                    last_good: self.found.zxid,
-                    why,
-                })?;
+            replay.apply(&entry.header, entry.bytes).map_err(|why| StoreError::Replay {
+                path: path.to_owned(),
+                offset: entry.offset,
+                zxid: entry.zxid(),
+                last_good: self.found.zxid,
+                why,
+            })?;
             self.found.replayed += 1;
             self.found.zxid = entry.zxid();
         }
@@ -295,18 +288,12 @@ impl Recovery<'_> {
 
     /// A log that was begun and never written to stands where the next one will be made.
     fn remove_empty_logs(&self) -> Result<(), StoreError> {
-        for file in self
-            .list_logs()?
-            .iter()
-            .filter(|f| f.zxid > self.found.zxid)
-        {
+        for file in self.list_logs()?.iter().filter(|f| f.zxid > self.found.zxid) {
             let Ok(mut reader) = LogReader::open(self.disk, &file.path)? else {
                 continue;
             };
             if let Step::End(_) = reader.advance()? {
-                self.disk
-                    .remove(&file.path)
-                    .map_err(StoreError::io("remove", &file.path))?;
+                self.disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
             }
         }
         Ok(())
@@ -392,11 +379,7 @@ fn write_again(file: &mut dyn DiskFile) -> io::Result<()> {
 }
 
 fn damaged_log_error(damaged: &DamagedFile) -> StoreError {
-    let later = if damaged.newest {
-        ""
-    } else {
-        " and in all later logs"
-    };
+    let later = if damaged.newest { "" } else { " and in all later logs" };
     StoreError::DamagedLog {
         path: damaged.file.path.clone(),
         offset: damaged.damage.offset,

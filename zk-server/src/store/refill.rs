@@ -44,11 +44,7 @@ pub(super) fn can_mend(
 pub(super) fn read_epochs(disk: &dyn Disk, snap_dir: &Path) -> Result<Epochs, StoreError> {
     let accepted = epochs::read(disk, snap_dir, EpochFile::Accepted)?.unwrap_or_default();
     let current = epochs::read(disk, snap_dir, EpochFile::Current)?;
-    Ok(Epochs {
-        current: current.unwrap_or(accepted),
-        accepted,
-        notes: Vec::new(),
-    })
+    Ok(Epochs { current: current.unwrap_or(accepted), accepted, notes: Vec::new() })
 }
 
 /// Gives a `refilling.*` snapshot its place: every log and every other snapshot is set aside first. May be
@@ -59,10 +55,8 @@ pub(super) fn finish(disk: &dyn Disk, log_dir: &Path, refilling: &Path) -> Resul
     let name = refilling.file_name().and_then(|name| name.to_str());
     let name = name.and_then(|name| name.strip_prefix(REFILLING));
     let path = snap_dir.join(name.unwrap_or(SNAPSHOT));
-    disk.rename(refilling, &path)
-        .map_err(StoreError::io("rename", refilling))?;
-    disk.sync_dir(snap_dir)
-        .map_err(StoreError::io("sync", snap_dir))
+    disk.rename(refilling, &path).map_err(StoreError::io("rename", refilling))?;
+    disk.sync_dir(snap_dir).map_err(StoreError::io("sync", snap_dir))
 }
 
 /// Every log and every snapshot.

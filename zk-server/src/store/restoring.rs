@@ -46,11 +46,7 @@ pub(super) struct Restoring {
 
 impl Restoring {
     pub(super) fn new(settings: DatabaseSettings) -> Self {
-        Self {
-            database: settings.new_database(),
-            settings,
-            mismatches: Vec::new(),
-        }
+        Self { database: settings.new_database(), settings, mismatches: Vec::new() }
     }
 }
 
@@ -71,9 +67,7 @@ impl Replay for Restoring {
         if !self.database.finish_load(zxid) {
             self.mismatches.push(zxid);
         }
-        self.database
-            .committed_mut()
-            .set_limit(self.settings.commit_log);
+        self.database.committed_mut().set_limit(self.settings.commit_log);
         Ok(())
     }
 
@@ -82,9 +76,7 @@ impl Replay for Restoring {
         applied.map_err(|error| error.to_string())?;
         if self.settings.commit_log > 0 {
             let record = Bytes::copy_from_slice(record);
-            self.database
-                .committed_mut()
-                .push(Zxid(header.zxid), record);
+            self.database.committed_mut().push(Zxid(header.zxid), record);
         }
         Ok(())
     }

@@ -230,9 +230,7 @@ pub fn records_from(
         }
         records.push((entry.zxid(), Bytes::copy_from_slice(entry.bytes)));
     }
-    let entries = disk
-        .list(snap_dir)
-        .map_err(StoreError::io("list", snap_dir))?;
+    let entries = disk.list(snap_dir).map_err(StoreError::io("list", snap_dir))?;
     let skipped = |zxid: Zxid| {
         zxid > after && zxid < scan.last && records.binary_search_by_key(&zxid, |r| r.0).is_err()
     };

@@ -70,12 +70,7 @@ pub enum SnapshotUploadError {
 
 impl SnapshotUpload {
     pub fn new(disk: Arc<dyn Disk>, dir: &Path, settings: DatabaseSettings) -> Self {
-        Self {
-            disk,
-            dir: dir.to_owned(),
-            settings,
-            names: Arc::default(),
-        }
+        Self { disk, dir: dir.to_owned(), settings, names: Arc::default() }
     }
 
     /// `expected`: how many bytes are announced.
@@ -158,16 +153,8 @@ impl Incoming {
             return Err(SnapshotUploadError::NoSnapshot(why));
         }
         let same_digest = database.finish_load(zxid);
-        database
-            .committed_mut()
-            .set_limit(self.intake.settings.commit_log);
-        Ok(Received {
-            database,
-            zxid,
-            nodes: loaded.nodes,
-            longest: loaded.longest,
-            same_digest,
-        })
+        database.committed_mut().set_limit(self.intake.settings.commit_log);
+        Ok(Received { database, zxid, nodes: loaded.nodes, longest: loaded.longest, same_digest })
     }
 }
 

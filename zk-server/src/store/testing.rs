@@ -32,19 +32,12 @@ impl Model {
     /// The smallest tree, with one node and `n` times some data.
     pub(super) fn at(zxid: i64, n: usize) -> Self {
         let node = |path: &str, data: Vec<u8>| {
-            let stat = StatPersisted {
-                czxid: zxid,
-                ..StatPersisted::default()
-            };
+            let stat = StatPersisted { czxid: zxid, ..StatPersisted::default() };
             (path.to_owned(), Some(data), -1, stat)
         };
         Self {
             zxid,
-            digest: Some(ZxidDigest {
-                zxid,
-                version: 2,
-                digest: 77,
-            }),
+            digest: Some(ZxidDigest { zxid, version: 2, digest: 77 }),
             sessions: vec![(0x1_0000_0001, 30_000)],
             acls: vec![(1, vec![(31, "digest".into(), "bob:x=".into())])],
             nodes: vec![node("", vec![]), node("/a", b"data".repeat(n))],
@@ -65,9 +58,7 @@ impl ImageSink for Model {
         self.sessions.push((id, timeout_ms));
     }
     fn acl(&mut self, key: i64, acl: Vec<Acl<'_>>) {
-        let entries = acl
-            .iter()
-            .map(|a| (a.perms, a.id.scheme.to_owned(), a.id.id.to_owned()));
+        let entries = acl.iter().map(|a| (a.perms, a.id.scheme.to_owned(), a.id.id.to_owned()));
         self.acls.push((key, entries.collect()));
     }
     fn node(&mut self, n: ImageNode<'_>) -> Result<(), String> {
@@ -109,12 +100,7 @@ impl ImageSource for Model {
     }
     fn nodes(&self, each: &mut dyn FnMut(ImageNode<'_>)) {
         for (path, data, acl, stat) in &self.nodes {
-            each(ImageNode {
-                path,
-                data: data.as_deref(),
-                acl: *acl,
-                stat: *stat,
-            });
+            each(ImageNode { path, data: data.as_deref(), acl: *acl, stat: *stat });
         }
     }
 }

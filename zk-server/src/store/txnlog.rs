@@ -171,11 +171,7 @@ impl TxnLog {
             }
         }
         let (elapsed, bytes) = std::mem::take(&mut self.carried);
-        Ok(Synced {
-            zxid: self.last,
-            elapsed,
-            bytes,
-        })
+        Ok(Synced { zxid: self.last, elapsed, bytes })
     }
 
     /// The next record starts a new file. This one is synced first: a newer file that outlives a
@@ -374,11 +370,7 @@ mod tests {
     use super::super::real::RealDisk;
     use super::*;
 
-    const OPTIONS: LogOptions = LogOptions {
-        pre_alloc: 8192,
-        force_sync: true,
-        size_limit: None,
-    };
+    const OPTIONS: LogOptions = LogOptions { pre_alloc: 8192, force_sync: true, size_limit: None };
 
     fn log(dir: &Path, options: LogOptions) -> TxnLog {
         TxnLog::new(Arc::new(RealDisk), dir.to_owned(), options, None)
@@ -389,10 +381,7 @@ mod tests {
         let mib64 = 64 << 20;
         assert_eq!(padded_size(0, 100, 0, mib64), 67_108_880);
         assert_eq!(padded_size(100, 200, 67_108_880, mib64), 67_108_880);
-        assert_eq!(
-            padded_size(67_108_000, 67_109_000, 67_108_880, mib64),
-            2 * mib64 + 16
-        );
+        assert_eq!(padded_size(67_108_000, 67_109_000, 67_108_880, mib64), 2 * mib64 + 16);
         assert_eq!(padded_size(0, 100_000, 0, 8192), 106_496);
         assert_eq!(padded_size(0, 100, 0, 0), 0);
     }
@@ -418,10 +407,7 @@ mod tests {
     #[test]
     fn a_file_over_the_limit_is_followed_by_a_new_one() {
         let dir = tempfile::tempdir().unwrap();
-        let options = LogOptions {
-            size_limit: Some(1024),
-            ..OPTIONS
-        };
+        let options = LogOptions { size_limit: Some(1024), ..OPTIONS };
         let mut log = log(dir.path(), options);
         for zxid in 1..=3 {
             log.append(Zxid(zxid), &[0; 600]).unwrap();
@@ -546,16 +532,10 @@ mod tests {
         std::fs::write(dir.path().join("log.7"), b"precious").unwrap();
         let mut log = log(dir.path(), OPTIONS);
         log.append(Zxid(7), &[0; 40]).unwrap();
-        assert!(matches!(
-            log.append(Zxid(7), &[0; 40]),
-            Err(StoreError::OutOfOrder { .. })
-        ));
+        assert!(matches!(log.append(Zxid(7), &[0; 40]), Err(StoreError::OutOfOrder { .. })));
         assert!(matches!(log.sync(), Err(StoreError::Io { .. })));
         assert!(matches!(log.sync(), Err(StoreError::Poisoned(_))));
-        assert!(matches!(
-            log.append(Zxid(8), &[0; 40]),
-            Err(StoreError::Poisoned(_))
-        ));
+        assert!(matches!(log.append(Zxid(8), &[0; 40]), Err(StoreError::Poisoned(_))));
         let kept = std::fs::read(dir.path().join("log.7")).unwrap();
         assert_eq!(kept, b"precious");
     }

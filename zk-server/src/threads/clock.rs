@@ -18,16 +18,11 @@ const FIRST_US: u64 = 1_000_000;
 
 impl Clock {
     pub fn start() -> Self {
-        Self {
-            start: Instant::now(),
-        }
+        Self { start: Instant::now() }
     }
 
     pub fn now(&self) -> Now {
-        Now {
-            mono_us: self.mono_us(),
-            wall_ms: now_ms(),
-        }
+        Now { mono_us: self.mono_us(), wall_ms: now_ms() }
     }
 
     pub fn mono_us(&self) -> u64 {
@@ -93,10 +88,7 @@ mod tests {
     fn a_jump_is_distinguished_from_time_that_passes() {
         let mut steps = Steps::default();
         let mut at = |mono_s: u64, wall_s: i64| {
-            steps.detect_jump(Now {
-                mono_us: mono_s * 1_000_000,
-                wall_ms: wall_s * 1000,
-            })
+            steps.detect_jump(Now { mono_us: mono_s * 1_000_000, wall_ms: wall_s * 1000 })
         };
         assert_eq!(at(1, 1000), None);
         assert_eq!(at(2, 1001), None);

@@ -10,10 +10,7 @@ pub(super) fn first_difference(ours: &QuorumConfig, theirs: &QuorumConfig) -> Op
         let id = server.id;
         match theirs.server(id) {
             None => {
-                return Some(format!(
-                    "{}: server.{id} is here and not there",
-                    server.place
-                ));
+                return Some(format!("{}: server.{id} is here and not there", server.place));
             }
             Some(other) if has_other_ports(server, other) || server.role != other.role => {
                 return Some(format!(
@@ -25,10 +22,7 @@ pub(super) fn first_difference(ours: &QuorumConfig, theirs: &QuorumConfig) -> Op
         }
         let weights = (ours.weight(id), theirs.weight(id));
         if weights.0 != weights.1 {
-            return Some(format!(
-                "weight.{id} is {} here and {} there",
-                weights.0, weights.1
-            ));
+            return Some(format!("weight.{id} is {} here and {} there", weights.0, weights.1));
         }
         if ours.groups.get(&id) != theirs.groups.get(&id) {
             return Some(format!("server.{id} is in another group there"));
@@ -73,10 +67,7 @@ mod tests {
                 "server.1=a:1:2\nserver.2=b:1:3\nserver.3=c:1:2:observer",
                 "zoo.cfg, line 2: server.2=b:1:2:participant here is",
             ),
-            (
-                "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2",
-                "zoo.cfg, line 3: server.3",
-            ),
+            ("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2", "zoo.cfg, line 3: server.3"),
             ("server.1=a:1:2\nserver.2=b:1:2", "server.3 is here and not"),
             (
                 "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2:observer\nserver.4=d:1:2",

@@ -222,12 +222,7 @@ impl Core {
         {
             let mut state = self.lock();
             let now = self.clock.now();
-            self.step_server(
-                &mut state,
-                now,
-                Input::Certified { conn, subject },
-                &mut after,
-            );
+            self.step_server(&mut state, now, Input::Certified { conn, subject }, &mut after);
             self.step_server(&mut state, now, Input::Frames { conn, frames }, &mut after);
             self.finish_inputs(&mut state, now, &mut after);
         }
@@ -303,8 +298,7 @@ impl Core {
         if database.last_zxid() <= last {
             database.continue_at(last.next());
         }
-        self.log
-            .push_disk_order(DiskOrder::SaveSnapshot(database.image()));
+        self.log.push_disk_order(DiskOrder::SaveSnapshot(database.image()));
         after.logged = true;
         state.machine = Machine::Restoring(Box::new((settings, *database, stats)));
     }
@@ -476,10 +470,9 @@ impl Core {
         match output {
             PeerOutput::Client(output) => self.apply_output(state, output, after),
             PeerOutput::Notify { to, notification } => ensemble.election.notify(to, &notification),
-            PeerOutput::Probe {
-                server,
-                notification,
-            } => ensemble.election.probe(server, &notification),
+            PeerOutput::Probe { server, notification } => {
+                ensemble.election.probe(server, &notification)
+            }
             PeerOutput::Listen(port) => quorum.listen(port),
             PeerOutput::Dial { link, server, port } => quorum.dial(link, server, port),
             PeerOutput::Send { link, packet } => after.flush_link_later(quorum.send(link, &packet)),

@@ -39,15 +39,8 @@ impl DiskSpace {
         if snapshots != log {
             folders.push(snapshots.to_owned());
         }
-        let state = State {
-            last_snapshot: last,
-            ..State::default()
-        };
-        Self {
-            folders,
-            min_free,
-            state: Mutex::new(state),
-        }
+        let state = State { last_snapshot: last, ..State::default() };
+        Self { folders, min_free, state: Mutex::new(state) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -137,9 +130,6 @@ mod tests {
             check(roomy, volume(31 * MB, 1000), None),
             Some((data.clone(), Shortage::Bytes(32 * MB)))
         );
-        assert_eq!(
-            check(volume(900 * MB, 2), roomy, None),
-            Some((log.clone(), Shortage::Inodes))
-        );
+        assert_eq!(check(volume(900 * MB, 2), roomy, None), Some((log.clone(), Shortage::Inodes)));
     }
 }

@@ -60,10 +60,7 @@ pub(super) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
     let mut last_warning = LastWarning::default();
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let hangs = queue
-            .waiting
-            .since()
-            .is_some_and(|since| since.elapsed() >= WARN_AFTER);
+        let hangs = queue.waiting.since().is_some_and(|since| since.elapsed() >= WARN_AFTER);
         if let Some(jobs) = queue.jobs().filter(|_| hangs) {
             jobs.cancel_log_reads();
         }
@@ -93,17 +90,10 @@ mod tests {
         let mut last_warning = LastWarning::default();
         assert_eq!(last_warning.wait_to_report(None, at(0)), None);
         assert_eq!(last_warning.wait_to_report(Some(begun), at(4)), None);
-        assert_eq!(
-            last_warning.wait_to_report(Some(begun), at(6)),
-            Some(Duration::from_secs(6))
-        );
+        assert_eq!(last_warning.wait_to_report(Some(begun), at(6)), Some(Duration::from_secs(6)));
         assert_eq!(last_warning.wait_to_report(Some(begun), at(7)), None);
         assert!(last_warning.wait_to_report(Some(begun), at(66)).is_some());
-        assert_eq!(
-            last_warning.wait_to_report(Some(at(66)), at(67)),
-            None,
-            "another one"
-        );
+        assert_eq!(last_warning.wait_to_report(Some(at(66)), at(67)), None, "another one");
         assert!(last_warning.wait_to_report(Some(at(66)), at(71)).is_some());
     }
 }

@@ -122,10 +122,7 @@ impl ElectionMetrics {
                 self.note_in_flight(*sync);
             }
             zab::Event::LearnerSynced { server }
-            | zab::Event::LearnerClosed {
-                server: Some(server),
-                ..
-            } => {
+            | zab::Event::LearnerClosed { server: Some(server), .. } => {
                 if let Some(sync) = self.syncing.remove(server) {
                     self.note_in_flight(sync);
                 }
@@ -244,10 +241,7 @@ impl Ensemble {
         if theirs.servers.is_empty() || Zxid(theirs.version) != ours.version() {
             return;
         }
-        let mut logged = self
-            .differences
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.differences.lock().unwrap_or_else(PoisonError::into_inner);
         match config_diff::first_difference(ours.config(), &theirs) {
             None => {
                 logged.remove(&from);
@@ -267,15 +261,9 @@ impl Ensemble {
     /// The ids of the servers that vote.
     pub(super) fn format_voters(&self) -> String {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
-        let servers = view
-            .config()
-            .servers
-            .iter()
-            .map(|server| ServerId(server.id));
-        let voters: Vec<String> = servers
-            .filter(|id| view.is_voter(*id))
-            .map(|id| id.to_string())
-            .collect();
+        let servers = view.config().servers.iter().map(|server| ServerId(server.id));
+        let voters: Vec<String> =
+            servers.filter(|id| view.is_voter(*id)).map(|id| id.to_string()).collect();
         voters.join(", ")
     }
 

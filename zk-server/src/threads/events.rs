@@ -71,11 +71,7 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
             let line = format!("{what}, sid: {server}, has connected from {peer}");
             (peer, Some(*server), line, "it is in no configuration")
         }
-        zab::Event::LearnerClosed {
-            server,
-            peer,
-            reason,
-        } => {
+        zab::Event::LearnerClosed { server, peer, reason } => {
             let sid = server.map_or_else(String::new, |id| format!(", sid: {id}"));
             let line = format!("******* GOODBYE {peer}{sid} ********");
             (peer, *server, line, reason.as_str())
@@ -213,11 +209,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
         zab::Event::LearnerSynced { server } => {
             tracing::info!("Learner sid: {server} is in step and serves");
         }
-        zab::Event::LearnerClosed {
-            server,
-            peer,
-            reason,
-        } => {
+        zab::Event::LearnerClosed { server, peer, reason } => {
             let who = server.map_or_else(|| peer.to_string(), |id| format!("{peer}, {}", name(id)));
             tracing::warn!("******* GOODBYE {who} ********: {reason}");
         }
@@ -236,19 +228,12 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
         zab::Event::Waiting { ms } => {
             tracing::info!("Waiting for {ms} ms before reconnecting with the leader");
         }
-        zab::Event::LeaderUnreachable {
-            leader,
-            dials,
-            reason,
-        } => tracing::warn!(
+        zab::Event::LeaderUnreachable { leader, dials, reason } => tracing::warn!(
             "Unexpected exception, tries={dials}, connecting to {}, {}: {reason}",
             leader.role_name(),
             name(leader.id())
         ),
-        zab::Event::TurnedAway {
-            leader,
-            config_version,
-        } => {
+        zab::Event::TurnedAway { leader, config_version } => {
             let later = match *config_version {
                 Zxid::ZERO => String::new(),
                 version => format!(
@@ -261,12 +246,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
                 name(leader.id())
             );
         }
-        zab::Event::Receiving {
-            leader,
-            sync,
-            zxid,
-            ours,
-        } => {
+        zab::Event::Receiving { leader, sync, zxid, ours } => {
             let from = leader.role_name();
             let what = match sync {
                 zab::event::Sync::Diff => format!("Getting a diff from {from}"),
@@ -384,10 +364,7 @@ fn report_server(event: &Event) {
                 }
                 None => String::new(),
             };
-            tracing::warn!(
-                "Client {client} failed to SASL authenticate{user}: {}",
-                failure.why
-            );
+            tracing::warn!("Client {client} failed to SASL authenticate{user}: {}", failure.why);
         }
         Event::AuthFailed { client, scheme } => {
             tracing::warn!("Authentication failed for scheme: {scheme} of {client}");

@@ -161,8 +161,7 @@ impl Jobs {
                 "The log cannot be read for a learner while the disk hangs: it gets a snapshot"
             );
             let records = Vec::new();
-            self.core
-                .handle_disk_results([DiskDone::LogRead { link, records }]);
+            self.core.handle_disk_results([DiskDone::LogRead { link, records }]);
         }
     }
 
@@ -258,11 +257,7 @@ fn send_snapshot(
             note_snapshot(&written, begun, jobs);
             let file = snapshots.open(&written)?;
             let bytes = file.size().map_err(StoreError::io("read", &written.path))?;
-            Ok(Taken {
-                zxid: written.zxid,
-                bytes,
-                file,
-            })
+            Ok(Taken { zxid: written.zxid, bytes, file })
         }
         None => Err(StoreError::Datadir("nothing was written".to_owned())),
     });

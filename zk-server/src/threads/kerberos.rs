@@ -26,10 +26,7 @@ pub fn check_keytabs(config: &Config) -> Result<(), KerberosError> {
         quorum.and_then(|auth| auth.kerberos.as_ref()),
         learner,
     ];
-    accounts
-        .into_iter()
-        .flatten()
-        .try_for_each(|account| account.check())
+    accounts.into_iter().flatten().try_for_each(|account| account.check())
 }
 
 /// Starts the task that answers `Output::CheckTicket`, if clients log in with Kerberos.

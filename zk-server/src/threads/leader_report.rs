@@ -51,11 +51,7 @@ impl LeaderReport {
             PeerEvent::Zab(zab::Event::LearnerSynced { server }) => {
                 self.learners.insert(*server);
             }
-            PeerEvent::Zab(zab::Event::LearnerClosed {
-                server: Some(server),
-                reason,
-                ..
-            }) => {
+            PeerEvent::Zab(zab::Event::LearnerClosed { server: Some(server), reason, .. }) => {
                 let reason = reason.trim_end_matches('.');
                 let sentence =
                     || format!("Server {me} lost its learner, {}: {reason}.", name(*server));
@@ -76,9 +72,7 @@ impl LeaderReport {
         let previous = self.served.replace((leader, epoch));
         let is = format!("The leader of the ensemble is {}", name(leader));
         let (Some(previous), Some((reason, since_us))) = (previous, self.ended.take()) else {
-            return Some(format!(
-                "{is}, in epoch 0x{epoch:x}: the first that this process knows."
-            ));
+            return Some(format!("{is}, in epoch 0x{epoch:x}: the first that this process knows."));
         };
         let change = match previous {
             _ if previous == (leader, epoch) => "as before".to_owned(),
@@ -86,9 +80,7 @@ impl LeaderReport {
             (former, _) => format!("instead of server {former}"),
         };
         let waited = format_duration(now_us.saturating_sub(since_us) / 1000);
-        Some(format!(
-            "{is}, in epoch 0x{epoch:x}, {change}. {reason} Its clients waited {waited}."
-        ))
+        Some(format!("{is}, in epoch 0x{epoch:x}, {change}. {reason} Its clients waited {waited}."))
     }
 }
 
@@ -100,14 +92,9 @@ mod tests {
     fn silence_before_a_failover_counts_into_the_wait() {
         let mut report = LeaderReport::default();
         let mut on = |event, seconds: u64| {
-            report.on_event(&event, (ServerId(1), seconds * 1_000_000), &|id| {
-                id.to_string()
-            })
+            report.on_event(&event, (ServerId(1), seconds * 1_000_000), &|id| id.to_string())
         };
-        let following = |id| PeerEvent::Following {
-            leader: ServerId(id),
-            took_us: 0,
-        };
+        let following = |id| PeerEvent::Following { leader: ServerId(id), took_us: 0 };
         on(following(3), 0);
         on(PeerEvent::Serving { epoch: Epoch(1) }, 0);
         let (reason, silent_us) = ("silent".to_owned(), 10_000_000);

@@ -122,10 +122,7 @@ pub struct LogMetrics {
 impl LogMetrics {
     /// Counters back to zero; the last snapshot stays known.
     pub fn reset(&mut self) {
-        *self = Self {
-            last_snapshot: self.last_snapshot,
-            ..Self::default()
-        };
+        *self = Self { last_snapshot: self.last_snapshot, ..Self::default() };
     }
 }
 
@@ -151,8 +148,7 @@ impl LogQueue {
 
     /// Free bytes on the disk of the data folders, and the shortage of a full disk.
     pub fn disk_space(&self) -> (u64, Option<proto_runtime::process::disk_space::Shortage>) {
-        self.jobs()
-            .map_or((0, None), |jobs| jobs.space.free_and_shortage())
+        self.jobs().map_or((0, None), |jobs| jobs.space.free_and_shortage())
     }
 
     pub(super) fn jobs(&self) -> Option<Arc<Jobs>> {
@@ -237,10 +233,7 @@ impl LogQueue {
                 return false;
             }
             orders.idle = true;
-            orders = self
-                .came
-                .wait(orders)
-                .unwrap_or_else(PoisonError::into_inner);
+            orders = self.came.wait(orders).unwrap_or_else(PoisonError::into_inner);
         }
         orders.idle = false;
         orders.note_arrivals();
@@ -285,11 +278,7 @@ impl LogThread {
         settings: LogSettings,
     ) -> std::io::Result<Self> {
         let store = worker.store();
-        let newest = store
-            .snapshots()
-            .list()
-            .ok()
-            .and_then(|files| files.last().cloned());
+        let newest = store.snapshots().list().ok().and_then(|files| files.last().cloned());
         let size = newest.and_then(|file| Some(file.path.metadata().ok()?.len()));
         let (logs, snapshots) = (store.log_dir(), store.snap_dir());
         let space = DiskSpace::new(logs, snapshots, settings.min_free, size.unwrap_or(0));
@@ -303,15 +292,10 @@ impl LogThread {
             core,
             settings,
             orders: Vec::new(),
-            beside: Reports {
-                queue: queue.clone(),
-                jobs,
-                is_out_of_room: false,
-            },
+            beside: Reports { queue: queue.clone(), jobs, is_out_of_room: false },
         };
-        let thread = std::thread::Builder::new()
-            .name("log".to_owned())
-            .spawn(move || files.run())?;
+        let thread =
+            std::thread::Builder::new().name("log".to_owned()).spawn(move || files.run())?;
         Ok(Self { queue, thread })
     }
 
@@ -339,12 +323,7 @@ struct Files {
 impl Files {
     fn run(mut self) {
         let (mut batch, mut arrivals, mut done) = (Vec::new(), Vec::new(), Vec::new());
-        while self
-            .beside
-            .queue
-            .clone()
-            .take_batch(&mut batch, &mut arrivals)
-        {
+        while self.beside.queue.clone().take_batch(&mut batch, &mut arrivals) {
             let taken = Instant::now();
             if let Err(error) = self.execute_batch(&mut batch, &mut done) {
                 exit_on_log_error(&error);

@@ -37,9 +37,8 @@ pub(super) async fn build_core(
         return Err(unexpected_error("myid file is missing.".to_owned()));
     };
     tracing::info!(target: STARTUP, "Starting quorum peer, myid={me}");
-    let epochs = worker
-        .load_epochs(loaded.found.zxid)
-        .map_err(|error| prepare::store_error(&error))?;
+    let epochs =
+        worker.load_epochs(loaded.found.zxid).map_err(|error| prepare::store_error(&error))?;
     for note in &epochs.notes {
         tracing::warn!(target: STARTUP, "{note}");
     }
@@ -57,9 +56,7 @@ pub(super) async fn build_core(
         active: active.clone(),
         seen: config.members.last_seen.clone().map(View::new),
     };
-    let tls = PeerTls::new(config)
-        .map_err(unexpected_error)?
-        .map(Arc::new);
+    let tls = PeerTls::new(config).map_err(unexpected_error)?.map(Arc::new);
     if let Some(tls) = &tls {
         tls.watch_certificates();
         let warnings = PeerTls::certificate_warnings(config);
@@ -103,10 +100,7 @@ pub(super) async fn build_core(
     elections
         .start(forward)
         .await
-        .map_err(|message| StartError {
-            message,
-            exit_code: ELECTION_PORT,
-        })?;
+        .map_err(|message| StartError { message, exit_code: ELECTION_PORT })?;
     // It is only listened on while this server leads, which may be in a month. A look-up may take long.
     let quorum_port = tokio::spawn(async move {
         if let Some(why) = quorum.bind_failure().await {

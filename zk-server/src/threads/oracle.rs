@@ -33,23 +33,21 @@ pub(super) fn read_initial_grant(path: &Path) -> bool {
 pub(super) fn spawn_watcher(path: PathBuf, core: &Arc<Core>) -> std::io::Result<()> {
     let core = Arc::downgrade(core);
     let mut known = read_grant(&path);
-    std::thread::Builder::new()
-        .name("oracle".to_owned())
-        .spawn(move || {
-            while let Some(core) = Weak::upgrade(&core) {
-                let answer = read_grant(&path);
-                if answer != known {
-                    log_answer(&path, &answer);
-                    known = answer;
-                }
-                let grants = known.clone().unwrap_or(false);
-                if core.with_peer(|peer| peer.oracle_grants()) != Some(Some(grants)) {
-                    core.handle_peer_input(PeerInput::Oracle { grants });
-                }
-                drop(core);
-                std::thread::sleep(POLL_INTERVAL);
+    std::thread::Builder::new().name("oracle".to_owned()).spawn(move || {
+        while let Some(core) = Weak::upgrade(&core) {
+            let answer = read_grant(&path);
+            if answer != known {
+                log_answer(&path, &answer);
+                known = answer;
             }
-        })?;
+            let grants = known.clone().unwrap_or(false);
+            if core.with_peer(|peer| peer.oracle_grants()) != Some(Some(grants)) {
+                core.handle_peer_input(PeerInput::Oracle { grants });
+            }
+            drop(core);
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    })?;
     Ok(())
 }
 

@@ -84,12 +84,7 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
         found.zxid.0,
         found.replayed
     );
-    Ok(RestoredState {
-        worker,
-        loaded,
-        folders,
-        startup,
-    })
+    Ok(RestoredState { worker, loaded, folders, startup })
 }
 
 /// The voters that can elect a leader without this server, if they are enough for it.
@@ -177,10 +172,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
             ensemble: access.ensemble.then(|| access.ensemble_names.clone()),
         },
         sasl: Arc::new(sasl_logins(config)),
-        types: EphemeralTypes {
-            extended: core.extended_types,
-            emulate_353: core.emulate_353_ttl,
-        },
+        types: EphemeralTypes { extended: core.extended_types, emulate_353: core.emulate_353_ttl },
         digest_enabled: core.digest_enabled,
         close_session_txn: core.close_session_txn,
         enforce_quota: core.enforce_quota,
@@ -199,11 +191,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
         throttled_op_wait_ms: limits.throttled_op_wait_ms,
         stale_latency_check: limits.stale_latency_check,
         drop_stale: limits.drop_stale,
-        enforced_schemes: if access.enforced {
-            access.schemes.clone()
-        } else {
-            Vec::new()
-        },
+        enforced_schemes: if access.enforced { access.schemes.clone() } else { Vec::new() },
         connection_throttle: limits.connection_throttle,
         large_request_threshold: limits.large_request_threshold.map(size),
         large_request_max_bytes: size(limits.large_request_max_bytes),
@@ -297,8 +285,5 @@ fn advice_for(kind: ErrorKind) -> String {
 }
 
 pub(super) fn unexpected_error(error: impl ToString) -> StartError {
-    StartError {
-        message: error.to_string(),
-        exit_code: 1,
-    }
+    StartError { message: error.to_string(), exit_code: 1 }
 }

@@ -85,15 +85,9 @@ impl QuorumReport {
         self.lost = Some((begun, now_us));
         let text = reachability.no_quorum_text(&reachable, begun, now_us);
         // The server that starts first has to wait for the second. That becomes a warning with the next line.
-        let is_first = reachability
-            .contacts
-            .iter()
-            .all(|contact| contact.last_message_at.is_none());
-        Some(if is_first && logged_at.is_none() {
-            Line::Info(text)
-        } else {
-            Line::Warn(text)
-        })
+        let is_first =
+            reachability.contacts.iter().all(|contact| contact.last_message_at.is_none());
+        Some(if is_first && logged_at.is_none() { Line::Info(text) } else { Line::Warn(text) })
     }
 
     fn quorum_back_line(
@@ -137,10 +131,7 @@ impl Reachability<'_> {
             true => "more than half of the weight in more than half of the groups".to_owned(),
             false => (voters / 2 + 1).to_string(),
         };
-        format!(
-            "{} of {voters} servers heard{ids}, {needed} needed",
-            reachable.len()
-        )
+        format!("{} of {voters} servers heard{ids}, {needed} needed", reachable.len())
     }
 
     fn no_quorum_text(&self, reachable: &BTreeSet<ServerId>, begun: u64, now_us: u64) -> String {
@@ -261,23 +252,15 @@ mod tests {
         now: u64,
     ) -> Option<Line> {
         let view = view("");
-        let reachability = Reachability {
-            me: ServerId(1),
-            view: &view,
-            contacts,
-            looking_since: since,
-        };
+        let reachability =
+            Reachability { me: ServerId(1), view: &view, contacts, looking_since: since };
         report.next_line(reachability, now)
     }
 
     #[test]
     fn a_quorum_that_is_lost_is_logged_once_a_minute_and_when_it_is_back() {
         let mut report = QuorumReport::default();
-        let mut contacts = [
-            refused(2, 9 * S),
-            contact(3, None),
-            contact(4, Some(20 * S)),
-        ];
+        let mut contacts = [refused(2, 9 * S), contact(3, None), contact(4, Some(20 * S))];
         let since = Some(10 * S);
         assert_eq!(look(&mut report, &contacts, since, 11 * S), None);
         let warning = look(&mut report, &contacts, since, 12 * S).unwrap();
@@ -308,10 +291,7 @@ mod tests {
         let mut report = QuorumReport::default();
         let contacts = [refused(2, 0), refused(3, 0)];
         let lines = [2, 62].map(|seconds| look(&mut report, &contacts, Some(0), seconds * S));
-        assert!(
-            matches!(lines, [Some(Line::Info(_)), Some(Line::Warn(_))]),
-            "{lines:?}"
-        );
+        assert!(matches!(lines, [Some(Line::Info(_)), Some(Line::Warn(_))]), "{lines:?}");
     }
 
     #[test]
@@ -320,19 +300,11 @@ mod tests {
         // Its connection is open, behind a broken network.
         let contacts = [contact(2, Some(5 * S)), contact(3, Some(6 * S))];
         let warning = look(&mut report, &contacts, Some(90 * S), 93 * S).unwrap();
-        let Line::Warn(warning) = warning else {
-            panic!()
-        };
-        assert!(
-            warning.contains("server 2 at b:2: connected, silent for 88 s"),
-            "{warning}"
-        );
+        let Line::Warn(warning) = warning else { panic!() };
+        assert!(warning.contains("server 2 at b:2: connected, silent for 88 s"), "{warning}");
         // A notification of this election counts for some time.
         let contacts = [contact(2, Some(92 * S)), contact(3, None)];
-        assert!(matches!(
-            look(&mut report, &contacts, Some(90 * S), 95 * S),
-            Some(Line::Info(_))
-        ));
+        assert!(matches!(look(&mut report, &contacts, Some(90 * S), 95 * S), Some(Line::Info(_))));
         let mut report = QuorumReport::default();
         let late = look(&mut report, &contacts, Some(90 * S), 300 * S);
         assert!(matches!(late, Some(Line::Warn(line)) if line.starts_with("No quorum")));
@@ -353,10 +325,7 @@ mod tests {
         assert_eq!(look(&mut report, &at(84 * S), since, 84 * S), None);
         assert!(look(&mut report, &at(85 * S), since, 85 * S).is_some());
         let over = look(&mut report, &at(86 * S), None, 86 * S);
-        assert_eq!(
-            over,
-            Some(Line::Info("There is a leader after 76 s".to_owned()))
-        );
+        assert_eq!(over, Some(Line::Info("There is a leader after 76 s".to_owned())));
         assert_eq!(look(&mut report, &at(87 * S), None, 87 * S), None);
     }
 

@@ -55,22 +55,14 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     let clock = Clock::start();
     let open_files = proto_runtime::process::limits::raise_open_files().unwrap_or_else(|error| {
         tracing::warn!("cannot raise the limit of open files: {error}");
-        proto_runtime::process::limits::OpenFiles {
-            soft: 1024,
-            hard: 1024,
-        }
+        proto_runtime::process::limits::OpenFiles { soft: 1024, hard: 1024 }
     });
     let descriptors = Arc::new(Descriptors::new(open_files.soft, KEPT_DESCRIPTORS));
     for warning in folder_warnings(&config) {
         tracing::warn!(target: STARTUP, "{warning}");
     }
     check_keytabs(&config).map_err(unexpected_error)?;
-    let RestoredState {
-        mut worker,
-        loaded,
-        folders,
-        startup,
-    } = prepare::load_database(&config)?;
+    let RestoredState { mut worker, loaded, folders, startup } = prepare::load_database(&config)?;
     let secure = Secure::new(&config).map_err(unexpected_error)?;
     if let Some(secure) = &secure {
         for warning in secure.certificate_warnings(&config) {
@@ -97,11 +89,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         let (queue, descriptors) = (queue.clone(), descriptors.clone());
         member::build_core(&config, &mut worker, loaded, clock, queue, descriptors).await?
     } else {
-        let server = Server::new(
-            prepare::core_settings(&config),
-            loaded.database,
-            clock.now(),
-        );
+        let server = Server::new(prepare::core_settings(&config), loaded.database, clock.now());
         Arc::new(Core::new(server, clock, queue.clone()))
     };
     kerberos::start(&config, &core);
@@ -143,11 +131,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         initial_config: origin.text,
     });
     run(&net, clock, (client, secure_client), admin).await;
-    Ok(RunningServer {
-        net,
-        log,
-        _folders: folders,
-    })
+    Ok(RunningServer { net, log, _folders: folders })
 }
 
 /// The files that a reconfiguration writes.

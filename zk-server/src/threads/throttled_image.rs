@@ -83,12 +83,8 @@ mod tests {
                 0 => String::new(),
                 i => format!("/n{i}"),
             };
-            let node = ImageNode {
-                path: &path,
-                data: Some(&[7; 100]),
-                acl: -1,
-                stat: Default::default(),
-            };
+            let node =
+                ImageNode { path: &path, data: Some(&[7; 100]), acl: -1, stat: Default::default() };
             database.node(node).unwrap();
         }
         database.finish_load(Zxid(9));

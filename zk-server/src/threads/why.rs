@@ -46,10 +46,7 @@ pub fn answer_from_files(
 ) -> Result<Answer, String> {
     let read = |question: &Question| history::read(data_dir, question, MAX_ENTRIES);
     if let Err(error) = read(&Question::Leader) {
-        return Err(format!(
-            "{}: {error}",
-            data_dir.join(history::FILE).display()
-        ));
+        return Err(format!("{}: {error}", data_dir.join(history::FILE).display()));
     }
     let recorded = |question: &Question| read(question).unwrap_or_default();
     Ok(explain(log_dir, question, &recorded, u64::MAX))
@@ -63,9 +60,8 @@ fn describe_present_state(net: &Net, question: &Question) -> Option<String> {
             format!("{} {state} now.", text::format_name(path))
         }),
         Question::Session(id) => net.core.with_server(|server| {
-            let here = server
-                .connections()
-                .find(|conn| conn.open && conn.session == SessionId(*id));
+            let here =
+                server.connections().find(|conn| conn.open && conn.session == SessionId(*id));
             match here.map(|conn| conn.peer) {
                 Some(client) => format!("Session 0x{id:x} is open, and connected from {client}."),
                 None if server.database().sessions().contains_key(&SessionId(*id)) => {
@@ -129,9 +125,7 @@ fn explain(
         answer.merge(Answer::new(recorded(&session)));
     }
     if found.matches.is_empty() {
-        let since = found
-            .since_ms
-            .map(|ms| format!(" since {}", text::format_time(ms)));
+        let since = found.since_ms.map(|ms| format!(" since {}", text::format_time(ms)));
         answer.add_note(&format!(
             "The transaction log has no beginning and no end of {subject}{}.",
             since.unwrap_or_default()
@@ -150,11 +144,7 @@ fn search_znode(
 ) -> Result<Found, StoreError> {
     let mut found = search(Target::Znode(path))?;
     let is_ephemeral = |last: &&Match| last.effect == Effect::Created(txn::Kind::Ephemeral);
-    if let Some(owner) = found
-        .matches
-        .back()
-        .filter(is_ephemeral)
-        .map(|last| last.header.client_id)
+    if let Some(owner) = found.matches.back().filter(is_ephemeral).map(|last| last.header.client_id)
     {
         let mut life = search(Target::Session(owner))?.matches;
         life.retain(|one| matches!(one.effect, Effect::SessionClosed | Effect::SessionExpired));

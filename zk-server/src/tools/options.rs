@@ -33,10 +33,7 @@ pub(super) fn answer_version(args: &[String]) -> bool {
 
 /// Returns a command without clap's `--help`, for arguments without the program's name.
 pub(super) fn command(name: &'static str) -> Command {
-    Command::new(name)
-        .no_binary_name(true)
-        .disable_help_flag(true)
-        .args_override_self(true)
+    Command::new(name).no_binary_name(true).disable_help_flag(true).args_override_self(true)
 }
 
 pub(super) fn flag(short: Option<char>, long: &'static str, help: &'static str) -> Arg {
@@ -74,9 +71,8 @@ pub(super) fn parse(command: &mut Command, args: &[String]) -> Result<ArgMatches
         }
         if args.get(at + 1).is_none_or(|next| next.starts_with('-')) {
             let option = &respelled[at];
-            let long = command
-                .get_arguments()
-                .find(|arg| arg.get_long() == option.strip_prefix("--"));
+            let long =
+                command.get_arguments().find(|arg| arg.get_long() == option.strip_prefix("--"));
             let letter = long.and_then(Arg::get_short).or(option.chars().last());
             return Err(OptionError::MissingValue(letter.unwrap_or_default()));
         }
@@ -90,18 +86,12 @@ fn respell(command: &Command, word: &str) -> Result<String, OptionError> {
     let (name, value) = word.split_at(word.find('=').unwrap_or(word.len()));
     let name = name.trim_start_matches('-');
     let has_two_hyphens = word.starts_with("--");
-    let options = || {
-        command
-            .get_arguments()
-            .filter_map(|arg| Some((arg.get_long()?, arg)))
-    };
+    let options = || command.get_arguments().filter_map(|arg| Some((arg.get_long()?, arg)));
     let is_letter =
         |arg: &Arg| !has_two_hyphens && arg.get_short().is_some_and(|it| name == it.to_string());
     let found: Vec<_> = match options().find(|(long, arg)| *long == name || is_letter(arg)) {
         Some(exact) => vec![exact],
-        None => options()
-            .filter(|(long, _)| long.starts_with(name))
-            .collect(),
+        None => options().filter(|(long, _)| long.starts_with(name)).collect(),
     };
     match found[..] {
         [(long, arg)] if arg.get_action().takes_values() => Ok(format!("--{long}{value}")),
@@ -117,24 +107,17 @@ fn respell(command: &Command, word: &str) -> Result<String, OptionError> {
 /// Returns Java's help: the usage line, and a row for each option.
 pub(super) fn format_help(usage: &str, command: &Command) -> String {
     let row = |arg: &Arg| {
-        let short = arg
-            .get_short()
-            .map_or("   ".to_owned(), |it| format!("-{it},"));
+        let short = arg.get_short().map_or("   ".to_owned(), |it| format!("-{it},"));
         let value = arg
             .get_value_names()
             .and_then(<[_]>::first)
             .filter(|_| arg.get_action().takes_values());
         let value = value.map_or_else(String::new, |name| format!(" <{name}>"));
-        Some((
-            format!("{short}--{}{value}", arg.get_long()?),
-            arg.get_help()?.to_string(),
-        ))
+        Some((format!("{short}--{}{value}", arg.get_long()?), arg.get_help()?.to_string()))
     };
     let rows: Vec<_> = command.get_arguments().filter_map(row).collect();
     let width = rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
-    let rows = rows
-        .iter()
-        .map(|(label, help)| format!("\n {label:width$}   {help}"));
+    let rows = rows.iter().map(|(label, help)| format!("\n {label:width$}   {help}"));
     format!("usage: {usage}{}", rows.collect::<String>())
 }
 
@@ -158,10 +141,7 @@ mod tests {
             "-r=x -vz 5 -r file",
         ] {
             let matches = parse_line(line).unwrap();
-            assert!(
-                matches.get_flag("recover") && matches.get_flag("verbose"),
-                "{line}"
-            );
+            assert!(matches.get_flag("recover") && matches.get_flag("verbose"), "{line}");
             assert_eq!(first_value(&matches, "zxid"), Some("5"), "{line}");
             assert_eq!(first_value(&matches, "FILE"), Some("file"), "{line}");
         }

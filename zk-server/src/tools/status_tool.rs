@@ -23,14 +23,8 @@ pub(super) fn run(
     if let Err(error) = proto_runtime::logging::init_for_tool() {
         err!("{error}");
     }
-    let program = Program {
-        name,
-        print_version,
-    };
-    match tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-    {
+    let program = Program { name, print_version };
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let code = runtime.block_on(tool(program, console::arguments()));
             ExitCode::from(u8::try_from(code).unwrap_or(NO_RESULT))

@@ -46,11 +46,7 @@ pub fn list_bytes(acls: &[Acl<'_>]) -> Vec<u8> {
 impl AclList {
     /// `bytes` is a jute vector of ACLs; one that cannot be read grants nothing.
     pub fn new(bytes: Vec<u8>) -> Self {
-        let mut list = Self {
-            bytes: bytes.into_boxed_slice(),
-            world: 0,
-            empty: true,
-        };
+        let mut list = Self { bytes: bytes.into_boxed_slice(), world: 0, empty: true };
         let (mut world, mut empty) = (0, true);
         for acl in list.iter() {
             empty = false;
@@ -138,10 +134,7 @@ impl AclTable {
 
     pub fn get_ref(&self, key: i32) -> &Arc<AclList> {
         static NOBODY: LazyLock<Arc<AclList>> = LazyLock::new(|| {
-            Arc::new(AclList::new(list_bytes(&[Acl::new(
-                0,
-                Id::new("missing", ""),
-            )])))
+            Arc::new(AclList::new(list_bytes(&[Acl::new(0, Id::new("missing", ""))])))
         });
         if key == OPEN {
             return &OPEN_LIST;
@@ -224,12 +217,8 @@ impl AclTable {
 
     /// Drops what no znode of a loaded snapshot used.
     pub fn purge_unused(&mut self) {
-        let unused: Vec<i32> = self
-            .lists
-            .keys()
-            .filter(|key| !self.uses.contains_key(*key))
-            .copied()
-            .collect();
+        let unused: Vec<i32> =
+            self.lists.keys().filter(|key| !self.uses.contains_key(*key)).copied().collect();
         for key in unused {
             self.remove_list(key);
         }
@@ -285,19 +274,10 @@ mod tests {
         for key in [7, 1 << 40, -9, i64::MIN] {
             table.load(key, lists[usize::from(key == 7)].clone());
         }
-        assert_eq!(
-            (table.key_for_loaded(-1), table.key_for_loaded(7)),
-            (OPEN, 7)
-        );
+        assert_eq!((table.key_for_loaded(-1), table.key_for_loaded(7)), (OPEN, 7));
         let large = [1 << 40, -9, i64::MIN].map(|key| table.key_for_loaded(key));
         assert!(large.iter().all(|&key| table.get(key).world_perms() == 1));
-        assert_eq!(
-            large
-                .iter()
-                .collect::<std::collections::BTreeSet<_>>()
-                .len(),
-            3
-        );
+        assert_eq!(large.iter().collect::<std::collections::BTreeSet<_>>().len(), 3);
         for unknown in [8, -2, 1 << 41] {
             assert_eq!(table.get(table.key_for_loaded(unknown)).world_perms(), 0);
         }

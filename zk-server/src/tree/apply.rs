@@ -63,32 +63,23 @@ impl DataTree {
         at: TxnStamp,
         observer: &mut impl Observer,
     ) -> Result<Applied<'a>, TxnError> {
-        let mut applied = Applied {
-            op,
-            ..Applied::default()
-        };
+        let mut applied = Applied { op, ..Applied::default() };
         let done = match body {
             Body::Create(create) => {
                 applied.path = create.path;
                 let done = self.create(create, at, observer);
                 if op == OpCode::Create.code() && done == Err(ErrorCode::NodeExists) {
                     let parent = &create.path[..create.path.rfind('/').unwrap_or(0)];
-                    self.set_cversion_pzxid(parent, create.parent_cversion, at.zxid)
-                        .and(done)
+                    self.set_cversion_pzxid(parent, create.parent_cversion, at.zxid).and(done)
                 } else {
                     done
                 }
             }
             Body::Delete { path } => {
                 applied.path = path;
-                self.delete(path, at.zxid, observer)
-                    .map(|()| Stat::default())
+                self.delete(path, at.zxid, observer).map(|()| Stat::default())
             }
-            Body::SetData {
-                path,
-                data,
-                version,
-            } => {
+            Body::SetData { path, data, version } => {
                 applied.path = path;
                 self.set_data(path, *data, *version, at, observer)
             }
@@ -136,10 +127,7 @@ impl DataTree {
         let failed = txns.iter().any(|&(op, _)| op == error);
         for &(op, bytes) in txns {
             let sub = if failed && op != error {
-                Applied {
-                    op: error,
-                    ..Applied::default()
-                }
+                Applied { op: error, ..Applied::default() }
             } else {
                 let body = Body::read(op, &mut Reader::new(bytes))?;
                 if matches!(body, Body::Multi(_) | Body::CloseSession(_)) {

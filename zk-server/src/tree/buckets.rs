@@ -46,10 +46,7 @@ pub(super) struct Buckets {
 impl Buckets {
     /// `count` is a power of two.
     pub(super) fn new(count: usize) -> Self {
-        Self {
-            buckets: vec![Bucket::default(); count],
-            len: 0,
-        }
+        Self { buckets: vec![Bucket::default(); count], len: 0 }
     }
 
     /// Buckets.

@@ -137,10 +137,7 @@ impl Chunk {
     }
 
     pub(super) fn get(&self, slot: usize) -> Node<'_> {
-        Node {
-            record: &self.records[slot],
-            chunk: self,
-        }
+        Node { record: &self.records[slot], chunk: self }
     }
 
     pub(super) fn get_mut(&mut self, slot: usize) -> NodeMut<'_> {
@@ -258,9 +255,7 @@ impl<'a> Node<'a> {
         if !self.has_flag(OWNED) {
             return 0;
         }
-        self.bytes()
-            .first_chunk()
-            .map_or(0, |&owner| i64::from_be_bytes(owner))
+        self.bytes().first_chunk().map_or(0, |&owner| i64::from_be_bytes(owner))
     }
 
     pub fn name(&self) -> &'a [u8] {
@@ -333,8 +328,7 @@ impl NodeMut<'_> {
             let (name, data) = (old.name().to_owned(), old.data().map(<[u8]>::to_owned));
             self.chunk.free_bytes(self.slot);
             let owner = stat.ephemeral_owner;
-            self.chunk
-                .store_bytes(self.slot, owner, &name, data.as_deref());
+            self.chunk.store_bytes(self.slot, owner, &name, data.as_deref());
         }
     }
 
@@ -437,10 +431,7 @@ mod tests {
             assert_eq!(node.stat().ephemeral_owner, *owner);
             assert_eq!(node.stat().czxid, slot as i64 + 1);
         }
-        let long = chunk
-            .records
-            .iter()
-            .filter(|record| record.has_flag(IS_SEPARATE));
+        let long = chunk.records.iter().filter(|record| record.has_flag(IS_SEPARATE));
         assert_eq!(long.count(), chunk.long.len());
         assert!(chunk.text.capacity() <= 2 * CHUNK * (MAX_INLINE_BYTES + OWNER));
     }

@@ -56,10 +56,7 @@ impl DataTree {
         tree.add("/zookeeper", Some(b""), acls::OPEN, zero);
         tree.add("/zookeeper/quota", Some(b""), acls::OPEN, zero);
         let acl = tree.acls.intern(Some(&acls::list_bytes(&[Acl::READ])));
-        let config = StatPersisted {
-            aversion: -1,
-            ..zero
-        };
+        let config = StatPersisted { aversion: -1, ..zero };
         tree.add("/zookeeper/config", Some(b""), acl, config);
         tree
     }
@@ -97,9 +94,7 @@ impl DataTree {
         stat: StatPersisted,
     ) -> NodeId {
         let crc = self.crc(path, self.prefix_crc(path, data), &stat);
-        let id = self
-            .nodes
-            .insert(parent, path, data, acl, &stat, crc.prefix);
+        let id = self.nodes.insert(parent, path, data, acl, &stat, crc.prefix);
         self.digest = self.digest.wrapping_add(crc.whole.into());
         self.data_size += (path.len() + data.map_or(0, <[u8]>::len)) as i64;
         let owner = stat.ephemeral_owner;
@@ -107,10 +102,7 @@ impl DataTree {
             EphemeralType::Container => drop(self.containers.insert(id)),
             EphemeralType::Ttl => drop(self.ttls.insert(id)),
             EphemeralType::Normal => {
-                self.ephemerals
-                    .entry(SessionId(owner))
-                    .or_default()
-                    .insert(id);
+                self.ephemerals.entry(SessionId(owner)).or_default().insert(id);
             }
             EphemeralType::Void => {}
         }
@@ -229,11 +221,7 @@ impl DataTree {
         let stat = new_stat(at, owner_of(txn.kind, at.session));
         let id = self.link_node(parent, path, data, acl, stat);
         self.update_quota_on_create(path, data);
-        let parent_path = if parent_path.is_empty() {
-            "/"
-        } else {
-            parent_path
-        };
+        let parent_path = if parent_path.is_empty() { "/" } else { parent_path };
         let parent_acl = self.nodes.get(parent).acl;
         let created = Changed {
             path,
@@ -272,18 +260,9 @@ impl DataTree {
         let has_ttl = self.has_ttl(self.nodes.get(id).stat().ephemeral_owner);
         let bytes = self.unlink_node(id, path);
         self.update_quota_on_delete(path, bytes);
-        let parent_path = if parent_path.is_empty() {
-            "/"
-        } else {
-            parent_path
-        };
+        let parent_path = if parent_path.is_empty() { "/" } else { parent_path };
         let parent_acl = self.acls.get_ref(self.nodes.get(parent).acl);
-        let deleted = Changed {
-            path,
-            acl: &acl,
-            bytes: 0,
-            has_ttl,
-        };
+        let deleted = Changed { path, acl: &acl, bytes: 0, has_ttl };
         observer.deleted(deleted, parent_path, parent_acl, zxid);
         Ok(())
     }
@@ -366,10 +345,7 @@ impl DataTree {
         let old = self.nodes.get(id).acl;
         self.update(id, path, |node| {
             node.acl = acl;
-            node.set_stat(&StatPersisted {
-                aversion: version,
-                ..node.stat()
-            });
+            node.set_stat(&StatPersisted { aversion: version, ..node.stat() });
         });
         self.acls.remove_use(old);
         Ok(self.stat(self.nodes.get(id)))
@@ -384,11 +360,7 @@ impl DataTree {
     ) -> Result<(), ErrorCode> {
         let id = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let now = self.nodes.get(id).stat().cversion;
-        let cversion = if cversion == -1 {
-            now.wrapping_add(1)
-        } else {
-            cversion
-        };
+        let cversion = if cversion == -1 { now.wrapping_add(1) } else { cversion };
         if cversion > now {
             self.update_stat(id, path, |stat| {
                 stat.cversion = cversion;
@@ -473,9 +445,7 @@ impl DataTree {
 
     /// Each quota: its subtree, limit and count.
     pub fn all_quotas(&self) -> impl Iterator<Item = (&str, StatsTrack, StatsTrack)> {
-        self.quotas
-            .iter()
-            .filter_map(|prefix| self.quota_of(prefix))
+        self.quotas.iter().filter_map(|prefix| self.quota_of(prefix))
     }
 
     /// Limit and count of the quota that `path` falls under.
@@ -483,15 +453,9 @@ impl DataTree {
         let prefix = self.quotas.deepest_prefix(path)?;
         let track = |path: &str| {
             let id = self.nodes.find(path)?;
-            Some(StatsTrack::parse(
-                self.nodes.get(id).data().unwrap_or_default(),
-            ))
+            Some(StatsTrack::parse(self.nodes.get(id).data().unwrap_or_default()))
         };
-        Some((
-            prefix,
-            track(&quota::limits_path(prefix))?,
-            track(&quota::stats_path(prefix))?,
-        ))
+        Some((prefix, track(&quota::limits_path(prefix))?, track(&quota::stats_path(prefix))?))
     }
 
     /// Nodes with `""` and `"/"` counted apart, as Java's hash map does.
@@ -522,9 +486,7 @@ impl DataTree {
     }
 
     pub fn ephemerals_of(&self, session: SessionId) -> Vec<String> {
-        self.ephemeral_ids(session)
-            .map(|id| self.arena().path_of(id))
-            .collect()
+        self.ephemeral_ids(session).map(|id| self.arena().path_of(id)).collect()
     }
 
     /// Sessions that own ephemerals, in no order.

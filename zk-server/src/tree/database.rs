@@ -100,10 +100,7 @@ impl Database {
         // A snapshot of 3.4 has no config node (Java: `createConfigNode`).
         self.add_config_node();
         self.find_quotas();
-        if self
-            .expected
-            .is_some_and(|d| d.zxid <= 0 || d.zxid < zxid.0)
-        {
+        if self.expected.is_some_and(|d| d.zxid <= 0 || d.zxid < zxid.0) {
             self.expected = None;
         }
         self.compare_with_snapshot(zxid.0)
@@ -117,21 +114,14 @@ impl Database {
             return;
         };
         let acl = self.tree.acls.intern(Some(&acls::list_bytes(&[Acl::READ])));
-        let stat = proto::zk::stat::StatPersisted {
-            aversion: -1,
-            ..Default::default()
-        };
+        let stat = proto::zk::stat::StatPersisted { aversion: -1, ..Default::default() };
         self.tree.link_node(parent, CONFIG, Some(b""), acl, stat);
     }
 
     /// Sets the text of the configuration in force in `/zookeeper/config` (Java:
     /// `initConfigInZKDatabase`), where no transaction of this server's log did.
     pub fn set_config(&mut self, text: &[u8], version: Zxid, wall_ms: i64) {
-        let at = TxnStamp {
-            session: SessionId::NONE,
-            zxid: version.0,
-            time: wall_ms,
-        };
+        let at = TxnStamp { session: SessionId::NONE, zxid: version.0, time: wall_ms };
         self.add_config_node();
         let there = self.tree.find(CONFIG).map(|id| self.tree.node(id).data());
         if there == Some(Some(text)) {
@@ -173,11 +163,7 @@ impl Database {
         record: &'a [u8],
         observer: &mut impl Observer,
     ) -> Result<(TxnHeader, Applied<'a>), TxnError> {
-        let Record {
-            header,
-            body,
-            digest,
-        } = Record::read(record)?;
+        let Record { header, body, digest } = Record::read(record)?;
         // Local sessions have no CreateSession, but their writes are here.
         let session = SessionId(header.client_id);
         self.note_session(session);
@@ -190,11 +176,7 @@ impl Database {
             }
             _ => {}
         }
-        let at = TxnStamp {
-            session,
-            zxid: header.zxid,
-            time: header.time,
-        };
+        let at = TxnStamp { session, zxid: header.zxid, time: header.time };
         let applied = self.tree.apply(header.op, &body, at, observer)?;
         self.last_zxid = self.last_zxid.max(header.zxid);
         let (count, bytes) = self.since_snapshot;
@@ -270,22 +252,15 @@ impl Database {
     /// snapshot's own, as far as it is known.
     pub fn last_restore(&self) -> Option<(Zxid, Zxid)> {
         let stat = self.tree.node(self.tree.find(SYSTEM)?).stat();
-        let taken = if stat.mzxid < stat.czxid {
-            stat.mzxid
-        } else {
-            0
-        };
+        let taken = if stat.mzxid < stat.czxid { stat.mzxid } else { 0 };
         (stat.czxid > 0).then_some((Zxid(stat.czxid), Zxid(taken)))
     }
 
     /// Owners of ephemerals that are not among the sessions.
     pub fn orphaned_sessions(&self) -> Vec<SessionId> {
         let known = |id: &SessionId| self.sessions.contains_key(id);
-        let mut orphans: Vec<SessionId> = self
-            .tree
-            .ephemeral_owners()
-            .filter(|id| !known(id))
-            .collect();
+        let mut orphans: Vec<SessionId> =
+            self.tree.ephemeral_owners().filter(|id| !known(id)).collect();
         orphans.sort_unstable();
         orphans
     }
@@ -396,16 +371,12 @@ impl ImageSink for Database {
             return Err("a child of the root has no name".to_owned());
         }
         let parent = self.tree.find(&node.path[..slash]).ok_or_else(|| {
-            format!(
-                "the parent of \"{}\" is missing from the snapshot",
-                node.path
-            )
+            format!("the parent of \"{}\" is missing from the snapshot", node.path)
         })?;
         if self.tree.find(node.path).is_some() {
             return Err(format!("\"{}\" is in the snapshot twice", node.path));
         }
-        self.tree
-            .link_node(parent, node.path, node.data, acl, node.stat);
+        self.tree.link_node(parent, node.path, node.data, acl, node.stat);
         Ok(())
     }
 

@@ -93,22 +93,15 @@ mod tests {
 
     #[test]
     fn a_node_is_the_crc_of_path_data_and_stat() {
-        let stat = StatPersisted {
-            czxid: 1,
-            version: 3,
-            ephemeral_owner: -1,
-            ..StatPersisted::default()
-        };
+        let stat =
+            StatPersisted { czxid: 1, version: 3, ephemeral_owner: -1, ..StatPersisted::default() };
         let mut all = b"/axyz".to_vec();
         all.extend_from_slice(&1i64.to_be_bytes());
         all.extend_from_slice(&[0; 32]);
         all.extend_from_slice(&3i32.to_be_bytes());
         all.extend_from_slice(&[0; 8]);
         all.extend_from_slice(&(-1i64).to_be_bytes());
-        assert_eq!(
-            finish(prefix_crc("/a", b"xyz"), &stat),
-            crc32fast::hash(&all)
-        );
+        assert_eq!(finish(prefix_crc("/a", b"xyz"), &stat), crc32fast::hash(&all));
     }
 
     #[test]

@@ -49,9 +49,7 @@ impl EphemeralTypes {
 
 /// The mark of a TTL node; `None` where Java throws.
 pub fn ttl_owner(ttl_ms: i64) -> Option<i64> {
-    (1..=MAX_TTL)
-        .contains(&ttl_ms)
-        .then_some((EXTENDED | ttl_ms as u64) as i64)
+    (1..=MAX_TTL).contains(&ttl_ms).then_some((EXTENDED | ttl_ms as u64) as i64)
 }
 
 /// The TTL in milliseconds of such a mark.
@@ -66,14 +64,8 @@ mod tests {
     #[test]
     fn marks() {
         let plain = EphemeralTypes::default();
-        let extended = EphemeralTypes {
-            extended: true,
-            emulate_353: false,
-        };
-        let old = EphemeralTypes {
-            extended: true,
-            emulate_353: true,
-        };
+        let extended = EphemeralTypes { extended: true, emulate_353: false };
+        let old = EphemeralTypes { extended: true, emulate_353: true };
         let ttl = ttl_owner(5000).unwrap();
         assert_eq!(ttl as u64, 0xff00_0000_0000_1388);
         assert_eq!(ttl_of(ttl), 5000);
@@ -84,9 +76,6 @@ mod tests {
         assert_eq!(old.classify(i64::MIN | 77), EphemeralType::Ttl);
         assert_eq!(extended.classify(i64::MIN | 77), EphemeralType::Normal);
         assert_eq!(plain.classify(0), EphemeralType::Void);
-        assert_eq!(
-            (ttl_owner(0), ttl_owner(-1), ttl_owner(MAX_TTL + 1)),
-            (None, None, None)
-        );
+        assert_eq!((ttl_owner(0), ttl_owner(-1), ttl_owner(MAX_TTL + 1)), (None, None, None));
     }
 }

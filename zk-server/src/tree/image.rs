@@ -44,11 +44,7 @@ impl ImageSource for Frozen {
     }
 
     fn digest(&self) -> Option<ZxidDigest> {
-        self.digest.map(|digest| ZxidDigest {
-            zxid: self.zxid,
-            version: digest::VERSION,
-            digest,
-        })
+        self.digest.map(|digest| ZxidDigest { zxid: self.zxid, version: digest::VERSION, digest })
     }
 
     fn sessions(&self, each: &mut dyn FnMut(i64, i32)) {
@@ -93,10 +89,7 @@ impl ImageSource for Frozen {
                 acl: node.acl.into(),
                 stat: node.stat(),
             });
-            next = self
-                .arena
-                .last_child(id)
-                .or_else(|| self.next_after_subtree(id, &mut path));
+            next = self.arena.last_child(id).or_else(|| self.next_after_subtree(id, &mut path));
         }
         debug_assert_eq!(seen, self.nodes, "the image holds every node");
     }

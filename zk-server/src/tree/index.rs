@@ -34,13 +34,7 @@ impl Index {
     }
 
     fn with_buckets(buckets: usize) -> Self {
-        Self {
-            parts: vec![Buckets::new(1)],
-            same: vec![0],
-            which: vec![0],
-            bits: 0,
-            buckets,
-        }
+        Self { parts: vec![Buckets::new(1)], same: vec![0], which: vec![0], bits: 0, buckets }
     }
 
     /// The place in the list.

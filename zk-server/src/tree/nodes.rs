@@ -61,10 +61,7 @@ impl Arena {
 
     /// The node and all below it, parents first.
     pub fn subtree(&self, top: NodeId) -> Subtree<'_> {
-        Subtree {
-            arena: self,
-            stack: vec![top],
-        }
+        Subtree { arena: self, stack: vec![top] }
     }
 
     pub fn path_of(&self, id: NodeId) -> String {
@@ -95,9 +92,8 @@ impl Arena {
         let mut at = id;
         while at != ROOT {
             let node = self.get(at);
-            let Some(head) = rest
-                .strip_suffix(node.name())
-                .and_then(|head| head.strip_suffix(b"/"))
+            let Some(head) =
+                rest.strip_suffix(node.name()).and_then(|head| head.strip_suffix(b"/"))
             else {
                 return false;
             };
@@ -229,8 +225,7 @@ impl Nodes {
         node.next = next;
         node.prev = last;
         let arena = &self.arena;
-        self.index
-            .insert(hash, id.0, |id| arena.get(NodeId(id)).hash);
+        self.index.insert(hash, id.0, |id| arena.get(NodeId(id)).hash);
         id
     }
 

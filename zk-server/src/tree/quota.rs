@@ -72,11 +72,7 @@ impl StatsTrack {
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');
             let (key, value) = (parts.next()?, parts.next()?);
-            let value = if value.is_empty() {
-                -1
-            } else {
-                value.parse().ok()?
-            };
+            let value = if value.is_empty() { -1 } else { value.parse().ok()? };
             Some((key.to_owned(), value))
         });
         Self(pairs.collect())
@@ -160,10 +156,7 @@ mod tests {
     fn text_is_javas() {
         let text = "count=5,bytes=-1=;byteHardLimit=7;countHardLimit=9";
         let track = StatsTrack::parse(text.as_bytes());
-        assert_eq!(
-            (track.count(), track.bytes(), track.byte_hard_limit()),
-            (5, -1, 7)
-        );
+        assert_eq!((track.count(), track.bytes(), track.byte_hard_limit()), (5, -1, 7));
         assert_eq!(track.count_hard_limit(), 9);
         assert_eq!(track.to_text(), text);
         assert_eq!(StatsTrack::from_counts(1, 2).to_text(), "count=1,bytes=2");
@@ -175,10 +168,7 @@ mod tests {
         for bad in ["junk", "count=", "count=x", "=1", ";a=1", "count=1,bytes"] {
             assert!(!StatsTrack::is_valid(bad.as_bytes()), "{bad}");
         }
-        assert_eq!(
-            subtree_of("/zookeeper/quota/a/b/zookeeper_limits"),
-            Some("/a/b")
-        );
+        assert_eq!(subtree_of("/zookeeper/quota/a/b/zookeeper_limits"), Some("/a/b"));
         assert_eq!(subtree_of("/zookeeper/quota/zookeeper_stats"), Some(""));
         assert_eq!(subtree_of("/zookeeper/quota/a"), None);
     }

@@ -82,11 +82,7 @@ impl<'a> Record<'a> {
         let header = TxnHeader::read(&mut r)?;
         let body = Body::read(header.op, &mut r)?;
         let digest = TxnDigest::read(&mut r).ok();
-        Ok(Self {
-            header,
-            body,
-            digest,
-        })
+        Ok(Self { header, body, digest })
     }
 }
 
@@ -113,37 +109,19 @@ impl<'a> Body<'a> {
             OpCode::Create | OpCode::Create2 => Self::read_create(op, r)?,
             OpCode::CreateTtl => {
                 let (path, data, acl, parent_cversion) = create_head(r)?;
-                Self::Create(Create {
-                    path,
-                    data,
-                    acl,
-                    parent_cversion,
-                    kind: Kind::Ttl(r.i64()?),
-                })
+                Self::Create(Create { path, data, acl, parent_cversion, kind: Kind::Ttl(r.i64()?) })
             }
             OpCode::CreateContainer => {
                 let (path, data, acl, parent_cversion) = create_head(r)?;
-                Self::Create(Create {
-                    path,
-                    data,
-                    acl,
-                    parent_cversion,
-                    kind: Kind::Container,
-                })
+                Self::Create(Create { path, data, acl, parent_cversion, kind: Kind::Container })
             }
-            OpCode::Delete | OpCode::DeleteContainer => Self::Delete {
-                path: Jute::read(r)?,
-            },
-            OpCode::SetData | OpCode::Reconfig => Self::SetData {
-                path: Jute::read(r)?,
-                data: Jute::read(r)?,
-                version: r.i32()?,
-            },
-            OpCode::SetAcl => Self::SetAcl {
-                path: Jute::read(r)?,
-                acl: skip_list(r)?,
-                version: r.i32()?,
-            },
+            OpCode::Delete | OpCode::DeleteContainer => Self::Delete { path: Jute::read(r)? },
+            OpCode::SetData | OpCode::Reconfig => {
+                Self::SetData { path: Jute::read(r)?, data: Jute::read(r)?, version: r.i32()? }
+            }
+            OpCode::SetAcl => {
+                Self::SetAcl { path: Jute::read(r)?, acl: skip_list(r)?, version: r.i32()? }
+            }
             OpCode::Check => {
                 let path = Jute::read(r)?;
                 r.i32()?;
@@ -188,11 +166,7 @@ impl<'a> Body<'a> {
             data,
             acl,
             parent_cversion,
-            kind: if ephemeral {
-                Kind::Ephemeral
-            } else {
-                Kind::Plain
-            },
+            kind: if ephemeral { Kind::Ephemeral } else { Kind::Plain },
         }))
     }
 
@@ -230,48 +204,27 @@ mod tests {
     #[test]
     fn a_creation_of_3_3_has_no_parent_cversion() {
         let mut record = Vec::new();
-        TxnHeader {
-            op: OpCode::Create.code(),
-            ..TxnHeader::default()
-        }
-        .write(&mut record);
-        CreateTxnV0 {
-            path: "/a",
-            data: Some(b"d"),
-            acl: vec![Acl::OPEN],
-            ephemeral: true,
-        }
-        .write(&mut record);
+        TxnHeader { op: OpCode::Create.code(), ..TxnHeader::default() }.write(&mut record);
+        CreateTxnV0 { path: "/a", data: Some(b"d"), acl: vec![Acl::OPEN], ephemeral: true }
+            .write(&mut record);
         let read = Record::read(&record).unwrap();
         assert!(matches!(
             read.body,
-            Body::Create(Create {
-                path: "/a",
-                parent_cversion: -1,
-                kind: Kind::Ephemeral,
-                ..
-            })
+            Body::Create(Create { path: "/a", parent_cversion: -1, kind: Kind::Ephemeral, .. })
         ));
     }
 
     #[test]
     fn close_session_record_may_omit_its_paths() {
-        let mut record = TxnHeader {
-            op: OpCode::CloseSession.code(),
-            ..TxnHeader::default()
-        }
-        .to_vec();
+        let mut record =
+            TxnHeader { op: OpCode::CloseSession.code(), ..TxnHeader::default() }.to_vec();
         let read = Record::read(&record).unwrap();
         assert!(matches!(read.body, Body::CloseSession(None)));
         // The digest alone: `closeSessionTxn.enabled=false`.
         for tree_digest in [0x1234_5678_9abc_def0, 5, i64::from(u32::MAX)] {
             let mut record = record.clone();
             let version = 2;
-            TxnDigest {
-                version,
-                tree_digest,
-            }
-            .write(&mut record);
+            TxnDigest { version, tree_digest }.write(&mut record);
             let read = Record::read(&record).unwrap();
             assert!(matches!(read.body, Body::CloseSession(None)), "{read:?}");
             assert_eq!(read.digest.unwrap().tree_digest, tree_digest);
@@ -284,13 +237,7 @@ mod tests {
     #[test]
     fn damage_is_an_error() {
         assert!(Record::read(b"").is_err());
-        let header = TxnHeader {
-            op: 99,
-            ..TxnHeader::default()
-        };
-        assert_eq!(
-            Record::read(&header.to_vec()).unwrap_err(),
-            TxnError::Unsupported(99)
-        );
+        let header = TxnHeader { op: 99, ..TxnHeader::default() };
+        assert_eq!(Record::read(&header.to_vec()).unwrap_err(), TxnError::Unsupported(99));
     }
 }

@@ -48,10 +48,7 @@ fn memory_cost(path: &str) -> usize {
 
 /// Watchers of one path. Most paths have one.
 #[derive(Debug)]
-#[allow(
-    clippy::box_collection,
-    reason = "keeps the common case at 16 bytes instead of 24"
-)]
+#[allow(clippy::box_collection, reason = "keeps the common case at 16 bytes instead of 24")]
 enum Watchers {
     One(u32, u8),
     Many(Box<BTreeMap<u32, u8>>),
@@ -97,10 +94,7 @@ impl Watchers {
 
 /// Paths of one watcher. Most watchers have one, or none.
 #[derive(Debug, Default)]
-#[allow(
-    clippy::box_collection,
-    reason = "keeps the common case at 16 bytes instead of 24"
-)]
+#[allow(clippy::box_collection, reason = "keeps the common case at 16 bytes instead of 24")]
 enum Slots {
     #[default]
     None,
@@ -162,10 +156,7 @@ struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self {
-            of_watcher: MAX_OF_WATCHER,
-            cost: MAX_COST,
-        }
+        Self { of_watcher: MAX_OF_WATCHER, cost: MAX_COST }
     }
 }
 
@@ -211,13 +202,12 @@ impl Watches {
         let slot = match found {
             Some(slot) => slot,
             None => {
-                let slot = self.paths.insert(Watched {
-                    path: path.into(),
-                    watchers: Watchers::One(watcher, 0),
-                }) as u32;
+                let slot = self
+                    .paths
+                    .insert(Watched { path: path.into(), watchers: Watchers::One(watcher, 0) })
+                    as u32;
                 let hash = self.hasher.hash_one(path) as u32;
-                self.index
-                    .insert_unique(spread_hash(hash), (hash, slot), |&(h, _)| spread_hash(h));
+                self.index.insert_unique(spread_hash(hash), (hash, slot), |&(h, _)| spread_hash(h));
                 slot
             }
         };
@@ -254,10 +244,7 @@ impl Watches {
         if self.paths[slot as usize].watchers.is_empty() {
             let watched = self.paths.remove(slot as usize);
             let hash = self.hasher.hash_one(&*watched.path) as u32;
-            if let Ok(entry) = self
-                .index
-                .find_entry(spread_hash(hash), |&(_, s)| s == slot)
-            {
+            if let Ok(entry) = self.index.find_entry(spread_hash(hash), |&(_, s)| s == slot) {
                 entry.remove();
             }
         }
@@ -338,11 +325,7 @@ impl Watches {
 
     /// Watches on data (`true`) or on children, each pair of path and watcher once.
     pub fn count(&self, data: bool) -> usize {
-        if data {
-            self.data_count
-        } else {
-            self.child_count
-        }
+        if data { self.data_count } else { self.child_count }
     }
 
     /// Calls with each path and watcher that has a data watch (Java's reports leave those on
@@ -377,12 +360,9 @@ mod tests {
     #[test]
     fn once_and_persistent() {
         let mut w = Watches::default();
-        for (watcher, mode) in [
-            (1, Mode::DATA),
-            (1, Mode::DATA),
-            (2, Mode::PERSISTENT),
-            (1, Mode::CHILD),
-        ] {
+        for (watcher, mode) in
+            [(1, Mode::DATA), (1, Mode::DATA), (2, Mode::PERSISTENT), (1, Mode::CHILD)]
+        {
             w.add("/a", watcher, mode).unwrap();
         }
         assert_eq!(w.cost, 2 * memory_cost("/a"));

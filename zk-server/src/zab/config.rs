@@ -20,9 +20,7 @@ pub(super) fn parse_transaction(zxid: Zxid, record: &[u8]) -> Result<Transaction
     let header = Record::check(record).map_err(unreadable)?;
     if Zxid(header.zxid) != zxid {
         let inner = header.zxid;
-        return Err(format!(
-            "the proposal 0x{zxid:x} holds the transaction 0x{inner:x}"
-        ));
+        return Err(format!("the proposal 0x{zxid:x} holds the transaction 0x{inner:x}"));
     }
     if header.op != OpCode::Reconfig.code() {
         return Ok(Transaction::Plain);

@@ -39,11 +39,7 @@ impl Source {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// Leader: a learner has identified itself (Java: "Follower sid: {} : info : {}").
-    LearnerConnected {
-        server: ServerId,
-        peer: SocketAddr,
-        role: Role,
-    },
+    LearnerConnected { server: ServerId, peer: SocketAddr, role: Role },
     /// Leader: a learner is sent what it is missing (Java: "Synchronizing with Learner sid: {}").
     Synchronizing {
         server: ServerId,
@@ -74,22 +70,10 @@ pub enum Event {
     /// leader").
     Waiting { ms: u64 },
     /// Learner: dialling the leader failed, and is tried again.
-    LeaderUnreachable {
-        leader: Source,
-        dials: u64,
-        reason: String,
-    },
+    LeaderUnreachable { leader: Source, dials: u64, reason: String },
     /// Learner: the leader has closed the connection without a packet. `config_version`: this server's.
-    TurnedAway {
-        leader: Source,
-        config_version: Zxid,
-    },
+    TurnedAway { leader: Source, config_version: Zxid },
     /// Learner: the leader has begun to send what is missing here (Java: "Getting a diff from the
     /// leader 0x{}"). `ours`: the end of this server's history.
-    Receiving {
-        leader: Source,
-        sync: Sync,
-        zxid: Zxid,
-        ours: Zxid,
-    },
+    Receiving { leader: Source, sync: Sync, zxid: Zxid, ours: Zxid },
 }

@@ -153,13 +153,10 @@ impl ObserverMaster {
         let ahead = |zxid: Zxid| {
             zxid.epoch() == self.epoch && !zxid.begins_epoch() && zxid > db.last_zxid()
         };
-        let waiting = self
-            .observers
-            .iter()
-            .filter_map(|(&link, o)| match o.stage {
-                Stage::Elected { zxid } if !ahead(zxid) => Some((link, zxid)),
-                _ => None,
-            });
+        let waiting = self.observers.iter().filter_map(|(&link, o)| match o.stage {
+            Stage::Elected { zxid } if !ahead(zxid) => Some((link, zxid)),
+            _ => None,
+        });
         for (link, zxid) in waiting.collect::<Vec<_>>() {
             let begun = self.observers.begin_sync(link, zxid, db, now, out);
             self.finish_sync(link, begun, start, out);
@@ -190,8 +187,7 @@ impl ObserverMaster {
             Ok(Begun::Sent { .. }) => {
                 // Observers do not get a configuration that is only proposed.
                 let config = start.active.text().clone();
-                self.observers
-                    .send_new_leader(link, self.epoch, config, out);
+                self.observers.send_new_leader(link, self.epoch, config, out);
             }
             Ok(Begun::Waits) => {}
             Err(reason) => self.close(link, reason, out),
@@ -209,8 +205,7 @@ impl ObserverMaster {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        self.observers
-            .on_new_leader_ack(link, packet, self.epoch, now)?;
+        self.observers.on_new_leader_ack(link, packet, self.epoch, now)?;
         self.observers.activate(link, 0, now, out);
         Ok(())
     }
@@ -239,16 +234,10 @@ impl ObserverMaster {
                     if let Some(observer) = self.observers.get_mut(&link) {
                         observer.keeps_lease = true;
                     }
-                    out.push(Effect::Renew {
-                        observer: link,
-                        is_urgent: renewal::is_urgent(ask),
-                    });
+                    out.push(Effect::Renew { observer: link, is_urgent: renewal::is_urgent(ask) });
                     return Ok(());
                 }
-                self.revalidations.push_back(Asked {
-                    session,
-                    by: Some((link, ask.timeout_ms)),
-                });
+                self.revalidations.push_back(Asked { session, by: Some((link, ask.timeout_ms)) });
                 send(self.leader, packet.clone(), out);
             }
             PacketType::Request => {
@@ -304,10 +293,7 @@ impl ObserverMaster {
             return out.push(Effect::Revalidated { session, valid });
         };
         if valid {
-            out.push(Effect::Touch {
-                session,
-                timeout_ms,
-            });
+            out.push(Effect::Touch { session, timeout_ms });
         }
         self.send(link, packet.clone(), out);
     }
@@ -349,10 +335,7 @@ impl ObserverMaster {
     /// In microseconds of `Now::mono_us`.
     pub(super) fn next_deadline(&self) -> Option<u64> {
         let ping = (!self.observers.is_empty()).then_some(self.next_ping_us);
-        [ping, self.observers.next_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [ping, self.observers.next_deadline()].into_iter().flatten().min()
     }
 
     /// The connection is closed or broken.
@@ -377,10 +360,7 @@ impl ObserverMaster {
 
     /// Observers that are sent commits.
     pub(super) fn synced_observers(&self) -> usize {
-        self.observers
-            .values()
-            .filter(|o| o.is_forwarding())
-            .count()
+        self.observers.values().filter(|o| o.is_forwarding()).count()
     }
 
     pub(super) fn send(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {

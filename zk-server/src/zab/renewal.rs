@@ -36,14 +36,8 @@ pub(super) fn all_keep_leases(ask: Revalidate) -> bool {
 /// The answer of a leader whose confirmation is that much older than the renewal. It is "valid" if the leader and all its learners keep
 /// leases.
 pub(super) fn answer(age_us: u64, all_keep_leases: bool) -> QuorumPacket {
-    let answer = Revalidated {
-        session: RENEWAL_SESSION.0,
-        valid: all_keep_leases,
-    };
-    QuorumPacket {
-        zxid: i64::try_from(age_us).unwrap_or(i64::MAX),
-        ..answer.packet()
-    }
+    let answer = Revalidated { session: RENEWAL_SESSION.0, valid: all_keep_leases };
+    QuorumPacket { zxid: i64::try_from(age_us).unwrap_or(i64::MAX), ..answer.packet() }
 }
 
 /// The age in an answer, or `None` if the leader keeps no lease: it returns the request's zxid, -1.

@@ -24,10 +24,7 @@ pub(super) struct Silence {
 
 impl Silence {
     pub(super) fn new(now: Now) -> Self {
-        Self {
-            since_us: now.mono_us,
-            ..Self::default()
-        }
+        Self { since_us: now.mono_us, ..Self::default() }
     }
 
     /// The peer has sent something, or its turn begins.
@@ -77,8 +74,7 @@ impl Silence {
 
     /// Returns what is due at this time.
     pub(super) fn tick(&mut self, settings: &Settings, now: Now) -> Option<Due> {
-        self.next_deadline(settings)
-            .filter(|&at| at <= now.mono_us)?;
+        self.next_deadline(settings).filter(|&at| at <= now.mono_us)?;
         if self.is_dark {
             return Some(Due::Failed);
         }

@@ -15,10 +15,7 @@ pub(super) fn zxid(epoch: i64, counter: i64) -> i64 {
 
 /// Milliseconds after the beginning.
 pub(super) fn at(ms: u64) -> Now {
-    Now {
-        mono_us: ms * 1000,
-        wall_ms: ms as i64,
-    }
+    Now { mono_us: ms * 1000, wall_ms: ms as i64 }
 }
 
 /// A transaction that changes nothing: a request that failed.
@@ -28,13 +25,7 @@ pub(super) fn record(zxid: i64) -> Bytes {
 
 /// Two of the same zxid differ when their authors do.
 pub(super) fn record_by(zxid: i64, author: i64) -> Bytes {
-    let header = TxnHeader {
-        client_id: author,
-        cxid: zxid as i32,
-        zxid,
-        time: 0,
-        op: -1,
-    };
+    let header = TxnHeader { client_id: author, cxid: zxid as i32, zxid, time: 0, op: -1 };
     let mut out = Vec::new();
     header.write(&mut out);
     (-101i32).write(&mut out);
@@ -43,13 +34,7 @@ pub(super) fn record_by(zxid: i64, author: i64) -> Bytes {
 
 /// A reconfiguration.
 pub(crate) fn reconfig(zxid: i64, text: &[u8]) -> Bytes {
-    let header = TxnHeader {
-        client_id: 1,
-        cxid: 1,
-        zxid,
-        time: 0,
-        op: OpCode::Reconfig.code(),
-    };
+    let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 0, op: OpCode::Reconfig.code() };
     let mut out = Vec::new();
     header.write(&mut out);
     "/zookeeper/config".write(&mut out);

@@ -13,10 +13,8 @@ use super::settings::{ConfigError, Settings, Source};
 use crate::security::{Principal, super_user_warning, super_users};
 
 /// Both read the same znodes. The second one is the name until Kafka 2.4.
-const CLASSES: [&str; 2] = [
-    "kafka.security.authorizer.AclAuthorizer",
-    "kafka.security.auth.SimpleAclAuthorizer",
-];
+const CLASSES: [&str; 2] =
+    ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 
 pub(super) const CLASS: &str = "authorizer.class.name";
 const SUPER_USERS: &str = "super.users";
@@ -60,9 +58,8 @@ impl AccessRules {
             return invalid(OTHER_ZOOKEEPER, why.to_owned());
         }
         let own_tls = settings.names().into_iter().find(|name| {
-            let general = name
-                .strip_prefix("authorizer.")
-                .filter(|key| key.starts_with("zookeeper.ssl."));
+            let general =
+                name.strip_prefix("authorizer.").filter(|key| key.starts_with("zookeeper.ssl."));
             general.is_some_and(|key| {
                 let in_force = settings.protection_text(key);
                 let in_force = in_force.or(settings.text_in(Source::Default, key));
@@ -95,9 +92,7 @@ impl AccessRules {
 
 /// Warnings about the value of one of [`KEYS`].
 pub(super) fn value_warnings(settings: &Settings, key: &str) -> Vec<String> {
-    let value = settings
-        .text_in(Source::Static, key)
-        .filter(|_| key == SUPER_USERS);
+    let value = settings.text_in(Source::Static, key).filter(|_| key == SUPER_USERS);
     let users = super_users(value.map_or("", trim)).unwrap_or_default();
     let mut warnings: Vec<String> = users.iter().filter_map(super_user_warning).collect();
     warnings.sort();
@@ -112,10 +107,7 @@ impl KafkaConfig {
         let point = points.find(|point| point.name == *name)?;
         if let Some(login) = &self.peer_security.login {
             if let Some(account) = login.kerberos_account() {
-                let user = self
-                    .kerberos_rules(name)
-                    .ok()?
-                    .user_of(&account.as_client()?);
+                let user = self.kerberos_rules(name).ok()?.user_of(&account.as_client()?);
                 return user.ok().map(|user| Principal::user(&user));
             }
             return login.user().map(Principal::user);
@@ -143,9 +135,7 @@ mod tests {
         let text = format!("zookeeper.connect=a:1\n{lines}");
         let file = Properties::parse("f", text.as_bytes()).unwrap();
         let config = KafkaConfig::new(Settings::new(file, &[]).unwrap());
-        config
-            .map(|config| config.access)
-            .map_err(|e| e.to_string())
+        config.map(|config| config.access).map_err(|e| e.to_string())
     }
 
     #[test]
@@ -174,10 +164,7 @@ mod tests {
             (format!("{on}\nauthorizer.zookeeper.url=b:1"), 3),
         ] {
             let error = rules(&lines).unwrap_err();
-            assert!(
-                error.starts_with(&format!("f, line {line}: ")),
-                "{lines}: {error}"
-            );
+            assert!(error.starts_with(&format!("f, line {line}: ")), "{lines}: {error}");
         }
     }
 }

@@ -269,9 +269,7 @@ const BY_LEADER: &str = "org.apache.kafka.common.replica.LeaderReplicaSelector";
 impl KafkaConfig {
     /// The key that names the log directories, where one does.
     pub fn key_of_log_dirs(&self) -> Option<&'static str> {
-        ["log.dirs", "log.dir"]
-            .into_iter()
-            .find(|key| self.settings.is_set(key))
+        ["log.dirs", "log.dir"].into_iter().find(|key| self.settings.is_set(key))
     }
 
     /// Consumers are sent to a follower in their own rack (KIP-392).
@@ -293,8 +291,7 @@ impl KafkaConfig {
 
     /// The line that names the log directories.
     pub fn place_of_log_dirs(&self) -> String {
-        self.settings
-            .location_of(self.key_of_log_dirs().unwrap_or("log.dirs"))
+        self.settings.location_of(self.key_of_log_dirs().unwrap_or("log.dirs"))
     }
 
     /// Reads and checks everything; the error names the first value that is wrong.
@@ -424,8 +421,7 @@ impl KafkaConfig {
 
     /// Time that the first connection to ZooKeeper may take.
     pub fn zookeeper_connect_timeout_ms(&self) -> i32 {
-        self.zookeeper_connection_timeout_ms
-            .unwrap_or(self.zookeeper_session_timeout_ms)
+        self.zookeeper_connection_timeout_ms.unwrap_or(self.zookeeper_session_timeout_ms)
     }
 
     /// Bytes of requests that may be in memory (queued.max.request.bytes, bounded even when it
@@ -465,10 +461,7 @@ impl KafkaConfig {
         let int = |name: &str| read::<i32>(&self.settings, name).map(i64::from);
         let wait = int("replica.fetch.wait.max.ms")?;
         for (key, limit) in [
-            (
-                "replica.socket.timeout.ms",
-                int("replica.socket.timeout.ms")?,
-            ),
+            ("replica.socket.timeout.ms", int("replica.socket.timeout.ms")?),
             ("replica.lag.time.max.ms", long("replica.lag.time.max.ms")?),
         ] {
             if wait > limit {
@@ -495,9 +488,7 @@ impl KafkaConfig {
                 return Err(self.settings.invalid_value_error("broker.id", problem));
             }
         } else if id < 0 {
-            return Err(self
-                .settings
-                .invalid_value_error("broker.id", "it must be 0 or more"));
+            return Err(self.settings.invalid_value_error("broker.id", "it must be 0 or more"));
         }
         Ok(())
     }

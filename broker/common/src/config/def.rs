@@ -173,10 +173,7 @@ pub struct Key {
     pub internal: bool,
 }
 
-#[allow(
-    clippy::too_many_arguments,
-    reason = "a row of a table, written nowhere else"
-)]
+#[allow(clippy::too_many_arguments, reason = "a row of a table, written nowhere else")]
 pub const fn key(
     name: &'static str,
     kind: Kind,
@@ -188,18 +185,7 @@ pub const fn key(
     status: Status,
     doc: &'static str,
 ) -> Key {
-    Key {
-        name,
-        kind,
-        default,
-        valid,
-        importance,
-        update,
-        age,
-        status,
-        doc,
-        internal: false,
-    }
+    Key { name, kind, default, valid, importance, update, age, status, doc, internal: false }
 }
 
 /// A value that has been read and found valid.
@@ -265,9 +251,7 @@ impl Key {
             Err(_) => text.to_owned(),
         };
         let name = self.name;
-        Some(format!(
-            "Invalid value {shown} for configuration {name}: {problem}"
-        ))
+        Some(format!("Invalid value {shown} for configuration {name}: {problem}"))
     }
 
     fn read(&self, text: &str) -> Result<Value, String> {
@@ -302,18 +286,10 @@ impl Key {
 
     fn validate(&self, value: &Value) -> Result<(), String> {
         let at_least = |value: i64, min: i64| {
-            if value < min {
-                Err(format!("Value must be at least {min}"))
-            } else {
-                Ok(())
-            }
+            if value < min { Err(format!("Value must be at least {min}")) } else { Ok(()) }
         };
         let at_most = |value: i64, max: i64| {
-            if value > max {
-                Err(format!("Value must be no more than {max}"))
-            } else {
-                Ok(())
-            }
+            if value > max { Err(format!("Value must be no more than {max}")) } else { Ok(()) }
         };
         match (self.valid, value) {
             (ValueRule::AtLeast(min), Value::Number(n)) => at_least(*n, min),
@@ -356,14 +332,8 @@ impl Key {
 }
 
 fn check_one_of(allowed: &[&str], text: &str, ignore_case: bool) -> Result<(), String> {
-    let found = allowed
-        .iter()
-        .any(|value| *value == text || (ignore_case && is_word(text, value)));
-    if found {
-        Ok(())
-    } else {
-        Err(format!("String must be one of: {}", allowed.join(", ")))
-    }
+    let found = allowed.iter().any(|value| *value == text || (ignore_case && is_word(text, value)));
+    if found { Ok(()) } else { Err(format!("String must be one of: {}", allowed.join(", "))) }
 }
 
 /// Version names of Kafka as inter.broker.protocol.version takes them: 0.8.0 to 4.0-IV1, patch
@@ -409,14 +379,8 @@ mod tests {
         assert!(named(Int, Any).parse("3000000000").is_err());
         assert!(named(Bool, Any).parse("yes").is_err());
         assert_eq!(named(Bool, Any).parse("TRUE"), Ok(Value::Bool(true)));
-        assert_eq!(
-            named(List, Any).parse("a , b"),
-            Ok(Value::List(vec!["a".into(), "b".into()]))
-        );
-        assert_eq!(
-            named(Int, AtLeast(1)).parse("0"),
-            Err("Value must be at least 1".into())
-        );
+        assert_eq!(named(List, Any).parse("a , b"), Ok(Value::List(vec!["a".into(), "b".into()])));
+        assert_eq!(named(Int, AtLeast(1)).parse("0"), Err("Value must be at least 1".into()));
         assert!(named(Str, OneOf(&["a"])).parse("A").is_err());
         assert!(named(Str, OneOfIgnoreCase(&["a"])).parse("A").is_ok());
         assert!(named(List, ThrottledReplicas).parse("0:1,1:2").is_ok());
@@ -425,24 +389,15 @@ mod tests {
 
     #[test]
     fn a_number_with_a_unit_is_refused_with_the_one_to_write() {
-        let key = Key {
-            name: "retention.ms",
-            ..named(Long, Any)
-        };
-        assert_eq!(
-            key.parse("7d"),
-            Err("Not a number of type LONG: write 604800000".into())
-        );
+        let key = Key { name: "retention.ms", ..named(Long, Any) };
+        assert_eq!(key.parse("7d"), Err("Not a number of type LONG: write 604800000".into()));
         let key = Key { kind: Int, ..key };
         assert_eq!(key.parse("99d"), Err("Not a number of type INT".into()));
     }
 
     #[test]
     fn prints_doubles_as_java_does() {
-        assert_eq!(
-            Value::Double(f64::MAX).to_string(),
-            "1.7976931348623157E308"
-        );
+        assert_eq!(Value::Double(f64::MAX).to_string(), "1.7976931348623157E308");
         assert_eq!(Value::Double(0.9).to_string(), "0.9");
         assert_eq!(Value::Double(1e7).to_string(), "1.0E7");
     }

@@ -61,21 +61,14 @@ fn describe_topic_key(
     let mut synonyms = Vec::new();
     if let Some(text) = overrides.get(topic.key.name) {
         let value = Some(normalize_value(&topic.key, text));
-        synonyms.push(Synonym {
-            name: topic.key.name.into(),
-            value,
-            source: TOPIC_CONFIG,
-        });
+        synonyms.push(Synonym { name: topic.key.name.into(), value, source: TOPIC_CONFIG });
     }
     if let Some(name) = topic.synonyms.first() {
         synonyms.extend(broker_synonyms(settings, name));
     }
     let value = match overrides.get(topic.key.name) {
         Some(text) => Some(normalize_value(&topic.key, text)),
-        None => broker_default(settings, topic)
-            .ok()
-            .flatten()
-            .map(|value| value.to_string()),
+        None => broker_default(settings, topic).ok().flatten().map(|value| value.to_string()),
     };
     DescribedKey {
         name: topic.key.name.into(),
@@ -109,9 +102,7 @@ pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<De
             });
         }
         let number = in_force.number(key.name).map(|number| number.to_string());
-        let text = overrides
-            .get(key.name)
-            .and_then(|text| key.parse(text).ok());
+        let text = overrides.get(key.name).and_then(|text| key.parse(text).ok());
         let text = text.map(|value| value.to_string());
         DescribedKey {
             name: key.name.into(),
@@ -143,10 +134,7 @@ pub fn describe_broker(settings: &Settings) -> Vec<DescribedKey> {
 /// Hides the secrets in values of the file. A backslash joins the next line to a value, and that line may have a password.
 fn hide_embedded_secrets(key: &mut DescribedKey) {
     let own = [(key.source, &mut key.value)];
-    let synonyms = key
-        .synonyms
-        .iter_mut()
-        .map(|one| (one.source, &mut one.value));
+    let synonyms = key.synonyms.iter_mut().map(|one| (one.source, &mut one.value));
     for (source, value) in own.into_iter().chain(synonyms) {
         if let (true, Some(value)) = (source == Source::Static.wire_code(), value) {
             *value = hide_embedded(value, [value.as_str()]);
@@ -179,11 +167,7 @@ pub fn describe_cluster_default(settings: &Settings) -> Vec<DescribedKey> {
 fn describe_key(settings: &Settings, key: &Key) -> DescribedKey {
     let is_sensitive = key.kind == Kind::Password;
     let synonyms = broker_synonyms(settings, key.name);
-    let value = settings
-        .value(key)
-        .ok()
-        .flatten()
-        .map(|value| value.to_string());
+    let value = settings.value(key).ok().flatten().map(|value| value.to_string());
     let value = value.or_else(|| key.default.map(str::to_owned));
     DescribedKey {
         name: key.name.into(),
@@ -202,19 +186,11 @@ fn describe_key(settings: &Settings, key: &Key) -> DescribedKey {
 fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
     let is_rate = REPLICATION_RATES.contains(&name);
     let of_listener = strip_listener_prefix(name).and_then(keys::broker_key);
-    let kind = of_listener
-        .map(|key| key.kind)
-        .or(is_rate.then_some(Kind::Long));
+    let kind = of_listener.map(|key| key.kind).or(is_rate.then_some(Kind::Long));
     let is_sensitive = kind.is_none_or(|kind| kind == Kind::Password);
     let text = |source| settings.text_in(source, name).filter(|_| !is_sensitive);
-    let layers = [
-        Source::DynamicBroker,
-        Source::DynamicDefault,
-        Source::Static,
-    ];
-    let set = layers
-        .into_iter()
-        .filter(|source| settings.text_in(*source, name).is_some());
+    let layers = [Source::DynamicBroker, Source::DynamicDefault, Source::Static];
+    let set = layers.into_iter().filter(|source| settings.text_in(*source, name).is_some());
     let synonyms: Vec<Synonym> = set
         .map(|source| Synonym {
             name: name.into(),
@@ -224,9 +200,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
         .collect();
     DescribedKey {
         name: name.into(),
-        value: synonyms
-            .first()
-            .and_then(|strongest| strongest.value.clone()),
+        value: synonyms.first().and_then(|strongest| strongest.value.clone()),
         source: source_of(&synonyms),
         is_sensitive,
         read_only: true,
@@ -246,11 +220,7 @@ fn broker_key_synonyms(name: &str) -> Vec<&str> {
         }
         "log.flush.interval.ms" => vec!["log.flush.interval.ms", "log.flush.scheduler.interval.ms"],
         "log.retention.ms" | "log.retention.minutes" | "log.retention.hours" => {
-            vec![
-                "log.retention.ms",
-                "log.retention.minutes",
-                "log.retention.hours",
-            ]
+            vec!["log.retention.ms", "log.retention.minutes", "log.retention.hours"]
         }
         _ => vec![name],
     }
@@ -258,31 +228,20 @@ fn broker_key_synonyms(name: &str) -> Vec<&str> {
 
 /// The strongest layer. As in Java, a value that comes from another name alone is a default's.
 fn source_of(synonyms: &[Synonym]) -> i8 {
-    synonyms
-        .first()
-        .map_or(Source::Default.wire_code(), |synonym| synonym.source)
+    synonyms.first().map_or(Source::Default.wire_code(), |synonym| synonym.source)
 }
 
 /// The layers in which a broker key has a value under any of its names, the strongest first. As in
 /// Java, names above its own first are left out (ConfigHelper.configSynonyms).
 fn broker_synonyms(settings: &Settings, own: &str) -> Vec<Synonym> {
     let names = broker_key_synonyms(own);
-    let layers = [
-        Source::DynamicBroker,
-        Source::DynamicDefault,
-        Source::Static,
-        Source::Default,
-    ];
+    let layers = [Source::DynamicBroker, Source::DynamicDefault, Source::Static, Source::Default];
     let found = layers.into_iter().flat_map(|source| {
         names.iter().filter_map(move |name| {
             let key = keys::broker_key(name)?;
             let text = settings.text_in(source, name)?;
             let value = (key.kind != Kind::Password).then(|| normalize_value(key, text));
-            Some(Synonym {
-                name: (*name).into(),
-                value,
-                source: source.wire_code(),
-            })
+            Some(Synonym { name: (*name).into(), value, source: source.wire_code() })
         })
     });
     found.skip_while(|synonym| synonym.name != own).collect()
@@ -290,8 +249,7 @@ fn broker_synonyms(settings: &Settings, own: &str) -> Vec<Synonym> {
 
 /// The text as Java prints it after parsing.
 fn normalize_value(key: &Key, text: &str) -> String {
-    key.parse(text)
-        .map_or_else(|_| text.to_owned(), |value| value.to_string())
+    key.parse(text).map_or_else(|_| text.to_owned(), |value| value.to_string())
 }
 
 #[cfg(test)]
@@ -320,14 +278,9 @@ mod tests {
     #[test]
     fn a_topic_shows_its_own_value_above_the_brokers() {
         let overrides = [("retention.ms".to_owned(), "7".to_owned())].into();
-        let all = describe_topic(
-            &settings("log.retention.hours=2\nlog.retention.ms=5"),
-            &overrides,
-        );
-        let entry = all
-            .iter()
-            .find(|entry| entry.name == "retention.ms")
-            .unwrap();
+        let all =
+            describe_topic(&settings("log.retention.hours=2\nlog.retention.ms=5"), &overrides);
+        let entry = all.iter().find(|entry| entry.name == "retention.ms").unwrap();
         assert_eq!((entry.value.as_deref(), entry.source), (Some("7"), 1));
         let shown: Vec<_> = entry
             .synonyms
@@ -363,10 +316,7 @@ mod tests {
         let all = describe_broker(&settings(lines));
         assert!(!format!("{all:?}").contains("plum"));
         let rack = all.iter().find(|entry| entry.name == "broker.rack");
-        assert_eq!(
-            rack.unwrap().value.as_deref(),
-            Some("r1ssl.key.password=[hidden]")
-        );
+        assert_eq!(rack.unwrap().value.as_deref(), Some("r1ssl.key.password=[hidden]"));
     }
 
     #[test]
@@ -386,10 +336,7 @@ mod tests {
         let all = describe_broker(&settings);
         let found = all.iter().find(|entry| entry.name == REPLICATION_RATES[0]);
         let found = found.unwrap();
-        assert_eq!(
-            (found.value.as_deref(), found.is_sensitive),
-            (Some("1000"), false)
-        );
+        assert_eq!((found.value.as_deref(), found.is_sensitive), (Some("1000"), false));
         assert_eq!((found.source, found.kind), (2, 5));
     }
 }

@@ -37,11 +37,7 @@ pub fn parse_duration(text: &str) -> Option<i64> {
         }
         let seconds: i64 = whole.parse().ok()?;
         let millis: i64 = format!("{fraction:0<3}").get(..3)?.parse().ok()?;
-        let millis = if whole.starts_with('-') {
-            -millis
-        } else {
-            millis
-        };
+        let millis = if whole.starts_with('-') { -millis } else { millis };
         total = total.checked_add(seconds.checked_mul(1000)?.checked_add(millis)?)?;
     }
     total.checked_mul(sign)

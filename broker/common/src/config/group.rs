@@ -204,10 +204,8 @@ const NUMBERS: [Bounded; 7] = [
 ];
 
 /// Each session timeout with its heartbeat interval.
-const SESSIONS: [(Bounded, Bounded); 2] = [
-    (CONSUMER_SESSION, CONSUMER_HEARTBEAT),
-    (SHARE_SESSION, SHARE_HEARTBEAT),
-];
+const SESSIONS: [(Bounded, Bounded); 2] =
+    [(CONSUMER_SESSION, CONSUMER_HEARTBEAT), (SHARE_SESSION, SHARE_HEARTBEAT)];
 
 const ASSIGNORS: &str = "group.consumer.assignors";
 
@@ -220,24 +218,18 @@ impl Bounded {
     /// The group's own value, moved into the broker's bounds, or else the broker's value.
     fn value(&self, settings: &Settings, overrides: &GroupOverrides) -> i32 {
         match own_value(overrides, self.name()).and_then(to_number) {
-            Some(own) => own
-                .max(broker_number(settings, self.min))
-                .min(broker_number(settings, self.max)),
+            Some(own) => {
+                own.max(broker_number(settings, self.min)).min(broker_number(settings, self.max))
+            }
             None => broker_number(settings, self.default),
         }
     }
 
     /// The rule that `value` breaks, as the end of a sentence.
     fn broken_bound(&self, settings: &Settings, value: i32) -> Option<String> {
-        let (min, max) = (
-            broker_number(settings, self.min),
-            broker_number(settings, self.max),
-        );
+        let (min, max) = (broker_number(settings, self.min), broker_number(settings, self.max));
         if value < min {
-            Some(format!(
-                "greater than or equal to {}, which is {min}",
-                self.min
-            ))
+            Some(format!("greater than or equal to {}, which is {min}", self.min))
         } else {
             (value > max).then(|| format!("less than or equal to {}, which is {max}", self.max))
         }
@@ -249,9 +241,7 @@ fn broker_value(settings: &Settings, name: &str) -> Option<Value> {
 }
 
 fn broker_number(settings: &Settings, name: &str) -> i32 {
-    broker_value(settings, name)
-        .and_then(to_number)
-        .unwrap_or(1)
+    broker_value(settings, name).and_then(to_number).unwrap_or(1)
 }
 
 fn broker_list(settings: &Settings, name: &str) -> Vec<String> {
@@ -384,10 +374,7 @@ impl KafkaConfig {
 
     pub fn migration_policy(&self) -> MigrationPolicy {
         let policy = broker_value(&self.settings, "group.consumer.migration.policy");
-        match policy
-            .map(|value| value.to_string().to_ascii_lowercase())
-            .as_deref()
-        {
+        match policy.map(|value| value.to_string().to_ascii_lowercase()).as_deref() {
             Some("upgrade") => MigrationPolicy::Upgrade,
             Some("downgrade") => MigrationPolicy::Downgrade,
             Some("disabled") => MigrationPolicy::Disabled,
@@ -403,10 +390,7 @@ impl KafkaConfig {
         let mut warn = |name: &str, problem: String| {
             lines.push(settings.invalid_value_error(name, problem).to_string());
         };
-        if broker_list(settings, PROTOCOLS)
-            .iter()
-            .any(|name| name != "classic")
-        {
+        if broker_list(settings, PROTOCOLS).iter().any(|name| name != "classic") {
             let problem = "Apache's 3.9 on ZooKeeper may refuse to start with this line, and this broker does not need \
                            it: remove it";
             warn(PROTOCOLS, problem.into());
@@ -414,10 +398,7 @@ impl KafkaConfig {
         for key in keys::broker_keys().filter(|key| key.age == VersionSpan::Kafka4) {
             if let Some(Err(problem)) = settings.text(key.name).map(|(text, _)| key.parse(text)) {
                 let default = key.default.unwrap_or_default();
-                warn(
-                    key.name,
-                    format!("{problem}; the default applies, which is {default}"),
-                );
+                warn(key.name, format!("{problem}; the default applies, which is {default}"));
             }
         }
         for name in broker_list(settings, ASSIGNORS) {
@@ -479,18 +460,12 @@ mod tests {
     fn defaults_are_those_of_kafka_4() {
         let config = config("");
         assert_eq!(config.group_warnings(), [""; 0]);
-        assert_eq!(
-            config.consumer_assignors(),
-            [Assignor::Uniform, Assignor::Range]
-        );
+        assert_eq!(config.consumer_assignors(), [Assignor::Uniform, Assignor::Range]);
         assert_eq!(config.migration_policy(), MigrationPolicy::Bidirectional);
         assert_eq!(config.group_protocols(), GroupProtocol::ALL);
         let settings = GroupSettings::default();
         for key in NUMBERS.map(|key| keys::group_key(key.name()).unwrap()) {
-            assert_eq!(
-                settings.number(key.name).map(|n| n.to_string()).as_deref(),
-                key.default
-            );
+            assert_eq!(settings.number(key.name).map(|n| n.to_string()).as_deref(), key.default);
         }
         assert_eq!(settings.share_auto_offset_reset, ShareOffsetReset::Latest);
         assert!(settings.share_renew_acknowledge_enable);
@@ -499,30 +474,15 @@ mod tests {
     #[test]
     fn file_that_kafka_4_refuses_gives_warnings() {
         for (line, warning) in [
-            (
-                "group.consumer.assignors=my.Assignor",
-                "my.Assignor is left out",
-            ),
+            ("group.consumer.assignors=my.Assignor", "my.Assignor is left out"),
             (
                 "group.consumer.session.timeout.ms=9000",
                 "group.consumer.min.session.timeout.ms, which is 45000",
             ),
-            (
-                "group.share.heartbeat.interval.ms=45000",
-                "so 15000 applies",
-            ),
-            (
-                "group.share.max.share.sessions=many",
-                "the default applies, which is 2000",
-            ),
-            (
-                "group.share.max.share.sessions=3",
-                "only 3 members can fetch",
-            ),
-            (
-                "group.coordinator.rebalance.protocols=classic,consumer",
-                "remove it",
-            ),
+            ("group.share.heartbeat.interval.ms=45000", "so 15000 applies"),
+            ("group.share.max.share.sessions=many", "the default applies, which is 2000"),
+            ("group.share.max.share.sessions=3", "only 3 members can fetch"),
+            ("group.coordinator.rebalance.protocols=classic,consumer", "remove it"),
         ] {
             let config = config(line);
             let warnings = config.group_warnings().join("\n");
@@ -601,20 +561,14 @@ mod tests {
             let in_force =
                 |own: &GroupOverrides| GroupSettings::new(&config.settings, own).number(key);
             assert_eq!(in_force(&GroupOverrides::new()), Some(low + 1));
-            for (value, applied, bound) in [
-                (low - 1, low, Some(min)),
-                (high, high, None),
-                (high + 1, high, Some(max)),
-            ] {
+            for (value, applied, bound) in
+                [(low - 1, low, Some(min)), (high, high, None), (high + 1, high, Some(max))]
+            {
                 let own = overrides(&[(key, &value.to_string())]);
                 assert_eq!(in_force(&own), Some(applied), "{key}={value}");
                 let refusal = GroupSettings::validate(&config.settings, &own).err();
                 assert_eq!(refusal.is_some(), bound.is_some(), "{key}={value}");
-                assert!(
-                    refusal
-                        .unwrap_or_default()
-                        .contains(bound.unwrap_or_default())
-                );
+                assert!(refusal.unwrap_or_default().contains(bound.unwrap_or_default()));
             }
         }
     }
@@ -629,14 +583,8 @@ mod tests {
         ]);
         assert_eq!(GroupSettings::validate(&settings, &own), Ok(()));
         let read = GroupSettings::new(&settings, &own);
-        assert_eq!(
-            read.share_auto_offset_reset,
-            ShareOffsetReset::ByDuration(3_600_000)
-        );
-        assert_eq!(
-            read.share_isolation_level,
-            ShareIsolationLevel::ReadCommitted
-        );
+        assert_eq!(read.share_auto_offset_reset, ShareOffsetReset::ByDuration(3_600_000));
+        assert_eq!(read.share_isolation_level, ShareIsolationLevel::ReadCommitted);
         assert!(!read.share_renew_acknowledge_enable);
         for wrong in [
             ("share.auto.offset.reset", "none"),
@@ -645,14 +593,8 @@ mod tests {
             ("retention.ms", "1"),
         ] {
             let own = overrides(&[wrong]);
-            assert!(
-                GroupSettings::validate(&settings, &own).is_err(),
-                "{wrong:?}"
-            );
-            assert_eq!(
-                GroupSettings::new(&settings, &own),
-                GroupSettings::default()
-            );
+            assert!(GroupSettings::validate(&settings, &own).is_err(), "{wrong:?}");
+            assert_eq!(GroupSettings::new(&settings, &own), GroupSettings::default());
         }
     }
 }

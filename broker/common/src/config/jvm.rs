@@ -10,27 +10,12 @@ pub fn variables() -> impl Iterator<Item = &'static str> {
 
 /// JVM options and variables, each with the setting that replaces it here.
 const INSTEAD: &[(&str, &str)] = &[
-    (
-        "JMX_PORT",
-        "for Prometheus set metrics.http.port in server.properties",
-    ),
-    (
-        "-javaagent:",
-        "for Prometheus set metrics.http.port in server.properties",
-    ),
-    (
-        "-Dcom.sun.management.jmxremote",
-        "for Prometheus set metrics.http.port in server.properties",
-    ),
-    (
-        "-Dlog4j",
-        "log levels are in logging.yaml beside server.properties",
-    ),
+    ("JMX_PORT", "for Prometheus set metrics.http.port in server.properties"),
+    ("-javaagent:", "for Prometheus set metrics.http.port in server.properties"),
+    ("-Dcom.sun.management.jmxremote", "for Prometheus set metrics.http.port in server.properties"),
+    ("-Dlog4j", "log levels are in logging.yaml beside server.properties"),
     ("-Dkafka.logs.dir", "set LOG_DIR"),
-    (
-        "-Djute.maxbuffer",
-        "replies of ZooKeeper are read up to 64 MB",
-    ),
+    ("-Djute.maxbuffer", "replies of ZooKeeper are read up to 64 MB"),
 ];
 
 /// Beginnings of the options that count here as well.
@@ -99,10 +84,7 @@ mod tests {
         ];
         let notes = ignored_option_notes(variables);
         assert_eq!(notes.len(), 3);
-        assert!(
-            notes[0].ends_with("are ignored: -Xmx1G -Xms1G"),
-            "{notes:?}"
-        );
+        assert!(notes[0].ends_with("are ignored: -Xmx1G -Xms1G"), "{notes:?}");
         assert!(notes[1].contains("metrics.http.port") && notes[1].contains("64 MB"));
         assert!(!notes[1].contains("login.config"), "that one applies");
         assert!(notes[2].starts_with("JMX_PORT: ") && notes[2].contains("metrics.http.port"));

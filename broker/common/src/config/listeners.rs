@@ -53,14 +53,9 @@ impl SecurityProtocol {
     }
 
     pub fn from_id(id: i16) -> Option<Self> {
-        [
-            Self::Plaintext,
-            Self::Ssl,
-            Self::SaslPlaintext,
-            Self::SaslSsl,
-        ]
-        .into_iter()
-        .find(|protocol| protocol.id() == id)
+        [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl]
+            .into_iter()
+            .find(|protocol| protocol.id() == id)
     }
 }
 
@@ -114,10 +109,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
     };
     let (name, address) = text.split_once("://").ok_or_else(malformed)?;
     let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;
-    let host = host
-        .strip_prefix('[')
-        .and_then(|h| h.strip_suffix(']'))
-        .unwrap_or(host);
+    let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-%._:".contains(&b);
     if name.is_empty() || !host.bytes().all(allowed) {
         return Err(malformed());
@@ -133,12 +125,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
             "listener {name} has no entry in listener.security.protocol.map: add {name}:PLAINTEXT"
         )
     })?;
-    Ok(EndPoint {
-        name,
-        host: host.to_owned(),
-        port,
-        protocol,
-    })
+    Ok(EndPoint { name, host: host.to_owned(), port, protocol })
 }
 
 fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
@@ -242,11 +229,7 @@ impl Listeners {
         }
         let advertised = Self::read_advertised(settings, &map, &bound)?;
         let inter_broker = Self::read_inter_broker_name(settings, &advertised)?;
-        Ok(Self {
-            bound,
-            advertised,
-            inter_broker,
-        })
+        Ok(Self { bound, advertised, inter_broker })
     }
 
     fn read_advertised(
@@ -257,16 +240,9 @@ impl Listeners {
         let old = settings.is_set("advertised.host.name") || settings.is_set("advertised.port");
         let set = settings.is_set("advertised.listeners");
         let (key, points) = if set || old {
-            let keys = (
-                "advertised.listeners",
-                "advertised.host.name",
-                "advertised.port",
-            );
+            let keys = ("advertised.listeners", "advertised.host.name", "advertised.port");
             let (key, text) = listeners_or_legacy_keys(settings, keys);
-            (
-                if set { key } else { "advertised.host.name" },
-                parse_list(settings, key, &text, map)?,
-            )
+            (if set { key } else { "advertised.host.name" }, parse_list(settings, key, &text, map)?)
         } else {
             ("listeners", bound.to_vec())
         };
@@ -313,19 +289,13 @@ impl Listeners {
             }
             return Ok(name);
         }
-        let name = settings
-            .text(PROTOCOL)
-            .map_or("PLAINTEXT", |(text, _)| text);
+        let name = settings.text(PROTOCOL).map_or("PLAINTEXT", |(text, _)| text);
         if points.iter().any(|point| point.name == name) {
             return Ok(name.to_owned());
         }
         let problem =
             format!("no listener is named {name}: set {NAME} to the one that brokers use");
-        let key = if settings.is_set(PROTOCOL) {
-            PROTOCOL
-        } else {
-            "listeners"
-        };
+        let key = if settings.is_set(PROTOCOL) { PROTOCOL } else { "listeners" };
         Err(settings.invalid_value_error(key, problem))
     }
 }
@@ -361,59 +331,36 @@ mod tests {
     }
 
     fn shown(points: &[EndPoint]) -> String {
-        points
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(",")
+        points.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }
 
     #[test]
     fn the_newest_key_wins_and_the_oldest_still_work() {
-        let both = |text| {
-            read(text)
-                .map(|l| (shown(&l.bound), shown(&l.advertised)))
-                .unwrap()
-        };
+        let both = |text| read(text).map(|l| (shown(&l.bound), shown(&l.advertised))).unwrap();
         let pair = |a: &str, b: &str| (a.to_owned(), b.to_owned());
         assert_eq!(both(""), pair("PLAINTEXT://:9092", "PLAINTEXT://:9092"));
-        assert_eq!(
-            both("host.name=h\nport=1\n"),
-            pair("PLAINTEXT://h:1", "PLAINTEXT://h:1")
-        );
+        assert_eq!(both("host.name=h\nport=1\n"), pair("PLAINTEXT://h:1", "PLAINTEXT://h:1"));
         assert_eq!(
             both("port=1\nadvertised.host.name=a\n"),
             pair("PLAINTEXT://:1", "PLAINTEXT://a:1")
         );
-        assert_eq!(
-            both("port=1\nadvertised.port=7\n"),
-            pair("PLAINTEXT://:1", "PLAINTEXT://:7")
-        );
+        assert_eq!(both("port=1\nadvertised.port=7\n"), pair("PLAINTEXT://:1", "PLAINTEXT://:7"));
         assert_eq!(
             both("listeners=PLAINTEXT://[::1]:9\nhost.name=x\nadvertised.host.name=y"),
             pair("PLAINTEXT://[::1]:9", "PLAINTEXT://y:9092")
         );
         let both_ports =
             "listeners=PLAINTEXT://0.0.0.0:9\nadvertised.host.name=y\nadvertised.port=9";
-        assert_eq!(
-            both(both_ports),
-            pair("PLAINTEXT://0.0.0.0:9", "PLAINTEXT://y:9")
-        );
+        assert_eq!(both(both_ports), pair("PLAINTEXT://0.0.0.0:9", "PLAINTEXT://y:9"));
     }
 
     #[test]
     fn refuses_what_no_client_can_reach() {
         let error = read("listeners=PLAINTEXT://0.0.0.0:9092").unwrap_err();
         assert!(error.starts_with("f, line 1: listeners="), "{error}");
-        assert!(
-            error.contains("set advertised.listeners=PLAINTEXT://ADDRESS:9092"),
-            "{error}"
-        );
+        assert!(error.contains("set advertised.listeners=PLAINTEXT://ADDRESS:9092"), "{error}");
         for bad in ["[::]:1", "224.0.0.1:1", "255.255.255.255:1", "h:0"] {
-            assert!(
-                read(&format!("advertised.listeners=PLAINTEXT://{bad}")).is_err(),
-                "{bad}"
-            );
+            assert!(read(&format!("advertised.listeners=PLAINTEXT://{bad}")).is_err(), "{bad}");
         }
     }
 

@@ -5,20 +5,10 @@ use proto::java::text::trim;
 use super::settings::{ConfigError, Settings};
 
 pub(super) fn log_dirs(settings: &Settings) -> Result<Vec<String>, ConfigError> {
-    let key = if settings.is_set("log.dirs") {
-        "log.dirs"
-    } else {
-        "log.dir"
-    };
-    let text = settings
-        .text(key)
-        .map_or("/tmp/kafka-logs", |(text, _)| text);
-    let dirs: Vec<String> = text
-        .split(',')
-        .map(trim)
-        .filter(|dir| !dir.is_empty())
-        .map(str::to_owned)
-        .collect();
+    let key = if settings.is_set("log.dirs") { "log.dirs" } else { "log.dir" };
+    let text = settings.text(key).map_or("/tmp/kafka-logs", |(text, _)| text);
+    let dirs: Vec<String> =
+        text.split(',').map(trim).filter(|dir| !dir.is_empty()).map(str::to_owned).collect();
     if dirs.is_empty() {
         return Err(settings.invalid_value_error(key, "at least one log directory must be given"));
     }
@@ -53,10 +43,8 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
             let problem = format!("{server} is not host:port (commas separate the servers)");
             return Err(settings.invalid_value_error(KEY, problem));
         }
-        let port = server
-            .rsplit_once(':')
-            .filter(|(host, _)| !host.ends_with(':'))
-            .map(|(_, port)| port);
+        let port =
+            server.rsplit_once(':').filter(|(host, _)| !host.ends_with(':')).map(|(_, port)| port);
         if port.is_some_and(|port| !port.ends_with(']') && port.parse::<u16>().is_err()) {
             return Err(settings.invalid_value_error(KEY, format!("{server} is not host:port")));
         }
@@ -83,10 +71,7 @@ mod tests {
                 Properties::parse("f", format!("zookeeper.connect={value}").as_bytes()).unwrap();
             zookeeper_connect(&Settings::new(file, &[]).unwrap()).map_err(|e| e.to_string())
         };
-        assert_eq!(
-            with("a:2181, b:2181 ,c:2181/k/x/"),
-            Ok("a:2181,b:2181,c:2181/k/x".into())
-        );
+        assert_eq!(with("a:2181, b:2181 ,c:2181/k/x/"), Ok("a:2181,b:2181,c:2181/k/x".into()));
         assert_eq!(with("a"), Ok("a".into()));
         assert_eq!(with(":2181"), Ok(":2181".into()));
         assert_eq!(with("[::1]:2181"), Ok("[::1]:2181".into()));

@@ -1,10 +1,7 @@
 //! Values that are kept elsewhere, such as `${env:KAFKA_DATA}` and `${file:/run/secrets/kafka:id}`, by the providers that
 //! `config.providers` names. The only part of `config/` that reads files and variables. Mirrors
 //! org.apache.kafka.common.config.ConfigTransformer and the classes of its package provider.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads what the configuration names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads what the configuration names")]
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -115,11 +112,7 @@ fn next_variable(text: &str) -> Option<(&str, Variable<'_>, &str)> {
         let end = inner.find('}')?;
         if let Some((provider, rest)) = inner[..end].split_once(':') {
             let (path, key) = rest.split_once(':').unwrap_or(("", rest));
-            let variable = Variable {
-                provider,
-                path,
-                key,
-            };
+            let variable = Variable { provider, path, key };
             return Some((&text[..start], variable, &inner[end + 1..]));
         }
         from = start + 2 + end;
@@ -171,9 +164,7 @@ impl Provider {
         let path = normalize_path(path);
         let allowed = self.paths.as_ref();
         allowed.is_none_or(|allowed| {
-            allowed
-                .iter()
-                .any(|folder| path.starts_with(normalize_path(folder)))
+            allowed.iter().any(|folder| path.starts_with(normalize_path(folder)))
         })
     }
 }
@@ -215,11 +206,7 @@ mod tests {
     fn variables_stand_for_what_their_provider_has() {
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().display();
-        std::fs::write(
-            dir.path().join("a.properties"),
-            "host=caf\u{e9}\nport : 9092\n",
-        )
-        .unwrap();
+        std::fs::write(dir.path().join("a.properties"), "host=caf\u{e9}\nport : 9092\n").unwrap();
         std::fs::write(dir.path().join("id"), "7\n").unwrap();
         let all = providers(&format!(
             "config.providers=file, d,env\nconfig.providers.file.class={PACKAGE}.FileConfigProvider\n\
@@ -237,11 +224,7 @@ mod tests {
             (format!("${{d:{at}:id}}"), "7\n"),
             ("a${env:PATH}b".to_owned(), format!("a{path}b").as_str()),
         ] {
-            assert_eq!(
-                all.expand(&value).unwrap().as_deref(),
-                Some(expected),
-                "{value}"
-            );
+            assert_eq!(all.expand(&value).unwrap().as_deref(), Some(expected), "{value}");
         }
         for value in [
             "${env:USER}",
@@ -257,10 +240,7 @@ mod tests {
         assert!(why.starts_with("/no/such cannot be read"), "{why}");
         assert!(all.expand("${env:a:b}").is_err());
         let why = unresolved_variable_warning("/a/${env:DATA}").unwrap();
-        assert!(
-            why.starts_with("there is no value for ${env:DATA}, so"),
-            "{why}"
-        );
+        assert!(why.starts_with("there is no value for ${env:DATA}, so"), "{why}");
         assert_eq!(unresolved_variable_warning("${x} $HOME"), None);
     }
 

@@ -24,9 +24,7 @@ impl KafkaConfig {
             }
             if listener.protocol.has_sasl() {
                 let served = mechanisms(&self.settings, &listener.name).unwrap_or_default();
-                protection
-                    .mechanisms
-                    .extend(served.iter().map(|one| one.name()));
+                protection.mechanisms.extend(served.iter().map(|one| one.name()));
             }
         }
         protection.connects_with_tls |= protection.mechanisms.contains(&"OAUTHBEARER");

@@ -49,9 +49,7 @@ pub struct SaslSettings {
 
 impl fmt::Debug for SaslSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SaslSettings")
-            .field("mechanisms", &self.mechanisms)
-            .finish_non_exhaustive()
+        f.debug_struct("SaslSettings").field("mechanisms", &self.mechanisms).finish_non_exhaustive()
     }
 }
 
@@ -213,10 +211,8 @@ impl KafkaConfig {
     ) -> Result<Vec<LoginModule>, SecurityError> {
         let key = key_of_mechanism(listener, mechanism, JAAS);
         if let Some(text) = self.settings.protection_text(&key) {
-            let module = parse_value(&key, text).map_err(|error| {
-                self.settings
-                    .invalid_value_error(&key, error.cause.to_string())
-            });
+            let module = parse_value(&key, text)
+                .map_err(|error| self.settings.invalid_value_error(&key, error.cause.to_string()));
             return Ok(vec![module?]);
         }
         let own = format!("{}.KafkaServer", listener.to_lowercase());
@@ -263,20 +259,11 @@ impl KafkaConfig {
             let is_unknown =
                 |class: &str| !class.is_empty() && Handler::from_class(class, "Login").is_none();
             if let Some((key, _)) = class.filter(|(_, class)| is_unknown(class)) {
-                warnings.push(format!(
-                    "{key} has no effect: this broker cannot load Java classes"
-                ));
+                warnings.push(format!("{key} has no effect: this broker cannot load Java classes"));
             }
         }
         warnings.dedup();
-        Ok(SaslSettings {
-            mechanisms,
-            plain_users: users,
-            oauth,
-            kerberos,
-            max_sessions,
-            warnings,
-        })
+        Ok(SaslSettings { mechanisms, plain_users: users, oauth, kerberos, max_sessions, warnings })
     }
 
     /// Refuses a login module that is forbidden, or that may install its own server for a mechanism.
@@ -285,12 +272,8 @@ impl KafkaConfig {
         listener: &str,
         mechanism: Mechanism,
     ) -> Result<(), SecurityError> {
-        const PACKAGES: [&str; 4] = [
-            "org.apache.kafka.",
-            "org.apache.zookeeper.",
-            "com.sun.",
-            "com.ibm.",
-        ];
+        const PACKAGES: [&str; 4] =
+            ["org.apache.kafka.", "org.apache.zookeeper.", "com.sun.", "com.ibm."];
         let is_known = |class: &str| PACKAGES.iter().any(|package| class.starts_with(package));
         let modules = self.login_modules(listener, mechanism)?;
         if let Some((list, variable)) = kafka_property(DISALLOWED_MODULES) {
@@ -361,10 +344,8 @@ impl KafkaConfig {
         problem: SaslProblem,
     ) -> SecurityError {
         let written = lookup(&self.settings, listener, mechanism, key);
-        let key = written.map_or_else(
-            || key_of_mechanism(listener, mechanism, key),
-            |(key, _)| key,
-        );
+        let key =
+            written.map_or_else(|| key_of_mechanism(listener, mechanism, key), |(key, _)| key);
         SecurityError::SaslKey {
             place: self.settings.location_of(&key),
             key,
@@ -397,11 +378,8 @@ impl KafkaConfig {
 
     fn peer_login(&self, listener: &EndPoint) -> Result<Login, SecurityError> {
         let name = &listener.name;
-        let mechanism = inter_broker_mechanism(&self.settings).ok_or_else(|| {
-            SecurityError::NoPeerMechanism {
-                listener: name.clone(),
-            }
-        })?;
+        let mechanism = inter_broker_mechanism(&self.settings)
+            .ok_or_else(|| SecurityError::NoPeerMechanism { listener: name.clone() })?;
         let modules = self.login_modules(name, mechanism)?;
         let mut get = |key: &str| self.sasl_text(name, mechanism, key);
         Login::new(mechanism, &modules, &mut get).map_err(|error| {
@@ -434,10 +412,7 @@ impl KafkaConfig {
             return Ok(Security::default());
         };
         let login = point.protocol.has_sasl().then(|| self.peer_login(point));
-        Ok(Security {
-            tls: self.peer_connector(point)?,
-            login: login.transpose()?.map(Into::into),
-        })
+        Ok(Security { tls: self.peer_connector(point)?, login: login.transpose()?.map(Into::into) })
     }
 }
 
@@ -460,10 +435,7 @@ mod tests {
     #[test]
     fn unserved_sasl_names_the_line_to_write() {
         for (lines, part) in [
-            (
-                "sasl.enabled.mechanisms=PLAIN,NTLM",
-                "line 4: sasl.enabled.mechanisms=PLAIN,NTLM",
-            ),
+            ("sasl.enabled.mechanisms=PLAIN,NTLM", "line 4: sasl.enabled.mechanisms=PLAIN,NTLM"),
             (
                 "sasl.enabled.mechanisms=PLAIN",
                 "sasl.mechanism.inter.broker.protocol=GSSAPI: brokers log in",
@@ -504,23 +476,13 @@ mod tests {
                      delegation.token.master.key=hush \nsuper.user=User:a";
         let config = config(lines).unwrap();
         let sasl = config.read_sasl_settings(&config.listeners[0]).unwrap();
-        let limits: Vec<_> = sasl
-            .mechanisms
-            .iter()
-            .map(|one| sasl.max_session(*one))
-            .collect();
-        assert_eq!(
-            limits,
-            [Some(3), Some(2), None].map(|ms| ms.map(Duration::from_millis))
-        );
+        let limits: Vec<_> = sasl.mechanisms.iter().map(|one| sasl.max_session(*one)).collect();
+        assert_eq!(limits, [Some(3), Some(2), None].map(|ms| ms.map(Duration::from_millis)));
         assert!(sasl.warnings[0].contains("unsigned tokens"));
         let rules = config.token_rules().unwrap();
         assert_eq!((&*rules.secret, rules.expiry_time_ms), ("hush", 86_400_000));
         let warnings = config.settings.warnings();
-        assert!(
-            warnings[0].ends_with("did you mean super.users?"),
-            "{warnings:?}"
-        );
+        assert!(warnings[0].ends_with("did you mean super.users?"), "{warnings:?}");
     }
 
     #[test]
@@ -530,11 +492,7 @@ mod tests {
             "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
              {jaas}=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"me\";"
         );
-        let error = config(&lines)
-            .unwrap()
-            .read_peer_security()
-            .unwrap_err()
-            .to_string();
+        let error = config(&lines).unwrap().read_peer_security().unwrap_err().to_string();
         assert!(error.contains("it needs username"), "{error}");
         assert!(!error.contains("is missing"), "{error}");
     }
@@ -543,15 +501,10 @@ mod tests {
     fn no_error_has_a_password() {
         let jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
         let lines = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
-        let config = config(&format!(
-            "{lines}\n{jaas}=X required password=\"hush\" hush hush;"
-        ))
-        .unwrap();
+        let config =
+            config(&format!("{lines}\n{jaas}=X required password=\"hush\" hush hush;")).unwrap();
         let error = config.read_peer_security().unwrap_err().to_string();
-        assert!(
-            error.starts_with(&format!("f, line 6: {jaas}=[hidden]: ")),
-            "{error}"
-        );
+        assert!(error.starts_with(&format!("f, line 6: {jaas}=[hidden]: ")), "{error}");
         assert!(!error.contains("hush"), "{error}");
         let shown = config.settings.warnings().join("\n")
             + &config.settings.effective_value_lines().join("\n");

@@ -20,26 +20,15 @@ pub enum SecurityError {
     TlsKey(#[from] TlsKeyError),
     /// No single key is at fault.
     #[error("{place}: listeners={end_point}: {error}")]
-    ListenerTls {
-        place: String,
-        end_point: String,
-        error: Box<TlsError>,
-    },
+    ListenerTls { place: String, end_point: String, error: Box<TlsError> },
     #[error("listener {listener}, for connections to other brokers: {error}")]
-    PeerTls {
-        listener: String,
-        error: Box<TlsError>,
-    },
+    PeerTls { listener: String, error: Box<TlsError> },
     #[error(transparent)]
     JaasFile(#[from] JaasFileError),
     #[error(transparent)]
     Kerberos(#[from] KerberosError),
     #[error("{place}: {key}: {problem}")]
-    SaslKey {
-        place: String,
-        key: String,
-        problem: Box<SaslProblem>,
-    },
+    SaslKey { place: String, key: String, problem: Box<SaslProblem> },
     #[error(
         "{place}: GSSAPI of listener {listener} needs a keytab: write {key}={} required {}; or give that to the section \
          KafkaServer of the JAAS file in KAFKA_OPTS. Without Kerberos write {MECHANISMS}= and the mechanisms that \
@@ -47,11 +36,7 @@ pub enum SecurityError {
         Login::jaas_template(Mechanism::Gssapi).0,
         Login::jaas_template(Mechanism::Gssapi).1
     )]
-    NoKeytab {
-        place: String,
-        listener: String,
-        key: String,
-    },
+    NoKeytab { place: String, listener: String, key: String },
     #[error("{BETWEEN_BROKERS} is missing: listener {listener} needs it")]
     NoPeerMechanism { listener: String },
 }
@@ -60,10 +45,7 @@ pub enum SecurityError {
 #[derive(Debug, thiserror::Error)]
 pub enum SaslProblem {
     #[error("-D{DISALLOWED_MODULES} of {variable} forbids {class}")]
-    ForbiddenModule {
-        variable: &'static str,
-        class: String,
-    },
+    ForbiddenModule { variable: &'static str, class: String },
     /// The text has no class: a word that has slipped there may be a password.
     #[error(
         "a login module of this listener is a Java class that cannot be loaded, and it may decide who logs in: write {}",

@@ -19,18 +19,9 @@ use super::stored::LISTENER_KEYS;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     #[error("{place}: {key}={value}: {problem}")]
-    Invalid {
-        place: String,
-        key: String,
-        value: String,
-        problem: String,
-    },
+    Invalid { place: String, key: String, value: String, problem: String },
     #[error("{place}: {key} is missing: {problem}")]
-    Missing {
-        place: String,
-        key: String,
-        problem: String,
-    },
+    Missing { place: String, key: String, problem: String },
     #[error(
         "{key} is stored in ZooKeeper and cannot be used: {problem}. kafka-configs.sh --zookeeper changes or deletes it"
     )]
@@ -72,11 +63,7 @@ impl Settings {
             };
             above.set(trim(key).to_owned(), trim(value).to_owned(), 0);
         }
-        Ok(Self {
-            file,
-            overrides: above,
-            ..Self::default()
-        })
+        Ok(Self { file, overrides: above, ..Self::default() })
     }
 
     /// Replaces variables by the values of their providers.
@@ -88,9 +75,7 @@ impl Settings {
             value.map_err(|why| (entry.key.clone(), why))
         };
         let (mut file, mut overrides) = (self.file.clone(), self.overrides.clone());
-        let done = file
-            .replace_values(expand)
-            .and_then(|()| overrides.replace_values(expand));
+        let done = file.replace_values(expand).and_then(|()| overrides.replace_values(expand));
         done.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
         (self.file, self.overrides) = (file, overrides);
         Ok(self)
@@ -102,11 +87,7 @@ impl Settings {
         default: BTreeMap<String, String>,
         broker: BTreeMap<String, String>,
     ) -> Self {
-        Self {
-            dynamic_default: default,
-            dynamic_broker: broker,
-            ..self.clone()
-        }
+        Self { dynamic_default: default, dynamic_broker: broker, ..self.clone() }
     }
 
     pub fn dynamic_default(&self) -> &BTreeMap<String, String> {
@@ -122,9 +103,9 @@ impl Settings {
         match source {
             Source::DynamicBroker => self.dynamic_broker.get(name).map(String::as_str),
             Source::DynamicDefault => self.dynamic_default.get(name).map(String::as_str),
-            Source::Static => self
-                .static_text(name)
-                .or_else(|| self.static_text(synonym_of(name)?)),
+            Source::Static => {
+                self.static_text(name).or_else(|| self.static_text(synonym_of(name)?))
+            }
             Source::Default => keys::broker_key(name).and_then(|key| key.default),
         }
     }
@@ -135,20 +116,14 @@ impl Settings {
 
     /// The strongest one first.
     fn static_layers(&self) -> impl Iterator<Item = &Properties> {
-        [&self.overrides, &self.file]
-            .into_iter()
-            .chain(self.of_java.iter().rev())
+        [&self.overrides, &self.file].into_iter().chain(self.of_java.iter().rev())
     }
 
     /// The text that counts, and its layer; defaults left out.
     pub fn text(&self, name: &str) -> Option<(&str, Source)> {
-        [
-            Source::DynamicBroker,
-            Source::DynamicDefault,
-            Source::Static,
-        ]
-        .into_iter()
-        .find_map(|source| self.text_in(source, name).map(|text| (text, source)))
+        [Source::DynamicBroker, Source::DynamicDefault, Source::Static]
+            .into_iter()
+            .find_map(|source| self.text_in(source, name).map(|text| (text, source)))
     }
 
     pub fn is_set(&self, name: &str) -> bool {
@@ -161,10 +136,7 @@ impl Settings {
         if layers.iter().any(|layer| layer.contains_key(name)) {
             return "dynamic broker configuration (kafka-configs)".into();
         }
-        let place = |name| {
-            self.static_layers()
-                .find_map(|layer| layer.location_of(name))
-        };
+        let place = |name| self.static_layers().find_map(|layer| layer.location_of(name));
         let place = place(name).or_else(|| place(synonym_of(name)?));
         place.map_or_else(|| self.file.source().to_string(), |place| place.to_string())
     }
@@ -180,9 +152,7 @@ impl Settings {
                 None => return Ok(None),
             },
         };
-        key.parse(text)
-            .map(Some)
-            .map_err(|problem| self.invalid_value_error(key.name, problem))
+        key.parse(text).map(Some).map_err(|problem| self.invalid_value_error(key.name, problem))
     }
 
     /// A number that is set for one listener: `listener.name.NAME.KEY`.
@@ -195,9 +165,7 @@ impl Settings {
         let stored = self.stored.get(name).map(String::as_str);
         let value = match stored.or_else(|| Some(self.text(name)?.0)) {
             Some(text) => text,
-            None => keys::broker_key(name)
-                .and_then(|key| key.default)
-                .unwrap_or(""),
+            None => keys::broker_key(name).and_then(|key| key.default).unwrap_or(""),
         };
         let mut problem = problem.into();
         for what in self.lint_warnings(name) {
@@ -215,10 +183,7 @@ impl Settings {
     /// Returns a message without the secrets that are inside the values of other keys.
     pub fn hide_secrets(&self, message: &str) -> String {
         let files = [&self.file, &self.overrides];
-        secrets::hide_embedded(
-            message,
-            files.into_iter().flat_map(secrets::harmless_values),
-        )
+        secrets::hide_embedded(message, files.into_iter().flat_map(secrets::harmless_values))
     }
 
     pub fn missing_key_error(&self, name: &str, problem: impl Into<String>) -> ConfigError {
@@ -248,9 +213,7 @@ impl Settings {
         let is_dynamic = |layer: &BTreeMap<String, String>| layer.contains_key(name);
         let kind = key.map(|key| key.kind);
         if is_secret(name)
-            || [&self.dynamic_default, &self.dynamic_broker]
-                .into_iter()
-                .any(is_dynamic)
+            || [&self.dynamic_default, &self.dynamic_broker].into_iter().any(is_dynamic)
         {
             return Vec::new();
         }
@@ -265,15 +228,8 @@ impl Settings {
 
     /// Every name that the operator set, in any layer.
     pub fn names(&self) -> BTreeSet<&str> {
-        let written = self
-            .file
-            .iter()
-            .chain(self.overrides.iter())
-            .map(|entry| &entry.key);
-        let dynamic = self
-            .dynamic_default
-            .keys()
-            .chain(self.dynamic_broker.keys());
+        let written = self.file.iter().chain(self.overrides.iter()).map(|entry| &entry.key);
+        let dynamic = self.dynamic_default.keys().chain(self.dynamic_broker.keys());
         written.chain(dynamic).map(String::as_str).collect()
     }
 
@@ -343,10 +299,7 @@ impl Settings {
             found = self.lint_warnings(name);
             found.extend(providers::unresolved_variable_warning(text));
         }
-        let note = key
-            .status
-            .no_effect_reason()
-            .filter(|_| key.default != Some(text));
+        let note = key.status.no_effect_reason().filter(|_| key.default != Some(text));
         found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
         found
     }
@@ -366,29 +319,21 @@ impl Settings {
             return None;
         }
         if name.starts_with("authorizer.zookeeper.") {
-            return Some(format!(
-                "{name} has no effect: ACLs are read through zookeeper.connect"
-            ));
+            return Some(format!("{name} has no effect: ACLs are read through zookeeper.connect"));
         }
         let hidden = self.file.get(name).and_then(|property| {
             let key = intended_key(property)?;
             keys::broker_key(&key).map(|key| invisible_key_warning(property, key.name))
         });
-        let known = keys::broker_keys()
-            .map(|key| key.name)
-            .chain(authorizer::KEYS);
+        let known = keys::broker_keys().map(|key| key.name).chain(authorizer::KEYS);
         hidden.or_else(|| {
-            Some(
-                match nearest_key(strip_listener_prefix(name).unwrap_or(name), known) {
-                    Some(key) => {
-                        format!(
-                            "{name} is not a key of Kafka and has no effect: did you mean {key}?"
-                        )
-                    }
-                    None if self.may_be_secret(name) => self.slipped_line_warning(name),
-                    None => format!("{name} is not a key of Kafka; kept, and unused"),
-                },
-            )
+            Some(match nearest_key(strip_listener_prefix(name).unwrap_or(name), known) {
+                Some(key) => {
+                    format!("{name} is not a key of Kafka and has no effect: did you mean {key}?")
+                }
+                None if self.may_be_secret(name) => self.slipped_line_warning(name),
+                None => format!("{name} is not a key of Kafka; kept, and unused"),
+            })
         })
     }
 
@@ -419,15 +364,12 @@ impl Settings {
             let name = key.name;
             match self.text(name) {
                 Some(_) if is_secret(name) => Some(format!("{name}={HIDDEN}")),
-                Some((text, _)) => Some(format!(
-                    "{name}={} ({})",
-                    trim(text),
-                    self.location_of(name)
-                )),
-                None if DEFAULTS.contains(&name) => Some(format!(
-                    "{name}={} (default)",
-                    key.default.unwrap_or_default()
-                )),
+                Some((text, _)) => {
+                    Some(format!("{name}={} ({})", trim(text), self.location_of(name)))
+                }
+                None if DEFAULTS.contains(&name) => {
+                    Some(format!("{name}={} (default)", key.default.unwrap_or_default()))
+                }
                 None => None,
             }
         });
@@ -437,11 +379,7 @@ impl Settings {
             .filter(|name| self.has_authorizer() && keys::broker_key(name).is_none());
         let of_authorizer = of_authorizer.filter_map(|name| {
             let (text, _) = self.text(name)?;
-            Some(format!(
-                "{name}={} ({})",
-                trim(text),
-                self.location_of(name)
-            ))
+            Some(format!("{name}={} ({})", trim(text), self.location_of(name)))
         });
         shown.chain(of_authorizer).collect()
     }
@@ -484,20 +422,12 @@ fn synonym_of(name: &str) -> Option<&'static str> {
 /// `listener.name.external.plain.sasl.jaas.config`.
 pub fn strip_listener_prefix(name: &str) -> Option<&str> {
     let (_, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    let of_mechanism = key
-        .split_once('.')
-        .filter(|(mechanism, _)| MECHANISMS.contains(mechanism));
+    let of_mechanism = key.split_once('.').filter(|(mechanism, _)| MECHANISMS.contains(mechanism));
     Some(of_mechanism.map_or(key, |(_, key)| key))
 }
 
 /// SASL mechanisms, as keys have them.
-const MECHANISMS: [&str; 5] = [
-    "gssapi",
-    "oauthbearer",
-    "plain",
-    "scram-sha-256",
-    "scram-sha-512",
-];
+const MECHANISMS: [&str; 5] = ["gssapi", "oauthbearer", "plain", "scram-sha-256", "scram-sha-512"];
 
 #[cfg(test)]
 mod tests {
@@ -507,20 +437,11 @@ mod tests {
     fn node_id_is_another_name_of_broker_id() {
         let value = |text: &str, name| {
             let settings = settings(text, &[]);
-            (
-                settings.text(name).map(|(t, _)| t.to_owned()),
-                settings.location_of(name),
-            )
+            (settings.text(name).map(|(t, _)| t.to_owned()), settings.location_of(name))
         };
         let place = "server.properties, line 1".to_owned();
-        assert_eq!(
-            value("node.id=4", "broker.id"),
-            (Some("4".into()), place.clone())
-        );
-        assert_eq!(
-            value("broker.id=5", "node.id"),
-            (Some("5".into()), place.clone())
-        );
+        assert_eq!(value("node.id=4", "broker.id"), (Some("4".into()), place.clone()));
+        assert_eq!(value("broker.id=5", "node.id"), (Some("5".into()), place.clone()));
         let both = "broker.id=5\nnode.id=4";
         assert_eq!(value(both, "broker.id"), (Some("5".into()), place));
     }
@@ -551,34 +472,23 @@ mod tests {
         ];
         assert_eq!(next.deferred_change_notes(&before), lines);
         assert!(next.deferred_change_notes(&next).is_empty());
-        let back = [
-            "background.threads=10 applies from the next start on",
-            lines[1],
-        ];
+        let back = ["background.threads=10 applies from the next start on", lines[1]];
         assert_eq!(before.deferred_change_notes(&next), back);
     }
 
     #[test]
     fn overrides_stand_above_the_file_and_dynamic_values_above_both() {
-        let settings = settings(
-            "num.partitions=3\nnum.io.threads=2\n",
-            &["num.partitions=5"],
-        );
+        let settings = settings("num.partitions=3\nnum.io.threads=2\n", &["num.partitions=5"]);
         assert_eq!(settings.text("num.partitions"), Some(("5", Source::Static)));
         let dynamic = [("num.io.threads".to_owned(), "4".to_owned())].into();
         let settings = settings.with_dynamic(dynamic, BTreeMap::new());
-        assert_eq!(
-            settings.text("num.io.threads"),
-            Some(("4", Source::DynamicDefault))
-        );
+        assert_eq!(settings.text("num.io.threads"), Some(("4", Source::DynamicDefault)));
     }
 
     #[test]
     fn errors_name_file_line_and_key() {
         let settings = settings("broker.id=0\n\nnum.io.threads=none\n", &[]);
-        let error = settings
-            .value(keys::broker_key("num.io.threads").unwrap())
-            .unwrap_err();
+        let error = settings.value(keys::broker_key("num.io.threads").unwrap()).unwrap_err();
         assert_eq!(
             error.to_string(),
             "server.properties, line 3: num.io.threads=none: Not a number of type INT"
@@ -586,10 +496,7 @@ mod tests {
         let settings = self::settings("broker.id=1 # the first\n", &[]);
         let error = settings.value(keys::broker_key("broker.id").unwrap());
         let message = error.unwrap_err().to_string();
-        assert!(
-            message.ends_with("a comment needs a line of its own"),
-            "{message}"
-        );
+        assert!(message.ends_with("a comment needs a line of its own"), "{message}");
     }
 
     #[test]
@@ -612,14 +519,9 @@ mod tests {
             "line 3: this line has a no-break space (U+00A0)",
             "line 4: there is no value for ${env:X}",
         ] {
-            assert!(
-                warnings.iter().any(|text| text.contains(part)),
-                "{part}: {warnings:?}"
-            );
+            assert!(warnings.iter().any(|text| text.contains(part)), "{part}: {warnings:?}");
         }
-        let missing = settings
-            .missing_key_error("broker.id", "add it")
-            .to_string();
+        let missing = settings.missing_key_error("broker.id", "add it").to_string();
         assert!(missing.ends_with("with the key broker.id"), "{missing}");
         let error = settings.invalid_value_error("listeners", "no").to_string();
         assert!(error.ends_with("listeners=${env:X}: no"), "{error}");
@@ -630,32 +532,22 @@ mod tests {
         let lines = "config.providers=env\n\
                      config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
                      log.dirs=${env:PATH}\n";
-        let settings = settings(lines, &["broker.rack=${env:PATH}"])
-            .expand_variables()
-            .unwrap();
+        let settings = settings(lines, &["broker.rack=${env:PATH}"]).expand_variables().unwrap();
         let path = std::env::var("PATH").unwrap();
         for name in ["log.dirs", "broker.rack"] {
             assert_eq!(settings.text(name), Some((path.as_str(), Source::Static)));
         }
         let warnings = settings.warnings();
-        assert!(
-            warnings.iter().all(|text| !text.contains("${")),
-            "{warnings:?}"
-        );
+        assert!(warnings.iter().all(|text| !text.contains("${")), "{warnings:?}");
         let settings = self::settings("config.providers=x\n", &[]);
         let error = settings.expand_variables().unwrap_err().to_string();
-        assert!(
-            error.starts_with("server.properties, line 1: config.providers=x: "),
-            "{error}"
-        );
+        assert!(error.starts_with("server.properties, line 1: config.providers=x: "), "{error}");
     }
 
     #[test]
     fn warns_about_unknown_keys_and_keys_without_effect() {
-        let settings = settings(
-            "confluent.support.metrics.enable=true\nlog.preallocate=true\n",
-            &[],
-        );
+        let settings =
+            settings("confluent.support.metrics.enable=true\nlog.preallocate=true\n", &[]);
         let warnings = settings.warnings();
         assert_eq!(warnings.len(), 2, "{warnings:?}");
         assert!(warnings[0].starts_with("server.properties, line 1: confluent."));
@@ -665,12 +557,7 @@ mod tests {
     #[test]
     fn secrets_are_the_keys_that_kafka_hides() {
         for key in keys::broker_keys() {
-            assert_eq!(
-                is_secret(key.name),
-                key.kind == Kind::Password,
-                "{}",
-                key.name
-            );
+            assert_eq!(is_secret(key.name), key.kind == Kind::Password, "{}", key.name);
         }
     }
 
@@ -687,14 +574,9 @@ mod tests {
         let settings = settings("borker.id=1\nzookeeper.conect=a:1\n", &[]);
         let warnings = settings.warnings();
         for (warning, key) in warnings.iter().zip(["broker.id", "zookeeper.connect"]) {
-            assert!(
-                warning.ends_with(&format!("did you mean {key}?")),
-                "{warning}"
-            );
+            assert!(warning.ends_with(&format!("did you mean {key}?")), "{warning}");
         }
-        let error = settings
-            .missing_key_error("zookeeper.connect", "add it")
-            .to_string();
+        let error = settings.missing_key_error("zookeeper.connect", "add it").to_string();
         assert!(error.contains("line 2 has zookeeper.conect"), "{error}");
     }
 }

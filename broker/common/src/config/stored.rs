@@ -20,11 +20,8 @@ const PROVIDERS: &str = "config.providers";
 const OLD_SECRET: &str = "password.encoder.old.secret";
 
 /// Keys that say which listeners a broker has. They apply only in the znode of one broker.
-pub(super) const LISTENER_KEYS: [&str; 3] = [
-    "listeners",
-    "advertised.listeners",
-    "listener.security.protocol.map",
-];
+pub(super) const LISTENER_KEYS: [&str; 3] =
+    ["listeners", "advertised.listeners", "listener.security.protocol.map"];
 
 /// Reason for which a password cannot be stored. `name` is its key.
 #[derive(Debug, thiserror::Error)]
@@ -34,10 +31,7 @@ pub enum EncryptError {
     #[error("{0} is not a number")]
     NotNumber(&'static str),
     #[error("{name} cannot be encrypted: {error}")]
-    Encoder {
-        name: String,
-        error: password_encoder::Error,
-    },
+    Encoder { name: String, error: password_encoder::Error },
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -98,9 +92,7 @@ pub fn encrypt<'a>(
     get: impl Fn(&str) -> Option<&'a str>,
 ) -> Result<String, EncryptError> {
     let text = |key: &str| get(key).map(trim).filter(|text| !text.is_empty());
-    let secret = text(SECRET).ok_or_else(|| EncryptError::NoSecret {
-        name: name.to_owned(),
-    })?;
+    let secret = text(SECRET).ok_or_else(|| EncryptError::NoSecret { name: name.to_owned() })?;
     let number = |key: &'static str, default: u32| match text(key) {
         Some(text) => text.parse().map_err(|_| EncryptError::NotNumber(key)),
         None => Ok(default),
@@ -112,10 +104,8 @@ pub fn encrypt<'a>(
         key_bits: number("password.encoder.key.length", default.key_bits)?,
         iterations: number("password.encoder.iterations", default.iterations)?,
     };
-    password_encoder::encode(password, secret, &parameters).map_err(|error| EncryptError::Encoder {
-        name: name.to_owned(),
-        error,
-    })
+    password_encoder::encode(password, secret, &parameters)
+        .map_err(|error| EncryptError::Encoder { name: name.to_owned(), error })
 }
 
 /// The name of a key, then its less specific forms: without the mechanism, and without the listener.
@@ -175,10 +165,7 @@ impl Settings {
             let pairs = map.into_iter().flat_map(|(map, _)| map.split(','));
             let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
             let mapped = pairs.find(|(name, _)| is_word(trim(name), listener));
-            is_word(
-                mapped.map_or(listener, |(_, protocol)| trim(protocol)),
-                "SASL_SSL",
-            )
+            is_word(mapped.map_or(listener, |(_, protocol)| trim(protocol)), "SASL_SSL")
         })
     }
 
@@ -190,9 +177,7 @@ impl Settings {
         value: Option<&str>,
     ) -> Result<(), NeedsRestart> {
         let forms = forms_of(name);
-        let general = forms[1..]
-            .iter()
-            .find_map(|form| self.protection_text(form));
+        let general = forms[1..].iter().find_map(|form| self.protection_text(form));
         let general = general.filter(|_| !self.is_client_auth_of_sasl(name));
         let default = self.text_in(Source::Default, strip_listener_prefix(name).unwrap_or(name));
         let inherited = general.or(default);
@@ -201,10 +186,7 @@ impl Settings {
         if now.map_or("", trim) == next.map_or("", trim) {
             return Ok(());
         }
-        Err(NeedsRestart {
-            name: name.to_owned(),
-            is_stored: self.stored.contains_key(name),
-        })
+        Err(NeedsRestart { name: name.to_owned(), is_stored: self.stored.contains_key(name) })
     }
 }
 
@@ -249,9 +231,9 @@ impl KafkaConfig {
                 continue;
             }
             let text = match is_password(name) {
-                true => settings
-                    .decrypt(text, SECRET)
-                    .map_err(|why| refuse(name, &why.to_string()))?,
+                true => {
+                    settings.decrypt(text, SECRET).map_err(|why| refuse(name, &why.to_string()))?
+                }
                 false => text.clone(),
             };
             let expanded = providers.expand(&text).map_err(|why| refuse(name, &why))?;
@@ -267,14 +249,9 @@ impl KafkaConfig {
         // Stored providers would let a request choose the files that the broker reads. Without them, a variable would
         // become a password or a user as it is written.
         let settings = &self.settings;
-        let has_variable = |name| {
-            settings
-                .protection_text(name)
-                .is_some_and(|text| text.contains("${"))
-        };
-        let has_providers = [default, configs]
-            .iter()
-            .any(|layer| layer.contains_key(PROVIDERS));
+        let has_variable =
+            |name| settings.protection_text(name).is_some_and(|text| text.contains("${"));
+        let has_providers = [default, configs].iter().any(|layer| layer.contains_key(PROVIDERS));
         if has_providers && settings.names().into_iter().any(has_variable) {
             return Err(refuse(
                 PROVIDERS,

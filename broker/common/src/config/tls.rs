@@ -168,10 +168,7 @@ impl KafkaConfig {
         let connector = Connector::new("connections to other brokers", settings);
         let connector = connector.map_err(|error| match self.find_tls_key(listener, error) {
             Ok(of_key) => of_key.into(),
-            Err(error) => SecurityError::PeerTls {
-                listener: listener.name.clone(),
-                error,
-            },
+            Err(error) => SecurityError::PeerTls { listener: listener.name.clone(), error },
         })?;
         Ok(Some(Arc::new(connector)))
     }

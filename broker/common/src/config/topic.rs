@@ -66,10 +66,7 @@ pub(crate) fn broker_default(
     let set = topic.synonyms.iter().find(|name| settings.is_set(name));
     // the weakest synonym is the one that has a default
     let Some(name) = set.or(topic.synonyms.last()) else {
-        return Ok(topic
-            .key
-            .default
-            .and_then(|text| topic.key.parse(text).ok()));
+        return Ok(topic.key.default.and_then(|text| topic.key.parse(text).ok()));
     };
     let value = match keys::broker_key(name) {
         Some(key) => settings.value(key)?,
@@ -162,10 +159,7 @@ impl TopicConfig {
     /// the broker's value counts, or one that deletes nothing. `Err` names a wrong value of the
     /// broker.
     pub fn new(settings: &Settings, overrides: &TopicOverrides) -> Result<Self, ConfigError> {
-        let r = Reader {
-            settings,
-            overrides,
-        };
+        let r = Reader { settings, overrides };
         let Value::List(policies) = r.value("cleanup.policy")? else {
             return Err(settings.invalid_value_error("log.cleanup.policy", "it must be a list"));
         };
@@ -203,24 +197,16 @@ impl TopicConfig {
 
     fn check_broker_values(mut self, settings: &Settings) -> Result<Self, ConfigError> {
         if self.retention_ms == 0 && !settings.is_set("retention.ms") {
-            for name in [
-                "log.retention.ms",
-                "log.retention.minutes",
-                "log.retention.hours",
-            ] {
-                if settings
-                    .text(name)
-                    .is_some_and(|(text, _)| trim(text) == "0")
-                {
+            for name in ["log.retention.ms", "log.retention.minutes", "log.retention.hours"] {
+                if settings.text(name).is_some_and(|(text, _)| trim(text) == "0") {
                     let problem = "it must be more than 0, or -1 for no limit";
                     return Err(settings.invalid_value_error(name, problem));
                 }
             }
         }
-        for (name, value, least) in [
-            ("segment.ms", self.segment_ms, 1),
-            ("segment.jitter.ms", self.segment_jitter_ms, 0),
-        ] {
+        for (name, value, least) in
+            [("segment.ms", self.segment_ms, 1), ("segment.jitter.ms", self.segment_jitter_ms, 0)]
+        {
             if value < least {
                 let synonyms = keys::topic_key(name).map_or(&[][..], |key| key.synonyms);
                 let set = synonyms.iter().find(|name| settings.is_set(name));
@@ -258,11 +244,7 @@ impl TopicConfig {
                 return Err(TopicRefusal::Value(why));
             }
         }
-        let lag = |name: &str| {
-            overrides
-                .get(name)
-                .and_then(|text| trim(text).parse::<i64>().ok())
-        };
+        let lag = |name: &str| overrides.get(name).and_then(|text| trim(text).parse::<i64>().ok());
         if let (Some(min), Some(max)) = (lag("min.compaction.lag.ms"), lag("max.compaction.lag.ms"))
         {
             if min > max {
@@ -271,10 +253,7 @@ impl TopicConfig {
                 )));
             }
         }
-        if overrides
-            .get("remote.storage.enable")
-            .is_some_and(|v| is_word(trim(v), "true"))
-        {
+        if overrides.get("remote.storage.enable").is_some_and(|v| is_word(trim(v), "true")) {
             let why = "Tiered Storage functionality is disabled in the broker. \
                        Topic cannot be configured with remote log storage.";
             return Err(TopicRefusal::Value(why.into()));
@@ -292,10 +271,7 @@ mod tests {
 
     fn topic(text: &str, overrides: &[(&str, &str)]) -> TopicConfig {
         let file = Properties::parse("f", text.as_bytes()).unwrap();
-        let overrides = overrides
-            .iter()
-            .map(|(k, v)| ((*k).into(), (*v).into()))
-            .collect();
+        let overrides = overrides.iter().map(|(k, v)| ((*k).into(), (*v).into())).collect();
         TopicConfig::new(&Settings::new(file, &[]).unwrap(), &overrides).unwrap()
     }
 
@@ -348,16 +324,7 @@ mod tests {
 
     #[test]
     fn the_brokers_keys_are_what_topics_begin_with() {
-        let values = [
-            "2",
-            "300000",
-            "true",
-            "false",
-            "gzip",
-            "compact",
-            "LogAppendTime",
-            "0.25",
-        ];
+        let values = ["2", "300000", "true", "false", "gzip", "compact", "LogAppendTime", "0.25"];
         let synonyms = keys::topic_keys().flat_map(|topic| topic.synonyms);
         let synonyms = synonyms.filter_map(|name| keys::broker_key(name));
         for key in synonyms.filter(|key| key.status == Status::Effective) {

@@ -42,12 +42,7 @@ pub enum PropertyError {
     )]
     Supplier { variable: &'static str },
     #[error("{variable}: -D{property}: {path} cannot be read: {error}")]
-    PasswordFile {
-        variable: &'static str,
-        property: String,
-        path: String,
-        error: std::io::Error,
-    },
+    PasswordFile { variable: &'static str, property: String, path: String, error: std::io::Error },
 }
 
 /// The keys that the Java options set, each in a layer that names its property. A later layer outranks an earlier one.
@@ -92,12 +87,7 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, Property
             }
             _ => value,
         };
-        layers.push(layer(
-            &property,
-            variable,
-            format!("zookeeper.ssl.{key}"),
-            value,
-        ));
+        layers.push(layer(&property, variable, format!("zookeeper.ssl.{key}"), value));
     }
     Ok(layers)
 }
@@ -105,9 +95,7 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, Property
 impl Settings {
     /// Adds the keys that Java properties set. The file outranks them.
     pub fn with_zookeeper_properties(mut self) -> Result<Self, PropertyError> {
-        let is_enabled = self
-            .text(ENABLE)
-            .map(|(text, _)| is_word(trim(text), "true"));
+        let is_enabled = self.text(ENABLE).map(|(text, _)| is_word(trim(text), "true"));
         self.of_java = read_layers(is_enabled)?;
         Ok(self)
     }

@@ -31,12 +31,8 @@ impl AbortedTxn {
 
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut entry = [0; Self::BYTES];
-        let fields = [
-            self.producer_id,
-            self.first_offset,
-            self.last_offset,
-            self.last_stable_offset,
-        ];
+        let fields =
+            [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
         for (i, field) in fields.into_iter().enumerate() {
             entry[2 + 8 * i..10 + 8 * i].copy_from_slice(&field.to_be_bytes());
         }

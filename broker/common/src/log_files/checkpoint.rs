@@ -25,9 +25,8 @@ pub fn parse_lines<T>(
     let Some(count) = lines.next() else {
         return Ok(Vec::new());
     };
-    let count: usize = count
-        .parse()
-        .map_err(|_| format!("line 2: {count:?} is not a number of entries"))?;
+    let count: usize =
+        count.parse().map_err(|_| format!("line 2: {count:?} is not a number of entries"))?;
     let mut entries = Vec::new();
     for (i, line) in lines.enumerate() {
         let fields: Vec<&str> = line.split_whitespace().collect();
@@ -36,10 +35,7 @@ pub fn parse_lines<T>(
         );
     }
     if entries.len() != count {
-        return Err(format!(
-            "line 2 announces {count} entries, but there are {}",
-            entries.len()
-        ));
+        return Err(format!("line 2 announces {count} entries, but there are {}", entries.len()));
     }
     Ok(entries)
 }

@@ -15,10 +15,9 @@ impl EpochEntry {
     /// Parses the whole file.
     pub fn parse_all(bytes: &[u8]) -> Result<Vec<Self>, String> {
         checkpoint::parse_lines(bytes, |fields| match fields {
-            [epoch, offset] => Some(Self {
-                epoch: epoch.parse().ok()?,
-                start_offset: offset.parse().ok()?,
-            }),
+            [epoch, offset] => {
+                Some(Self { epoch: epoch.parse().ok()?, start_offset: offset.parse().ok()? })
+            }
             _ => None,
         })
     }

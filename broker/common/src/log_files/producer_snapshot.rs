@@ -71,9 +71,7 @@ impl ProducerEntry {
         }
         let (stored, computed) = (r.u32().map_err(damaged)?, proto::checksum::crc32c(r.rest()));
         if stored != computed {
-            return Err(format!(
-                "stored CRC {stored} is not the computed {computed}"
-            ));
+            return Err(format!("stored CRC {stored} is not the computed {computed}"));
         }
         let count = r.i32().map_err(damaged)?;
         let mut producers = Vec::new();
@@ -86,12 +84,8 @@ impl ProducerEntry {
             let last_timestamp = r.i64().map_err(damaged)?;
             let coordinator_epoch = r.i32().map_err(damaged)?;
             let txn = r.i64().map_err(damaged)?;
-            let batch = BatchMeta {
-                last_sequence,
-                last_offset,
-                offset_delta,
-                timestamp: last_timestamp,
-            };
+            let batch =
+                BatchMeta { last_sequence, last_offset, offset_delta, timestamp: last_timestamp };
             producers.push(Self {
                 id,
                 epoch,

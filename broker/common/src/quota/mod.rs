@@ -18,12 +18,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 4] = [
-        Self::Produce,
-        Self::Fetch,
-        Self::Request,
-        Self::ControllerMutation,
-    ];
+    pub const ALL: [Self; 4] =
+        [Self::Produce, Self::Fetch, Self::Request, Self::ControllerMutation];
 
     /// Key of the quota in ZooKeeper and in requests.
     pub fn key(self) -> &'static str {

@@ -140,16 +140,9 @@ impl ResourceType {
     pub fn operations(self) -> Operations {
         use Operation::*;
         Operations::of(match self {
-            Self::Topic => &[
-                Read,
-                Write,
-                Create,
-                Describe,
-                Delete,
-                Alter,
-                DescribeConfigs,
-                AlterConfigs,
-            ],
+            Self::Topic => {
+                &[Read, Write, Create, Describe, Delete, Alter, DescribeConfigs, AlterConfigs]
+            }
             Self::Group => &[Read, Describe, Delete],
             Self::Cluster => &[
                 Create,
@@ -183,11 +176,7 @@ impl Resource {
     pub const CLUSTER: &str = "kafka-cluster";
 
     pub fn new(resource_type: ResourceType, pattern_type: PatternType, name: &str) -> Self {
-        Self {
-            resource_type,
-            pattern_type,
-            name: name.into(),
-        }
+        Self { resource_type, pattern_type, name: name.into() }
     }
 }
 
@@ -270,13 +259,8 @@ impl AclFilter {
     }
 
     pub fn matches_entry(&self, entry: &AclEntry) -> bool {
-        self.principal
-            .as_deref()
-            .is_none_or(|wanted| wanted == entry.principal.as_str())
-            && self
-                .host
-                .as_deref()
-                .is_none_or(|wanted| *wanted == *entry.host)
+        self.principal.as_deref().is_none_or(|wanted| wanted == entry.principal.as_str())
+            && self.host.as_deref().is_none_or(|wanted| *wanted == *entry.host)
             && (self.operation == Operation::Any || self.operation == entry.operation)
             && (self.permission == Permission::Any || self.permission == entry.permission)
     }

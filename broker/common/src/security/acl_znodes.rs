@@ -16,10 +16,7 @@ pub const CHANGE_FOLDERS: [&str; 2] = [LITERAL_CHANGES, EXTENDED_CHANGES];
 
 /// The folders that have one of each resource type, with what the names in them are.
 pub fn roots() -> [(&'static str, PatternType); 2] {
-    [
-        (LITERAL, PatternType::Literal),
-        (PREFIXED, PatternType::Prefixed),
-    ]
+    [(LITERAL, PatternType::Literal), (PREFIXED, PatternType::Prefixed)]
 }
 
 /// Path of a resource's ACLs.
@@ -34,10 +31,7 @@ pub fn acls_path(resource: &Resource) -> String {
 /// The resource whose ACLs a path has.
 pub fn resource_of(path: &str) -> Option<Resource> {
     roots().into_iter().find_map(|(root, pattern_type)| {
-        let (resource_type, name) = path
-            .strip_prefix(root)?
-            .strip_prefix('/')?
-            .split_once('/')?;
+        let (resource_type, name) = path.strip_prefix(root)?.strip_prefix('/')?.split_once('/')?;
         let resource_type = ResourceType::by_name(resource_type);
         let is_one = resource_type != ResourceType::Unknown && !name.contains('/');
         is_one.then(|| Resource::new(resource_type, pattern_type, name))
@@ -55,9 +49,7 @@ pub fn encode_acls(entries: &[AclEntry]) -> Vec<u8> {
         })
     };
     let entries: Vec<Value> = entries.iter().map(entry).collect();
-    json!({ "acls": entries, "version": 1 })
-        .to_string()
-        .into_bytes()
+    json!({ "acls": entries, "version": 1 }).to_string().into_bytes()
 }
 
 /// `None` for what is no ACL. Names of later versions become `Unknown` and match nothing.

@@ -68,8 +68,7 @@ impl Named {
 
     /// The entries that are about a name.
     fn matching_acls<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a AclEntry> {
-        self.matching_patterns(name)
-            .flat_map(|(_, _, entries)| entries)
+        self.matching_patterns(name).flat_map(|(_, _, entries)| entries)
     }
 
     fn set(&mut self, pattern_type: PatternType, name: &Arc<str>, entries: Vec<AclEntry>) {
@@ -118,9 +117,7 @@ impl Named {
 
 fn allowing_entries(entries: &[AclEntry]) -> HashSet<&AclEntry> {
     let allowing = entries.iter();
-    allowing
-        .filter(|entry| entry.permission == Permission::Allow)
-        .collect()
+    allowing.filter(|entry| entry.permission == Permission::Allow).collect()
 }
 
 impl Acls {
@@ -148,11 +145,7 @@ impl Acls {
                 None => named.patterns().collect(),
             };
             for (pattern_type, name, entries) in patterns {
-                let resource = Resource {
-                    resource_type,
-                    pattern_type,
-                    name: name.clone(),
-                };
+                let resource = Resource { resource_type, pattern_type, name: name.clone() };
                 let entries = entries.iter().filter(|one| filter.matches(&resource, one));
                 let entries: Vec<AclEntry> = entries.cloned().collect();
                 if !entries.is_empty() {
@@ -189,10 +182,7 @@ impl Authorizer {
             return Operations::EVERY;
         }
         let named = self.by_type(resource_type);
-        let mut entries = named
-            .into_iter()
-            .flat_map(|named| named.matching_acls(name))
-            .peekable();
+        let mut entries = named.into_iter().flat_map(|named| named.matching_acls(name)).peekable();
         if entries.peek().is_none() && self.allows_without_acl {
             return Operations::EVERY;
         }
@@ -239,9 +229,7 @@ impl Authorizer {
             permission: Permission::Deny,
         });
         let mut entries = found.into_iter().flat_map(|(resource, entries)| {
-            entries
-                .into_iter()
-                .map(move |entry| (resource.clone(), entry))
+            entries.into_iter().map(move |entry| (resource.clone(), entry))
         });
         entries.find(|(_, entry)| {
             entry.applies_to(principal, host) && entry.operations().contains(operation)
@@ -311,10 +299,7 @@ impl Authorizer {
 /// Read, Write, Delete and Alter imply Describe, and AlterConfigs implies DescribeConfigs.
 fn with_implied(mut allowed: Operations) -> Operations {
     use Operation::*;
-    if [Read, Write, Delete, Alter]
-        .iter()
-        .any(|one| allowed.contains(*one))
-    {
+    if [Read, Write, Delete, Alter].iter().any(|one| allowed.contains(*one)) {
         allowed.add(Operations::of(&[Describe]));
     }
     if allowed.contains(AlterConfigs) {

@@ -186,13 +186,7 @@ mod tests {
 
     fn token(requester: &str, lifetime_ms: i64) -> DelegationToken {
         let [owner, requester, renewer] = ["CN=ä b", requester, "r"].map(Principal::user);
-        rules().issue(
-            &[7; 16],
-            (owner, requester),
-            vec![renewer],
-            lifetime_ms,
-            1000,
-        )
+        rules().issue(&[7; 16], (owner, requester), vec![renewer], lifetime_ms, 1000)
     }
 
     #[test]
@@ -207,18 +201,8 @@ mod tests {
             ("CN=ä b", Renew(i64::MAX), 1001, Ok(Some(1100))),
             ("r", Expire(2), 1001, Ok(Some(1003))),
             ("r", Expire(-1), 2000, Ok(None)),
-            (
-                "r",
-                Renew(5),
-                1011,
-                Err(ErrorCode::DELEGATION_TOKEN_EXPIRED),
-            ),
-            (
-                "q",
-                Expire(-1),
-                1001,
-                Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH),
-            ),
+            ("r", Renew(5), 1011, Err(ErrorCode::DELEGATION_TOKEN_EXPIRED)),
+            ("q", Expire(-1), 1001, Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)),
         ] {
             let changed = rules().new_expiry(&token, &Principal::user(client), change, now_ms);
             assert_eq!(changed, expected, "{client} {change:?}");

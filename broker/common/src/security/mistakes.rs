@@ -41,10 +41,7 @@ fn principal_mistake(principal: &Principal, for_several: &str) -> Option<String>
     let name = principal.name();
     if principal.kind() != "User" {
         Some("matches no client: each client is User:NAME".to_owned())
-    } else if [",User:", " User:", ";User:"]
-        .iter()
-        .any(|next| name.contains(next))
-    {
+    } else if [",User:", " User:", ";User:"].iter().any(|next| name.contains(next)) {
         Some(format!("is one name, not several users: {for_several}"))
     } else if name.starts_with("CN=") && name.replace("\\,", "").contains(", ") {
         Some("matches no certificate: a subject has no blank after a comma".to_owned())

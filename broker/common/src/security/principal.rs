@@ -66,9 +66,7 @@ pub fn super_users(value: &str) -> Result<HashSet<Principal>, NotPrincipal> {
     }
     let principal = |part: &str| {
         let part = proto::java::text::trim(part);
-        Principal::parse(part).ok_or_else(|| NotPrincipal {
-            part: part.to_owned(),
-        })
+        Principal::parse(part).ok_or_else(|| NotPrincipal { part: part.to_owned() })
     };
     value.split(';').map(principal).collect()
 }

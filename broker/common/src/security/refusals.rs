@@ -71,9 +71,7 @@ pub fn grant_advice(
     }
     match authorizer.find_denying_acl((principal, host), operation, (resource_type, name)) {
         Some((resource, entry)) => {
-            let AclEntry {
-                principal, host, ..
-            } = &entry;
+            let AclEntry { principal, host, .. } = &entry;
             format!(
                 "an ACL denies it, which this removes: {tool} --remove --deny-principal {} --deny-host {} --operation {} {}",
                 shell_word(principal.as_str()),
@@ -121,22 +119,14 @@ mod tests {
     use super::*;
     use crate::security::Permission;
 
-    const PLAIN_TEXT: Bootstrap<'_> = Bootstrap {
-        address: "b:9092",
-        needs_config: false,
-    };
+    const PLAIN_TEXT: Bootstrap<'_> = Bootstrap { address: "b:9092", needs_config: false };
 
     #[test]
     fn command_for_a_secured_listener_has_its_address_and_a_file_of_settings() {
-        for (address, shown) in [
-            ("b:9093", "b:9093"),
-            ("b;rm:9093", "HOST:PORT"),
-            ("", "HOST:PORT"),
-        ] {
-            let server = Bootstrap {
-                address,
-                needs_config: true,
-            };
+        for (address, shown) in
+            [("b:9093", "b:9093"), ("b;rm:9093", "HOST:PORT"), ("", "HOST:PORT")]
+        {
+            let server = Bootstrap { address, needs_config: true };
             let (user, topic) = ((&Principal::user("a"), "::1"), (ResourceType::Topic, "t"));
             let advice = grant_advice(&Authorizer::default(), user, Operation::Read, topic, server);
             let options =
@@ -164,41 +154,23 @@ mod tests {
         let alice = Principal::user("alice");
         let message = |authorizer: &Authorizer, resource_type, name| {
             let user = (&alice, "10.0.0.1");
-            grant_advice(
-                authorizer,
-                user,
-                Operation::Read,
-                (resource_type, name),
-                PLAIN_TEXT,
-            )
+            grant_advice(authorizer, user, Operation::Read, (resource_type, name), PLAIN_TEXT)
         };
         let add = "to allow it: kafka-acls.sh --bootstrap-server b:9092 --add --allow-principal User:alice --operation Read";
         for (resource_type, name, options) in [
             (ResourceType::Topic, "t", "--topic t"),
-            (
-                ResourceType::Group,
-                "a';rm -r b",
-                r"--group 'a'\'';rm -r b'",
-            ),
+            (ResourceType::Group, "a';rm -r b", r"--group 'a'\'';rm -r b'"),
             (ResourceType::Cluster, Resource::CLUSTER, "--cluster"),
         ] {
-            assert_eq!(
-                message(&authorizer, resource_type, name),
-                format!("{add} {options}")
-            );
+            assert_eq!(message(&authorizer, resource_type, name), format!("{add} {options}"));
         }
         for name in ["*", "", "a\nb"] {
             assert!(!message(&authorizer, ResourceType::Group, name).contains("--add"));
         }
         let anonymous = Principal::anonymous();
         let group = (ResourceType::Group, "g");
-        let nameless = grant_advice(
-            &authorizer,
-            (&anonymous, "::1"),
-            Operation::Read,
-            group,
-            PLAIN_TEXT,
-        );
+        let nameless =
+            grant_advice(&authorizer, (&anonymous, "::1"), Operation::Read, group, PLAIN_TEXT);
         assert!(nameless.contains("--allow-principal User:ANONYMOUS --allow-host ::1 --operation"));
         let prefix = Resource::new(ResourceType::Topic, PatternType::Prefixed, "p");
         let denies = AclEntry {

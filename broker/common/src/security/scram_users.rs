@@ -10,12 +10,9 @@ use proto::sasl::scram::{Mechanism, ScramCredential};
 const KEYS: [&str; 4] = ["salt", "stored_key", "server_key", "iterations"];
 
 pub fn credential_to_text(credential: &ScramCredential) -> String {
-    let [salt, stored_key, server_key] = [
-        &credential.salt,
-        &credential.stored_key,
-        &credential.server_key,
-    ]
-    .map(|bytes| STANDARD.encode(bytes));
+    let [salt, stored_key, server_key] =
+        [&credential.salt, &credential.stored_key, &credential.server_key]
+            .map(|bytes| STANDARD.encode(bytes));
     format!(
         "salt={salt},stored_key={stored_key},server_key={server_key},iterations={}",
         credential.iterations
@@ -50,10 +47,7 @@ impl ScramUsers {
         let mut unreadable = Vec::new();
         let mut credentials = BTreeMap::new();
         for mechanism in Mechanism::ALL {
-            match config
-                .get(mechanism.name())
-                .map(|text| credential_from_text(text))
-            {
+            match config.get(mechanism.name()).map(|text| credential_from_text(text)) {
                 None => {}
                 Some(None) => unreadable.push(mechanism),
                 Some(Some(credential)) => {
@@ -75,8 +69,6 @@ impl ScramUsers {
 
     /// All users with their credentials, in no order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &BTreeMap<Mechanism, ScramCredential>)> {
-        self.0
-            .iter()
-            .map(|(user, credentials)| (&**user, credentials))
+        self.0.iter().map(|(user, credentials)| (&**user, credentials))
     }
 }

@@ -57,9 +57,7 @@ impl PrincipalRules {
                 Some(next) => next.trim_start(),
                 None if after.is_empty() => after,
                 None => {
-                    return Err(MappingRuleError::TrailingText {
-                        rest: after.to_owned(),
-                    });
+                    return Err(MappingRuleError::TrailingText { rest: after.to_owned() });
                 }
             };
         }
@@ -68,9 +66,7 @@ impl PrincipalRules {
 
     /// The user's name. A client whose name no rule matches is refused.
     pub fn apply(&self, distinguished_name: &str) -> Option<String> {
-        self.0
-            .iter()
-            .find_map(|rule| rule.apply(distinguished_name))
+        self.0.iter().find_map(|rule| rule.apply(distinguished_name))
     }
 }
 
@@ -88,19 +84,14 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), MappingRuleError> {
         Some((pattern, replacement, rest))
     });
     let Some((pattern, replacement, after)) = parts else {
-        return Err(MappingRuleError::Syntax {
-            rule: text.to_owned(),
-        });
+        return Err(MappingRuleError::Syntax { rule: text.to_owned() });
     };
     let (case, after) = match after.as_bytes().first() {
         Some(b'L') => (Case::Lower, &after[1..]),
         Some(b'U') => (Case::Upper, &after[1..]),
         _ => (Case::Kept, after),
     };
-    let bad_pattern = |reason| MappingRuleError::Pattern {
-        pattern: pattern.to_owned(),
-        reason,
-    };
+    let bad_pattern = |reason| MappingRuleError::Pattern { pattern: pattern.to_owned(), reason };
     let rule = Replacement {
         whole: JavaRegex::anchored(pattern).map_err(bad_pattern)?,
         pattern: JavaRegex::new(pattern).map_err(bad_pattern)?,

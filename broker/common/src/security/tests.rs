@@ -40,17 +40,9 @@ fn denials_win_and_imply_nothing() {
     use Operation::*;
     use PatternType::{Literal, Prefixed};
     let all = authorizer(&[
-        (
-            Literal,
-            "t",
-            vec![allow("User:a", Write), deny("User:a", Read)],
-        ),
+        (Literal, "t", vec![allow("User:a", Write), deny("User:a", Read)]),
         (Literal, "*", vec![allow("User:*", Read)]),
-        (
-            Prefixed,
-            "p-",
-            vec![allow("User:a", All), deny("User:a", Describe)],
-        ),
+        (Prefixed, "p-", vec![allow("User:a", All), deny("User:a", Describe)]),
     ]);
     let may =
         |user: &str, name: &str| all.allowed_operations(&Principal::user(user), "h", TOPIC, name);
@@ -62,11 +54,8 @@ fn denials_win_and_imply_nothing() {
 
 #[test]
 fn super_users_need_no_acl_and_the_first_acl_shuts_others_out() {
-    let mut all = authorizer(&[(
-        PatternType::Literal,
-        "t",
-        vec![allow("User:a", Operation::Read)],
-    )]);
+    let mut all =
+        authorizer(&[(PatternType::Literal, "t", vec![allow("User:a", Operation::Read)])]);
     all.super_users = Arc::new(super_users("User:root; User:CN=b,OU=c;").unwrap());
     all.allows_without_acl = true;
     let may =
@@ -80,25 +69,14 @@ fn super_users_need_no_acl_and_the_first_acl_shuts_others_out() {
 
 #[test]
 fn a_connection_remembers_until_acls_change() {
-    let mut all = authorizer(&[(
-        PatternType::Literal,
-        "t",
-        vec![allow("User:a", Operation::Read)],
-    )]);
+    let mut all =
+        authorizer(&[(PatternType::Literal, "t", vec![allow("User:a", Operation::Read)])]);
     let mut access = PeerAccess::new(Principal::user("a"), "::1".parse().unwrap());
     assert_eq!(access.host(), "0:0:0:0:0:0:0:1");
-    assert!(
-        access
-            .allowed_operations(&all, TOPIC, "t")
-            .contains(Operation::Read)
-    );
-    all.acls
-        .set(&Resource::new(TOPIC, PatternType::Literal, "t"), Vec::new());
+    assert!(access.allowed_operations(&all, TOPIC, "t").contains(Operation::Read));
+    all.acls.set(&Resource::new(TOPIC, PatternType::Literal, "t"), Vec::new());
     all.generation += 1;
-    assert_eq!(
-        access.allowed_operations(&all, TOPIC, "t"),
-        Operations::default()
-    );
+    assert_eq!(access.allowed_operations(&all, TOPIC, "t"), Operations::default());
     for n in 0..5000 {
         access.allowed_operations(&all, TOPIC, &n.to_string());
     }
@@ -110,31 +88,22 @@ fn a_connection_remembers_until_acls_change() {
 
 #[test]
 fn acls_and_notifications_are_read_as_they_were_written() {
-    let entries = vec![
-        deny("User:a:b", Operation::All),
-        allow("User:*", Operation::DescribeConfigs),
-    ];
+    let entries =
+        vec![deny("User:a:b", Operation::All), allow("User:*", Operation::DescribeConfigs)];
     let mut read = decode_acls(&encode_acls(&entries)).unwrap();
     read.sort();
     let mut sorted = entries;
     sorted.sort();
     assert_eq!(read, sorted);
     assert_eq!(decode_acls(b""), Some(Vec::new()));
-    for wrong in [
-        "{",
-        r#"{"version":2,"acls":[]}"#,
-        r#"{"version":1,"acls":[{}]}"#,
-    ] {
+    for wrong in ["{", r#"{"version":2,"acls":[]}"#, r#"{"version":1,"acls":[{}]}"#] {
         assert_eq!(decode_acls(wrong.as_bytes()), None, "{wrong}");
     }
     for resource in [
         Resource::new(ResourceType::TransactionalId, PatternType::Literal, "a:b"),
         Resource::new(TOPIC, PatternType::Prefixed, "\"x"),
     ] {
-        assert_eq!(
-            decode_change(&encode_change(&resource)),
-            Some(resource.clone())
-        );
+        assert_eq!(decode_change(&encode_change(&resource)), Some(resource.clone()));
         assert_eq!(resource_of(&acls_path(&resource)), Some(resource));
     }
     assert_eq!(decode_change(b"Topic:t").unwrap().resource_type, TOPIC);
@@ -150,20 +119,11 @@ fn rules_make_users_of_certificates() {
     assert_eq!(name("DEFAULT", "CN=a,OU=b"), user("CN=a,OU=b"));
     let several = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?)$/$1@$2$9/L";
     assert_eq!(name(several, "CN=Kafka,OU=ServiceUsers,O=x"), user("Kafka"));
-    assert_eq!(
-        name(several, "CN=Duke,OU=JavaSoft"),
-        user("duke@javasoft$9")
-    );
+    assert_eq!(name(several, "CN=Duke,OU=JavaSoft"), user("duke@javasoft$9"));
     assert_eq!(name(several, "OU=x"), None);
     // Java finds an empty match behind the first
     assert_eq!(name("RULE:.*/x/U", "a"), user("XX"));
-    for wrong in [
-        "default",
-        "RULE:a/b",
-        "RULE:(/b/",
-        "RULE:a/b/X",
-        "DEFAULT/L",
-    ] {
+    for wrong in ["default", "RULE:a/b", "RULE:(/b/", "RULE:a/b/X", "DEFAULT/L"] {
         rules(wrong).unwrap_err();
     }
 }
@@ -177,19 +137,13 @@ fn scram_users_come_and_go_with_their_znode() {
         iterations: 4096,
     };
     let text = credential_to_text(&credential);
-    assert_eq!(
-        text,
-        "salt=c2FsdA==,stored_key=aw==,server_key=cw==,iterations=4096"
-    );
+    assert_eq!(text, "salt=c2FsdA==,stored_key=aw==,server_key=cw==,iterations=4096");
     let config = |text: &str| BTreeMap::from([("SCRAM-SHA-512".to_owned(), text.to_owned())]);
     let mut users = ScramUsers::default();
     assert!(users.update("a", &config(&text)).is_empty());
     assert_eq!(users.get("a", Mechanism::Sha512), Some(&credential));
     assert_eq!(users.get("a", Mechanism::Sha256), None);
     let unreadable = users.update("a", &config(&text.replace("salt=", "salt=?")));
-    assert_eq!(
-        (unreadable, users.iter().count()),
-        (vec![Mechanism::Sha512], 0)
-    );
+    assert_eq!((unreadable, users.iter().count()), (vec![Mechanism::Sha512], 0));
     assert_eq!(credential_from_text(&format!("{text},x=y")), None);
 }

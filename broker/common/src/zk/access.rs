@@ -84,9 +84,7 @@ impl ZkAccess {
     /// Whether a server answers now.
     pub fn is_connected(&self) -> bool {
         let client = self.client.load();
-        client
-            .as_ref()
-            .is_some_and(|client| client.state() == States::Connected)
+        client.as_ref().is_some_and(|client| client.state() == States::Connected)
     }
 
     /// Writes one entity's configuration and the notification for all brokers atomically, since the caller may be cancelled
@@ -99,19 +97,12 @@ impl ZkAccess {
         let client = self.client()?;
         let (path, data) = (format!("/config/{entity}"), json::encode_config(config));
         let notification = config_change_op(entity);
-        let set = Op::SetData {
-            path: path.clone(),
-            data: Some(data.clone().into()),
-            version: -1,
-        };
+        let set = Op::SetData { path: path.clone(), data: Some(data.clone().into()), version: -1 };
         let set = [set, notification.clone()];
         let create = [create_op(path.clone(), data), notification];
         loop {
             match retry(|| client.multi(&set)).await {
-                Err(Error::Multi {
-                    code: ErrorCode::NoNode,
-                    ..
-                }) => {}
+                Err(Error::Multi { code: ErrorCode::NoNode, .. }) => {}
                 done => return Ok(done.map(drop)?),
             }
             // before the first broker, there is no place for notifications either
@@ -120,10 +111,7 @@ impl ZkAccess {
                 create_all(&client, above, None).await?;
             }
             match retry(|| client.multi(&create)).await {
-                Err(Error::Multi {
-                    index: 0,
-                    code: ErrorCode::NodeExists,
-                }) => {}
+                Err(Error::Multi { index: 0, code: ErrorCode::NodeExists }) => {}
                 done => return Ok(done.map(drop)?),
             }
         }
@@ -151,10 +139,7 @@ impl ZkAccess {
                     },
                     ErrorCode::NoNode,
                 ),
-                None => (
-                    create_op(config_path.clone(), config.clone()),
-                    ErrorCode::NodeExists,
-                ),
+                None => (create_op(config_path.clone(), config.clone()), ErrorCode::NodeExists),
             };
             let topic = create_op(paths::topic(name), assignment.clone());
             match client.multi(&[config, topic]).await {
@@ -180,8 +165,7 @@ impl ZkAccess {
         let assignment = assignment.encode();
         let path = paths::topic(name);
         let set = client.set_data(&path, Some(&assignment), version).await;
-        set.map(drop)
-            .map_err(|error| topic_write_error(error, assignment.len()))
+        set.map(drop).map_err(|error| topic_write_error(error, assignment.len()))
     }
 
     pub async fn read_topic(&self, name: &str) -> Result<Option<(TopicAssignment, i32)>, ZkError> {
@@ -203,12 +187,7 @@ impl ZkAccess {
     pub async fn request_deletion(&self, name: &str) -> Result<(), ZkError> {
         let client = self.client()?;
         client
-            .create(
-                &paths::delete_topic(name),
-                None,
-                &[OwnedAcl::OPEN],
-                CreateMode::Persistent,
-            )
+            .create(&paths::delete_topic(name), None, &[OwnedAcl::OPEN], CreateMode::Persistent)
             .await?;
         Ok(())
     }
@@ -227,9 +206,7 @@ impl ZkAccess {
     pub async fn read_config(&self, entity: &str) -> Result<BTreeMap<String, String>, ZkError> {
         let client = self.client()?;
         let node = get(&client, &format!("/config/{entity}"), false).await?;
-        Ok(node
-            .map(|(data, _)| json::decode_config(&data))
-            .unwrap_or_default())
+        Ok(node.map(|(data, _)| json::decode_config(&data)).unwrap_or_default())
     }
 }
 
@@ -256,13 +233,7 @@ pub fn config_change_op(entity: &str) -> Op {
 
 pub fn create_op(path: String, data: Vec<u8>) -> Op {
     let (acl, mode) = (vec![OwnedAcl::OPEN], CreateMode::Persistent);
-    Op::Create {
-        path,
-        data: Some(data.into()),
-        acl,
-        mode,
-        ttl: -1,
-    }
+    Op::Create { path, data: Some(data.into()), acl, mode, ttl: -1 }
 }
 
 /// Repeats an operation that may be repeated while connections come and go; the session's end

@@ -134,27 +134,14 @@ pub async fn update_acls(
         }
         let written = match version {
             None => access::create_op(path.clone(), data),
-            Some(version) if entries.is_empty() => Op::Delete {
-                path: path.clone(),
-                version,
-            },
-            Some(version) => Op::SetData {
-                path: path.clone(),
-                data: Some(data.into()),
-                version,
-            },
+            Some(version) if entries.is_empty() => Op::Delete { path: path.clone(), version },
+            Some(version) => Op::SetData { path: path.clone(), data: Some(data.into()), version },
         };
         match client.multi(&[written, acl_change_op(resource)]).await {
             Ok(_) => return Ok(entries),
-            Err(Error::Multi {
-                code: ErrorCode::NodeExists | ErrorCode::BadVersion,
-                ..
-            }) => {}
+            Err(Error::Multi { code: ErrorCode::NodeExists | ErrorCode::BadVersion, .. }) => {}
             // another program has deleted the znode, or the folders
-            Err(Error::Multi {
-                code: ErrorCode::NoNode,
-                ..
-            }) => create_folders(client).await?,
+            Err(Error::Multi { code: ErrorCode::NoNode, .. }) => create_folders(client).await?,
             // it may have been done: the next read shows it
             Err(error) if error.is_connection_loss() => {
                 pause(std::time::Duration::from_millis(100)).await;

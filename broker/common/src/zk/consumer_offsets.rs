@@ -38,11 +38,7 @@ pub async fn set(
 }
 
 fn set_op((path, offset): &(String, i64)) -> Op {
-    Op::SetData {
-        path: path.clone(),
-        data: Some(encode(*offset).into()),
-        version: -1,
-    }
+    Op::SetData { path: path.clone(), data: Some(encode(*offset).into()), version: -1 }
 }
 
 async fn set_or_create(client: &ZkClient, path: &str, data: &[u8]) -> Result<(), Error> {

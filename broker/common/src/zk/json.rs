@@ -92,18 +92,12 @@ impl BrokerInfo {
     }
 
     pub fn with_mark(&self, mark: LeaseMark) -> Self {
-        Self {
-            lease: self.lease.map(|lease| LeaseTerms { mark, ..lease }),
-            ..self.clone()
-        }
+        Self { lease: self.lease.map(|lease| LeaseTerms { mark, ..lease }), ..self.clone() }
     }
 
     /// Version 5: `host` and `port` are the first PLAINTEXT end point, for clients before 0.9.
     pub fn encode(&self) -> Vec<u8> {
-        let plaintext = self
-            .end_points
-            .iter()
-            .find(|p| p.protocol == SecurityProtocol::Plaintext);
+        let plaintext = self.end_points.iter().find(|p| p.protocol == SecurityProtocol::Plaintext);
         let protocols: Map<String, Value> = self
             .end_points
             .iter()
@@ -174,32 +168,18 @@ impl BrokerInfo {
         let host = json.get("host")?.as_str()?.to_owned();
         let port = int(json.get("port")?)?.try_into().ok()?;
         let (name, protocol) = ("PLAINTEXT".to_owned(), SecurityProtocol::Plaintext);
-        Some(vec![EndPoint {
-            name,
-            host,
-            port,
-            protocol,
-        }])
+        Some(vec![EndPoint { name, host, port, protocol }])
     }
 
     fn end_points(json: &Value) -> Option<Vec<EndPoint>> {
         let mut map = crate::config::default_protocol_map();
-        if let Some(own) = json
-            .get("listener_security_protocol_map")
-            .and_then(Value::as_object)
-        {
+        if let Some(own) = json.get("listener_security_protocol_map").and_then(Value::as_object) {
             for (name, protocol) in own {
-                map.insert(
-                    name.clone(),
-                    SecurityProtocol::from_name(protocol.as_str()?)?,
-                );
+                map.insert(name.clone(), SecurityProtocol::from_name(protocol.as_str()?)?);
             }
         }
         let points = json.get("endpoints")?.as_array()?;
-        points
-            .iter()
-            .map(|p| crate::config::parse_end_point(p.as_str()?, &map).ok())
-            .collect()
+        points.iter().map(|p| crate::config::parse_end_point(p.as_str()?, &map).ok()).collect()
     }
 }
 
@@ -235,12 +215,8 @@ impl<Id: Copy + Into<i32>> TopicAssignment<Id> {
     /// Version 3, with the id if there is one.
     pub fn encode(&self) -> Vec<u8> {
         let list = |of: fn(&Assignment<Id>) -> &Vec<Id>| {
-            let all = self
-                .partitions
-                .iter()
-                .map(|(index, a)| (index.to_string(), of(a)));
-            all.map(|(index, ids)| (index, Value::from(numbers(ids))))
-                .collect::<Map<_, _>>()
+            let all = self.partitions.iter().map(|(index, a)| (index.to_string(), of(a)));
+            all.map(|(index, ids)| (index, Value::from(numbers(ids)))).collect::<Map<_, _>>()
         };
         let without_empty = |mut map: Map<String, Value>| {
             map.retain(|_, ids| ids.as_array().is_some_and(|ids| !ids.is_empty()));
@@ -263,9 +239,7 @@ impl TopicAssignment {
         let partitions = self.partitions.into_iter();
         TopicAssignment {
             id: self.id,
-            partitions: partitions
-                .map(|(index, one)| (index, one.into_typed()))
-                .collect(),
+            partitions: partitions.map(|(index, one)| (index, one.into_typed())).collect(),
         }
     }
 
@@ -279,23 +253,13 @@ impl TopicAssignment {
             None => None,
         };
         let others = |key: &str, partition: &str| {
-            json.get(key)
-                .and_then(|map| map.get(partition))
-                .and_then(ints)
-                .unwrap_or_default()
+            json.get(key).and_then(|map| map.get(partition)).and_then(ints).unwrap_or_default()
         };
         let mut partitions = BTreeMap::new();
-        for (name, replicas) in json
-            .get("partitions")
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten()
+        for (name, replicas) in
+            json.get("partitions").and_then(Value::as_object).into_iter().flatten()
         {
-            let index = name
-                .parse()
-                .ok()
-                .filter(|index: &i32| *index >= 0)
-                .ok_or_else(bad)?;
+            let index = name.parse().ok().filter(|index: &i32| *index >= 0).ok_or_else(bad)?;
             let assignment = Assignment {
                 replicas: ints(replicas).ok_or_else(bad)?,
                 adding: others("adding_replicas", name),
@@ -403,10 +367,7 @@ pub fn encode_controller(id: i32, timestamp_ms: i64) -> Vec<u8> {
 /// The broker that /controller names.
 pub fn decode_controller(data: &[u8]) -> Result<i32, JsonError> {
     const WHAT: &str = "the controller's registration";
-    parse(WHAT, data)?
-        .get("brokerid")
-        .and_then(int)
-        .ok_or_else(|| json_error(WHAT, data))
+    parse(WHAT, data)?.get("brokerid").and_then(int).ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /cluster/id.
@@ -417,10 +378,7 @@ pub fn encode_cluster_id(id: &str) -> Vec<u8> {
 pub fn decode_cluster_id(data: &[u8]) -> Result<String, JsonError> {
     const WHAT: &str = "the cluster id";
     let json = parse(WHAT, data)?;
-    json.get("id")
-        .and_then(Value::as_str)
-        .map(str::to_owned)
-        .ok_or_else(|| json_error(WHAT, data))
+    json.get("id").and_then(Value::as_str).map(str::to_owned).ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /config/*/NAME.
@@ -432,16 +390,8 @@ pub fn encode_config(config: &BTreeMap<String, String>) -> Vec<u8> {
 pub fn decode_config(data: &[u8]) -> BTreeMap<String, String> {
     let json: Value = serde_json::from_slice(data).unwrap_or_default();
     let config = json.get("config").and_then(Value::as_object);
-    let text = |value: &Value| {
-        value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned)
-    };
-    config
-        .into_iter()
-        .flatten()
-        .map(|(key, value)| (key.clone(), text(value)))
-        .collect()
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    config.into_iter().flatten().map(|(key, value)| (key.clone(), text(value))).collect()
 }
 
 /// A sequence znode in /config/changes.
@@ -459,9 +409,9 @@ pub fn decode_config_change(data: &[u8]) -> Result<String, JsonError> {
     }
     let text = |key: &str| json.get(key).and_then(Value::as_str);
     let entity = match json.get("version").and_then(int) {
-        Some(1) => text("entity_type")
-            .zip(text("entity_name"))
-            .map(|(t, name)| format!("{t}/{name}")),
+        Some(1) => {
+            text("entity_type").zip(text("entity_name")).map(|(t, name)| format!("{t}/{name}"))
+        }
         _ => text("entity_path").map(str::to_owned),
     };
     entity.ok_or_else(|| json_error(WHAT, data))
@@ -485,19 +435,11 @@ pub fn decode_partitions(data: &[u8]) -> Result<Vec<(String, i32)>, JsonError> {
     const WHAT: &str = "a list of partitions";
     let json = parse(WHAT, data)?;
     let read = |entry: &Value| {
-        Some((
-            entry.get("topic")?.as_str()?.to_owned(),
-            int(entry.get("partition")?)?,
-        ))
+        Some((entry.get("topic")?.as_str()?.to_owned(), int(entry.get("partition")?)?))
     };
-    let list = json
-        .get("partitions")
-        .and_then(Value::as_array)
-        .ok_or_else(|| json_error(WHAT, data))?;
-    list.iter()
-        .map(read)
-        .collect::<Option<_>>()
-        .ok_or_else(|| json_error(WHAT, data))
+    let list =
+        json.get("partitions").and_then(Value::as_array).ok_or_else(|| json_error(WHAT, data))?;
+    list.iter().map(read).collect::<Option<_>>().ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /admin/reassign_partitions: the replicas that partitions are to have.
@@ -515,10 +457,7 @@ pub fn decode_reassignment(data: &[u8]) -> Result<BTreeMap<TopicPartition, Vec<i
     let read = |entry: &Value| {
         let topic = entry.get("topic")?.as_str()?;
         let partition = int(entry.get("partition")?)?;
-        Some((
-            TopicPartition::new(topic, partition),
-            ints(entry.get("replicas")?)?,
-        ))
+        Some((TopicPartition::new(topic, partition), ints(entry.get("replicas")?)?))
     };
     let list = json.get("partitions").and_then(Value::as_array);
     let read = list.and_then(|list| list.iter().map(read).collect());
@@ -528,10 +467,7 @@ pub fn decode_reassignment(data: &[u8]) -> Result<BTreeMap<TopicPartition, Vec<i
 /// The broker in a znode of /log_dir_event_notification.
 pub fn decode_log_dir_event(data: &[u8]) -> Result<i32, JsonError> {
     const WHAT: &str = "a log directory event";
-    parse(WHAT, data)?
-        .get("broker")
-        .and_then(int)
-        .ok_or_else(|| json_error(WHAT, data))
+    parse(WHAT, data)?.get("broker").and_then(int).ok_or_else(|| json_error(WHAT, data))
 }
 
 /// A block of producer ids: first and last.
@@ -552,13 +488,7 @@ pub fn decode_producer_id_block(data: &[u8]) -> Result<(i32, i64, i64), JsonErro
         Some(Value::Number(n)) => n.as_i64(),
         _ => None,
     };
-    let read = || {
-        Some((
-            int(json.get("broker")?)?,
-            number("block_start")?,
-            number("block_end")?,
-        ))
-    };
+    let read = || Some((int(json.get("broker")?)?, number("block_start")?, number("block_end")?));
     read().ok_or_else(|| json_error(WHAT, data))
 }
 
@@ -579,10 +509,7 @@ mod tests {
         let text = br#"{"version":1,"partitions":[{"topic":"t","partition":1,"replicas":[2,0]}]}"#;
         let wanted = decode_reassignment(text).unwrap();
         assert_eq!(wanted[&TopicPartition::new("t", 1)], [2, 0]);
-        assert_eq!(
-            decode_reassignment(&encode_reassignment(&wanted)),
-            Ok(wanted)
-        );
+        assert_eq!(decode_reassignment(&encode_reassignment(&wanted)), Ok(wanted));
         assert!(decode_reassignment(br#"{"partitions":[{"topic":"t"}]}"#).is_err());
     }
 
@@ -595,12 +522,7 @@ mod tests {
         let mut v3 = v1.clone();
         v3.id = Some(Uuid([7; 16]));
         assert_eq!(TopicAssignment::decode(&v3.encode()).unwrap(), v3);
-        for bad in [
-            "",
-            "[]x",
-            r#"{"partitions":{"x":[1]}}"#,
-            r#"{"partitions":{"0":["a"]}}"#,
-        ] {
+        for bad in ["", "[]x", r#"{"partitions":{"x":[1]}}"#, r#"{"partitions":{"0":["a"]}}"#] {
             assert!(TopicAssignment::decode(bad.as_bytes()).is_err(), "{bad}");
         }
     }
@@ -608,10 +530,7 @@ mod tests {
     #[test]
     fn brokers_of_every_version_are_read() {
         let v1 = br#"{"jmx_port":-1,"timestamp":"1","host":"h","version":1,"port":9}"#;
-        assert_eq!(
-            BrokerInfo::decode(v1).unwrap().end_points[0].to_string(),
-            "PLAINTEXT://h:9"
-        );
+        assert_eq!(BrokerInfo::decode(v1).unwrap().end_points[0].to_string(), "PLAINTEXT://h:9");
         let v4 = br#"{"listener_security_protocol_map":{"IN":"PLAINTEXT"},"endpoints":["IN://h:9"],
             "rack":"r","jmx_port":-1,"port":9,"host":"h","version":4,"timestamp":"1"}"#;
         let v4 = BrokerInfo::decode(v4).unwrap();
@@ -635,9 +554,6 @@ mod tests {
         let v1 = br#"{"version":1,"entity_type":"topics","entity_name":"t"}"#;
         assert_eq!(decode_config_change(v1).unwrap(), "topics/t");
         assert_eq!(decode_config_change(b"\"t\"").unwrap(), "topics/t");
-        assert_eq!(
-            decode_config_change(&encode_config_change("topics/t")).unwrap(),
-            "topics/t"
-        );
+        assert_eq!(decode_config_change(&encode_config_change("topics/t")).unwrap(), "topics/t");
     }
 }

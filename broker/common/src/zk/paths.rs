@@ -81,15 +81,10 @@ pub fn group_entity(group: &str) -> String {
 
 /// The topic in `/brokers/topics/NAME`, and in nothing below it.
 pub fn topic_of(path: &str) -> Option<&str> {
-    path.strip_prefix(TOPICS)?
-        .strip_prefix('/')
-        .filter(|name| !name.contains('/'))
+    path.strip_prefix(TOPICS)?.strip_prefix('/').filter(|name| !name.contains('/'))
 }
 
 /// The broker in `/brokers/ids/N`.
 pub fn broker_of(path: &str) -> Option<i32> {
-    path.strip_prefix(BROKER_IDS)?
-        .strip_prefix('/')?
-        .parse()
-        .ok()
+    path.strip_prefix(BROKER_IDS)?.strip_prefix('/')?.parse().ok()
 }

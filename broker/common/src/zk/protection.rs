@@ -16,11 +16,7 @@ use crate::config::zookeeper_properties::{self, PropertyError};
 use crate::config::{ConfigError, KafkaConfig, TlsKeyError};
 
 /// Only the broker reads what is below them (ZkData.SensitiveRootPaths).
-const SECRETS: [&str; 3] = [
-    "/config/users",
-    "/config/brokers",
-    "/delegation_token/tokens",
-];
+const SECRETS: [&str; 3] = ["/config/users", "/config/brokers", "/delegation_token/tokens"];
 
 const OCSP: &str = "zookeeper.ssl.ocsp.enable";
 
@@ -85,17 +81,13 @@ impl KeyError {
 
 /// The name for connections to ZooKeeper of a listener's key.
 fn own_name(key: &str) -> Option<&'static str> {
-    OF_TLS
-        .into_iter()
-        .find(|name| name.trim_start_matches("zookeeper.") == key)
+    OF_TLS.into_iter().find(|name| name.trim_start_matches("zookeeper.") == key)
 }
 
 /// Settings of sessions with ZooKeeper. Reads the key stores and the JAAS file.
 pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, ProtectionError> {
-    let mut client = ClientConfig::new(
-        &config.zookeeper_connect,
-        config.zookeeper_session_timeout(),
-    );
+    let mut client =
+        ClientConfig::new(&config.zookeeper_connect, config.zookeeper_session_timeout());
     if config.lease_ms().is_none() {
         client.silence = None;
     }
@@ -111,9 +103,7 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, ProtectionErr
                  -Djava.security.auth.login.config=FILE in KAFKA_OPTS, or set zookeeper.ssl.client.enable=true and \
                  {key_store}"
             );
-            return Err(settings
-                .invalid_value_error("zookeeper.set.acl", why)
-                .into());
+            return Err(settings.invalid_value_error("zookeeper.set.acl", why).into());
         }
         client.acls = Some(acl_for_path);
     }
@@ -154,17 +144,12 @@ pub fn apply_login_and_tls(
 }
 
 /// The keys of TLS in a file with a broker's names for them, and in Java properties. Others are ignored, as by Apache's tools.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "reads the file that the user names"
-)]
+#[allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
 fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, ProtectionError> {
     let mut layers = zookeeper_properties::read_layers(file.map(|_| true))?;
     if let Some(file) = file {
-        let text = std::fs::read(file).map_err(|error| ProtectionError::UnreadableFile {
-            file: file.to_owned(),
-            error,
-        })?;
+        let text = std::fs::read(file)
+            .map_err(|error| ProtectionError::UnreadableFile { file: file.to_owned(), error })?;
         layers.push(Properties::parse(file, &text)?);
     }
     if layers.is_empty() {
@@ -175,15 +160,11 @@ fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, ProtectionError
         let mut values = layers.iter().rev().filter_map(|layer| layer.value(key));
         values.next().map(str::to_owned)
     });
-    let settings = settings.map_err(|error| ProtectionError::KeyInFile {
-        file: file.to_owned(),
-        error,
-    })?;
+    let settings =
+        settings.map_err(|error| ProtectionError::KeyInFile { file: file.to_owned(), error })?;
     match settings.trust_store {
         Some(_) => Ok(Some(settings)),
-        None => Err(ProtectionError::NoTrustStore {
-            file: file.to_owned(),
-        }),
+        None => Err(ProtectionError::NoTrustStore { file: file.to_owned() }),
     }
 }
 

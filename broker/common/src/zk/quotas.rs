@@ -36,9 +36,7 @@ pub async fn list_entity_paths(
     kind: &str,
     names: &Names,
 ) -> Result<Vec<String>, Error> {
-    let names = names
-        .resolve_below(client, &format!("/config/{kind}"))
-        .await?;
+    let names = names.resolve_below(client, &format!("/config/{kind}")).await?;
     let paths = names.into_iter().map(|name| format!("{kind}/{name}"));
     Ok(paths.collect())
 }
@@ -53,9 +51,7 @@ pub async fn list_user_client_paths(
     let of_user = move |user: String| async move {
         let path = format!("/config/{user}/clients");
         let names = clients.resolve_below(client, &path).await?;
-        let paths = names
-            .into_iter()
-            .map(|name| format!("{user}/clients/{name}"));
+        let paths = names.into_iter().map(|name| format!("{user}/clients/{name}"));
         Ok::<_, Error>(paths.collect::<Vec<_>>())
     };
     let all = try_join_bounded(users.into_iter().map(of_user).collect()).await?;
@@ -69,13 +65,10 @@ pub async fn read(
 ) -> Result<Vec<(String, Config)>, Error> {
     let paths = entities.iter().map(|entity| format!("/config/{entity}"));
     let nodes = access::get_all(client, paths.collect(), false).await?;
-    let configs = entities
-        .into_iter()
-        .zip(nodes)
-        .filter_map(|(entity, node)| {
-            let config = json::decode_config(&node?.0);
-            (!config.is_empty()).then_some((entity, config))
-        });
+    let configs = entities.into_iter().zip(nodes).filter_map(|(entity, node)| {
+        let config = json::decode_config(&node?.0);
+        (!config.is_empty()).then_some((entity, config))
+    });
     Ok(configs.collect())
 }
 
@@ -104,10 +97,9 @@ impl ZkAccess {
             steps.push(access::config_change_op(entity));
             match retry(|| client.multi(&steps)).await {
                 // another client has changed something there meanwhile, or no broker has run yet
-                Err(Error::Multi {
-                    code: ErrorCode::NoNode | ErrorCode::NotEmpty,
-                    ..
-                }) => access::create_all(&client, paths::CONFIG_CHANGES, None).await?,
+                Err(Error::Multi { code: ErrorCode::NoNode | ErrorCode::NotEmpty, .. }) => {
+                    access::create_all(&client, paths::CONFIG_CHANGES, None).await?
+                }
                 done => return Ok(done.map(drop)?),
             }
         }

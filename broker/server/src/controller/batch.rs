@@ -79,12 +79,7 @@ impl Batch {
     }
 
     pub(super) fn add_stop_replica(&mut self, broker: BrokerId, tp: &TopicPartition, delete: bool) {
-        *self
-            .stop
-            .entry(broker)
-            .or_default()
-            .entry(tp.clone())
-            .or_default() |= delete;
+        *self.stop.entry(broker).or_default().entry(tp.clone()).or_default() |= delete;
     }
 
     /// Everything as effects; brokers that are gone get nothing.
@@ -101,19 +96,12 @@ impl Batch {
                 out.push(Effect::Send(*broker, ControlRequest::LeaderAndIsr(request)));
             }
         }
-        let to: Vec<_> = self
-            .metadata_to
-            .iter()
-            .filter_map(|id| context.brokers.get(id))
-            .collect();
+        let to: Vec<_> = self.metadata_to.iter().filter_map(|id| context.brokers.get(id)).collect();
         if !to.is_empty() {
             let mut request = update_metadata_request(sender, context, &self.metadata_of, deleting);
             for broker in to {
                 request.broker_epoch = broker.epoch.get();
-                out.push(Effect::Send(
-                    broker.id,
-                    ControlRequest::UpdateMetadata(request.clone()),
-                ));
+                out.push(Effect::Send(broker.id, ControlRequest::UpdateMetadata(request.clone())));
             }
         }
         for (broker, partitions) in &self.stop {
@@ -144,11 +132,7 @@ fn group_by_topic<T, S>(
 }
 
 fn topic_id(context: &ClusterState, topic: &str) -> Uuid {
-    context
-        .topics
-        .get(topic)
-        .and_then(|topic| topic.id)
-        .unwrap_or(Uuid::ZERO)
+    context.topics.get(topic).and_then(|topic| topic.id).unwrap_or(Uuid::ZERO)
 }
 
 fn leader_and_isr_request(
@@ -195,18 +179,14 @@ fn leader_and_isr_request(
         controller_epoch: sender.epoch.get(),
         broker_epoch: to.epoch.get(),
         topic_states,
-        live_leaders: live_leaders
-            .filter_map(|broker| live_leader(sender, broker))
-            .collect(),
+        live_leaders: live_leaders.filter_map(|broker| live_leader(sender, broker)).collect(),
         ..Default::default()
     }
 }
 
 fn live_leader(sender: &Sender, broker: &LiveBroker) -> Option<LeaderAndIsrLiveLeader> {
     let points = &broker.info.end_points;
-    let point = points
-        .iter()
-        .find(|point| point.name == sender.inter_broker_listener)?;
+    let point = points.iter().find(|point| point.name == sender.inter_broker_listener)?;
     Some(LeaderAndIsrLiveLeader {
         broker_id: broker.id.get(),
         host_name: point.host.as_str().into(),
@@ -268,17 +248,13 @@ fn update_metadata_request(
 }
 
 fn metadata_broker(broker: &LiveBroker) -> UpdateMetadataBroker {
-    let points = broker
-        .info
-        .end_points
-        .iter()
-        .map(|point| UpdateMetadataEndpoint {
-            port: point.port.into(),
-            host: point.host.as_str().into(),
-            listener: point.name.as_str().into(),
-            security_protocol: point.protocol.id(),
-            ..Default::default()
-        });
+    let points = broker.info.end_points.iter().map(|point| UpdateMetadataEndpoint {
+        port: point.port.into(),
+        host: point.host.as_str().into(),
+        listener: point.name.as_str().into(),
+        security_protocol: point.protocol.id(),
+        ..Default::default()
+    });
     UpdateMetadataBroker {
         id: broker.id.get(),
         endpoints: points.collect(),
@@ -295,15 +271,11 @@ fn stop_replica_request(
     deleting: &dyn Fn(&str) -> bool,
 ) -> StopReplicaRequest {
     let states = partitions.iter().map(|(tp, delete)| {
-        let leadership = context
-            .partition(tp)
-            .and_then(|partition| partition.leadership.as_ref());
+        let leadership = context.partition(tp).and_then(|partition| partition.leadership.as_ref());
         let epoch = if deleting(&tp.topic) {
             LeaderEpoch::DURING_DELETE
         } else {
-            leadership.map_or(LeaderEpoch::NONE, |leadership| {
-                leadership.state.leader_epoch
-            })
+            leadership.map_or(LeaderEpoch::NONE, |leadership| leadership.state.leader_epoch)
         };
         let state = StopReplicaPartitionState {
             partition_index: tp.partition,
@@ -319,10 +291,7 @@ fn stop_replica_request(
         broker_epoch: to.epoch.get(),
         topic_states: group_by_topic(
             states,
-            |name| StopReplicaTopicState {
-                topic_name: name.into(),
-                ..Default::default()
-            },
+            |name| StopReplicaTopicState { topic_name: name.into(), ..Default::default() },
             |topic, _, state| topic.partition_states.push(state),
         ),
         ..Default::default()

@@ -38,10 +38,7 @@ impl Controller {
         let come: Vec<LiveBroker> = now
             .values()
             .filter(|new| {
-                self.context
-                    .brokers
-                    .get(&new.id)
-                    .is_none_or(|old| old.epoch != new.epoch)
+                self.context.brokers.get(&new.id).is_none_or(|old| old.epoch != new.epoch)
             })
             .cloned()
             .collect();
@@ -61,13 +58,10 @@ impl Controller {
             self.on_replacement_ended(id, out);
         }
         if !updated.is_empty() {
-            self.batch
-                .add_update_metadata(self.context.brokers.keys().copied(), []);
+            self.batch.add_update_metadata(self.context.brokers.keys().copied(), []);
             // what was on its way to the former address may be lost
             self.send_everything(&updated, out);
-            updated
-                .iter()
-                .for_each(|id| self.deletions.on_broker_left(*id));
+            updated.iter().for_each(|id| self.deletions.on_broker_left(*id));
             self.resume_deletions(out);
         }
     }
@@ -113,10 +107,8 @@ impl Controller {
             // can, and no other broker has led in between
             let back = come.iter().any(|broker| broker.id == *id);
             for tp in self.context.partitions_on_broker(*id) {
-                let alone = self
-                    .context
-                    .partition(&tp)
-                    .is_some_and(|p| p.assignment.replicas.len() == 1);
+                let alone =
+                    self.context.partition(&tp).is_some_and(|p| p.assignment.replicas.len() == 1);
                 if !(back && alone) {
                     self.reconcile_partition(&tp, out);
                 }
@@ -129,9 +121,7 @@ impl Controller {
         }
         if !gone.is_empty() {
             // the replicas there are offline, whether or not anything else changes
-            let affected = gone
-                .iter()
-                .flat_map(|id| self.context.partitions_on_broker(*id));
+            let affected = gone.iter().flat_map(|id| self.context.partitions_on_broker(*id));
             let affected: Vec<_> = affected.collect();
             let all = self.context.brokers.keys().copied();
             self.batch.add_update_metadata(all, affected);
@@ -150,9 +140,7 @@ impl Controller {
             self.context.brokers.insert(broker.id, broker);
         }
         // The others learn of it, it learns of everything: no broker follows a leader that it does not know to live.
-        let affected = new
-            .iter()
-            .flat_map(|id| self.context.partitions_on_broker(*id));
+        let affected = new.iter().flat_map(|id| self.context.partitions_on_broker(*id));
         let affected: Vec<_> = affected.collect();
         self.batch.add_update_metadata(existing, affected);
         self.flush(out);
@@ -178,10 +166,8 @@ impl Controller {
     }
 
     fn send_everything(&mut self, brokers: &[BrokerId], out: &mut Vec<Effect>) {
-        let led = self
-            .context
-            .all_partitions()
-            .filter(|(_, partition)| partition.leadership.is_some());
+        let led =
+            self.context.all_partitions().filter(|(_, partition)| partition.leadership.is_some());
         let led: Vec<TopicPartition> = led.map(|(tp, _)| tp).collect();
         self.batch.add_update_metadata(brokers.iter().copied(), led);
         self.flush(out);
@@ -259,10 +245,7 @@ impl Controller {
             let Some(partition) = self.context.partition(&tp) else {
                 continue;
             };
-            let follows = partition
-                .leadership
-                .as_ref()
-                .is_some_and(|l| l.state.leader != id);
+            let follows = partition.leadership.as_ref().is_some_and(|l| l.state.leader != id);
             if follows && partition.assignment.replicas.len() > 1 {
                 self.batch.add_stop_replica(id, &tp, false);
             }

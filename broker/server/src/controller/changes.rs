@@ -43,12 +43,7 @@ enum Cause {
 enum Change {
     BrokerLeft(BrokerId, Absence),
     BrokerJoined(BrokerId),
-    Leader {
-        from: BrokerId,
-        to: BrokerId,
-        cause: Cause,
-        is_unclean: bool,
-    },
+    Leader { from: BrokerId, to: BrokerId, cause: Cause, is_unclean: bool },
     LeftIsr(BrokerId, Absence),
     Deletion(DeletionStep),
 }
@@ -80,9 +75,7 @@ pub(super) struct Changes {
 impl Changes {
     pub(super) fn record_broker_left(&mut self, id: BrokerId, absence: Absence) {
         self.departures.insert(id, absence);
-        self.done
-            .entry(Change::BrokerLeft(id, absence))
-            .or_default();
+        self.done.entry(Change::BrokerLeft(id, absence)).or_default();
     }
 
     pub(super) fn record_broker_joined(&mut self, id: BrokerId) {
@@ -231,24 +224,15 @@ impl Absence {
 impl Change {
     fn describe(&self, partitions: &Partitions) -> (Kind, String) {
         match *self {
-            Self::BrokerLeft(id, absence) => (
-                Kind::Broker,
-                format!("The cluster lost a broker: {}.", absence.describe(id)),
-            ),
+            Self::BrokerLeft(id, absence) => {
+                (Kind::Broker, format!("The cluster lost a broker: {}.", absence.describe(id)))
+            }
             Self::BrokerJoined(id) => (Kind::Broker, format!("Broker {id} joined the cluster.")),
             Self::LeftIsr(id, absence) => (
                 Kind::Isr,
-                format!(
-                    "Broker {id} left the ISR of {partitions}: {}.",
-                    absence.describe(id)
-                ),
+                format!("Broker {id} left the ISR of {partitions}: {}.", absence.describe(id)),
             ),
-            Self::Leader {
-                from,
-                to,
-                cause,
-                is_unclean,
-            } => {
+            Self::Leader { from, to, cause, is_unclean } => {
                 let why = match cause {
                     Cause::Absent(absence) => absence.describe(from),
                     Cause::Available if is_unclean => "there was no leader".to_owned(),

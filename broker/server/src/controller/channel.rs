@@ -1,9 +1,6 @@
 //! The way from the controller to one broker: a queue that it never waits for, be it another broker or its own, whose
 //! leaders may need the controller meanwhile. Mirrors kafka.controller.ControllerChannelManager.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: it starts the channel's task"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: it starts the channel's task")]
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -96,10 +93,7 @@ impl Channel {
     {
         let (sender, queue) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let task = tokio::spawn(serve(queue));
-        Self {
-            queue: sender,
-            task,
-        }
+        Self { queue: sender, task }
     }
 
     /// Requests that wait for the broker.
@@ -125,9 +119,7 @@ pub(crate) fn deletion_results(
     request: &StopReplicaRequest,
     answer: StopReplicaResponse,
 ) -> Vec<(TopicPartition, ErrorCode)> {
-    let asked = StopOrder::from_request(request)
-        .into_iter()
-        .filter(|one| one.delete);
+    let asked = StopOrder::from_request(request).into_iter().filter(|one| one.delete);
     let asked: HashSet<TopicPartition> = asked.map(|one| one.partition).collect();
     let one = |partition: StopReplicaPartitionError| {
         let tp = TopicPartition::new(&partition.topic_name, partition.partition_index);
@@ -147,11 +139,8 @@ pub(crate) fn leader_and_isr_results(
         let tp = TopicPartition::new(&one.topic_name, one.partition_index);
         results.push((tp, one.error_code));
     }
-    let names: HashMap<_, _> = request
-        .topic_states
-        .iter()
-        .map(|topic| (topic.topic_id, &topic.topic_name))
-        .collect();
+    let names: HashMap<_, _> =
+        request.topic_states.iter().map(|topic| (topic.topic_id, &topic.topic_name)).collect();
     for topic in answer.topics {
         let Some(name) = names.get(&topic.topic_id) else {
             continue;
@@ -218,10 +207,8 @@ mod tests {
             partition_index,
             ..Default::default()
         };
-        let answer = StopReplicaResponse {
-            partition_errors: vec![done(0), done(1)],
-            ..Default::default()
-        };
+        let answer =
+            StopReplicaResponse { partition_errors: vec![done(0), done(1)], ..Default::default() };
         let expected = [(TopicPartition::new("t", 0), ErrorCode::NONE)];
         assert_eq!(deletion_results(&request, answer), expected);
     }
@@ -231,22 +218,13 @@ mod tests {
         let (_silent, broker) = listening().await;
         let (events, _received) = mpsc::channel(1);
         let minute = Duration::from_secs(60);
-        let timeouts = Timeouts {
-            answer: minute,
-            connect: minute,
-            connect_at_most: minute,
-        };
+        let timeouts = Timeouts { answer: minute, connect: minute, connect_at_most: minute };
         let channel =
             Channel::open(&broker, "PLAINTEXT", timeouts, Security::default(), events).unwrap();
         let request = || ControlRequest::UpdateMetadata(UpdateMetadataRequest::default());
         // one more may be on its way
-        let taken = (0..MAX_QUEUED_REQUESTS + 2)
-            .take_while(|_| channel.send(request()))
-            .count();
-        assert!(
-            (MAX_QUEUED_REQUESTS..=MAX_QUEUED_REQUESTS + 1).contains(&taken),
-            "{taken}"
-        );
+        let taken = (0..MAX_QUEUED_REQUESTS + 2).take_while(|_| channel.send(request())).count();
+        assert!((MAX_QUEUED_REQUESTS..=MAX_QUEUED_REQUESTS + 1).contains(&taken), "{taken}");
     }
 
     fn timeouts(lines: &str) -> Timeouts {
@@ -276,9 +254,7 @@ mod tests {
         let timeouts = timeouts("request.timeout.ms=50");
         let channel =
             Channel::open(&broker, "PLAINTEXT", timeouts, Security::default(), events).unwrap();
-        assert!(channel.send(ControlRequest::UpdateMetadata(
-            UpdateMetadataRequest::default()
-        )));
+        assert!(channel.send(ControlRequest::UpdateMetadata(UpdateMetadataRequest::default())));
         let mut open = Vec::new();
         for _ in 0..3 {
             let next = tokio::time::timeout(Duration::from_secs(20), silent.accept());

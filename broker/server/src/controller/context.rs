@@ -120,23 +120,14 @@ impl ClusterState {
     }
 
     pub(super) fn partition_mut(&mut self, tp: &TopicPartition) -> Option<&mut Partition> {
-        self.topics
-            .get_mut(&tp.topic)?
-            .partitions
-            .get_mut(&tp.partition)
+        self.topics.get_mut(&tp.topic)?.partitions.get_mut(&tp.partition)
     }
 
     /// Every partition with its name.
     pub(super) fn all_partitions(&self) -> impl Iterator<Item = (TopicPartition, &Partition)> {
         self.topics.iter().flat_map(|(topic, state)| {
             state.partitions.iter().map(|(index, partition)| {
-                (
-                    TopicPartition {
-                        topic: topic.clone(),
-                        partition: *index,
-                    },
-                    partition,
-                )
+                (TopicPartition { topic: topic.clone(), partition: *index }, partition)
             })
         })
     }
@@ -144,9 +135,6 @@ impl ClusterState {
     /// The partitions that have a replica on this broker.
     pub(super) fn partitions_on_broker(&self, broker: BrokerId) -> Vec<TopicPartition> {
         let here = |partition: &Partition| partition.assignment.replicas.contains(&broker);
-        self.all_partitions()
-            .filter(|(_, partition)| here(partition))
-            .map(|(tp, _)| tp)
-            .collect()
+        self.all_partitions().filter(|(_, partition)| here(partition)).map(|(tp, _)| tp).collect()
     }
 }

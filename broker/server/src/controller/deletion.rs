@@ -61,30 +61,22 @@ impl Deletions {
 impl Controller {
     pub(super) fn delete_requested(&mut self, names: Vec<String>, out: &mut Vec<Effect>) {
         for name in names {
-            let known = self
-                .context
-                .topics
-                .get_key_value(name.as_str())
-                .map(|(key, _)| key.clone());
+            let known =
+                self.context.topics.get_key_value(name.as_str()).map(|(key, _)| key.clone());
             match known {
                 Some(key) if self.rules.delete_topics => {
                     if self.deletions.contains(&name) {
                         continue;
                     }
-                    self.deletions
-                        .topics
-                        .insert(key.clone(), Deletion::default());
-                    self.changes
-                        .record_deletion_step(&name, DeletionStep::Began);
+                    self.deletions.topics.insert(key.clone(), Deletion::default());
+                    self.changes.record_deletion_step(&name, DeletionStep::Began);
                     // all brokers forget the topic before its data is deleted
                     let all = self.partitions_of(&key);
-                    self.batch
-                        .add_update_metadata(self.context.brokers.keys().copied(), all);
+                    self.batch.add_update_metadata(self.context.brokers.keys().copied(), all);
                 }
                 known => {
                     if known.is_some() {
-                        self.changes
-                            .record_deletion_step(&name, DeletionStep::Disabled);
+                        self.changes.record_deletion_step(&name, DeletionStep::Disabled);
                     }
                     out.push(Effect::Write(Write::DeleteRequest(name)));
                 }
@@ -109,17 +101,9 @@ impl Controller {
     }
 
     fn partitions_of(&self, topic: &Arc<str>) -> Vec<TopicPartition> {
-        let partitions = self
-            .context
-            .topics
-            .get(topic)
-            .map(|topic| topic.partitions.keys());
+        let partitions = self.context.topics.get(topic).map(|topic| topic.partitions.keys());
         let all = partitions.into_iter().flatten();
-        all.map(|index| TopicPartition {
-            topic: topic.clone(),
-            partition: *index,
-        })
-        .collect()
+        all.map(|index| TopicPartition { topic: topic.clone(), partition: *index }).collect()
     }
 
     /// Sends StopReplica to every replica that can be reached and has not got it; removes the znodes of topics whose
@@ -141,10 +125,7 @@ impl Controller {
                     if !self.context.brokers.contains_key(broker) {
                         away.insert(*broker);
                     } else if deletion.asked.insert(replica) {
-                        let tp = TopicPartition {
-                            topic: name.clone(),
-                            partition: *index,
-                        };
+                        let tp = TopicPartition { topic: name.clone(), partition: *index };
                         self.batch.add_stop_replica(*broker, &tp, true);
                     }
                 }

@@ -75,11 +75,7 @@ impl<W> ActiveController<W> {
         events: usize,
         channels: Vec<(BrokerId, usize)>,
     ) -> ControllerMetrics {
-        let mut values = ControllerMetrics {
-            events,
-            channels,
-            ..ControllerMetrics::default()
-        };
+        let mut values = ControllerMetrics { events, channels, ..ControllerMetrics::default() };
         for replicas in self.controller.topics_in_deletion() {
             let away = replicas.iter().filter(|live| !**live).count();
             values.topics_to_delete += 1;
@@ -104,25 +100,13 @@ impl<W: BrokerTransport> ActiveController<W> {
         transport: W,
     ) -> Result<Self, ControlLoss> {
         let begun = Instant::now();
-        metrics
-            .controller
-            .begin_task(ControllerTask::ControllerChange);
+        metrics.controller.begin_task(ControllerTask::ControllerChange);
         create_all(&client, paths::FEATURE, Some(&json::encode_feature())).await?;
         let loaded = load(&client).await?;
         let mut effects = Vec::new();
-        let writer = Writer {
-            client,
-            id: rules.id,
-            epoch: rules.epoch,
-            epoch_version,
-        };
+        let writer = Writer { client, id: rules.id, epoch: rules.epoch, epoch_version };
         let controller = Controller::from_loaded_state(rules, loaded, &mut effects);
-        let mut this = Self {
-            controller,
-            writer,
-            metrics,
-            transport,
-        };
+        let mut this = Self { controller, writer, metrics, transport };
         this.apply_and_record(effects).await?;
         this.on_watch_fired(paths::ISR_CHANGES).await?;
         this.on_watch_fired(paths::LOG_DIR_EVENTS).await?;
@@ -138,10 +122,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         let event = match path {
             paths::BROKER_IDS => Event::Brokers(read_brokers(&self.writer.client).await?),
             paths::TOPICS => Event::TopicNames(
-                children(&self.writer.client, path, true)
-                    .await?
-                    .into_iter()
-                    .collect(),
+                children(&self.writer.client, path, true).await?.into_iter().collect(),
             ),
             paths::DELETE_TOPICS => {
                 Event::Deletions(children(&self.writer.client, path, true).await?)
@@ -159,10 +140,9 @@ impl<W: BrokerTransport> ActiveController<W> {
                 Event::Brokers(read_brokers(&self.writer.client).await?)
             }
             _ => match paths::topic_of(path) {
-                Some(topic) => Event::Topic(
-                    topic.to_owned(),
-                    read_topic(&self.writer.client, topic).await?,
-                ),
+                Some(topic) => {
+                    Event::Topic(topic.to_owned(), read_topic(&self.writer.client, topic).await?)
+                }
                 None => return Ok(()),
             },
         };
@@ -172,8 +152,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// Takes one event; all that it leads to has been done when this returns.
     pub async fn handle_event(&mut self, event: Event) -> Result<(), ControlLoss> {
         let task = task_of(&event);
-        self.run_task(task, |controller, out| controller.on_event(event, out))
-            .await
+        self.run_task(task, |controller, out| controller.on_event(event, out)).await
     }
 
     /// Has the controller decide something, and carries it out.
@@ -217,9 +196,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         proposals: Vec<SubmittedIsrChange>,
     ) -> Result<IsrAnswer, ControlLoss> {
         let absent = ErrorCode::STALE_BROKER_EPOCH;
-        let current = self
-            .controller
-            .check_registration(leader, Some(broker_epoch), absent);
+        let current = self.controller.check_registration(leader, Some(broker_epoch), absent);
         if let Err(code) = current {
             return Ok(Err(code));
         }
@@ -249,9 +226,8 @@ impl<W: BrokerTransport> ActiveController<W> {
             None => self.controller.original_replicas(tp).unwrap_or_default(),
         });
         let targets: Vec<Vec<BrokerId>> = targets.collect();
-        let mut begun = self
-            .run_task(task, |controller, out| controller.reassign(requests, out))
-            .await?;
+        let mut begun =
+            self.run_task(task, |controller, out| controller.reassign(requests, out)).await?;
         for (((tp, _), target), result) in requests.iter().zip(&targets).zip(&mut begun) {
             if result.is_ok() && !self.controller.has_target(tp, target) {
                 let why = "ZooKeeper has not taken it: the controller's log says why.".to_owned();
@@ -298,8 +274,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         broker_epoch: BrokerEpoch,
     ) -> Result<Block, ErrorCode> {
         let absent = ErrorCode::BROKER_ID_NOT_REGISTERED;
-        self.controller
-            .check_registration(broker, Some(broker_epoch), absent)?;
+        self.controller.check_registration(broker, Some(broker_epoch), absent)?;
         let block = producer_id_blocks::reserve(&self.writer.client, broker.get()).await;
         block.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)
     }

@@ -45,11 +45,7 @@ pub(super) fn elect_for_offline(
         let isr = state.isr.iter().copied().filter(|id| live(*id)).collect();
         return Some((leader, isr));
     }
-    let leader = replicas
-        .iter()
-        .copied()
-        .find(|id| live(*id))
-        .filter(|_| unclean)?;
+    let leader = replicas.iter().copied().find(|id| live(*id)).filter(|_| unclean)?;
     Some((leader, vec![leader]))
 }
 
@@ -70,10 +66,7 @@ pub(super) fn elect_for_shutdown(
     live: impl Fn(BrokerId) -> bool,
 ) -> Option<(BrokerId, Vec<BrokerId>)> {
     let isr: Vec<BrokerId> = state.isr.iter().copied().filter(|id| live(*id)).collect();
-    let leader = replicas
-        .iter()
-        .copied()
-        .find(|id| live(*id) && isr.contains(id))?;
+    let leader = replicas.iter().copied().find(|id| live(*id) && isr.contains(id))?;
     Some((leader, isr))
 }
 
@@ -105,10 +98,7 @@ mod tests {
             elect_for_offline(&[1, 2, 3].map(BrokerId), &state(1, &[1, 3]), live, false),
             elected(3, &[3])
         );
-        assert_eq!(
-            elect_for_offline(&[1, 2].map(BrokerId), &state(1, &[1]), live, false),
-            None
-        );
+        assert_eq!(elect_for_offline(&[1, 2].map(BrokerId), &state(1, &[1]), live, false), None);
         assert_eq!(
             elect_for_offline(&[1, 2].map(BrokerId), &state(1, &[1]), live, true),
             elected(2, &[2])
@@ -117,10 +107,7 @@ mod tests {
             elect_preferred(&[2, 3].map(BrokerId), &state(3, &[3, 2]), live),
             elected(2, &[3, 2])
         );
-        assert_eq!(
-            elect_preferred(&[1, 3].map(BrokerId), &state(3, &[3, 1]), live),
-            None
-        );
+        assert_eq!(elect_preferred(&[1, 3].map(BrokerId), &state(3, &[3, 1]), live), None);
         assert_eq!(
             elect_for_shutdown(&[1, 2].map(BrokerId), &state(1, &[1, 2]), live),
             elected(2, &[2])

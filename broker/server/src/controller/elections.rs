@@ -24,8 +24,7 @@ pub enum Election {
 
 pub(super) fn to_topic_partitions(partitions: &[(String, i32)]) -> Vec<TopicPartition> {
     let all = partitions.iter();
-    all.map(|(topic, index)| TopicPartition::new(topic, *index))
-        .collect()
+    all.map(|(topic, index)| TopicPartition::new(topic, *index)).collect()
 }
 
 impl Controller {
@@ -73,15 +72,13 @@ impl Controller {
             return refuse(code, "Leader election not needed for topic partition.");
         }
         let live = |id| self.context.is_online(id, partition);
-        let chosen = now
-            .filter(|_| !partition.writing)
-            .and_then(|now| match kind {
-                Election::Preferred => election::elect_preferred(replicas, now, live),
-                Election::Unclean => {
-                    let unclean = !self.context.awaits_isr_member(&now.isr);
-                    election::elect_for_offline(replicas, now, live, unclean)
-                }
-            });
+        let chosen = now.filter(|_| !partition.writing).and_then(|now| match kind {
+            Election::Preferred => election::elect_preferred(replicas, now, live),
+            Election::Unclean => {
+                let unclean = !self.context.awaits_isr_member(&now.isr);
+                election::elect_for_offline(replicas, now, live, unclean)
+            }
+        });
         let (code, strategy) = match kind {
             Election::Preferred => (
                 ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,

@@ -47,19 +47,13 @@ pub enum Event {
     /// results of writes; states of new partitions come together, so that no broker is sent only a part of a topic
     Written(Vec<(Write, WriteResult)>),
     /// a broker's answer to StopReplica with deletion: partition, error
-    Stopped {
-        broker: BrokerId,
-        results: Vec<(TopicPartition, ErrorCode)>,
-    },
+    Stopped { broker: BrokerId, results: Vec<(TopicPartition, ErrorCode)> },
     /// a broker has left too many requests unread, so its queue was dropped
     Behind(BrokerId),
     /// these brokers have lost a log directory
     LogDirFailures(BTreeSet<BrokerId>),
     /// a broker's answer to LeaderAndIsr: partition, error
-    Assigned {
-        broker: BrokerId,
-        results: Vec<(TopicPartition, ErrorCode)>,
-    },
+    Assigned { broker: BrokerId, results: Vec<(TopicPartition, ErrorCode)> },
     /// topics may allow leaders outside the ISR that did not before
     TopicConfigs,
     /// a broker wants to stop: what it leads goes to others

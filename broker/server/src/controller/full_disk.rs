@@ -49,11 +49,7 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
     let isr: Vec<BrokerId> = now.isr.iter().copied().filter(|one| *one != id).collect();
     let may_lead = |one: &BrokerId| isr.contains(one) && live.contains(one);
     let leader = match offer {
-        Withdrawal::Leader {
-            successors,
-            min_isr,
-            ..
-        } => {
+        Withdrawal::Leader { successors, min_isr, .. } => {
             let able: Vec<BrokerId> = successors.iter().copied().filter(may_lead).collect();
             let is_enough = now.leader == id && able.len() >= *min_isr;
             able.first().copied().filter(|_| is_enough)
@@ -69,17 +65,8 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
     let leader_epoch = now.leader_epoch.next();
     // The last member may have lost power already. This replica then has more (`isr_withdrawal.rs`).
     let has_log = !matches!(offer, Withdrawal::WithoutLog { .. });
-    let before = (isr.len() == 1 && has_log).then(|| IsrBefore {
-        leader_epoch,
-        isr: vec![id],
-    });
-    Decision::Write(LeaderAndIsr {
-        leader,
-        leader_epoch,
-        isr,
-        before,
-        ..now.clone()
-    })
+    let before = (isr.len() == 1 && has_log).then(|| IsrBefore { leader_epoch, isr: vec![id] });
+    Decision::Write(LeaderAndIsr { leader, leader_epoch, isr, before, ..now.clone() })
 }
 
 /// Carries out the offers of broker `id`, one call at a time. Returns the partitions that it continues to lead, with their
@@ -141,10 +128,7 @@ async fn write_states(client: &ZkClient, writes: &[Write]) -> Result<Vec<TopicPa
     });
     let (partitions, leaders): (Vec<_>, BTreeSet<_>) = states.unzip();
     // Java's controller elects no successor for a leader that is named after its death.
-    let is_registered = |id: BrokerId| Op::Check {
-        path: paths::broker_id(id.get()),
-        version: -1,
-    };
+    let is_registered = |id: BrokerId| Op::Check { path: paths::broker_id(id.get()), version: -1 };
     let mut ops: Vec<Op> = leaders.into_iter().map(is_registered).collect();
     ops.extend(writes.iter().flat_map(ops_of));
     let note = json::encode_partitions(partitions.iter().map(|tp| (&*tp.topic, tp.partition)));
@@ -271,26 +255,20 @@ mod tests {
 
     #[test]
     fn follower_leaves_only_a_live_leader_of_its_epoch() {
-        let offer = Withdrawal::Follower {
-            epoch: LeaderEpoch(4),
-        };
+        let offer = Withdrawal::Follower { epoch: LeaderEpoch(4) };
         let all = state(2, &LIVE);
         assert_eq!(written(&offer, &all, &LIVE), Some((2, vec![2, 3])));
         assert_eq!(written(&offer, &all, &[1, 3]), None);
         assert_eq!(written(&offer, &state(2, &[2, 3]), &LIVE), None);
         assert_eq!(written(&offer, &state(-1, &[1, 2]), &LIVE), None);
         assert_eq!(written(&offer, &state(1, &LIVE), &LIVE), None);
-        let late = Withdrawal::Follower {
-            epoch: LeaderEpoch(3),
-        };
+        let late = Withdrawal::Follower { epoch: LeaderEpoch(3) };
         assert_eq!(written(&late, &all, &LIVE), None);
     }
 
     #[test]
     fn replica_without_log_leaves_unless_it_is_the_last() {
-        let offer = Withdrawal::WithoutLog {
-            epoch: LeaderEpoch(4),
-        };
+        let offer = Withdrawal::WithoutLog { epoch: LeaderEpoch(4) };
         let next = written(&offer, &state(1, &LIVE), &[1, 3]);
         assert_eq!(next, Some((3, vec![2, 3])));
         assert_eq!(written(&offer, &state(1, &[1]), &LIVE), None);

@@ -33,18 +33,15 @@ impl Controller {
         let mut judged = Vec::new();
         for proposal in proposals {
             let tp = &proposal.tp;
-            let verdict = self
-                .validate_isr_change(leader, proposal)
-                .map(|verdict| match verdict {
-                    Verdict::Due(write) => Some(write),
-                    Verdict::Holds(_) => None,
-                });
+            let verdict = self.validate_isr_change(leader, proposal).map(|verdict| match verdict {
+                Verdict::Due(write) => Some(write),
+                Verdict::Holds(_) => None,
+            });
             match &verdict {
                 Ok(write) => self.write_state(tp, write.clone(), out),
-                Err(code) => info!(
-                    "ISR {:?} of {tp} is refused to broker {leader}: {code:?}",
-                    proposal.isr
-                ),
+                Err(code) => {
+                    info!("ISR {:?} of {tp} is refused to broker {leader}: {code:?}", proposal.isr)
+                }
             }
             judged.push(match verdict {
                 Err(ErrorCode::INELIGIBLE_REPLICA) if proposal.keeps_refused => {

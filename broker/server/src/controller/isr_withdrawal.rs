@@ -63,21 +63,14 @@ fn state_without_broker(
     let others = |isr: &[BrokerId]| -> Vec<BrokerId> {
         isr.iter().copied().filter(|one| *one != id).collect()
     };
-    let before = now
-        .before
-        .as_ref()
-        .filter(|before| last_epoch < before.leader_epoch);
+    let before = now.before.as_ref().filter(|before| last_epoch < before.leader_epoch);
     let is_alone = now.isr == [id];
     let isr = match before {
         Some(before) if is_alone => others(&before.isr),
         _ => others(&now.isr),
     };
     let isr = if isr.is_empty() { now.isr.clone() } else { isr };
-    let leader = if now.leader == id {
-        NO_LEADER
-    } else {
-        now.leader
-    };
+    let leader = if now.leader == id { NO_LEADER } else { now.leader };
     let is_new = (leader, &isr) != (now.leader, &now.isr);
     is_new.then(|| LeaderAndIsr {
         leader,
@@ -138,18 +131,12 @@ pub async fn leave_all_isrs(
             return Ok(None);
         }
         left = left.max(due.len());
-        partitions = Some(
-            due.iter()
-                .map(|((tp, ..), _)| topic_and_index(tp))
-                .collect(),
-        );
+        partitions = Some(due.iter().map(|((tp, ..), _)| topic_and_index(tp)).collect());
         let is_left_to_the_controller = |now: &LeaderAndIsr| {
             let lives = now.leader != id && live.contains(&now.leader.to_string());
             is_ruled.is_some() && lives && looks < MAX_PROGRESS_CHECKS
         };
-        let own = due
-            .into_iter()
-            .filter(|((_, now, _), _)| !is_left_to_the_controller(now));
+        let own = due.into_iter().filter(|((_, now, _), _)| !is_left_to_the_controller(now));
         let writes = own.map(|((tp, _, version), next)| Write::SetState(tp, next, version));
         let writes: Vec<Write> = writes.collect();
         if !writes.is_empty() {
@@ -168,10 +155,8 @@ pub async fn leave_all_isrs(
                         .partition(|(_, outcome)| matches!(outcome, WriteResult::Failed(_)));
                     notify_controller(client, done.iter().map(|(write, _)| write)).await?;
                     // what may not be written now may not be written in a moment
-                    let refused: Vec<_> = refused
-                        .iter()
-                        .filter_map(|(write, _)| written_partition(write))
-                        .collect();
+                    let refused: Vec<_> =
+                        refused.iter().filter_map(|(write, _)| written_partition(write)).collect();
                     if let Some(partitions) = &mut partitions {
                         partitions.retain(|partition| !refused.contains(partition));
                     }
@@ -220,17 +205,12 @@ async fn all_partitions(client: &ZkClient) -> Result<Vec<(String, i32)>, Error> 
     let deleting = children(client, paths::DELETE_TOPICS, false).await?;
     let mut topics = children(client, paths::TOPICS, false).await?;
     topics.retain(|topic| !deleting.contains(topic));
-    let parents: Vec<String> = topics
-        .iter()
-        .map(|topic| paths::partitions(topic))
-        .collect();
+    let parents: Vec<String> = topics.iter().map(|topic| paths::partitions(topic)).collect();
     let partitions = parents.iter().map(|path| children(client, path, false));
     let partitions = try_join_bounded(partitions.collect()).await?;
     let of = |(topic, names): (String, Vec<String>)| {
         let indexes = names.into_iter().filter_map(|name| name.parse().ok());
-        indexes
-            .map(|index| (topic.clone(), index))
-            .collect::<Vec<_>>()
+        indexes.map(|index| (topic.clone(), index)).collect::<Vec<_>>()
     };
     Ok(topics.into_iter().zip(partitions).flat_map(of).collect())
 }
@@ -307,10 +287,7 @@ mod tests {
             )
         };
         assert!(concerns(0, &[1, 2], &["2", "3"]));
-        assert!(
-            !concerns(0, &[1, 2], &["3"]),
-            "it would wait for a dead one"
-        );
+        assert!(!concerns(0, &[1, 2], &["3"]), "it would wait for a dead one");
         assert!(!concerns(0, &[1], &["2"]));
         assert!(!concerns(1, &[1, 2], &["2"]), "its log is ready");
     }
@@ -318,10 +295,7 @@ mod tests {
     #[test]
     fn restarted_sole_isr_member_yields_to_live_replica() {
         let alone = LeaderAndIsr {
-            before: Some(IsrBefore {
-                leader_epoch: LeaderEpoch(4),
-                isr: BrokerId::list(&[3, 2]),
-            }),
+            before: Some(IsrBefore { leader_epoch: LeaderEpoch(4), isr: BrokerId::list(&[3, 2]) }),
             ..state(1, &[1])
         };
         let next = state_without_broker(BrokerId(1), &alone, LeaderEpoch(3)).unwrap();
@@ -332,14 +306,8 @@ mod tests {
         // it has records from that time: the others lack those
         let next = state_without_broker(BrokerId(1), &alone, LeaderEpoch(4)).unwrap();
         assert_eq!((next.leader, &next.isr), (BrokerId::NONE, &alone.isr));
-        assert_eq!(
-            state_without_broker(BrokerId(1), &next, LeaderEpoch(4)),
-            None
-        );
+        assert_eq!(state_without_broker(BrokerId(1), &next, LeaderEpoch(4)), None);
         // and the previous members play no part
-        assert_eq!(
-            state_without_broker(BrokerId(2), &alone, LeaderEpoch(3)),
-            None
-        );
+        assert_eq!(state_without_broker(BrokerId(2), &alone, LeaderEpoch(3)), None);
     }
 }

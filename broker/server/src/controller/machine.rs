@@ -75,8 +75,7 @@ impl Controller {
             this.context.brokers.insert(broker.id, broker);
         }
         // brokers first learn which brokers are live, so that they can answer metadata requests
-        this.batch
-            .add_update_metadata(this.context.brokers.keys().copied(), []);
+        this.batch.add_update_metadata(this.context.brokers.keys().copied(), []);
         this.flush(out);
         for (name, assignment, version) in loaded.topics {
             this.adopt_topic(&name, assignment, version);
@@ -89,9 +88,7 @@ impl Controller {
         // no broker may start a replica of a topic that is being deleted
         this.delete_requested(loaded.deletions, out);
         let all = this.context.all_partitions().map(|(tp, _)| tp);
-        let all: Vec<_> = all
-            .filter(|tp| !this.deletions.contains(&tp.topic))
-            .collect();
+        let all: Vec<_> = all.filter(|tp| !this.deletions.contains(&tp.topic)).collect();
         for tp in &all {
             this.announce_leader(tp, false);
         }
@@ -210,13 +207,8 @@ impl Controller {
             .filter(|name| !self.context.topics.contains_key(name.as_str()))
             .cloned()
             .collect();
-        let gone: Vec<_> = self
-            .context
-            .topics
-            .keys()
-            .filter(|name| !names.contains(&***name))
-            .cloned()
-            .collect();
+        let gone: Vec<_> =
+            self.context.topics.keys().filter(|name| !names.contains(&***name)).cloned().collect();
         for name in gone {
             self.on_topic_removed(&name);
         }
@@ -275,14 +267,8 @@ impl Controller {
         let mut new = Vec::new();
         for (index, assignment) in znode.partitions {
             topic.partitions.entry(index).or_insert_with(|| {
-                new.push(TopicPartition {
-                    topic: key.clone(),
-                    partition: index,
-                });
-                Partition {
-                    assignment,
-                    ..Partition::default()
-                }
+                new.push(TopicPartition { topic: key.clone(), partition: index });
+                Partition { assignment, ..Partition::default() }
             });
         }
         new
@@ -356,11 +342,7 @@ impl Controller {
             leader_epoch: now.state.leader_epoch.next(),
             isr,
             controller_epoch: self.rules.epoch,
-            recovery: if is_clean {
-                now.state.recovery
-            } else {
-                RECOVERING
-            },
+            recovery: if is_clean { now.state.recovery } else { RECOVERING },
             before,
         };
         Some(Write::SetState(tp.clone(), state, now.version))
@@ -381,10 +363,7 @@ impl Controller {
             |id: &BrokerId| !isr.contains(id) && partition.assignment.replicas.contains(id);
         let others: Vec<BrokerId> = now.isr.iter().copied().filter(is_left).collect();
         let is_alone = isr.len() == 1 && now.isr.contains(&isr[0]) && !others.is_empty();
-        is_alone.then(|| IsrBefore {
-            leader_epoch: now.leader_epoch.next(),
-            isr: others,
-        })
+        is_alone.then(|| IsrBefore { leader_epoch: now.leader_epoch.next(), isr: others })
     }
 
     /// Leader and ISR as they should be.
@@ -415,12 +394,7 @@ impl Controller {
                 return moved;
             }
         }
-        let isr = state
-            .isr
-            .iter()
-            .copied()
-            .filter(|id| live(*id) || *id == state.leader)
-            .collect();
+        let isr = state.isr.iter().copied().filter(|id| live(*id) || *id == state.leader).collect();
         Some((state.leader, isr))
     }
 
@@ -432,18 +406,13 @@ impl Controller {
         let Some(now) = &partition.leadership else {
             return;
         };
-        let Assignment {
-            mut replicas,
-            adding,
-            ..
-        } = partition.assignment.clone();
+        let Assignment { mut replicas, adding, .. } = partition.assignment.clone();
         if partition.skips_stopping {
             replicas.retain(|id| {
                 now.state.isr.contains(id) || !self.context.shutting_down.contains(id)
             });
         }
-        self.batch
-            .add_leader_and_isr(&replicas, tp, is_new, &self.context);
+        self.batch.add_leader_and_isr(&replicas, tp, is_new, &self.context);
         if partition.unsent {
             for broker in adding {
                 self.batch.add_leader_and_isr_for(broker, tp, true);

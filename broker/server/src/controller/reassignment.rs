@@ -62,12 +62,7 @@ impl Controller {
 
     /// The replicas that a partition has where no reassignment is in the way.
     pub(super) fn original_replicas(&self, tp: &TopicPartition) -> Option<Vec<BrokerId>> {
-        Some(
-            self.context
-                .partition(tp)?
-                .stored_assignment()
-                .original_replicas(),
-        )
+        Some(self.context.partition(tp)?.stored_assignment().original_replicas())
     }
 
     /// Whether a partition has these replicas or gets them. One that has gone meanwhile is no failure.
@@ -147,17 +142,9 @@ impl Controller {
         match wanted {
             Some(wanted) => {
                 let known = |tp: &TopicPartition| Some((tp.clone(), self.context.partition(tp)?));
-                wanted
-                    .iter()
-                    .filter_map(known)
-                    .filter_map(under_way)
-                    .collect()
+                wanted.iter().filter_map(known).filter_map(under_way).collect()
             }
-            None => self
-                .context
-                .all_partitions()
-                .filter_map(under_way)
-                .collect(),
+            None => self.context.all_partitions().filter_map(under_way).collect(),
         }
     }
 
@@ -183,10 +170,7 @@ impl Controller {
             }
         }
         for (partition, assignment) in changes {
-            let tp = TopicPartition {
-                topic: key.clone(),
-                partition,
-            };
+            let tp = TopicPartition { topic: key.clone(), partition };
             self.on_assignment_written(&tp, assignment, out);
         }
     }
@@ -204,10 +188,7 @@ impl Controller {
             partition.is_some_and(|partition| partition.next.as_ref() == Some(assignment))
         };
         let changes: Vec<_> = wanted.partitions.into_iter().filter(is_change).collect();
-        self.rewrites
-            .entry(key.clone())
-            .or_default()
-            .extend(changes);
+        self.rewrites.entry(key.clone()).or_default().extend(changes);
     }
 
     fn on_assignment_written(
@@ -247,10 +228,7 @@ impl Controller {
             return;
         }
         info!("target replicas {target:?} of {tp} have all caught up with the leader");
-        let next = Assignment {
-            replicas: target,
-            ..Assignment::default()
-        };
+        let next = Assignment { replicas: target, ..Assignment::default() };
         partition.former = Some(partition.assignment.clone());
         partition.replace_assignment(next);
     }
@@ -288,10 +266,7 @@ impl Controller {
                 .map(|(index, partition)| (*index, partition.stored_assignment().clone()))
                 .collect();
             partitions.extend(changes);
-            let znode = TopicAssignment {
-                id: topic.id,
-                partitions,
-            };
+            let znode = TopicAssignment { id: topic.id, partitions };
             let write = Write::SetTopic(name.to_string(), znode, topic.version);
             out.push(Effect::Write(write));
         }
@@ -357,11 +332,7 @@ fn extend_replicas(
     partition: i32,
     factor: usize,
 ) -> Vec<BrokerId> {
-    let others: Vec<BrokerId> = live
-        .iter()
-        .copied()
-        .filter(|id| !own.contains(id))
-        .collect();
+    let others: Vec<BrokerId> = live.iter().copied().filter(|id| !own.contains(id)).collect();
     let first = usize::try_from(partition).unwrap_or(0) % others.len().max(1);
     let others = others.iter().cycle().skip(first).take(factor - own.len());
     own.iter().chain(others).copied().collect()
@@ -404,10 +375,7 @@ fn check(
         ));
     }
     if unique[0].known().is_none() {
-        return refuse(format!(
-            "Invalid broker id in replica list: {}",
-            list(target)
-        ));
+        return refuse(format!("Invalid broker id in replica list: {}", list(target)));
     }
     let now = context.partition(tp).map(|p| p.stored_assignment().clone());
     let adding = now.unwrap_or_default().reassigned_to(target).adding;

@@ -1,9 +1,6 @@
 //! The way to another broker: requests in order, each repeated until the broker has answered or is gone, in the version
 //! that both sides speak. Mirrors kafka.controller.RequestSendThread.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: it times the tries to connect"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: it times the tries to connect")]
 
 use std::time::{Duration, Instant};
 
@@ -64,9 +61,7 @@ impl Dialer {
     /// One try, after a moment's rest if the previous one has failed.
     async fn connect(&mut self) -> Result<Connection, CallError> {
         // a port forwarder accepts the connection for an absent broker, and then closes it
-        let is_early = self
-            .connected
-            .is_some_and(|at| at.elapsed() < MIN_CONNECTION_LIFETIME);
+        let is_early = self.connected.is_some_and(|at| at.elapsed() < MIN_CONNECTION_LIFETIME);
         if is_early || self.failed > 0 {
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
@@ -180,10 +175,7 @@ impl Remote {
                     .await?;
                 warn_of_refusal::<LeaderAndIsrRequest>(id, answer.error_code);
                 let results = leader_and_isr_results(request, answer);
-                Ok(Some(Event::Assigned {
-                    broker: id,
-                    results,
-                }))
+                Ok(Some(Event::Assigned { broker: id, results }))
             }
             ControlRequest::UpdateMetadata(request) => {
                 let version = connection.version_of::<UpdateMetadataRequest>()?;
@@ -201,10 +193,7 @@ impl Remote {
                     warn_of_refusal::<StopReplicaRequest>(id, answer.error_code);
                     results.extend(deletion_results(&part, answer));
                 }
-                Ok(Some(Event::Stopped {
-                    broker: id,
-                    results,
-                }))
+                Ok(Some(Event::Stopped { broker: id, results }))
             }
         }
     }
@@ -227,10 +216,8 @@ fn leader_and_isr_in(version: i16, request: &LeaderAndIsrRequest) -> LeaderAndIs
     }
     if version < 2 {
         let topics = std::mem::take(&mut request.topic_states);
-        request.ungrouped_partition_states = topics
-            .into_iter()
-            .flat_map(|topic| topic.partition_states)
-            .collect();
+        request.ungrouped_partition_states =
+            topics.into_iter().flat_map(|topic| topic.partition_states).collect();
     }
     request
 }
@@ -240,17 +227,12 @@ fn update_metadata_in(version: i16, request: &UpdateMetadataRequest) -> UpdateMe
     let mut request = request.clone();
     if version < 5 {
         let topics = std::mem::take(&mut request.topic_states);
-        request.ungrouped_partition_states = topics
-            .into_iter()
-            .flat_map(|topic| topic.partition_states)
-            .collect();
+        request.ungrouped_partition_states =
+            topics.into_iter().flat_map(|topic| topic.partition_states).collect();
     }
     if version == 0 {
         for broker in &mut request.live_brokers {
-            if let Some(point) = broker
-                .endpoints
-                .iter()
-                .find(|point| point.security_protocol == 0)
+            if let Some(point) = broker.endpoints.iter().find(|point| point.security_protocol == 0)
             {
                 broker.v0_host = point.host.clone();
                 broker.v0_port = point.port;
@@ -273,18 +255,17 @@ fn stop_replica_in(version: i16, request: &StopReplicaRequest) -> Vec<StopReplic
             ..request.clone()
         };
         for topic in &request.topic_states {
-            let wanted = topic
-                .partition_states
-                .iter()
-                .filter(|state| state.delete_partition == delete);
+            let wanted =
+                topic.partition_states.iter().filter(|state| state.delete_partition == delete);
             let indexes: Vec<i32> = wanted.map(|state| state.partition_index).collect();
             if version == 0 {
-                part.ungrouped_partitions
-                    .extend(indexes.iter().map(|index| StopReplicaPartitionV0 {
+                part.ungrouped_partitions.extend(indexes.iter().map(|index| {
+                    StopReplicaPartitionV0 {
                         topic_name: topic.topic_name.clone(),
                         partition_index: *index,
                         ..Default::default()
-                    }));
+                    }
+                }));
             } else if !indexes.is_empty() {
                 part.topics.push(StopReplicaTopicV1 {
                     name: topic.topic_name.clone(),

@@ -28,10 +28,7 @@ pub(crate) enum ControllerRequest {
         answer: oneshot::Sender<IsrAnswer>,
     },
     /// what topics with these ids are called
-    TopicNames {
-        ids: Vec<Uuid>,
-        answer: oneshot::Sender<Result<HashMap<Uuid, Str>, ErrorCode>>,
-    },
+    TopicNames { ids: Vec<Uuid>, answer: oneshot::Sender<Result<HashMap<Uuid, Str>, ErrorCode>> },
     /// replicas are to move; no list: they stay where they were
     Reassign {
         requests: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
@@ -55,9 +52,7 @@ pub(crate) enum ControllerRequest {
         answer: oneshot::Sender<Result<Block, ErrorCode>>,
     },
     /// metrics of the controller; zeros where this is not it
-    Metrics {
-        answer: oneshot::Sender<ControllerMetrics>,
-    },
+    Metrics { answer: oneshot::Sender<ControllerMetrics> },
 }
 
 /// An answer for each partition, in the order of the question.

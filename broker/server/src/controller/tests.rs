@@ -31,26 +31,16 @@ fn broker(id: i32) -> LiveBroker {
         jmx_port: -1,
         rack: None,
         timestamp_ms: 0,
-        lease: Some(LeaseTerms {
-            ms: 0,
-            mark: LeaseMark::Held,
-        }),
+        lease: Some(LeaseTerms { ms: 0, mark: LeaseMark::Held }),
         group_protocols: Vec::new(),
     };
-    LiveBroker {
-        id: BrokerId(id),
-        epoch: BrokerEpoch(100 + i64::from(id)),
-        info,
-    }
+    LiveBroker { id: BrokerId(id), epoch: BrokerEpoch(100 + i64::from(id)), info }
 }
 
 /// Registrations of these brokers, with the mark on the one that is replaced.
 fn registrations(ids: &[i32], replaced: Option<i32>) -> Vec<LiveBroker> {
     let mut all: Vec<LiveBroker> = ids.iter().map(|id| broker(*id)).collect();
-    for one in all
-        .iter_mut()
-        .filter(|one| Some(one.id) == replaced.map(BrokerId))
-    {
+    for one in all.iter_mut().filter(|one| Some(one.id) == replaced.map(BrokerId)) {
         one.info = one.info.with_mark(LeaseMark::Replaced);
     }
     all
@@ -58,18 +48,9 @@ fn registrations(ids: &[i32], replaced: Option<i32>) -> Vec<LiveBroker> {
 
 fn topic(replicas: &[&[i32]]) -> TopicAssignment {
     let partitions = (0..).zip(replicas).map(|(index, replicas)| {
-        (
-            index,
-            Assignment {
-                replicas: BrokerId::list(replicas),
-                ..Assignment::default()
-            },
-        )
+        (index, Assignment { replicas: BrokerId::list(replicas), ..Assignment::default() })
     });
-    TopicAssignment {
-        id: None,
-        partitions: partitions.collect(),
-    }
+    TopicAssignment { id: None, partitions: partitions.collect() }
 }
 
 fn rules(epoch: ControllerEpoch) -> Rules {
@@ -102,10 +83,8 @@ struct World {
 
 impl World {
     fn new(brokers: &[i32]) -> Self {
-        let loaded = Loaded {
-            brokers: brokers.iter().map(|id| broker(*id)).collect(),
-            ..Loaded::default()
-        };
+        let loaded =
+            Loaded { brokers: brokers.iter().map(|id| broker(*id)).collect(), ..Loaded::default() };
         let mut out = Vec::new();
         let controller = Controller::from_loaded_state(rules(ControllerEpoch(1)), loaded, &mut out);
         let mut world = Self {
@@ -177,8 +156,7 @@ impl World {
                 Write::SetState(tp, state, version) => {
                     assert_eq!(self.states[tp].1, *version);
                     let next = version.get() + 1;
-                    self.states
-                        .insert(tp.clone(), (state.clone(), PartitionEpoch(next)));
+                    self.states.insert(tp.clone(), (state.clone(), PartitionEpoch(next)));
                     next
                 }
                 Write::SetTopic(name, znode, version) => {
@@ -221,10 +199,7 @@ impl World {
     ) -> Result<(Vec<i32>, i32), ErrorCode> {
         let leader = BrokerId(leader);
         let (mut out, proposals) = (Vec::new(), [proposal]);
-        let judged = self
-            .controller
-            .on_isr_proposed(leader, &proposals, &mut out)
-            .remove(0);
+        let judged = self.controller.on_isr_proposed(leader, &proposals, &mut out).remove(0);
         self.carry_out(out);
         let answer = self.controller.isr_answer(leader, &proposals[0], judged);
         answer.map(|(state, version)| (BrokerId::numbers(&state.isr), version.get()))
@@ -235,14 +210,8 @@ impl World {
     }
 
     fn leader(&self, name: &str, partition: i32) -> Option<(i32, i32)> {
-        let partition = self
-            .controller
-            .context
-            .partition(&TopicPartition::new(name, partition))?;
-        partition
-            .leadership
-            .as_ref()
-            .map(|l| (l.state.leader.get(), l.state.leader_epoch.get()))
+        let partition = self.controller.context.partition(&TopicPartition::new(name, partition))?;
+        partition.leadership.as_ref().map(|l| (l.state.leader.get(), l.state.leader_epoch.get()))
     }
 }
 
@@ -274,22 +243,11 @@ fn a_topic_that_a_tool_wrote_gets_an_id_and_leaders() {
         ControlRequest::UpdateMetadata(r) => Some(r.topic_states[0].partition_states.len()),
         _ => None,
     });
-    assert_eq!(
-        partitions.collect::<Vec<_>>(),
-        [2],
-        "nobody sees a part of it"
-    );
-    assert!(
-        requests
-            .iter()
-            .any(|request| matches!(request, ControlRequest::LeaderAndIsr(r)
-        if r.broker_epoch == 101 && r.topic_states[0].partition_states[0].is_new))
-    );
+    assert_eq!(partitions.collect::<Vec<_>>(), [2], "nobody sees a part of it");
+    assert!(requests.iter().any(|request| matches!(request, ControlRequest::LeaderAndIsr(r)
+        if r.broker_epoch == 101 && r.topic_states[0].partition_states[0].is_new)));
     // a tool of 2.7 rewrites the znode without the id, with a partition more
-    world.on(Event::Topic(
-        "t".into(),
-        Some((topic(&[&[1], &[0], &[1]]), 2)),
-    ));
+    world.on(Event::Topic("t".into(), Some((topic(&[&[1], &[0], &[1]]), 2))));
     let rewritten = world.take().into_iter().find_map(|effect| match effect {
         Effect::Write(Write::SetTopic(_, znode, 2)) => Some(znode),
         _ => None,
@@ -316,11 +274,7 @@ fn leadership_moves_when_a_broker_goes_and_waits_when_no_replica_is_left() {
     // it must be in sync before it may lead again: here it is not
     world.on(Event::PreferredElection(vec![("t".into(), 0)]));
     assert_eq!(world.leader("t", 0), Some((0, 1)));
-    assert!(
-        world
-            .take()
-            .contains(&Effect::Write(Write::DeletePreferredElection))
-    );
+    assert!(world.take().contains(&Effect::Write(Write::DeletePreferredElection)));
 }
 
 #[test]
@@ -337,13 +291,11 @@ fn the_death_of_a_broker_is_one_request_of_each_kind_to_the_others() {
     assert_eq!(world.leader("t", 9_999), Some((0, 1)));
     let effects = world.take();
     for id in [0, 1] {
-        let sizes = sent_to(&effects, id)
-            .into_iter()
-            .map(|request| match request {
-                ControlRequest::LeaderAndIsr(r) => (1, r.topic_states[0].partition_states.len()),
-                ControlRequest::UpdateMetadata(r) => (2, r.topic_states[0].partition_states.len()),
-                ControlRequest::StopReplica(_) => (3, 0),
-            });
+        let sizes = sent_to(&effects, id).into_iter().map(|request| match request {
+            ControlRequest::LeaderAndIsr(r) => (1, r.topic_states[0].partition_states.len()),
+            ControlRequest::UpdateMetadata(r) => (2, r.topic_states[0].partition_states.len()),
+            ControlRequest::StopReplica(_) => (3, 0),
+        });
         let sizes: Vec<_> = sizes.collect();
         assert_eq!(sizes, [(1, PARTITIONS), (2, PARTITIONS)]);
     }
@@ -395,11 +347,7 @@ fn a_broker_that_fell_behind_is_sent_everything_again() {
     };
     let stopped = |request: &&ControlRequest| matches!(request, ControlRequest::StopReplica(_));
     assert!(sent.iter().any(led) && sent.iter().any(metadata) && sent.iter().any(stopped));
-    assert!(
-        !effects
-            .iter()
-            .any(|effect| matches!(effect, Effect::Write(_)))
-    );
+    assert!(!effects.iter().any(|effect| matches!(effect, Effect::Write(_))));
     world.on(Event::Behind(BrokerId(7)));
     assert!(world.take().is_empty(), "it is gone");
 }
@@ -414,14 +362,12 @@ fn a_log_directory_that_fails_costs_its_replicas_their_leadership() {
     world.take();
     world.on(Event::LogDirFailures([1, 7].map(BrokerId).into()));
     let effects = world.take();
-    let asked = sent_to(&effects, 1)
-        .into_iter()
-        .find_map(|request| match request {
-            ControlRequest::LeaderAndIsr(request) => {
-                Some(request.topic_states[0].partition_states.len())
-            }
-            _ => None,
-        });
+    let asked = sent_to(&effects, 1).into_iter().find_map(|request| match request {
+        ControlRequest::LeaderAndIsr(request) => {
+            Some(request.topic_states[0].partition_states.len())
+        }
+        _ => None,
+    });
     assert_eq!(asked, Some(3));
     let answer = |codes: [ErrorCode; 3]| Event::Assigned {
         broker: BrokerId(1),
@@ -436,17 +382,13 @@ fn a_log_directory_that_fails_costs_its_replicas_their_leadership() {
     assert_eq!(world.leader("t", 1), Some((-1, 1)));
     assert_eq!(world.leader("t", 2), Some((1, 0)));
     let effects = world.take();
-    let is_sent = sent_to(&effects, 0)
-        .into_iter()
-        .any(|request| match request {
-            ControlRequest::UpdateMetadata(request) => request.topic_states.iter().any(|topic| {
-                let states = &topic.partition_states;
-                states
-                    .iter()
-                    .any(|p| p.leader == -1 && p.offline_replicas == [1])
-            }),
-            _ => false,
-        });
+    let is_sent = sent_to(&effects, 0).into_iter().any(|request| match request {
+        ControlRequest::UpdateMetadata(request) => request.topic_states.iter().any(|topic| {
+            let states = &topic.partition_states;
+            states.iter().any(|p| p.leader == -1 && p.offline_replicas == [1])
+        }),
+        _ => false,
+    });
     assert!(is_sent);
     // the answer to what followed brings nothing new
     world.on(answer([failed, failed, ErrorCode::NONE]));
@@ -471,27 +413,15 @@ fn a_topic_goes_when_all_its_replicas_are_gone() {
     let effects = world.take();
     assert!(effects.contains(&Effect::Write(Write::DeleteRequest("never".into()))));
     assert!(
-        sent_to(&effects, 0)
-            .iter()
-            .any(|request| matches!(request, ControlRequest::StopReplica(r)
+        sent_to(&effects, 0).iter().any(|request| matches!(request, ControlRequest::StopReplica(r)
         if r.topic_states[0].partition_states[0].delete_partition))
     );
     let tp = TopicPartition::new("t", 0);
-    world.on(Event::Stopped {
-        broker: BrokerId(0),
-        results: vec![(tp.clone(), ErrorCode::NONE)],
-    });
+    world.on(Event::Stopped { broker: BrokerId(0), results: vec![(tp.clone(), ErrorCode::NONE)] });
     assert!(world.leader("t", 0).is_some());
     world.on(Event::Brokers(vec![broker(0), broker(1)]));
-    world.on(Event::Stopped {
-        broker: BrokerId(1),
-        results: vec![(tp, ErrorCode::NONE)],
-    });
-    assert!(
-        world
-            .take()
-            .contains(&Effect::Write(Write::DeleteTopic("t".into())))
-    );
+    world.on(Event::Stopped { broker: BrokerId(1), results: vec![(tp, ErrorCode::NONE)] });
+    assert!(world.take().contains(&Effect::Write(Write::DeleteTopic("t".into()))));
     assert!(world.leader("t", 0).is_none());
 }
 
@@ -525,9 +455,7 @@ fn a_controlled_shutdown_moves_what_can_move() {
     world.take();
     let check = |epoch: Option<i64>| {
         let absent = ErrorCode::BROKER_NOT_AVAILABLE;
-        world
-            .controller
-            .check_registration(BrokerId(1), epoch.map(BrokerEpoch), absent)
+        world.controller.check_registration(BrokerId(1), epoch.map(BrokerEpoch), absent)
     };
     let stale = Err(ErrorCode::STALE_BROKER_EPOCH);
     assert_eq!((check(Some(50)), check(Some(-1))), (stale, stale));
@@ -566,23 +494,13 @@ fn a_leader_changes_its_in_sync_replicas() {
         Effect::Send(..) => 100,
         _ => 0,
     };
-    assert_eq!(
-        sent.iter().map(weight).sum::<i32>(),
-        3,
-        "the leader knows: {sent:?}"
-    );
+    assert_eq!(sent.iter().map(weight).sum::<i32>(), 3, "the leader knows: {sent:?}");
     // the answer was lost, and the leader asks again
     assert_eq!(propose(&mut world, 1, &[1, 0], (0, 0), 0), grown);
     assert!(world.take().is_empty());
 
     let refused = [
-        (
-            1,
-            &[1, 0, 2][..],
-            (0, 0),
-            0,
-            ErrorCode::INVALID_UPDATE_VERSION,
-        ),
+        (1, &[1, 0, 2][..], (0, 0), 0, ErrorCode::INVALID_UPDATE_VERSION),
         (1, &[1, 0, 2], (1, 1), 0, ErrorCode::NOT_CONTROLLER),
         (1, &[1, 0, 2], (0, 2), 0, ErrorCode::NOT_CONTROLLER),
         (1, &[1, 0, 2], (-1, 1), 0, ErrorCode::FENCED_LEADER_EPOCH),
@@ -611,10 +529,7 @@ fn a_leader_changes_its_in_sync_replicas() {
     };
     let refused = world.propose(1, stale.clone());
     assert_eq!(refused, Err(ErrorCode::INELIGIBLE_REPLICA));
-    let current = SubmittedIsrChange {
-        isr_epochs: Vec::new(),
-        ..stale
-    };
+    let current = SubmittedIsrChange { isr_epochs: Vec::new(), ..stale };
     assert_eq!(world.propose(1, current), Ok((vec![1, 0], 3)));
 }
 
@@ -649,22 +564,14 @@ fn a_state_that_another_controller_wrote_is_adopted() {
     let mut world = World::new(&[0]);
     world.take();
     let mut out = Vec::new();
-    world.controller.on_event(
-        Event::Topic("t".into(), Some((topic(&[&[0]]), 0))),
-        &mut out,
-    );
+    world.controller.on_event(Event::Topic("t".into(), Some((topic(&[&[0]]), 0))), &mut out);
     let create = out.into_iter().find_map(|effect| match effect {
         Effect::Write(write @ Write::CreateState(..)) => Some(write),
         _ => None,
     });
-    let Some(Write::CreateState(tp, mut state)) = create else {
-        panic!("no state is written")
-    };
+    let Some(Write::CreateState(tp, mut state)) = create else { panic!("no state is written") };
     state.leader_epoch = LeaderEpoch(7);
     let write = Write::CreateState(tp, state.clone());
-    world.on(Event::Written(vec![(
-        write,
-        WriteResult::State(state, PartitionEpoch(3)),
-    )]));
+    world.on(Event::Written(vec![(write, WriteResult::State(state, PartitionEpoch(3)))]));
     assert_eq!(world.leader("t", 0), Some((0, 7)));
 }

@@ -82,11 +82,7 @@ impl Writer {
         &self,
         writes: Vec<Write>,
     ) -> Result<Vec<(Write, WriteResult)>, ControlLoss> {
-        if self
-            .run_fenced_multi(writes.iter().flat_map(ops_of).collect())
-            .await?
-            .is_ok()
-        {
+        if self.run_fenced_multi(writes.iter().flat_map(ops_of).collect()).await?.is_ok() {
             let done = |write| {
                 let version = version_after(&write);
                 (write, WriteResult::Done(version))
@@ -114,10 +110,7 @@ impl Writer {
             Err(code) => self.read_state(tp, state, code).await?,
         };
         if let WriteResult::Failed(why) = &outcome {
-            warn!(
-                "[Controller id={}] state of {tp} is not written: {why}",
-                self.id
-            );
+            warn!("[Controller id={}] state of {tp} is not written: {why}", self.id);
         }
         Ok(outcome)
     }
@@ -160,10 +153,7 @@ impl Writer {
                 Ok(WriteResult::Failed("too long".into()))
             }
             (Err(code), Write::SetTopic(name, ..)) if is_refusal(code) => {
-                warn!(
-                    "[Controller id={}] topic {name} is not written: {code:?}",
-                    self.id
-                );
+                warn!("[Controller id={}] topic {name} is not written: {code:?}", self.id);
                 Ok(WriteResult::Failed(format!("{code:?}")))
             }
             (Err(_), Write::SetTopic(name, ..)) => {
@@ -185,10 +175,7 @@ impl Writer {
     /// nothing is deleted: an operator has cancelled it, or a client has created the topic again.
     async fn delete_topic(&self, name: &str) -> Result<WriteResult, ControlLoss> {
         let mark = paths::delete_topic(name);
-        let is_marked = || Op::Check {
-            path: mark.clone(),
-            version: -1,
-        };
+        let is_marked = || Op::Check { path: mark.clone(), version: -1 };
         let below = match split_refusal(self.list_topic_znodes(name).await)? {
             Ok(below) => below,
             Err(code) => return Ok(self.report_failed_delete(&paths::partitions(name), code)),
@@ -237,10 +224,7 @@ impl Writer {
     }
 
     fn report_failed_delete(&self, path: &str, code: ZkCode) -> WriteResult {
-        warn!(
-            "[Controller id={}] {path} is not deleted: {code:?}",
-            self.id
-        );
+        warn!("[Controller id={}] {path} is not deleted: {code:?}", self.id);
         WriteResult::Failed(format!("{code:?}"))
     }
 
@@ -308,10 +292,7 @@ fn split_refusal<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, Contr
 
 /// Errors that come again however often it is tried: rights and limits. All other errors mean that another writer was first.
 fn is_refusal(code: ZkCode) -> bool {
-    !matches!(
-        code,
-        ZkCode::BadVersion | ZkCode::NodeExists | ZkCode::NoNode
-    )
+    !matches!(code, ZkCode::BadVersion | ZkCode::NodeExists | ZkCode::NoNode)
 }
 
 /// The znode's version once the write is done.

@@ -39,10 +39,9 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
             vec![set_op(paths::topic(name), assignment.encode(), *version)]
         }
         Write::DeleteRequest(name) => vec![delete_op(paths::delete_topic(name))],
-        Write::SetReassignment(left, version) if left.is_empty() => vec![Op::Delete {
-            path: paths::REASSIGN_PARTITIONS.into(),
-            version: *version,
-        }],
+        Write::SetReassignment(left, version) if left.is_empty() => {
+            vec![Op::Delete { path: paths::REASSIGN_PARTITIONS.into(), version: *version }]
+        }
         Write::SetReassignment(left, version) => {
             let path = paths::REASSIGN_PARTITIONS.into();
             vec![set_op(path, encode_reassignment(left), *version)]
@@ -102,11 +101,7 @@ pub(super) fn delete_op(path: String) -> Op {
 }
 
 fn set_op(path: String, data: Vec<u8>, version: i32) -> Op {
-    Op::SetData {
-        path,
-        data: Some(data.into()),
-        version,
-    }
+    Op::SetData { path, data: Some(data.into()), version }
 }
 
 #[cfg(test)]
@@ -125,11 +120,7 @@ mod tests {
             recovery: 0,
             before: None,
         };
-        Write::SetState(
-            TopicPartition::new(topic, partition),
-            state,
-            PartitionEpoch(4),
-        )
+        Write::SetState(TopicPartition::new(topic, partition), state, PartitionEpoch(4))
     }
 
     #[test]

@@ -22,10 +22,7 @@ pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
         .filter_map(|(name, topic)| topic.map(|(assignment, version)| (name, assignment, version)))
         .collect();
     let partitions = topics.iter().flat_map(|(name, topic, _)| {
-        topic
-            .partitions
-            .keys()
-            .map(|partition| (name.clone(), *partition))
+        topic.partitions.keys().map(|partition| (name.clone(), *partition))
     });
     let states = read_states(client, partitions.collect()).await?;
     let brokers = read_brokers(client).await?;
@@ -42,21 +39,13 @@ pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
 pub(super) async fn read_brokers(client: &ZkClient) -> Result<Vec<LiveBroker>, Error> {
     let ids = children(client, paths::BROKER_IDS, true).await?;
     let ids: Vec<BrokerId> = ids.iter().filter_map(|id| id.parse().ok()).collect();
-    let nodes = get_all(
-        client,
-        ids.iter().map(|id| paths::broker_id(id.get())).collect(),
-        true,
-    )
-    .await?;
+    let nodes =
+        get_all(client, ids.iter().map(|id| paths::broker_id(id.get())).collect(), true).await?;
     let mut brokers = Vec::new();
     for (id, node) in ids.into_iter().zip(nodes) {
         let Some((data, stat)) = node else { continue };
         match BrokerInfo::decode(&data) {
-            Ok(info) => brokers.push(LiveBroker {
-                id,
-                epoch: BrokerEpoch(stat.czxid),
-                info,
-            }),
+            Ok(info) => brokers.push(LiveBroker { id, epoch: BrokerEpoch(stat.czxid), info }),
             Err(e) => error!("{}: {e}", paths::broker_id(id.get())),
         }
     }
@@ -69,12 +58,8 @@ pub(super) async fn read_topics(
     client: &ZkClient,
     names: Vec<String>,
 ) -> Result<Vec<(String, TopicNode)>, Error> {
-    let nodes = get_all(
-        client,
-        names.iter().map(|name| paths::topic(name)).collect(),
-        true,
-    )
-    .await?;
+    let nodes =
+        get_all(client, names.iter().map(|name| paths::topic(name)).collect(), true).await?;
     Ok(names
         .into_iter()
         .zip(nodes)
@@ -109,9 +94,8 @@ pub(super) async fn read_states(
     client: &ZkClient,
     partitions: Vec<(String, i32)>,
 ) -> Result<Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>, Error> {
-    let paths = partitions
-        .iter()
-        .map(|(topic, partition)| paths::partition_state(topic, *partition));
+    let paths =
+        partitions.iter().map(|(topic, partition)| paths::partition_state(topic, *partition));
     let nodes = get_all(client, paths.collect(), false).await?;
     let mut states = Vec::new();
     for ((topic, partition), node) in partitions.into_iter().zip(nodes) {

@@ -82,11 +82,9 @@ fn records_of<M: Machine>(
         match M::decode(&key, value.as_ref()) {
             Ok(Some(decoded)) => stored.push(Stored::Record(decoded, record.offset, producer)),
             Ok(None) => {} // of a later version
-            Err(e) => warn!(
-                "{}: the record at offset {} is left out: {e}",
-                M::TOPIC,
-                record.offset
-            ),
+            Err(e) => {
+                warn!("{}: the record at offset {} is left out: {e}", M::TOPIC, record.offset)
+            }
         }
     }
     Ok(stored)
@@ -98,10 +96,7 @@ pub fn encode<M: Machine>(
     timestamp: i64,
     compression: Compression,
 ) -> Result<Bytes, ErrorCode> {
-    let plain = BatchOptions {
-        compression,
-        ..BatchOptions::default()
-    };
+    let plain = BatchOptions { compression, ..BatchOptions::default() };
     let (options, records) = match content {
         Content::Records(records) => (plain, records),
         Content::InTransaction(producer, records) => {

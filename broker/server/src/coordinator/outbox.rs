@@ -14,11 +14,7 @@ pub(crate) struct Outbox<M: Machine, Then> {
 
 impl<M: Machine, Then> Default for Outbox<M, Then> {
     fn default() -> Self {
-        Self {
-            effects: Vec::new(),
-            appends: HashMap::new(),
-            next_append: 0,
-        }
+        Self { effects: Vec::new(), appends: HashMap::new(), next_append: 0 }
     }
 }
 
@@ -44,11 +40,7 @@ impl<M: Machine, Then> Outbox<M, Then> {
         self.next_append += 1;
         let id = AppendId(self.next_append);
         self.appends.insert(id, (partition, then));
-        self.effects.push(Effect::Append {
-            id,
-            partition,
-            content,
-        });
+        self.effects.push(Effect::Append { id, partition, content });
         id
     }
 
@@ -62,8 +54,6 @@ impl<M: Machine, Then> Outbox<M, Then> {
         let ids = self.appends.iter().filter(|(_, (at, _))| *at == partition);
         let mut ids: Vec<AppendId> = ids.map(|(id, _)| *id).collect();
         ids.sort_unstable();
-        ids.into_iter()
-            .filter_map(|id| self.finish_append(id))
-            .collect()
+        ids.into_iter().filter_map(|id| self.finish_append(id)).collect()
     }
 }

@@ -24,10 +24,7 @@ pub(crate) struct Partitions<L> {
 
 impl<L> Default for Partitions<L> {
     fn default() -> Self {
-        Self {
-            count: 0,
-            ours: HashMap::new(),
-        }
+        Self { count: 0, ours: HashMap::new() }
     }
 }
 
@@ -58,8 +55,7 @@ impl<L: Default> Partitions<L> {
 
     pub(crate) fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         let loading = Box::default();
-        self.ours
-            .insert(partition, Ownership::Loading { epoch, loading });
+        self.ours.insert(partition, Ownership::Loading { epoch, loading });
     }
 
     /// The collector of a load that is under way in this epoch.

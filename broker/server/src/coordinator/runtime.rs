@@ -2,10 +2,7 @@
 //!
 //! A coordinator's work is microseconds a request, so requests call it where they arrive, under one lock; only an append
 //! to its topic takes another way.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the clock and starts the timer's task"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the clock and starts the timer's task")]
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -142,26 +139,16 @@ impl<M: Machine> Coordinator<M> {
                         let _ = waiting.send(reply);
                     }
                 }
-                Effect::Append {
-                    id,
-                    partition,
-                    content,
-                } => {
+                Effect::Append { id, partition, content } => {
                     // none where it was given up in the same moment: the log refuses it
-                    let epoch = state
-                        .machine
-                        .epoch_of(partition)
-                        .unwrap_or(LeaderEpoch::NONE);
+                    let epoch = state.machine.epoch_of(partition).unwrap_or(LeaderEpoch::NONE);
                     let led = LedPartition { partition, epoch };
                     state.appends.push_back((id, led, content));
                 }
                 Effect::Other(other) => (self.others)(other),
             }
         }
-        let earlier = state
-            .machine
-            .next_deadline_ms()
-            .is_some_and(|due| due < state.wakes_at_ms);
+        let earlier = state.machine.next_deadline_ms().is_some_and(|due| due < state.wakes_at_ms);
         let begins = !state.appends.is_empty() && !state.is_appending;
         state.is_appending |= begins;
         drop(state);
@@ -319,10 +306,7 @@ mod tests {
                 generation: -1,
                 member: Identity::default(),
                 producer: None,
-                offsets: vec![(
-                    TopicPartition::new(topic, 0),
-                    CommittedOffset::from_offset(1),
-                )],
+                offsets: vec![(TopicPartition::new(topic, 0), CommittedOffset::from_offset(1))],
             };
             coordinator.commit(now, token, request);
         };

@@ -1,9 +1,6 @@
 //! Where a coordinator meets the logs: its records go to the shards of its topic, and come back when this broker begins
 //! to lead a partition of it. Mirrors the I/O of `GroupMetadataManager` and `TransactionStateManager`.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts tasks, reads regions of log files"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts tasks, reads regions of log files")]
 
 use std::collections::VecDeque;
 use std::os::unix::fs::FileExt;
@@ -44,16 +41,14 @@ impl<M: Machine> LeadershipListener for Loader<M> {
 
     fn leadership_lost(&self, topic: &str, partition: i32, _leader_epoch: LeaderEpoch) {
         if topic == M::TOPIC {
-            self.coordinator
-                .with_machine(|machine, _| machine.unload(partition));
+            self.coordinator.with_machine(|machine, _| machine.unload(partition));
         }
     }
 }
 
 impl<M: Machine> Loader<M> {
     fn spawn_load(&self, partition: i32, epoch: LeaderEpoch) {
-        self.coordinator
-            .with_machine(|machine, _| machine.begin_load(partition, epoch));
+        self.coordinator.with_machine(|machine, _| machine.begin_load(partition, epoch));
         let (coordinator, shards) = (self.coordinator.clone(), self.shards.clone());
         let buffer = self.buffer;
         self.runtime.spawn(async move {
@@ -154,10 +149,7 @@ async fn load<M: Machine>(
         };
         let (position, len) = (plan.position, plan.len);
         if len > largest {
-            warn!(
-                "{name} has a batch of {len} bytes, more than {}={buffer}",
-                M::LOAD_BUFFER
-            );
+            warn!("{name} has a batch of {len} bytes, more than {}={buffer}", M::LOAD_BUFFER);
             largest = len;
         }
         let read = tokio::task::spawn_blocking(move || {
@@ -196,15 +188,10 @@ async fn wait_until_replicated(
             return Ok(());
         }
         // answered when there is more
-        let wait = ReadWait {
-            min_bytes: 1,
-            max_wait: Duration::from_secs(1),
-        };
+        let wait = ReadWait { min_bytes: 1, max_wait: Duration::from_secs(1) };
         let next = read_item(partition, committed, 1, Isolation::HighWatermark);
         let read = shards.read(vec![next], Some(wait)).await;
-        read.map_err(|_| LoadError::Gone)?
-            .pop()
-            .ok_or(LoadError::Gone)??;
+        read.map_err(|_| LoadError::Gone)?.pop().ok_or(LoadError::Gone)??;
     }
 }
 
@@ -246,13 +233,7 @@ pub struct ShardLog {
 impl ShardLog {
     /// Within a tokio runtime, which it keeps using.
     pub fn new(topic: &'static str, shards: Shards, limit: Duration) -> Self {
-        Self {
-            topic,
-            shards,
-            runtime: Handle::current(),
-            limit,
-            line: Arc::default(),
-        }
+        Self { topic, shards, runtime: Handle::current(), limit, line: Arc::default() }
     }
 }
 

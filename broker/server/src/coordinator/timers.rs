@@ -19,10 +19,7 @@ pub(crate) struct Timers<T> {
 
 impl<T> Default for Timers<T> {
     fn default() -> Self {
-        Self {
-            due: BTreeMap::new(),
-            sequence: 0,
-        }
+        Self { due: BTreeMap::new(), sequence: 0 }
     }
 }
 
@@ -33,10 +30,7 @@ impl<T> Timers<T> {
 
     fn insert(&mut self, deadline_ms: u64, timer: T) -> Entry {
         self.sequence += 1;
-        let entry = Entry {
-            deadline_ms,
-            sequence: self.sequence,
-        };
+        let entry = Entry { deadline_ms, sequence: self.sequence };
         self.due.insert(entry, timer);
         entry
     }

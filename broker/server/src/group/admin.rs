@@ -22,14 +22,10 @@ impl GroupCoordinator {
             return self.ctx.reply(token, Reply::Deleted(error));
         }
         let Some(group) = self.groups.get_mut(group_id) else {
-            return self
-                .ctx
-                .reply(token, Reply::Deleted(ErrorCode::GROUP_ID_NOT_FOUND));
+            return self.ctx.reply(token, Reply::Deleted(ErrorCode::GROUP_ID_NOT_FOUND));
         };
         if group.has_members() {
-            return self
-                .ctx
-                .reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
+            return self.ctx.reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
         }
         let all: Vec<TopicPartition> = group.offsets.committed.keys().cloned().collect();
         let mut records = group.remove_offsets(&all);
@@ -65,11 +61,8 @@ impl GroupCoordinator {
                             false => ErrorCode::NONE,
                         })
                         .collect();
-                    let free: Vec<TopicPartition> = partitions
-                        .iter()
-                        .filter(|at| !subscribed(at))
-                        .cloned()
-                        .collect();
+                    let free: Vec<TopicPartition> =
+                        partitions.iter().filter(|at| !subscribed(at)).cloned().collect();
                     let mut records = group.remove_offsets(&free);
                     let partition = group.partition;
                     if group.is_unused() {
@@ -95,8 +88,7 @@ impl GroupCoordinator {
         if records.is_empty() {
             self.ctx.reply(token, Reply::Deleted(ErrorCode::NONE));
         } else {
-            self.ctx
-                .append(partition, records, Appended::Deletion(token));
+            self.ctx.append(partition, records, Appended::Deletion(token));
         }
     }
 
@@ -114,11 +106,7 @@ impl GroupCoordinator {
             None => partitions
                 .unwrap_or_default()
                 .iter()
-                .map(|at| FetchedOffset {
-                    at: at.clone(),
-                    offset: None,
-                    error: ErrorCode::NONE,
-                })
+                .map(|at| FetchedOffset { at: at.clone(), offset: None, error: ErrorCode::NONE })
                 .collect(),
         })
     }

@@ -103,10 +103,7 @@ impl Group {
             },
             Err(error) => {
                 let error = commit_error(error);
-                results
-                    .iter_mut()
-                    .filter(|r| **r == ErrorCode::NONE)
-                    .for_each(|r| *r = error);
+                results.iter_mut().filter(|r| **r == ErrorCode::NONE).for_each(|r| *r = error);
             }
         }
         ctx.reply(commit.token, Reply::Commit(results));
@@ -130,11 +127,7 @@ impl Group {
         let one = |at: &TopicPartition| {
             if require_stable && self.offsets.is_unstable(at) {
                 let error = ErrorCode::UNSTABLE_OFFSET_COMMIT;
-                return FetchedOffset {
-                    at: at.clone(),
-                    offset: None,
-                    error,
-                };
+                return FetchedOffset { at: at.clone(), offset: None, error };
             }
             FetchedOffset {
                 at: at.clone(),
@@ -187,11 +180,7 @@ impl Group {
             }
             if self.offsets.committed.remove(at).is_some() {
                 let group = self.id.clone();
-                records.push(Record::Offset {
-                    group,
-                    at: at.clone(),
-                    value: None,
-                });
+                records.push(Record::Offset { group, at: at.clone(), value: None });
             }
         }
         records

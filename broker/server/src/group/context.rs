@@ -51,18 +51,8 @@ pub(super) enum Appended {
 impl GroupContext {
     pub(super) fn new(config: Config, now: Now, random_id: RandomId) -> Self {
         let mut timers = Timers::default();
-        timers.set(
-            now.mono_ms + config.offsets_retention_check_interval_ms,
-            Timer::Retention,
-        );
-        Self {
-            now,
-            config,
-            topics: Arc::default(),
-            timers,
-            out: Outbox::default(),
-            random_id,
-        }
+        timers.set(now.mono_ms + config.offsets_retention_check_interval_ms, Timer::Retention);
+        Self { now, config, topics: Arc::default(), timers, out: Outbox::default(), random_id }
     }
 
     pub(super) fn reply(&mut self, token: Token, reply: Reply) {
@@ -84,22 +74,14 @@ impl GroupContext {
 
     pub(super) fn log(&mut self, group: &Arc<str>, message: String) {
         let group = group.clone();
-        self.out.push_effect(Notice {
-            group,
-            message,
-            sentence: None,
-        });
+        self.out.push_effect(Notice { group, message, sentence: None });
     }
 
     /// Logs a step of a rebalance, and adds it to the history. `what` follows the group's name there.
     pub(super) fn log_step(&mut self, group: &Arc<str>, message: String, what: &str) {
         let sentence = Some(format!("Group {} {what}.", text::format_name(group)));
         let group = group.clone();
-        self.out.push_effect(Notice {
-            group,
-            message,
-            sentence,
-        });
+        self.out.push_effect(Notice { group, message, sentence });
     }
 
     pub(super) fn new_member_id(&mut self, prefix: &str) -> String {

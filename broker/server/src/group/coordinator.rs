@@ -83,9 +83,7 @@ impl GroupCoordinator {
     pub fn join(&mut self, now: Now, token: Token, mut request: JoinRequest) {
         self.ctx.now = now;
         let mut names = HashSet::new();
-        request
-            .protocols
-            .retain(|(name, _)| names.insert(name.clone()));
+        request.protocols.retain(|(name, _)| names.insert(name.clone()));
         let partition = match self.check_group(&request.group_id, false) {
             Ok(partition) => partition,
             Err(error) => return self.ctx.reply_join(token, &request.member_id, error),
@@ -113,8 +111,7 @@ impl GroupCoordinator {
                 let error = ErrorCode::UNKNOWN_MEMBER_ID;
                 return self.ctx.reply_join(token, &request.member_id, error);
             }
-            self.groups
-                .insert(id.clone(), Group::new(id.clone(), partition, now.wall_ms));
+            self.groups.insert(id.clone(), Group::new(id.clone(), partition, now.wall_ms));
         }
         if let Some(group) = self.groups.get_mut(&id) {
             group.join(token, request, &mut self.ctx);
@@ -128,9 +125,7 @@ impl GroupCoordinator {
         let size = classic::member::size(&request.client_id, &request.protocols);
         let group = self.groups.get(request.group_id.as_str());
         // A consumer group keeps each name of a subscription by itself.
-        let size = group
-            .and_then(Group::modern)
-            .map_or(size, |_| size * PARSED_GROWTH);
+        let size = group.and_then(Group::modern).map_or(size, |_| size * PARSED_GROWTH);
         match group.and_then(|group| group.bytes_held_by(&request.member_id)) {
             Some(held) => size <= held || self.reserve(size - held),
             None => self.reserve(size + request.group_id.len()),
@@ -352,9 +347,7 @@ impl GroupCoordinator {
 
     fn expire_offsets(&mut self) {
         let interval = self.ctx.config.offsets_retention_check_interval_ms.max(1);
-        self.ctx
-            .timers
-            .set(self.ctx.now.mono_ms + interval, Timer::Retention);
+        self.ctx.timers.set(self.ctx.now.mono_ms + interval, Timer::Retention);
         self.forget_offsets(|group, ctx| {
             let expired = group.expired_offsets(ctx);
             for at in &expired {
@@ -429,12 +422,7 @@ impl Machine for GroupCoordinator {
                 let error = result.err().map_or(ErrorCode::NONE, commit_error);
                 self.ctx.reply(token, Reply::ShareStates(error));
             }
-            Some(Appended::TransactionEnd {
-                token,
-                partition,
-                producer_id,
-                commit,
-            }) => {
+            Some(Appended::TransactionEnd { token, partition, producer_id, commit }) => {
                 if result.is_ok() {
                     self.on_transaction_ended(partition, producer_id, commit);
                 }
@@ -484,9 +472,7 @@ impl Machine for GroupCoordinator {
         let loading = self.partitions.load_in_progress(partition, epoch);
         let is_wanted = loading.is_some();
         if let Some(loading) = loading {
-            stored
-                .into_iter()
-                .for_each(|stored| loading.apply_stored(stored));
+            stored.into_iter().for_each(|stored| loading.apply_stored(stored));
         }
         is_wanted
     }

@@ -37,11 +37,7 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
         .unwrap_or(u64::MAX),
         group_consumer_max_size: usize::try_from(config.group_consumer_max_size).unwrap_or(0),
         group_share_max_size: usize::try_from(config.group_share_max_size).unwrap_or(0),
-        default_assignor: config
-            .consumer_assignors()
-            .first()
-            .copied()
-            .unwrap_or(Assignor::Uniform),
+        default_assignor: config.consumer_assignors().first().copied().unwrap_or(Assignor::Uniform),
         migration_policy: config.migration_policy(),
     };
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));

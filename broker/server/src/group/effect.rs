@@ -125,15 +125,8 @@ pub struct StoredGroup {
 /// A record of `__consumer_offsets`; without a value it is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    Offset {
-        group: Arc<str>,
-        at: TopicPartition,
-        value: Option<CommittedOffset>,
-    },
-    Group {
-        group: Arc<str>,
-        value: Option<StoredGroup>,
-    },
+    Offset { group: Arc<str>, at: TopicPartition, value: Option<CommittedOffset> },
+    Group { group: Arc<str>, value: Option<StoredGroup> },
 }
 
 #[derive(Debug, Clone)]
@@ -212,12 +205,7 @@ pub struct SyncReply {
 
 impl SyncReply {
     pub fn error(error: ErrorCode) -> Self {
-        Self {
-            error,
-            protocol_type: None,
-            protocol: None,
-            assignment: Bytes::new(),
-        }
+        Self { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
     }
 }
 

@@ -36,10 +36,7 @@ impl Loading {
     /// `producer` is the producer id of a transactional batch.
     fn record(&mut self, record: Record, log_offset: i64, producer: Option<i64>) {
         match record {
-            Record::Group {
-                group,
-                value: Some(value),
-            } => {
+            Record::Group { group, value: Some(value) } => {
                 self.groups.insert(group, value);
             }
             Record::Group { group, value: None } => {
@@ -48,11 +45,7 @@ impl Loading {
             Record::Offset { group, at, value } => {
                 let entry = value.map(|value| Entry { value, log_offset });
                 match producer {
-                    Some(id) => self
-                        .transactions
-                        .entry(id)
-                        .or_default()
-                        .push((group, at, entry)),
+                    Some(id) => self.transactions.entry(id).or_default().push((group, at, entry)),
                     None => self.put_offset(group, at, entry),
                 }
             }
@@ -93,11 +86,7 @@ impl Loading {
             .map(|(id, stored)| (id.clone(), Group::restore(id, partition, stored)))
             .collect();
         let mut group_of = |id: Arc<str>, fill: &mut dyn FnMut(&mut Group)| {
-            fill(
-                groups
-                    .entry(id.clone())
-                    .or_insert_with(|| Group::new(id, partition, wall_ms)),
-            );
+            fill(groups.entry(id.clone()).or_insert_with(|| Group::new(id, partition, wall_ms)));
         };
         for (id, offsets) in self.offsets {
             if offsets.is_empty() {

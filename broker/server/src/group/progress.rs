@@ -28,9 +28,7 @@ impl GroupCoordinator {
             Progress {
                 group_id: group.id.clone(),
                 members: group.member_count(),
-                committed: committed
-                    .map(|(at, entry)| (at.clone(), entry.value.offset))
-                    .collect(),
+                committed: committed.map(|(at, entry)| (at.clone(), entry.value.offset)).collect(),
             }
         };
         groups.into_iter().map(one).collect()

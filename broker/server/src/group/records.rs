@@ -29,10 +29,7 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
             Ok((to_versioned(&key, 1)?, value))
         }
         Record::Group { group, value } => {
-            let key = GroupMetadataKey {
-                group: to_wire_str(group),
-                ..GroupMetadataKey::default()
-            };
+            let key = GroupMetadataKey { group: to_wire_str(group), ..GroupMetadataKey::default() };
             let value = value.as_ref().map(encode_group).transpose()?;
             Ok((to_versioned(&key, 2)?, value))
         }
@@ -57,11 +54,7 @@ pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record
 
 fn encode_offset(value: &CommittedOffset) -> Result<Bytes, EncodeError> {
     // Only version 1 has a time of expiry of its own.
-    let version = if value.expire_timestamp.is_some() {
-        1
-    } else {
-        3
-    };
+    let version = if value.expire_timestamp.is_some() { 1 } else { 3 };
     let stored = OffsetCommitValue {
         offset: value.offset,
         leader_epoch: value.leader_epoch,
@@ -155,11 +148,7 @@ mod tests {
             commit_timestamp: 5,
             expire_timestamp,
         };
-        Record::Offset {
-            group: "g".into(),
-            at: TopicPartition::new("t", 2),
-            value: Some(value),
-        }
+        Record::Offset { group: "g".into(), at: TopicPartition::new("t", 2), value: Some(value) }
     }
 
     #[test]
@@ -182,22 +171,13 @@ mod tests {
             current_state_timestamp: 9,
             members: vec![member],
         };
-        let tombstone = Record::Offset {
-            group: "g".into(),
-            at: TopicPartition::new("t", 2),
-            value: None,
-        };
+        let tombstone =
+            Record::Offset { group: "g".into(), at: TopicPartition::new("t", 2), value: None };
         for record in [
             offset(None),
             offset(Some(99)),
-            Record::Group {
-                group: "g".into(),
-                value: Some(group),
-            },
-            Record::Group {
-                group: "g".into(),
-                value: None,
-            },
+            Record::Group { group: "g".into(), value: Some(group) },
+            Record::Group { group: "g".into(), value: None },
             tombstone,
         ] {
             let (key, value) = encode(&record).unwrap();
@@ -207,9 +187,6 @@ mod tests {
 
     #[test]
     fn kinds_of_a_later_kafka_are_passed_over() {
-        assert_eq!(
-            decode(&Bytes::from_static(&[0, 3, 0, 1, b'g']), None).unwrap(),
-            None
-        );
+        assert_eq!(decode(&Bytes::from_static(&[0, 3, 0, 1, b'g']), None).unwrap(), None);
     }
 }

@@ -74,16 +74,9 @@ impl Group {
         for transaction in self.offsets.transactional.values_mut() {
             transaction.remove(at);
         }
-        let entry = Entry {
-            value: value.clone(),
-            log_offset: -1,
-        };
+        let entry = Entry { value: value.clone(), log_offset: -1 };
         self.offsets.committed.insert(at.clone(), entry);
-        Ok(Record::Offset {
-            group: self.id.clone(),
-            at: at.clone(),
-            value: Some(value),
-        })
+        Ok(Record::Offset { group: self.id.clone(), at: at.clone(), value: Some(value) })
     }
 }
 
@@ -177,11 +170,8 @@ impl GroupCoordinator {
                 if last.state_epoch != new.state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                let stored = StoredShareState {
-                    leader_epoch: led.leader_epoch,
-                    state: new.state,
-                    ..last
-                };
+                let stored =
+                    StoredShareState { leader_epoch: led.leader_epoch, state: new.state, ..last };
                 records.push(group.set_share_state(&led.at, &stored, now.wall_ms)?);
                 Ok(())
             };

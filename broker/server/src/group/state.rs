@@ -43,12 +43,7 @@ impl Group {
     }
 
     pub(super) fn with_members(id: Arc<str>, partition: i32, membership: Membership) -> Self {
-        Self {
-            id,
-            partition,
-            offsets: Offsets::default(),
-            membership,
-        }
+        Self { id, partition, offsets: Offsets::default(), membership }
     }
 
     pub(super) fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> Self {
@@ -227,9 +222,6 @@ impl Group {
         self.on_unloaded(ctx);
         // A classic group of generation 0 never wrote a record of itself.
         let has_record = self.classic_mut().is_none_or(|group| group.generation > 0);
-        has_record.then(|| Record::Group {
-            group: self.id.clone(),
-            value: None,
-        })
+        has_record.then(|| Record::Group { group: self.id.clone(), value: None })
     }
 }

@@ -25,10 +25,7 @@ struct World {
 
 impl World {
     fn new(config: Config) -> Self {
-        let now = Now {
-            mono_ms: 1_000,
-            wall_ms: 1_000_000,
-        };
+        let now = Now { mono_ms: 1_000, wall_ms: 1_000_000 };
         let mut n = 0;
         let random = Box::new(move || {
             n += 1;
@@ -49,10 +46,7 @@ impl World {
     }
 
     fn quick() -> Self {
-        Self::new(Config {
-            group_initial_rebalance_delay_ms: 0,
-            ..Config::default()
-        })
+        Self::new(Config { group_initial_rebalance_delay_ms: 0, ..Config::default() })
     }
 
     fn token(&mut self) -> Token {
@@ -94,18 +88,12 @@ impl World {
         let until = self.now.mono_ms + ms;
         while let Some(due) = self.coordinator.next_deadline_ms().filter(|d| *d <= until) {
             let step = due.saturating_sub(self.now.mono_ms);
-            self.now = Now {
-                mono_ms: due,
-                wall_ms: self.now.wall_ms + step as i64,
-            };
+            self.now = Now { mono_ms: due, wall_ms: self.now.wall_ms + step as i64 };
             self.coordinator.tick(self.now);
             self.settle();
         }
         let step = until - self.now.mono_ms;
-        self.now = Now {
-            mono_ms: until,
-            wall_ms: self.now.wall_ms + step as i64,
-        };
+        self.now = Now { mono_ms: until, wall_ms: self.now.wall_ms + step as i64 };
     }
 
     fn join(&mut self, member: &str, instance: Option<&str>) -> Token {
@@ -198,10 +186,7 @@ impl World {
         let request = CommitRequest {
             group_id: "g".into(),
             generation,
-            member: Identity {
-                member_id: member.into(),
-                group_instance_id: None,
-            },
+            member: Identity { member_id: member.into(), group_instance_id: None },
             producer: None,
             offsets: vec![(TopicPartition::new("t", 0), value)],
         };
@@ -215,18 +200,12 @@ impl World {
 
     fn committed(&self) -> Option<i64> {
         let at = [TopicPartition::new("t", 0)];
-        let fetched = self
-            .coordinator
-            .fetch_offsets("g", Some(&at), false)
-            .unwrap();
+        let fetched = self.coordinator.fetch_offsets("g", Some(&at), false).unwrap();
         fetched[0].offset.as_ref().map(|o| o.offset)
     }
 
     fn heartbeat(&mut self, member: &str, generation: i32) -> ErrorCode {
-        let who = Identity {
-            member_id: member.into(),
-            group_instance_id: None,
-        };
+        let who = Identity { member_id: member.into(), group_instance_id: None };
         let error = self.coordinator.heartbeat(self.now, "g", &who, generation);
         self.settle();
         error
@@ -304,10 +283,7 @@ fn an_id_that_never_came_back_does_not_hold_the_group_up() {
     let token = w.join_with("", None, &["range"], true);
     w.joined(token);
     let token = w.join(&id, None);
-    assert!(
-        w.reply(token).is_none(),
-        "the pending member may still join"
-    );
+    assert!(w.reply(token).is_none(), "the pending member may still join");
     w.wait(10_000);
     assert_eq!(w.joined(token).generation, 2);
 }
@@ -339,10 +315,7 @@ fn a_second_member_makes_the_first_join_again() {
     assert_eq!(second.generation, 2);
     let id = second.member_id.to_string();
     let waiting = w.sync(&id, 2, &[]);
-    assert!(
-        w.reply(waiting).is_none(),
-        "a follower waits for the leader"
-    );
+    assert!(w.reply(waiting).is_none(), "a follower waits for the leader");
     let token = w.sync(&first, 2, &[(&first, "a"), (&id, "b")]);
     assert_eq!(w.synced(token).assignment, "a");
     assert_eq!(w.synced(waiting).assignment, "b");
@@ -401,21 +374,11 @@ fn a_static_member_returns_without_a_rebalance() {
     let reply = w.joined(token);
     assert_eq!((reply.error, reply.generation), (ErrorCode::NONE, 1));
     assert_ne!(reply.member_id, old);
-    assert_eq!(
-        reply.leader,
-        Some(old.clone()),
-        "before KIP-814 the leader keeps its old id"
-    );
+    assert_eq!(reply.leader, Some(old.clone()), "before KIP-814 the leader keeps its old id");
     let token = w.sync(&reply.member_id, 1, &[]);
     assert_eq!(w.synced(token).assignment, "mine");
-    let who = Identity {
-        member_id: old.to_string(),
-        group_instance_id: Some("i".into()),
-    };
-    assert_eq!(
-        w.coordinator.heartbeat(w.now, "g", &who, 1),
-        ErrorCode::FENCED_INSTANCE_ID
-    );
+    let who = Identity { member_id: old.to_string(), group_instance_id: Some("i".into()) };
+    assert_eq!(w.coordinator.heartbeat(w.now, "g", &who, 1), ErrorCode::FENCED_INSTANCE_ID);
 }
 
 #[test]
@@ -434,10 +397,7 @@ fn members_without_a_common_protocol_are_refused() {
     let mut w = World::quick();
     w.one_member();
     let token = w.join_with("", None, &["roundrobin"], false);
-    assert_eq!(
-        w.joined(token).error,
-        ErrorCode::INCONSISTENT_GROUP_PROTOCOL
-    );
+    assert_eq!(w.joined(token).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let token = w.join_with("", None, &["roundrobin", "range"], false);
     assert!(w.reply(token).is_none());
 }
@@ -456,10 +416,7 @@ fn a_protocol_counts_once_for_each_member() {
     let who = |id: &str| {
         let member_id = id.into();
         let group_instance_id = None;
-        let who = Identity {
-            member_id,
-            group_instance_id,
-        };
+        let who = Identity { member_id, group_instance_id };
         [(who, None)]
     };
     w.coordinator.leave(w.now, "g", &who(&second)).unwrap();
@@ -517,10 +474,7 @@ fn names_of_groups_need_room_too() {
     let mut answers = groups.map(|group_id| {
         // it brings no protocol, so the group stays without members
         let request = World::join_request("", None, Vec::new(), false);
-        let token = w.join_as(JoinRequest {
-            group_id,
-            ..request
-        });
+        let token = w.join_as(JoinRequest { group_id, ..request });
         w.joined(token).error
     });
     assert!(answers.any(|error| error == ErrorCode::GROUP_MAX_SIZE_REACHED));
@@ -532,37 +486,17 @@ fn offsets_are_committed_and_expire() {
     let id = w.one_member();
     assert_eq!(w.commit(&id, 1, 7), ErrorCode::NONE);
     assert_eq!(w.committed(), Some(7));
-    assert_eq!(
-        w.commit("", -1, 8),
-        ErrorCode::UNKNOWN_MEMBER_ID,
-        "the group has members"
-    );
-    let leave = [(
-        Identity {
-            member_id: id,
-            group_instance_id: None,
-        },
-        None,
-    )];
-    assert_eq!(
-        w.coordinator.leave(w.now, "g", &leave),
-        Ok(vec![ErrorCode::NONE])
-    );
+    assert_eq!(w.commit("", -1, 8), ErrorCode::UNKNOWN_MEMBER_ID, "the group has members");
+    let leave = [(Identity { member_id: id, group_instance_id: None }, None)];
+    assert_eq!(w.coordinator.leave(w.now, "g", &leave), Ok(vec![ErrorCode::NONE]));
     w.settle();
-    assert_eq!(
-        w.commit("", -1, 9),
-        ErrorCode::NONE,
-        "an empty group takes anybody's"
-    );
+    assert_eq!(w.commit("", -1, 9), ErrorCode::NONE, "an empty group takes anybody's");
     w.wait(7 * 24 * 3_600_000 - 3_600_000);
     assert_eq!(w.committed(), Some(9));
     w.wait(2 * 3_600_000);
     assert_eq!(w.committed(), None);
     assert_eq!(w.state(), "Dead");
-    assert!(
-        matches!(w.log.last(), Some(Record::Group { value: None, .. })),
-        "a tombstone"
-    );
+    assert!(matches!(w.log.last(), Some(Record::Group { value: None, .. })), "a tombstone");
 }
 
 #[test]
@@ -575,8 +509,7 @@ fn offsets_go_with_their_partitions() {
     w.settle();
     assert_eq!(w.committed(), Some(7));
     let gone = TopicPartition::new("t", 0);
-    w.coordinator
-        .on_partitions_deleted(w.now, &[gone.clone()].into());
+    w.coordinator.on_partitions_deleted(w.now, &[gone.clone()].into());
     w.settle();
     assert_eq!(w.committed(), None);
     assert!(
@@ -603,17 +536,8 @@ fn a_group_is_deleted_only_when_empty() {
     let token = w.token();
     w.coordinator.delete_group(w.now, token, "g");
     w.settle();
-    assert_eq!(
-        w.reply(token),
-        Some(Reply::Deleted(ErrorCode::NON_EMPTY_GROUP))
-    );
-    let leave = [(
-        Identity {
-            member_id: id,
-            group_instance_id: None,
-        },
-        None,
-    )];
+    assert_eq!(w.reply(token), Some(Reply::Deleted(ErrorCode::NON_EMPTY_GROUP)));
+    let leave = [(Identity { member_id: id, group_instance_id: None }, None)];
     w.coordinator.leave(w.now, "g", &leave).unwrap();
     w.settle();
     let token = w.token();
@@ -624,10 +548,7 @@ fn a_group_is_deleted_only_when_empty() {
     let token = w.token();
     w.coordinator.delete_group(w.now, token, "g");
     w.settle();
-    assert_eq!(
-        w.reply(token),
-        Some(Reply::Deleted(ErrorCode::GROUP_ID_NOT_FOUND))
-    );
+    assert_eq!(w.reply(token), Some(Reply::Deleted(ErrorCode::GROUP_ID_NOT_FOUND)));
 }
 
 #[test]
@@ -638,10 +559,7 @@ fn a_new_coordinator_knows_what_is_in_the_log() {
     let log = std::mem::take(&mut w.log);
     let mut fresh = World::quick();
     fresh.coordinator.begin_load(0, LeaderEpoch(1));
-    let who = Identity {
-        member_id: id.clone(),
-        group_instance_id: None,
-    };
+    let who = Identity { member_id: id.clone(), group_instance_id: None };
     assert_eq!(
         fresh.coordinator.heartbeat(fresh.now, "g", &who, 1),
         ErrorCode::NONE,
@@ -679,11 +597,8 @@ fn offsets_of_an_open_transaction_wait_for_its_marker() {
         expire_timestamp: None,
     };
     let at = TopicPartition::new("t", 0);
-    let record = || Record::Offset {
-        group: "g".into(),
-        at: at.clone(),
-        value: Some(value.clone()),
-    };
+    let record =
+        || Record::Offset { group: "g".into(), at: at.clone(), value: Some(value.clone()) };
     for stored in [
         Stored::Record(record(), 1, Some(9)),
         Stored::Marker(9, true),

@@ -42,9 +42,7 @@ impl Call {
         let Some(control) = &self.broker.access else {
             return true;
         };
-        let is_allowed = self
-            .allowed_operations(control, resource_type, name)
-            .contains(operation);
+        let is_allowed = self.allowed_operations(control, resource_type, name).contains(operation);
         if is_allowed {
             self.log_grant(operation, (resource_type, name), 1);
             return true;
@@ -61,8 +59,7 @@ impl Call {
         name: &str,
     ) -> bool {
         self.broker.access.as_ref().is_none_or(|control| {
-            self.allowed_operations(control, resource_type, name)
-                .contains(operation)
+            self.allowed_operations(control, resource_type, name).contains(operation)
         })
     }
 
@@ -94,9 +91,7 @@ impl Call {
         let Some((last, others)) = operations.split_last() else {
             return true;
         };
-        others
-            .iter()
-            .any(|operation| self.is_allowed_on_cluster(*operation))
+        others.iter().any(|operation| self.is_allowed_on_cluster(*operation))
             || self.authorize(*last, ResourceType::Cluster, Resource::CLUSTER)
     }
 
@@ -116,9 +111,7 @@ impl Call {
         for name in names {
             let is_allowed = match previous {
                 Some((previous, is_allowed)) if previous == name => is_allowed,
-                _ => self
-                    .allowed_operations(control, resource_type, name)
-                    .contains(operation),
+                _ => self.allowed_operations(control, resource_type, name).contains(operation),
             };
             previous = Some((name, is_allowed));
             if !is_allowed {
@@ -174,9 +167,7 @@ impl Call {
         name: &str,
     ) -> Operations {
         let authorizer = control.authorizer();
-        self.peer
-            .access()
-            .allowed_operations(&authorizer, resource_type, name)
+        self.peer.access().allowed_operations(&authorizer, resource_type, name)
     }
 
     fn log_line(

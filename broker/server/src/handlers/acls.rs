@@ -40,9 +40,7 @@ fn error_message(why: &str) -> Option<Str> {
 
 pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
     let found = match &call.broker.access {
-        None => Err(security_disabled(
-            "No Authorizer is configured on the broker",
-        )),
+        None => Err(security_disabled("No Authorizer is configured on the broker")),
         Some(control) => {
             parse_filter(&request).map(|filter| control.authorizer().acls.find(&filter))
         }
@@ -96,9 +94,7 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refused> {
         || filter.operation == Operation::Unknown
         || filter.permission == Permission::Unknown;
     match is_unknown {
-        true => Err(invalid_request(
-            "The filter has elements that this version does not know.",
-        )),
+        true => Err(invalid_request("The filter has elements that this version does not know.")),
         false => Ok(filter),
     }
 }
@@ -106,10 +102,7 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refused> {
 pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
     if call.broker.access.is_none() {
         let refused = security_disabled("No Authorizer is configured.");
-        let results = request
-            .creations
-            .iter()
-            .map(|_| creation_result(Err(refused.clone())));
+        let results = request.creations.iter().map(|_| creation_result(Err(refused.clone())));
         return call.answer_now(&CreateAclsResponse {
             results: results.collect(),
             ..CreateAclsResponse::default()
@@ -163,13 +156,9 @@ fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refuse
         operation: Operation::by_code(creation.operation),
         permission: Permission::by_code(creation.permission_type),
     };
-    let is_specific = !matches!(
-        resource.resource_type,
-        ResourceType::Unknown | ResourceType::Any
-    ) && matches!(
-        resource.pattern_type,
-        PatternType::Literal | PatternType::Prefixed
-    ) && !matches!(entry.operation, Operation::Unknown | Operation::Any)
+    let is_specific = !matches!(resource.resource_type, ResourceType::Unknown | ResourceType::Any)
+        && matches!(resource.pattern_type, PatternType::Literal | PatternType::Prefixed)
+        && !matches!(entry.operation, Operation::Unknown | Operation::Any)
         && matches!(entry.permission, Permission::Allow | Permission::Deny);
     let is_cluster = resource.resource_type == ResourceType::Cluster;
     if !is_specific {
@@ -177,15 +166,11 @@ fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refuse
             "Failed to create ACL: it has elements that are unknown or mean several.",
         ))
     } else if is_cluster && *resource.name != *Resource::CLUSTER {
-        Err(invalid_request(
-            "The only valid name for the CLUSTER resource is kafka-cluster",
-        ))
+        Err(invalid_request("The only valid name for the CLUSTER resource is kafka-cluster"))
     } else if resource.name.is_empty() {
         Err(invalid_request("Invalid empty resource name"))
     } else if resource.name.contains('/') {
-        Err(invalid_request(
-            "Failed to create ACL: a name with / has no place in ZooKeeper.",
-        ))
+        Err(invalid_request("Failed to create ACL: a name with / has no place in ZooKeeper."))
     } else {
         Ok((resource, entry))
     }
@@ -245,9 +230,7 @@ async fn delete_all(
 ) -> Vec<DeleteAclsFilterResult> {
     let (mut filters, mut results) = (Vec::new(), Vec::with_capacity(asked.len()));
     for (at, one) in asked.iter().enumerate() {
-        results.push(deletion_result(
-            delete_filter(one).map(|filter| filters.push((at, filter))),
-        ));
+        results.push(deletion_result(delete_filter(one).map(|filter| filters.push((at, filter)))));
     }
     let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
     let search = candidate_resources(call, control, &filters);
@@ -273,9 +256,7 @@ async fn delete_all(
         });
         let done = time_left.run_within(delete).await;
         for (at, entry) in &found {
-            results[*at]
-                .matching_acls
-                .push(matching_acl(resource, entry, &done));
+            results[*at].matching_acls.push(matching_acl(resource, entry, &done));
         }
         let Err((code, why)) = done else { continue };
         for (at, _) in filters {
@@ -312,10 +293,7 @@ async fn candidate_resources<'a>(
     let synced = access::retry(|| client.sync(LITERAL_CHANGES)).await;
     synced.map_err(|e| zk_refusal(&e.into()))?;
     let mut pending = BTreeSet::new();
-    if filters
-        .iter()
-        .any(|(_, filter)| named_resources(filter).is_none())
-    {
+    if filters.iter().any(|(_, filter)| named_resources(filter).is_none()) {
         let changed = control.pending_changes(&client).await;
         pending = changed.map_err(|e| zk_refusal(&e.into()))?;
     }

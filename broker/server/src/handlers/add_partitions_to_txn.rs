@@ -51,9 +51,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
     }
     // in the order of the connection's requests
     let all = request.transactions.into_iter();
-    let asked: Vec<_> = all
-        .map(|one| (submit_partitions(&call, &one), one))
-        .collect();
+    let asked: Vec<_> = all.map(|one| (submit_partitions(&call, &one), one)).collect();
     Handled::pending(async move {
         let mut response = AddPartitionsToTxnResponse::default();
         for (asked, transaction) in asked {
@@ -88,13 +86,11 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             if call.api_version < OF_BROKERS {
                 response.results_by_topic_v3_and_below = topics;
             } else {
-                response
-                    .results_by_transaction
-                    .push(AddPartitionsToTxnResult {
-                        transactional_id: transaction.transactional_id,
-                        topic_results: topics,
-                        ..AddPartitionsToTxnResult::default()
-                    });
+                response.results_by_transaction.push(AddPartitionsToTxnResult {
+                    transactional_id: transaction.transactional_id,
+                    topic_results: topics,
+                    ..AddPartitionsToTxnResult::default()
+                });
             }
         }
         call.answer(&response)
@@ -109,10 +105,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
     let all = request.topics.iter().flat_map(|topic| {
         let name: Arc<str> = topic.name.as_str().into();
         let partitions = topic.partitions.iter();
-        partitions.map(move |&partition| TopicPartition {
-            topic: name.clone(),
-            partition,
-        })
+        partitions.map(move |&partition| TopicPartition { topic: name.clone(), partition })
     });
     let partitions: Vec<TopicPartition> = all.collect();
     let is_of_client = call.api_version < OF_BROKERS;
@@ -132,21 +125,14 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
         false => check_allowed(&denied, &image, &at.topic, at.partition),
     };
     if !partitions.iter().all(|at| check(at).is_ok()) {
-        let code = |at| {
-            check(at)
-                .err()
-                .unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED)
-        };
+        let code = |at| check(at).err().unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED);
         return Asked::Known(partitions.iter().map(code).collect());
     }
     let Some(coordinator) = txn_coordinator(call) else {
         return Asked::Known(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; partitions.len()]);
     };
     let id: Arc<str> = request.transactional_id.as_str().into();
-    let producer = Producer {
-        id: request.producer_id,
-        epoch: request.producer_epoch,
-    };
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     if request.verify_only {
         let codes = coordinator
             .with_machine(|machine, _| machine.verify_partitions(&id, producer, &partitions));
@@ -187,10 +173,7 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
         return call.answer_now(&add_offsets_response(&call, None));
     };
     let id: Arc<str> = request.transactional_id.as_str().into();
-    let producer = Producer {
-        id: request.producer_id,
-        epoch: request.producer_epoch,
-    };
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let offsets = vec![TopicPartition::new(OFFSETS_TOPIC, partition)];
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, offsets);

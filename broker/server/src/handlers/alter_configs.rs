@@ -66,15 +66,13 @@ pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled
         let mut response = whole::AlterConfigsResponse::default();
         for (resource, done) in request.resources.iter().zip(done) {
             let (error_code, error_message) = code_and_message(done);
-            response
-                .responses
-                .push(whole::AlterConfigsResourceResponse {
-                    error_code,
-                    error_message,
-                    resource_type: resource.resource_type,
-                    resource_name: resource.resource_name.clone(),
-                    ..Default::default()
-                });
+            response.responses.push(whole::AlterConfigsResourceResponse {
+                error_code,
+                error_message,
+                resource_type: resource.resource_type,
+                resource_name: resource.resource_name.clone(),
+                ..Default::default()
+            });
         }
         call.answer(&response)
     })
@@ -85,11 +83,8 @@ pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled
 fn parse_full_change(resource: &whole::AlterConfigsResource, validate_only: bool) -> Change<'_> {
     let mut steps = IndexMap::with_capacity(resource.configs.len());
     for config in &resource.configs {
-        let step = Step {
-            name: &config.name,
-            operation: Operation::Set,
-            value: config.value.as_deref(),
-        };
+        let step =
+            Step { name: &config.name, operation: Operation::Set, value: config.value.as_deref() };
         steps.insert(step.name, step);
     }
     Change {
@@ -113,15 +108,13 @@ pub(super) fn handle_incremental(
         let mut response = steps::IncrementalAlterConfigsResponse::default();
         for (resource, done) in request.resources.iter().zip(done) {
             let (error_code, error_message) = code_and_message(done);
-            response
-                .responses
-                .push(steps::AlterConfigsResourceResponse {
-                    error_code,
-                    error_message,
-                    resource_type: resource.resource_type,
-                    resource_name: resource.resource_name.clone(),
-                    ..Default::default()
-                });
+            response.responses.push(steps::AlterConfigsResourceResponse {
+                error_code,
+                error_message,
+                resource_type: resource.resource_type,
+                resource_name: resource.resource_name.clone(),
+                ..Default::default()
+            });
         }
         call.answer(&response)
     })
@@ -362,9 +355,7 @@ fn check_node(call: &Call, name: &str) -> Result<(), Refused> {
             "Unexpected broker id, expected {}, but received {name}",
             call.broker.id
         ))),
-        Err(_) => Err(invalid_request(format!(
-            "Node id must be an integer, but it is: {name}"
-        ))),
+        Err(_) => Err(invalid_request(format!("Node id must be an integer, but it is: {name}"))),
     }
 }
 
@@ -448,10 +439,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         false => Err(invalid_request(format!("{why}: {names}"))),
     };
     let fixed = |key: &Key| matches!(key.update, Update::ReadOnly | Update::Topic);
-    refuse(
-        "Cannot update these configs dynamically",
-        set(names(&fixed)),
-    )?;
+    refuse("Cannot update these configs dynamically", set(names(&fixed)))?;
     let of_listeners = |key: &Key| stored::needs_listener(key.name);
     refuse(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
@@ -478,11 +466,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
             }
             bare => !OF_ALL_BROKERS.contains(&bare),
         };
-        let names: Vec<&str> = configs
-            .keys()
-            .filter(of_one_broker)
-            .map(String::as_str)
-            .collect();
+        let names: Vec<&str> = configs.keys().filter(of_one_broker).map(String::as_str).collect();
         refuse(
             "Cannot update these configs at default cluster level, broker id must be specified",
             set(names.join(", ")),
@@ -509,11 +493,8 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
 }
 
 /// Keys that `listener.name.NAME.` may precede at the level of all brokers.
-const OF_ALL_BROKERS: [&str; 3] = [
-    "max.connections",
-    "max.connection.creation.rate",
-    "num.network.threads",
-];
+const OF_ALL_BROKERS: [&str; 3] =
+    ["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
 /// The key without the listener that it is for.
 fn base_key(name: &str) -> &str {
@@ -571,10 +552,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
 /// A number keeps nothing safe, except for the lifetime of a session.
 fn is_numeric(key: &Key) -> bool {
     key.name != "connections.max.reauth.ms"
-        && matches!(
-            key.kind,
-            Kind::Short | Kind::Int | Kind::Long | Kind::Double
-        )
+        && matches!(key.kind, Kind::Short | Kind::Int | Kind::Long | Kind::Double)
 }
 
 /// Where listeners are listed by name. Another address for a name applies from the next start on.
@@ -590,9 +568,7 @@ fn text_of(settings: &Settings, key: &Key) -> String {
 
 /// `A` and `B` of `A://host:1,B://host:2`.
 fn listener_names(listeners: &str) -> BTreeSet<String> {
-    let each = listeners
-        .split(',')
-        .map(|one| one.trim().split("://").next());
+    let each = listeners.split(',').map(|one| one.trim().split("://").next());
     each.flatten().map(str::to_uppercase).collect()
 }
 
@@ -680,14 +656,8 @@ mod tests {
             let configs = Configs::from([(name.to_owned(), value.to_owned())]);
             check_served(&settings, false, &configs).map_err(|(code, _)| code)
         };
-        assert_eq!(
-            set("sasl.kerberos.min.time.before.relogin", "58000"),
-            Ok(())
-        );
+        assert_eq!(set("sasl.kerberos.min.time.before.relogin", "58000"), Ok(()));
         assert_eq!(set("ssl.client.auth", "none"), Ok(()));
-        assert_eq!(
-            set("ssl.client.auth", "required"),
-            Err(ErrorCode::INVALID_REQUEST)
-        );
+        assert_eq!(set("ssl.client.auth", "required"), Err(ErrorCode::INVALID_REQUEST));
     }
 }

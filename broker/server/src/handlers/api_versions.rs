@@ -55,10 +55,7 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
         &response,
     ) {
         Ok((frame, errors)) => {
-            broker
-                .metrics
-                .requests
-                .record_errors(ApiKey::ApiVersions, &errors);
+            broker.metrics.requests.record_errors(ApiKey::ApiVersions, &errors);
             Handled::Ready(frame, Account::default())
         }
         Err(_) => Handled::Close,
@@ -84,9 +81,7 @@ fn is_valid_name(name: &str) -> bool {
     let ends = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     ends(bytes.first())
         && ends(bytes.last())
-        && bytes
-            .iter()
-            .all(|b| b.is_ascii_alphanumeric() || b"-.".contains(b))
+        && bytes.iter().all(|b| b.is_ascii_alphanumeric() || b"-.".contains(b))
 }
 
 #[cfg(test)]

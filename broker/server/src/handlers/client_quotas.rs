@@ -96,9 +96,7 @@ fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refused> {
             CLIENT => (&mut client, "client"),
             IP => (&mut ip, "ip"),
             "" => {
-                return Err(invalid_request(
-                    "Unexpected empty filter component entity type",
-                ));
+                return Err(invalid_request("Unexpected empty filter component entity type"));
             }
             other => {
                 let why = format!("Custom entity type '{other}' not supported");
@@ -124,11 +122,7 @@ async fn find(
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<EntryData>, Refused> {
     let [user, client, ip] = filter(&request.components)?;
-    let zk = call
-        .broker
-        .zk
-        .client()
-        .map_err(|e| topics::zk_refusal(&e))?;
+    let zk = call.broker.zk.client().map_err(|e| topics::zk_refusal(&e))?;
     let read = async {
         let mut entities = Vec::new();
         // a strict filter omits entities with a part that no component names
@@ -136,10 +130,8 @@ async fn find(
             true => Names::Nobody,
             false => Names::All,
         };
-        let (users, clients) = (
-            user.as_ref().unwrap_or(&others),
-            client.as_ref().unwrap_or(&others),
-        );
+        let (users, clients) =
+            (user.as_ref().unwrap_or(&others), client.as_ref().unwrap_or(&others));
         if ip.is_none() {
             if client.is_none() {
                 entities.extend(quotas::list_entity_paths(&zk, "users", users).await?);
@@ -173,21 +165,15 @@ fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refus
             ..ValueData::default()
         });
     }
-    let parts = quotas::split_entity_path(entity)
-        .into_iter()
-        .map(|(kind, name)| {
-            let known = TYPES.iter().find(|(_, path)| *path == kind);
-            EntityData {
-                entity_type: known.map_or("", |(name, _)| *name).into(),
-                entity_name: decode_name(name),
-                ..EntityData::default()
-            }
-        });
-    let found = EntryData {
-        entity: parts.collect(),
-        values,
-        ..EntryData::default()
-    };
+    let parts = quotas::split_entity_path(entity).into_iter().map(|(kind, name)| {
+        let known = TYPES.iter().find(|(_, path)| *path == kind);
+        EntityData {
+            entity_type: known.map_or("", |(name, _)| *name).into(),
+            entity_name: decode_name(name),
+            ..EntityData::default()
+        }
+    });
+    let found = EntryData { entity: parts.collect(), values, ..EntryData::default() };
     Ok((!found.values.is_empty()).then_some(found))
 }
 
@@ -203,9 +189,7 @@ type Entity = BTreeMap<(usize, Str), Option<Str>>;
 
 fn entity_of(entry: &RequestEntryData) -> Entity {
     let parts = entry.entity.iter().map(|part| {
-        let known = TYPES
-            .iter()
-            .position(|(name, _)| **name == *part.entity_type);
+        let known = TYPES.iter().position(|(name, _)| **name == *part.entity_type);
         let place = known.unwrap_or(TYPES.len());
         ((place, part.entity_type.clone()), part.entity_name.clone())
     });
@@ -224,13 +208,11 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
         }
         let entries = done.into_iter().map(|(entity, changed)| {
             let (error_code, why) = changed.err().unwrap_or((ErrorCode::NONE, String::new()));
-            let parts = entity
-                .into_iter()
-                .map(|((_, kind), name)| ResponseEntityData {
-                    entity_type: kind,
-                    entity_name: name,
-                    ..ResponseEntityData::default()
-                });
+            let parts = entity.into_iter().map(|((_, kind), name)| ResponseEntityData {
+                entity_type: kind,
+                entity_name: name,
+                ..ResponseEntityData::default()
+            });
             ResponseEntryData {
                 error_code,
                 error_message: error_message(&why),
@@ -288,9 +270,7 @@ async fn alter_entity(
     if let Some(host) = host.filter(|host| *host != DEFAULT_ENTITY) {
         let found = tokio::net::lookup_host((host, 0)).await;
         if found.is_err() {
-            return Err(invalid_request(format!(
-                "{host} is not a valid IP or resolvable host."
-            )));
+            return Err(invalid_request(format!("{host} is not a valid IP or resolvable host.")));
         }
     }
     let zk = &call.broker.zk;
@@ -328,9 +308,7 @@ fn stored_value(path: &str, op: &OpData) -> Result<String, Refused> {
         _ => return Ok(text::format_double(value)),
     };
     if (whole as f64 - value).abs() > TOLERANCE {
-        return Err(invalid_request(format!(
-            "Configuration {key} must be a {what} value"
-        )));
+        return Err(invalid_request(format!("Configuration {key} must be a {what} value")));
     }
     Ok(whole.to_string())
 }
@@ -340,11 +318,7 @@ mod tests {
     use super::*;
 
     fn op(key: &str, value: f64) -> OpData {
-        OpData {
-            key: key.into(),
-            value,
-            ..OpData::default()
-        }
+        OpData { key: key.into(), value, ..OpData::default() }
     }
 
     #[test]
@@ -352,10 +326,7 @@ mod tests {
         let written =
             |path, key, number| stored_value(path, &op(key, number)).map_err(|(_, why)| why);
         let ok = |text: &str| Ok(text.to_owned());
-        assert_eq!(
-            written("users/u", "producer_byte_rate", 1e7),
-            ok("10000000")
-        );
+        assert_eq!(written("users/u", "producer_byte_rate", 1e7), ok("10000000"));
         assert_eq!(written("users/u", "request_percentage", 50.0), ok("50.0"));
         assert_eq!(written("ips/a", CONNECTION_RATE, 5.0), ok("5"));
         for (path, key, number, why) in [
@@ -371,12 +342,7 @@ mod tests {
                 1e10,
                 "Configuration connection_creation_rate must be a INT value",
             ),
-            (
-                "ips/a",
-                "producer_byte_rate",
-                1.0,
-                "Invalid configuration key producer_byte_rate",
-            ),
+            ("ips/a", "producer_byte_rate", 1.0, "Invalid configuration key producer_byte_rate"),
             ("users/u", "SCRAM-SHA-256", 1.0, ""),
         ] {
             assert_eq!(written(path, key, number), Err(why.to_owned()));
@@ -393,21 +359,15 @@ mod tests {
                     ..Default::default()
                 }
             });
-            let entry = RequestEntryData {
-                entity: parts.collect(),
-                ..RequestEntryData::default()
-            };
+            let entry = RequestEntryData { entity: parts.collect(), ..RequestEntryData::default() };
             path_of(&entity_of(&entry)).map_err(|(_, why)| why)
         };
         let both = path(&[("user", Some("a b")), ("client-id", None)]);
         assert_eq!(both.unwrap(), "users/a%20b/clients/<default>");
         assert_eq!(path(&[("ip", Some("10.0.0.1"))]).unwrap(), "ips/10.0.0.1");
-        for wrong in [
-            &[][..],
-            &[("ip", None), ("user", None)],
-            &[("user", Some(""))],
-            &[("group", None)],
-        ] {
+        for wrong in
+            [&[][..], &[("ip", None), ("user", None)], &[("user", Some(""))], &[("group", None)]]
+        {
             assert!(path(wrong).is_err(), "{wrong:?}");
         }
     }

@@ -35,10 +35,7 @@ async fn is_stale(call: &Call, broker_epoch: BrokerEpoch) -> bool {
     let current = call.broker.epoch();
     let stale = is_for_former_run(broker_epoch, current);
     if stale {
-        warn!(
-            "{} with broker epoch {broker_epoch} ignored, now {current}",
-            call.api_key
-        );
+        warn!("{} with broker epoch {broker_epoch} ignored, now {current}", call.api_key);
     }
     stale
 }
@@ -47,10 +44,8 @@ pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handle
     Handled::pending(async move {
         if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
             let error_code = ErrorCode::STALE_BROKER_EPOCH;
-            return call.answer(&LeaderAndIsrResponse {
-                error_code,
-                ..LeaderAndIsrResponse::default()
-            });
+            return call
+                .answer(&LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() });
         }
         let mut response = call.broker.apply_leader_and_isr(&request).await;
         if call.api_version < 5 {
@@ -80,10 +75,8 @@ pub(super) fn stop_replica(call: Call, request: StopReplicaRequest) -> Handled {
     Handled::pending(async move {
         if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
             let error_code = ErrorCode::STALE_BROKER_EPOCH;
-            return call.answer(&StopReplicaResponse {
-                error_code,
-                ..StopReplicaResponse::default()
-            });
+            return call
+                .answer(&StopReplicaResponse { error_code, ..StopReplicaResponse::default() });
         }
         let response = call.broker.replicas.stop_replicas(&request).await;
         call.answer(&response)

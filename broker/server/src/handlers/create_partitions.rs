@@ -41,10 +41,7 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
             let done = if !is_controller {
                 Err((ErrorCode::NOT_CONTROLLER, String::new()))
             } else if times > 1 {
-                Err((
-                    ErrorCode::INVALID_REQUEST,
-                    "Duplicate topic in request.".to_owned(),
-                ))
+                Err((ErrorCode::INVALID_REQUEST, "Duplicate topic in request.".to_owned()))
             } else if denied.contains(&topic.name) {
                 let why = "The topic authorization is failed.".to_owned();
                 Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
@@ -78,10 +75,7 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
                 ..CreatePartitionsTopicResult::default()
             });
         }
-        call.answer(&CreatePartitionsResponse {
-            results,
-            ..CreatePartitionsResponse::default()
-        })
+        call.answer(&CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() })
     })
 }
 
@@ -121,12 +115,9 @@ fn check_assignment(
             ));
         }
     }
-    let others = given
-        .iter()
-        .filter(|(_, replicas)| replicas.len() != factor);
-    let (indexes, factors): (Vec<i32>, Vec<usize>) = others
-        .map(|(index, replicas)| (*index, replicas.len()))
-        .unzip();
+    let others = given.iter().filter(|(_, replicas)| replicas.len() != factor);
+    let (indexes, factors): (Vec<i32>, Vec<usize>) =
+        others.map(|(index, replicas)| (*index, replicas.len())).unzip();
     if indexes.is_empty() {
         return Ok(());
     }
@@ -146,11 +137,7 @@ async fn add_partitions(
 ) -> Result<usize, Refused> {
     let broker = &call.broker;
     let image = broker.metadata.load_full();
-    let read = broker
-        .zk
-        .read_topic(&topic.name)
-        .await
-        .map_err(|e| topics::zk_refusal(&e))?;
+    let read = broker.zk.read_topic(&topic.name).await.map_err(|e| topics::zk_refusal(&e))?;
     let Some((mut assignment, version)) = read else {
         let why = format!("The topic '{}' does not exist.", &*topic.name);
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
@@ -163,10 +150,8 @@ async fn add_partitions(
     // between its steps a reassignment would overwrite what is written here
     let mut partitions = assignment.partitions.values();
     if partitions.any(Assignment::is_being_reassigned) {
-        let why = format!(
-            "A partition reassignment is in progress for the topic '{}'.",
-            &*topic.name
-        );
+        let why =
+            format!("A partition reassignment is in progress for the topic '{}'.", &*topic.name);
         return Err((ErrorCode::REASSIGNMENT_IN_PROGRESS, why));
     }
     let old = assignment.partitions.len();
@@ -182,20 +167,12 @@ async fn add_partitions(
         };
         return Err((ErrorCode::INVALID_PARTITIONS, why));
     }
-    let first = assignment
-        .partitions
-        .values()
-        .next()
-        .map(|p| p.replicas.clone())
-        .unwrap_or_default();
+    let first =
+        assignment.partitions.values().next().map(|p| p.replicas.clone()).unwrap_or_default();
     let new = match &topic.assignments {
-        None => topics::assign_replicas(
-            &image,
-            wanted - old,
-            first.len(),
-            old,
-            first.first().copied(),
-        )?,
+        None => {
+            topics::assign_replicas(&image, wanted - old, first.len(), old, first.first().copied())?
+        }
         Some(given) => {
             let start = i32::try_from(old).unwrap_or(i32::MAX);
             let given: BTreeMap<i32, Vec<i32>> = (start..)
@@ -210,13 +187,7 @@ async fn add_partitions(
     }
     call.charge_mutations(new.len(), FIRST_STRICT_QUOTA_VERSION)?;
     for (index, replicas) in new {
-        assignment.partitions.insert(
-            index,
-            Assignment {
-                replicas,
-                ..Assignment::default()
-            },
-        );
+        assignment.partitions.insert(index, Assignment { replicas, ..Assignment::default() });
     }
     match broker.zk.set_topic(&topic.name, &assignment, version).await {
         Ok(()) => Ok(wanted),

@@ -68,11 +68,7 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
                 time_left.run_within(create).await
             };
             if let Ok((assignment, _)) = &created {
-                made.push((
-                    results.len(),
-                    topic.name.clone(),
-                    assignment.partitions.len(),
-                ));
+                made.push((results.len(), topic.name.clone(), assignment.partitions.len()));
             }
             results.push(topic_result(&call, topic, created));
         }
@@ -86,10 +82,7 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
                 results[*at].error_code = ErrorCode::REQUEST_TIMED_OUT;
             }
         }
-        call.answer(&CreateTopicsResponse {
-            topics: results,
-            ..CreateTopicsResponse::default()
-        })
+        call.answer(&CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() })
     })
 }
 
@@ -120,21 +113,9 @@ async fn create(
     if validate_only {
         topics::check_deletion(&call.broker, &topic.name).await?;
         let partitions = partitions.into_iter().map(|(index, replicas)| {
-            (
-                index,
-                broker_common::zk::json::Assignment {
-                    replicas,
-                    ..Default::default()
-                },
-            )
+            (index, broker_common::zk::json::Assignment { replicas, ..Default::default() })
         });
-        return Ok((
-            TopicAssignment {
-                id: None,
-                partitions: partitions.collect(),
-            },
-            configs,
-        ));
+        return Ok((TopicAssignment { id: None, partitions: partitions.collect() }, configs));
     }
     call.charge_mutations(partitions.len(), FIRST_STRICT_QUOTA_VERSION)?;
     let made = topics::create(&call.broker, &topic.name, partitions, &configs).await?;
@@ -149,11 +130,8 @@ fn replica_assignment(
 ) -> Result<BTreeMap<i32, Vec<i32>>, Refused> {
     let config = call.broker.config();
     if topic.assignments.is_empty() {
-        let count = if topic.num_partitions == -1 {
-            config.num_partitions
-        } else {
-            topic.num_partitions
-        };
+        let count =
+            if topic.num_partitions == -1 { config.num_partitions } else { topic.num_partitions };
         let factor = if topic.replication_factor == -1 {
             config.default_replication_factor
         } else {

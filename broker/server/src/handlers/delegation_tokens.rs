@@ -49,10 +49,7 @@ fn token_store(call: &Call) -> Result<&TokenStore, ErrorCode> {
 }
 
 fn zk_client(call: &Call) -> Result<ZkClient, ErrorCode> {
-    call.broker
-        .zk
-        .client()
-        .map_err(|error| zk_refusal(&error).0)
+    call.broker.zk.client().map_err(|error| zk_refusal(&error).0)
 }
 
 /// Limits the time of a write. The answers have no field for a message, so the log has it.
@@ -86,10 +83,8 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
             ..CreateDelegationTokenResponse::default()
         };
         if call.api_version >= REQUESTER_SINCE {
-            (
-                response.token_requester_principal_type,
-                response.token_requester_principal_name,
-            ) = type_and_name(&call.peer.principal);
+            (response.token_requester_principal_type, response.token_requester_principal_name) =
+                type_and_name(&call.peer.principal);
         }
         match issue_token(&call, owner, &request).await {
             Ok((token, hmac)) => {
@@ -117,33 +112,21 @@ async fn issue_token(
     {
         return Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
-    if request
-        .renewers
-        .iter()
-        .any(|one| one.principal_type != "User")
-    {
+    if request.renewers.iter().any(|one| one.principal_type != "User") {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
     }
     let store = token_store(call)?;
     let renewers = request.renewers.iter();
-    let renewers = renewers
-        .map(|one| Principal::user(&one.principal_name))
-        .collect();
+    let renewers = renewers.map(|one| Principal::user(&one.principal_name)).collect();
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
     let (parties, lifetime) = ((owner, requester), request.max_lifetime_ms);
-    let token = store
-        .rules
-        .issue(&random, parties, renewers, lifetime, now_ms());
+    let token = store.rules.issue(&random, parties, renewers, lifetime, now_ms());
     if token.encode().len() > MAX_TOKEN_BYTES {
         return Err(ErrorCode::INVALID_REQUEST);
     }
     write_with_timeout(call, store.create(&zk_client(call)?, &token)).await?;
-    info!(
-        "Created a delegation token: {} for owner: {:?}",
-        token.id,
-        token.owner.as_str()
-    );
+    info!("Created a delegation token: {} for owner: {:?}", token.id, token.owner.as_str());
     let hmac = store.rules.hmac(&token.id);
     Ok((token, hmac))
 }
@@ -197,19 +180,13 @@ async fn apply(call: &Call, hmac: &[u8], change: TokenChange) -> Result<i64, Err
 pub(super) fn describe(call: Call, request: DescribeDelegationTokenRequest) -> Handled {
     let owners: Option<Vec<Principal>> = request.owners.map(|owners| {
         let owners = owners.iter();
-        owners
-            .map(|one| Principal::new(&one.principal_type, &one.principal_name))
-            .collect()
+        owners.map(|one| Principal::new(&one.principal_type, &one.principal_name)).collect()
     });
     let is_shown = |token: &DelegationToken| {
         let is_wanted = |owners: &Vec<Principal>| owners.iter().any(|one| token.involves(one));
         owners.as_ref().is_none_or(is_wanted)
             && (token.involves(&call.peer.principal)
-                || call.may_list(
-                    Operation::Describe,
-                    ResourceType::DelegationToken,
-                    &token.id,
-                )
+                || call.may_list(Operation::Describe, ResourceType::DelegationToken, &token.id)
                 || call.may_list(
                     Operation::DescribeTokens,
                     ResourceType::User,
@@ -220,9 +197,7 @@ pub(super) fn describe(call: Call, request: DescribeDelegationTokenRequest) -> H
     match token_store(&call) {
         Ok(store) => {
             let shown = store.all().into_iter().filter(|one| is_shown(&one.token));
-            response.tokens = shown
-                .map(|one| describe_token(&one, call.api_version))
-                .collect();
+            response.tokens = shown.map(|one| describe_token(&one, call.api_version)).collect();
         }
         Err(code) => response.error_code = code,
     }

@@ -75,10 +75,7 @@ async fn wait_for_low_watermark(
     deadline: Instant,
 ) -> (ErrorCode, i64) {
     loop {
-        let look = call
-            .broker
-            .shards()
-            .run_on(partition(topic, index), |p| p.low_watermark());
+        let look = call.broker.shards().run_on(partition(topic, index), |p| p.low_watermark());
         let Ok(Ok(low)) = look.await else {
             return (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1);
         };

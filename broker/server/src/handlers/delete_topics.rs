@@ -26,10 +26,7 @@ pub(super) fn handle(call: Call, request: DeleteTopicsRequest) -> Handled {
             responses.push(delete(&call, &mut time_left, topic, ambiguous).await);
         }
         wait_until_gone(&call, &mut responses, request.timeout_ms).await;
-        call.answer(&DeleteTopicsResponse {
-            responses,
-            ..DeleteTopicsResponse::default()
-        })
+        call.answer(&DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() })
     })
 }
 
@@ -45,14 +42,10 @@ struct Asked {
 }
 
 fn requested_topics(request: &DeleteTopicsRequest) -> Vec<Asked> {
-    let named = request.topic_names.iter().map(|name| Asked {
-        name: Some(name.clone()),
-        id: Uuid::ZERO,
-    });
-    let stated = request.topics.iter().map(|topic| Asked {
-        name: topic.name.clone(),
-        id: topic.topic_id,
-    });
+    let named =
+        request.topic_names.iter().map(|name| Asked { name: Some(name.clone()), id: Uuid::ZERO });
+    let stated =
+        request.topics.iter().map(|topic| Asked { name: topic.name.clone(), id: topic.topic_id });
     named.chain(stated).collect()
 }
 
@@ -89,18 +82,13 @@ async fn delete(
     let is_allowed = is_open && resolve_and_authorize(call, &mut topic);
     let Asked { name, id } = topic;
     let image = call.broker.metadata.load_full();
-    let known = name
-        .as_ref()
-        .is_some_and(|name| image.topic(name).is_some());
+    let known = name.as_ref().is_some_and(|name| image.topic(name).is_some());
     let (error_code, why) = match &name {
         _ if !is_controller => (ErrorCode::NOT_CONTROLLER, None),
         _ if !config.delete_topic_enable => {
             let old = call.api_version < 3;
-            let code = if old {
-                ErrorCode::INVALID_REQUEST
-            } else {
-                ErrorCode::TOPIC_DELETION_DISABLED
-            };
+            let code =
+                if old { ErrorCode::INVALID_REQUEST } else { ErrorCode::TOPIC_DELETION_DISABLED };
             (code, Some("Topic deletion is disabled.".to_owned()))
         }
         _ if ambiguous => (ErrorCode::INVALID_REQUEST, None),
@@ -113,19 +101,9 @@ async fn delete(
         },
     };
     // up to version 5 a name cannot be null
-    let name = if call.api_version < 6 {
-        Some(name.unwrap_or(Str::EMPTY))
-    } else {
-        name
-    };
+    let name = if call.api_version < 6 { Some(name.unwrap_or(Str::EMPTY)) } else { name };
     let error_message = why.map(|why| Str::from(why.as_str()));
-    DeletableTopicResult {
-        name,
-        topic_id: id,
-        error_code,
-        error_message,
-        ..Default::default()
-    }
+    DeletableTopicResult { name, topic_id: id, error_code, error_message, ..Default::default() }
 }
 
 /// A topic is gone at once for clients; what its replicas on absent brokers take up is not.
@@ -133,9 +111,7 @@ fn absent_brokers_note(image: &ClusterImage, topic: &str) -> Option<String> {
     let partitions = image.topic(topic)?.partitions.values();
     let replicas = partitions.flat_map(|partition| partition.replicas.iter().copied());
     let away = topics::describe_absent_brokers(image, replicas)?;
-    Some(format!(
-        "Topic '{topic}' is marked for deletion. It waits for {away}."
-    ))
+    Some(format!("Topic '{topic}' is marked for deletion. It waits for {away}."))
 }
 
 async fn request_deletion(call: &Call, name: &str) -> Result<(), topics::Refused> {
@@ -156,19 +132,14 @@ async fn wait_until_gone(call: &Call, responses: &mut [DeletableTopicResult], ti
         .filter(|response| response.error_code == ErrorCode::NONE)
         .filter_map(|response| response.name.clone())
         .collect();
-    let gone = call
-        .broker
-        .metadata
-        .wait_for(|image| names.iter().all(|name| image.topic(name).is_none()));
+    let gone =
+        call.broker.metadata.wait_for(|image| names.iter().all(|name| image.topic(name).is_none()));
     if tokio::time::timeout(timeout, gone).await.is_ok() {
         return;
     }
     let image = call.broker.metadata.load();
     for response in responses {
-        let still = response
-            .name
-            .as_ref()
-            .is_some_and(|name| image.topic(name).is_some());
+        let still = response.name.as_ref().is_some_and(|name| image.topic(name).is_some());
         if response.error_code == ErrorCode::NONE && still {
             response.error_code = ErrorCode::REQUEST_TIMED_OUT;
         }

@@ -50,10 +50,7 @@ type Unread = BTreeMap<Str, Refused>;
 /// Topics that only other brokers have: this broker was never sent their configuration.
 fn topics_hosted_elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTreeSet<Str> {
     let image = call.broker.metadata.load();
-    let topics = request
-        .resources
-        .iter()
-        .filter(|r| r.resource_type == TOPIC);
+    let topics = request.resources.iter().filter(|r| r.resource_type == TOPIC);
     let is_elsewhere = |name: &Str| {
         image.topic(name).is_some_and(|topic| {
             let mut partitions = topic.partitions.values();
@@ -73,10 +70,7 @@ fn respond(
 ) -> DescribeConfigsResponse {
     let resources = unique_by(&request.resources, |r| (r.resource_type, &r.resource_name));
     let results = resources.map(|resource| describe(call, request, resource, unread));
-    DescribeConfigsResponse {
-        results: results.collect(),
-        ..DescribeConfigsResponse::default()
-    }
+    DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
 fn describe(
@@ -102,9 +96,8 @@ fn describe(
                 _ => true,
             };
             let shown = entries.into_iter().filter(wanted);
-            result.configs = shown
-                .map(|entry| in_version(call.api_version, request, entry))
-                .collect();
+            result.configs =
+                shown.map(|entry| in_version(call.api_version, request, entry)).collect();
         }
         Err((error_code, why)) => {
             result.error_code = error_code;
@@ -128,10 +121,7 @@ fn describe_loggers() -> Vec<DescribedKey> {
         documentation: "",
         synonyms: Vec::new(),
     };
-    loggers::logger_levels(&levels)
-        .into_iter()
-        .map(logger)
-        .collect()
+    loggers::logger_levels(&levels).into_iter().map(logger).collect()
 }
 
 /// The right to see or change configurations: of a topic or group its own, else the cluster's.
@@ -149,10 +139,7 @@ pub(super) fn check_allowed(
             call.authorize(operation, ResourceType::Group, name),
             ErrorCode::GROUP_AUTHORIZATION_FAILED,
         ),
-        _ => (
-            call.authorize_on_cluster(&[operation]),
-            ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
-        ),
+        _ => (call.authorize_on_cluster(&[operation]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
     };
     match is_allowed {
         true => Ok(()),
@@ -181,10 +168,7 @@ fn config_entries(
             if call.broker.metadata.load().topic(name).is_none() {
                 return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()));
             }
-            Ok(describe_topic(
-                &config.settings,
-                &call.broker.topic_overrides(name),
-            ))
+            Ok(describe_topic(&config.settings, &call.broker.topic_overrides(name)))
         }
         BROKER if name.is_empty() => Ok(describe_cluster_default(&config.settings)),
         BROKER => {
@@ -196,10 +180,7 @@ fn config_entries(
             Ok(describe_loggers())
         }
         other if is_group(call, other) => group_configs::describe(call, name),
-        other => Err((
-            ErrorCode::INVALID_REQUEST,
-            format!("Unsupported resource type: {other}"),
-        )),
+        other => Err((ErrorCode::INVALID_REQUEST, format!("Unsupported resource type: {other}"))),
     }
 }
 
@@ -223,22 +204,16 @@ fn in_version(
 ) -> DescribeConfigsResourceResult {
     const STATIC: i8 = 4;
     const DEFAULT: i8 = 5;
-    let synonyms = entry
-        .synonyms
-        .into_iter()
-        .map(|synonym| DescribeConfigsSynonym {
-            name: synonym.name.as_str().into(),
-            value: synonym.value.as_deref().map(Str::from),
-            source: synonym.source,
-            ..DescribeConfigsSynonym::default()
-        });
+    let synonyms = entry.synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
+        name: synonym.name.as_str().into(),
+        value: synonym.value.as_deref().map(Str::from),
+        source: synonym.source,
+        ..DescribeConfigsSynonym::default()
+    });
     // version 0 calls everything a default that the file or Kafka sets for a topic
     let is_default = entry.source == DEFAULT
         || (entry.source == STATIC
-            && request
-                .resources
-                .iter()
-                .any(|resource| resource.resource_type == TOPIC));
+            && request.resources.iter().any(|resource| resource.resource_type == TOPIC));
     DescribeConfigsResourceResult {
         name: entry.name.as_str().into(),
         value: entry.value.as_deref().map(Str::from),
@@ -246,15 +221,9 @@ fn in_version(
         is_default: version == 0 && is_default,
         config_source: entry.source,
         is_sensitive: entry.is_sensitive,
-        synonyms: if request.include_synonyms {
-            synonyms.collect()
-        } else {
-            Vec::new()
-        },
+        synonyms: if request.include_synonyms { synonyms.collect() } else { Vec::new() },
         config_type: entry.kind,
-        documentation: request
-            .include_documentation
-            .then(|| entry.documentation.into()),
+        documentation: request.include_documentation.then(|| entry.documentation.into()),
         ..DescribeConfigsResourceResult::default()
     }
 }

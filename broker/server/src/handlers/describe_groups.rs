@@ -33,10 +33,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
         group
     };
     let groups = unique_by(&request.groups, |id| id).map(one).collect();
-    call.answer_now(&DescribeGroupsResponse {
-        groups,
-        ..DescribeGroupsResponse::default()
-    })
+    call.answer_now(&DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() })
 }
 
 fn described_group(group_id: &Str, description: GroupDescription) -> DescribedGroup {

@@ -27,10 +27,8 @@ pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
                         Some(Str::from_static("Topic authorization failed.")),
                     )),
                 };
-                let mut answer = PartitionResponse {
-                    partition_index,
-                    ..PartitionResponse::default()
-                };
+                let mut answer =
+                    PartitionResponse { partition_index, ..PartitionResponse::default() };
                 match found {
                     Ok(found) => answer.active_producers = found,
                     Err((code, why)) => {
@@ -58,12 +56,7 @@ async fn active_producers(
     topics::check_name(topic).map_err(with_text)?;
     let image = call.broker.metadata.load_full();
     // Java has a text only for an unknown topic.
-    let text = |code| {
-        image
-            .topic(topic)
-            .is_none()
-            .then(|| explain(code, "").into())
-    };
+    let text = |code| image.topic(topic).is_none().then(|| explain(code, "").into());
     check_known(&image, topic, index).map_err(|code| (code, text(code)))?;
     let shards = call.broker.shards();
     let found = shards.run_on(partition(topic, index), |hosted| {

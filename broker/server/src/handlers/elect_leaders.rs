@@ -89,10 +89,7 @@ async fn wait(
     }
     let image = call.broker.metadata.load();
     for (tp, result) in partitions.iter().zip(results) {
-        if result
-            .as_ref()
-            .is_ok_and(|leader| !leads(&image, tp, *leader))
-        {
+        if result.as_ref().is_ok_and(|leader| !leads(&image, tp, *leader)) {
             *result = Err((ErrorCode::REQUEST_TIMED_OUT, None));
         }
     }
@@ -125,8 +122,5 @@ fn response(
             }),
         }
     }
-    ElectLeadersResponse {
-        replica_election_results: topics,
-        ..ElectLeadersResponse::default()
-    }
+    ElectLeadersResponse { replica_election_results: topics, ..ElectLeadersResponse::default() }
 }

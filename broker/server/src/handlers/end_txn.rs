@@ -33,10 +33,7 @@ pub(super) fn handle(call: Call, request: EndTxnRequest) -> Handled {
         return call.answer_now(&response(&call, None));
     };
     let id: Arc<str> = request.transactional_id.as_str().into();
-    let producer = Producer {
-        id: request.producer_id,
-        epoch: request.producer_epoch,
-    };
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.end_transaction(now, token, &id, producer, request.committed)
     });

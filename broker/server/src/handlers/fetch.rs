@@ -42,12 +42,8 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         let (principal, address) = (call.peer.principal.clone(), call.peer.address.ip());
         (principal, address, control.authorizer().generation)
     });
-    let BegunFetch {
-        context,
-        round,
-        wanted,
-        idle,
-    } = sessions.begin(now_ms, conditions, &request, &image);
+    let BegunFetch { context, round, wanted, idle } =
+        sessions.begin(now_ms, conditions, &request, &image);
     let follower = follower_id(&request);
     // it gets records that are not committed, and no quota counts for it
     let is_foreign = follower.is_some() && !call.authorize_on_cluster(&[Operation::ClusterAction]);
@@ -84,11 +80,9 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
             false => fetch.precheck_error(&one, &denied),
         };
         match error {
-            Some(error) => refused.push(Answered {
-                wanted: one,
-                data: error_partition(error),
-                is_idle: false,
-            }),
+            Some(error) => {
+                refused.push(Answered { wanted: one, data: error_partition(error), is_idle: false })
+            }
             None => reading.push(one),
         }
     }
@@ -118,11 +112,7 @@ impl Limits {
     fn new(call: &Call, request: &FetchRequest, of_follower: bool) -> Self {
         let most = match of_follower {
             true => i32::MAX,
-            false => call
-                .broker
-                .config()
-                .fetch_max_bytes
-                .min(call.max_fetch_bytes()),
+            false => call.broker.config().fetch_max_bytes.min(call.max_fetch_bytes()),
         };
         let max_bytes = size(request.max_bytes.min(most));
         Self {
@@ -144,11 +134,7 @@ fn brokers_in_rack(call: &Call, rack: &str, image: &ClusterImage) -> Option<Arc<
         return None;
     }
     let is_there = |node: &&Arc<Node>| node.rack.as_deref() == Some(rack);
-    let near = image
-        .nodes
-        .values()
-        .filter(is_there)
-        .map(|node| BrokerId(node.id));
+    let near = image.nodes.values().filter(is_there).map(|node| BrokerId(node.id));
     let near: Arc<[BrokerId]> = near.collect();
     (!near.is_empty() && !near.contains(&BrokerId(call.broker.id))).then_some(near)
 }
@@ -273,11 +259,7 @@ impl Fetch {
                     stats.all().reassignment_bytes_out.add(bytes);
                 }
             }
-            answers.push(Answered {
-                wanted: one,
-                data: answer,
-                is_idle,
-            });
+            answers.push(Answered { wanted: one, data: answer, is_idle });
         }
         answers.extend(refused);
         self.respond(answers)
@@ -300,10 +282,7 @@ impl Fetch {
         idle: usize,
     ) -> Result<Vec<(Slot, Found)>, ShardGone> {
         let shards = self.call.broker.shards();
-        let wait = ReadWait {
-            min_bytes: self.limits.min_bytes,
-            max_wait: self.limits.max_wait,
-        };
+        let wait = ReadWait { min_bytes: self.limits.min_bytes, max_wait: self.limits.max_wait };
         if wait.min_bytes == 0 || wait.max_wait.is_zero() {
             return shards.fetch(round, items, wait).await;
         }
@@ -394,12 +373,7 @@ impl Fetch {
                 return Records::Bytes(bytes);
             }
         }
-        Records::Region(Region {
-            file,
-            position,
-            len,
-            in_memory,
-        })
+        Records::Region(Region { file, position, len, in_memory })
     }
 
     /// Records rewritten for an old client.
@@ -411,9 +385,7 @@ impl Fetch {
     ) -> Result<Records, ErrorCode> {
         let broker = self.call.broker.clone();
         let (len, share) =
-            broker
-                .conversions
-                .reserve_memory(stored.len, stored.first_batch, !self.has_converted);
+            broker.conversions.reserve_memory(stored.len, stored.first_batch, !self.has_converted);
         if len == 0 {
             return Ok(no_records());
         }
@@ -425,11 +397,7 @@ impl Fetch {
             Ok(bytes) => {
                 let account = &mut self.call.account;
                 account.record_conversion(begun.elapsed(), read + bytes.len());
-                self.call
-                    .broker
-                    .metrics
-                    .topics
-                    .record_fetch_conversion(topic);
+                self.call.broker.metrics.topics.record_fetch_conversion(topic);
                 Ok(Records::Bytes(bytes))
             }
             Err(ConvertError::Records(e)) => {
@@ -455,10 +423,7 @@ impl Fetch {
             // clients of that time know no such code; this one makes them ask again
             code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
         }
-        PartitionData {
-            aborted_transactions: None,
-            ..error_partition(code)
-        }
+        PartitionData { aborted_transactions: None, ..error_partition(code) }
     }
 
     /// Nothing, for a consumer that has had too much. Its session stays as it is, and a new one does not begin.
@@ -517,11 +482,8 @@ fn add_current_leader(
     let topic = one.topic.as_deref().unwrap_or_default();
     let (leader_id, leader_epoch, node) =
         leader_of(image, topic, one.partition, &call.peer.listener);
-    answer.current_leader = LeaderIdAndEpoch {
-        leader_id,
-        leader_epoch,
-        ..LeaderIdAndEpoch::default()
-    };
+    answer.current_leader =
+        LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
     let known = &mut response.node_endpoints;
     if let Some((host, port, rack)) = node {
         if known.iter().all(|n| n.node_id != leader_id) {

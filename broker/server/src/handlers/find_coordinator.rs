@@ -82,10 +82,9 @@ impl Kind {
     fn replication_factor(self, broker: &Broker) -> (&'static str, i16) {
         let config = broker.config();
         match self {
-            Self::Group => (
-                "offsets.topic.replication.factor",
-                config.offsets_topic_replication_factor,
-            ),
+            Self::Group => {
+                ("offsets.topic.replication.factor", config.offsets_topic_replication_factor)
+            }
             Self::Transaction => (
                 "transaction.state.log.replication.factor",
                 config.transaction_state_log_replication_factor,
@@ -152,9 +151,8 @@ fn respond(
     let mut response = FindCoordinatorResponse::default();
     if call.api_version >= 4 {
         let keys = request.coordinator_keys.iter();
-        response.coordinators = keys
-            .map(|key| find(call, key, request.key_type, denied, why))
-            .collect();
+        response.coordinators =
+            keys.map(|key| find(call, key, request.key_type, denied, why)).collect();
         return response;
     }
     let found = find(call, &request.key, request.key_type, denied, why);
@@ -204,9 +202,7 @@ fn find(
         return no_coordinator(kind.authorization_error(), why);
     }
     let image = call.broker.metadata.load();
-    let count = image
-        .topic(kind.topic())
-        .map_or(0, |topic| topic.partitions.len());
+    let count = image.topic(kind.topic()).map_or(0, |topic| topic.partitions.len());
     let count = i32::try_from(count).unwrap_or(0);
     if count == 0 {
         return no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, why);
@@ -253,10 +249,7 @@ fn warn_of_dead_coordinator(
         "{topic}-{partition} has {what} {name}, is on broker {first}, and that broker is not alive"
     );
     let logged = broker.logged_dead_coordinators.lock();
-    if logged
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(*first)
-    {
+    if logged.unwrap_or_else(PoisonError::into_inner).insert(*first) {
         warn!(
             "{why}: this {word} and others wait (COORDINATOR_NOT_AVAILABLE) until broker {first} is started. If its \
              broker.id was changed, give it {first} again"

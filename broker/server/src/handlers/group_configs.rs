@@ -28,16 +28,10 @@ pub(super) fn is_group(call: &Call, resource_type: i8) -> bool {
 /// Any name has a configuration, whether such a group exists or not.
 pub(super) fn describe(call: &Call, group: &str) -> Result<Vec<DescribedKey>, Refused> {
     if group.is_empty() {
-        return Err((
-            ErrorCode::INVALID_REQUEST,
-            "Group name must not be empty".into(),
-        ));
+        return Err((ErrorCode::INVALID_REQUEST, "Group name must not be empty".into()));
     }
     let broker = &call.broker;
-    Ok(describe_group(
-        &broker.config().settings,
-        &broker.group_overrides(group),
-    ))
+    Ok(describe_group(&broker.config().settings, &broker.group_overrides(group)))
 }
 
 /// The path below /config of a group that may have a configuration.
@@ -77,8 +71,5 @@ pub(super) async fn read_current_settings(call: &Call, group: &str) -> Option<Gr
         zk.read_config(&entity).await.ok()
     };
     let overrides = tokio::time::timeout(READ_TIMEOUT, read).await.ok()??;
-    Some(GroupSettings::new(
-        &call.broker.config().settings,
-        &overrides,
-    ))
+    Some(GroupSettings::new(&call.broker.config().settings, &overrides))
 }

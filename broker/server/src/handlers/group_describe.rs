@@ -33,10 +33,8 @@ fn describe(
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let description =
         groups.with_machine(|coordinator, _| coordinator.describe_modern(group_id, kind))?;
-    let partitions = description
-        .members
-        .iter()
-        .flat_map(|one| one.assigned.iter().chain(&one.target));
+    let partitions =
+        description.members.iter().flat_map(|one| one.assigned.iter().chain(&one.target));
     let mut names = partitions.filter_map(|partition| metadata.topic_name(&partition.topic));
     let denied = call.denied_names(Operation::Describe, ResourceType::Topic, names.clone());
     if names.any(|name| denied.contains(name)) {
@@ -59,11 +57,7 @@ macro_rules! handler {
                     group_epoch: group.epoch,
                     assignment_epoch: group.target_epoch,
                     assignor_name: Str::from_static(group.assignor),
-                    members: group
-                        .members
-                        .iter()
-                        .map(|one| $member(one, &metadata))
-                        .collect(),
+                    members: group.members.iter().map(|one| $member(one, &metadata)).collect(),
                     authorized_operations: match request.include_authorized_operations {
                         true => call.authorized_operations(ResourceType::Group, group_id),
                         false => NOT_ASKED,
@@ -78,10 +72,7 @@ macro_rules! handler {
                 },
             };
             let groups = unique_by(&request.group_ids, |id| id).map(one).collect();
-            call.answer_now(&$module::$response {
-                groups,
-                ..Default::default()
-            })
+            call.answer_now(&$module::$response { groups, ..Default::default() })
         }
 
         /// Leaves out the topics that are deleted.
@@ -96,10 +87,7 @@ macro_rules! handler {
                     ..Default::default()
                 })
             });
-            $module::Assignment {
-                topic_partitions: topics.collect(),
-                ..Default::default()
-            }
+            $module::Assignment { topic_partitions: topics.collect(), ..Default::default() }
         }
     };
 }
@@ -131,11 +119,7 @@ fn consumer_member(member: &MemberDescription, metadata: &ClusterImage) -> consu
         member_epoch: member.epoch,
         client_id: to_wire_str(&member.client_id),
         client_host: to_wire_str(&member.client_host),
-        subscribed_topic_names: member
-            .named_topics
-            .iter()
-            .map(|name| to_wire_str(name))
-            .collect(),
+        subscribed_topic_names: member.named_topics.iter().map(|name| to_wire_str(name)).collect(),
         subscribed_topic_regex: Some(to_wire_str(&member.pattern)),
         assignment: consumer_assignment(&member.assigned, metadata),
         target_assignment: consumer_assignment(&member.target, metadata),
@@ -151,11 +135,7 @@ fn share_member(member: &MemberDescription, metadata: &ClusterImage) -> share::M
         member_epoch: member.epoch,
         client_id: to_wire_str(&member.client_id),
         client_host: to_wire_str(&member.client_host),
-        subscribed_topic_names: member
-            .named_topics
-            .iter()
-            .map(|name| to_wire_str(name))
-            .collect(),
+        subscribed_topic_names: member.named_topics.iter().map(|name| to_wire_str(name)).collect(),
         assignment: share_assignment(&member.assigned, metadata),
         ..share::Member::default()
     }

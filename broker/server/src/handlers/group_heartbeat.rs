@@ -73,18 +73,8 @@ macro_rules! response {
     };
 }
 
-response!(
-    consumer_response,
-    consumer,
-    ConsumerGroupHeartbeatResponse,
-    ResponseTopicPartitions
-);
-response!(
-    share_response,
-    share,
-    ShareGroupHeartbeatResponse,
-    TopicPartitions
-);
+response!(consumer_response, consumer, ConsumerGroupHeartbeatResponse, ResponseTopicPartitions);
+response!(share_response, share, ShareGroupHeartbeatResponse, TopicPartitions);
 
 pub(super) fn handle_consumer(call: Call, request: ConsumerGroupHeartbeatRequest) -> Handled {
     let pattern = request.subscribed_topic_regex.as_deref().map(Arc::from);
@@ -151,9 +141,7 @@ fn authorize(
     if topics.iter().any(|name| denied.contains(name)) {
         return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED.into());
     }
-    Ok(Some(
-        topics.iter().map(|name| Arc::from(name.as_str())).collect(),
-    ))
+    Ok(Some(topics.iter().map(|name| Arc::from(name.as_str())).collect()))
 }
 
 fn consumer_request(
@@ -162,16 +150,9 @@ fn consumer_request(
 ) -> Result<HeartbeatRequest, Refusal> {
     if !call.broker.config().new_group_protocols_enable {
         let message = call.broker.refusal_of(GroupProtocol::Consumer);
-        return Err(Refusal {
-            error: ErrorCode::UNSUPPORTED_VERSION,
-            message,
-        });
+        return Err(Refusal { error: ErrorCode::UNSUPPORTED_VERSION, message });
     }
-    let topics = authorize(
-        call,
-        &request.group_id,
-        request.subscribed_topic_names.as_deref(),
-    )?;
+    let topics = authorize(call, &request.group_id, request.subscribed_topic_names.as_deref())?;
     let epoch = request.member_epoch;
     let has_subscription = topics.is_some() || request.subscribed_topic_regex.is_some();
     // In version 0 the coordinator chooses the id.
@@ -183,44 +164,26 @@ fn consumer_request(
     };
     require(has_text(&member_id), "MemberId can't be empty.")?;
     require(has_text(&request.group_id), "GroupId can't be empty.")?;
-    require(
-        request.instance_id.as_deref().is_none_or(has_text),
-        "InstanceId can't be empty.",
-    )?;
-    require(
-        request.rack_id.as_deref().is_none_or(has_text),
-        "RackId can't be empty.",
-    )?;
+    require(request.instance_id.as_deref().is_none_or(has_text), "InstanceId can't be empty.")?;
+    require(request.rack_id.as_deref().is_none_or(has_text), "RackId can't be empty.")?;
     if epoch == JOIN_EPOCH {
         require(
             request.rebalance_timeout_ms != -1,
             "RebalanceTimeoutMs must be provided in first request.",
         )?;
         let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
-        require(
-            owns_nothing,
-            "TopicPartitions must be empty when (re-)joining.",
-        )?;
+        require(owns_nothing, "TopicPartitions must be empty when (re-)joining.")?;
         require(
             has_subscription,
             "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
         )?;
     }
-    require(
-        epoch != AWAY_EPOCH || request.instance_id.is_some(),
-        "InstanceId can't be null.",
-    )?;
+    require(epoch != AWAY_EPOCH || request.instance_id.is_some(), "InstanceId can't be null.")?;
     require(epoch >= AWAY_EPOCH, "MemberEpoch is invalid.")?;
-    let assignor = request
-        .server_assignor
-        .map(|name| find_assignor(call, &name))
-        .transpose()?;
+    let assignor = request.server_assignor.map(|name| find_assignor(call, &name)).transpose()?;
     let owned = request.topic_partitions.map(|topics| {
         let each = topics.into_iter().flat_map(|one| {
-            one.partitions.into_iter().map(move |index| Partition {
-                topic: one.topic_id,
-                index,
-            })
+            one.partitions.into_iter().map(move |index| Partition { topic: one.topic_id, index })
         });
         each.collect()
     });
@@ -239,37 +202,26 @@ fn consumer_request(
 
 fn find_assignor(call: &Call, name: &str) -> Result<Assignor, Refusal> {
     let offered = call.broker.config().consumer_assignors();
-    offered
-        .iter()
-        .copied()
-        .find(|one| one.name() == name)
-        .ok_or_else(|| {
-            let names: Vec<&str> = offered.iter().map(|one| one.name()).collect();
-            let name = format_name(name);
-            let message = format!(
-                "ServerAssignor {name} is not supported. Supported assignors: {}.",
-                names.join(", ")
-            );
-            Refusal::new(ErrorCode::UNSUPPORTED_ASSIGNOR, message)
-        })
+    offered.iter().copied().find(|one| one.name() == name).ok_or_else(|| {
+        let names: Vec<&str> = offered.iter().map(|one| one.name()).collect();
+        let name = format_name(name);
+        let message = format!(
+            "ServerAssignor {name} is not supported. Supported assignors: {}.",
+            names.join(", ")
+        );
+        Refusal::new(ErrorCode::UNSUPPORTED_ASSIGNOR, message)
+    })
 }
 
 fn share_request(
     call: &Call,
     request: ShareGroupHeartbeatRequest,
 ) -> Result<HeartbeatRequest, Refusal> {
-    let topics = authorize(
-        call,
-        &request.group_id,
-        request.subscribed_topic_names.as_deref(),
-    )?;
+    let topics = authorize(call, &request.group_id, request.subscribed_topic_names.as_deref())?;
     let epoch = request.member_epoch;
     require(has_text(&request.member_id), "MemberId can't be empty.")?;
     require(has_text(&request.group_id), "GroupId can't be empty.")?;
-    require(
-        request.rack_id.as_deref().is_none_or(has_text),
-        "RackId can't be empty.",
-    )?;
+    require(request.rack_id.as_deref().is_none_or(has_text), "RackId can't be empty.")?;
     let has_topics = topics.as_ref().is_some_and(|topics| !topics.is_empty());
     require(
         epoch != JOIN_EPOCH || has_topics,
@@ -290,23 +242,16 @@ async fn resolve(call: &Call, text: Arc<str>) -> Result<Pattern, Refusal> {
     let (generation, pattern) = (metadata.generation, text.clone());
     let search = move || patterns::matching(&pattern, metadata.topics.keys().cloned().collect());
     let found = run_blocking(&call.broker, search).await;
-    let names = found
-        .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?
-        .map_err(|why| {
-            let text = format_name(&text);
-            let message =
-                format!("SubscribedTopicRegex `{text}` is not a valid regular expression: {why}.");
-            Refusal::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
-        })?;
-    let seen = names
-        .iter()
-        .filter(|name| call.may_list(Operation::Describe, ResourceType::Topic, name));
+    let names = found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?.map_err(|why| {
+        let text = format_name(&text);
+        let message =
+            format!("SubscribedTopicRegex `{text}` is not a valid regular expression: {why}.");
+        Refusal::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
+    })?;
+    let seen =
+        names.iter().filter(|name| call.may_list(Operation::Describe, ResourceType::Topic, name));
     let topics = seen.map(|name| Arc::from(name.as_str())).collect();
-    Ok(Pattern {
-        text,
-        topics,
-        generation,
-    })
+    Ok(Pattern { text, topics, generation })
 }
 
 fn submit<M: Message + Send + 'static>(

@@ -19,8 +19,5 @@ pub(super) fn handle(call: Call, request: HeartbeatRequest) -> Handled {
             })
         }
     };
-    call.answer_now(&HeartbeatResponse {
-        error_code,
-        ..HeartbeatResponse::default()
-    })
+    call.answer_now(&HeartbeatResponse { error_code, ..HeartbeatResponse::default() })
 }

@@ -17,18 +17,10 @@ use crate::group::effect::{JoinReply, JoinRequest, Reply};
 pub(super) fn handle(call: Call, request: JoinGroupRequest) -> Handled {
     let member_id = request.member_id.to_string();
     if request.group_instance_id.is_some() && call.api_version < 5 {
-        return call.answer_now(&error_response(
-            &call,
-            &member_id,
-            ErrorCode::UNSUPPORTED_VERSION,
-        ));
+        return call.answer_now(&error_response(&call, &member_id, ErrorCode::UNSUPPORTED_VERSION));
     }
     if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
-        return call.answer_now(&error_response(
-            &call,
-            "",
-            ErrorCode::GROUP_AUTHORIZATION_FAILED,
-        ));
+        return call.answer_now(&error_response(&call, "", ErrorCode::GROUP_AUTHORIZATION_FAILED));
     }
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&error_response(
@@ -54,11 +46,7 @@ fn join_request(call: &Call, request: JoinGroupRequest) -> JoinRequest {
         group_instance_id: request.group_instance_id.map(|id| id.to_string()),
         require_known_member_id: call.api_version >= 4 && dynamic,
         support_skipping_assignment: call.api_version >= 9,
-        client_id: call
-            .client_id
-            .as_ref()
-            .map(|id| id.to_string())
-            .unwrap_or_default(),
+        client_id: call.client_id.as_ref().map(|id| id.to_string()).unwrap_or_default(),
         // As Java's InetAddress prints itself.
         client_host: format!("/{}", call.peer.address.ip()),
         rebalance_timeout_ms: match call.api_version {
@@ -70,12 +58,7 @@ fn join_request(call: &Call, request: JoinGroupRequest) -> JoinRequest {
         protocols: request
             .protocols
             .iter()
-            .map(|p| {
-                (
-                    Arc::from(p.name.as_str()),
-                    Bytes::copy_from_slice(&p.metadata),
-                )
-            })
+            .map(|p| (Arc::from(p.name.as_str()), Bytes::copy_from_slice(&p.metadata)))
             .collect(),
         reason: request.reason.map(|r| r.to_string()),
     }

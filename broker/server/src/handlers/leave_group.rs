@@ -34,20 +34,13 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
         }
     };
     let response = match left {
-        Err(error_code) => LeaveGroupResponse {
-            error_code,
-            ..LeaveGroupResponse::default()
-        },
+        Err(error_code) => LeaveGroupResponse { error_code, ..LeaveGroupResponse::default() },
         Ok(codes) if call.api_version <= 2 => LeaveGroupResponse {
             error_code: codes.first().copied().unwrap_or(ErrorCode::NONE),
             ..LeaveGroupResponse::default()
         },
         Ok(codes) => LeaveGroupResponse {
-            members: members
-                .into_iter()
-                .zip(codes)
-                .map(member_response)
-                .collect(),
+            members: members.into_iter().zip(codes).map(member_response).collect(),
             ..LeaveGroupResponse::default()
         },
     };

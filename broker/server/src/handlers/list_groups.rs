@@ -11,23 +11,14 @@ use crate::group::effect::GroupKind;
 pub(super) fn handle(call: Call, request: ListGroupsRequest) -> Handled {
     let Some(groups) = group_coordinator(&call) else {
         let error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
-        return call.answer_now(&ListGroupsResponse {
-            error_code,
-            ..ListGroupsResponse::default()
-        });
+        return call
+            .answer_now(&ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
     };
-    let states: Vec<String> = request
-        .states_filter
-        .iter()
-        .map(|s| s.to_string())
-        .collect();
+    let states: Vec<String> = request.states_filter.iter().map(|s| s.to_string()).collect();
     let (error_code, listed) = groups.with_machine(|coordinator, _| coordinator.list(&states));
     let types = &request.types_filter;
     let is_wanted = |kind: GroupKind| {
-        types.is_empty()
-            || types
-                .iter()
-                .any(|t| t.trim().eq_ignore_ascii_case(kind.name()))
+        types.is_empty() || types.iter().any(|t| t.trim().eq_ignore_ascii_case(kind.name()))
     };
     let sees_all = call.is_allowed_on_cluster(Operation::Describe);
     let is_seen =
@@ -43,9 +34,5 @@ pub(super) fn handle(call: Call, request: ListGroupsRequest) -> Handled {
             ..ListedGroup::default()
         })
         .collect();
-    call.answer_now(&ListGroupsResponse {
-        error_code,
-        groups,
-        ..ListGroupsResponse::default()
-    })
+    call.answer_now(&ListGroupsResponse { error_code, groups, ..ListGroupsResponse::default() })
 }

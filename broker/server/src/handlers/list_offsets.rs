@@ -91,10 +91,7 @@ fn find_duplicates(request: &ListOffsetsRequest) -> (HashSet<(&str, i32)>, usize
     let (mut seen, mut mentions) = (HashSet::new(), 0);
     let all = request.topics.iter().flat_map(|topic| {
         let name: &str = &topic.name;
-        topic
-            .partitions
-            .iter()
-            .map(move |p| (name, p.partition_index))
+        topic.partitions.iter().map(move |p| (name, p.partition_index))
     });
     let duplicates = all.filter(|partition| {
         let again = !seen.insert(*partition);

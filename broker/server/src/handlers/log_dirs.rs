@@ -29,9 +29,7 @@ const COPY_SUFFIX_BYTES: usize = 40;
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
         let is_inquiry = !request.unknown_tags.is_empty() && call.is_from_broker();
-        if let Some(asked) = is_inquiry
-            .then(|| Inquiry::from_tags(&request.unknown_tags))
-            .flatten()
+        if let Some(asked) = is_inquiry.then(|| Inquiry::from_tags(&request.unknown_tags)).flatten()
         {
             let reply = inquiry::reply(&call.broker, &asked).await;
             return call.answer(&DescribeLogDirsResponse {
@@ -74,10 +72,7 @@ fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> Describe
             is_future_key: log.is_future,
             ..DescribeLogDirsPartition::default()
         };
-        topics
-            .entry(log.partition.topic)
-            .or_default()
-            .push(partition);
+        topics.entry(log.partition.topic).or_default().push(partition);
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
@@ -159,19 +154,15 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
         Err(refused) => refused,
     };
     let (code, why) = match refused {
-        MoveRefused::NoDir => (
-            ErrorCode::LOG_DIR_NOT_FOUND,
-            "it is not one of this broker's log.dirs",
-        ),
+        MoveRefused::NoDir => {
+            (ErrorCode::LOG_DIR_NOT_FOUND, "it is not one of this broker's log.dirs")
+        }
         MoveRefused::Failed => (ErrorCode::KAFKA_STORAGE_ERROR, "a log directory has failed"),
         MoveRefused::NoLog if exists => (
             ErrorCode::REPLICA_NOT_AVAILABLE,
             "it has no replica here, and will begin there if it gets one",
         ),
-        MoveRefused::NoLog => (
-            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            "there is no such one",
-        ),
+        MoveRefused::NoLog => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "there is no such one"),
     };
     warn!("Unable to alter log dirs for {partition} to {dir}: {why}");
     code

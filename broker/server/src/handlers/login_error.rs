@@ -33,11 +33,7 @@ pub(crate) enum LoginError {
     #[error("{key} v{version} is not served")]
     Version { key: ApiKey, version: i16 },
     #[error("{key} v{version}: {error}")]
-    MalformedRequest {
-        key: ApiKey,
-        version: i16,
-        error: ReadError,
-    },
+    MalformedRequest { key: ApiKey, version: i16, error: ReadError },
     #[error("a request of ApiVersions that only brokers send")]
     RequestOfBroker,
     #[error(
@@ -54,11 +50,7 @@ pub(crate) enum LoginError {
         quote_for_log(.wanted),
         .served.join(", ")
     )]
-    Mechanism {
-        wanted: Str,
-        holder: &'static str,
-        served: Vec<Str>,
-    },
+    Mechanism { wanted: Str, holder: &'static str, served: Vec<Str> },
     #[error("its session is that of {}", quote_for_log(.0.as_str()))]
     OtherPrincipal(Principal),
 

@@ -25,11 +25,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     fn from_user(name: &str) -> Self {
-        Self {
-            principal: Principal::user(name),
-            expires_ms: None,
-            is_delegated: false,
-        }
+        Self { principal: Principal::user(name), expires_ms: None, is_delegated: false }
     }
 }
 
@@ -102,11 +98,7 @@ impl Verifier<'_> {
             Expected::First(Mechanism::Scram(scram)) => self.begin_scram(scram, message).await,
             Expected::First(Mechanism::OauthBearer) => self.check_bearer(message).await,
             Expected::First(Mechanism::Gssapi) => {
-                let (account, _) = self
-                    .settings
-                    .kerberos
-                    .as_ref()
-                    .ok_or(LoginError::NoVerifier)?;
+                let (account, _) = self.settings.kerberos.as_ref().ok_or(LoginError::NoVerifier)?;
                 let step = ServerExchange::begin(account.clone(), message.to_vec()).await?;
                 self.continue_kerberos(step)
             }
@@ -163,10 +155,7 @@ impl Verifier<'_> {
             return Err(Failure::Unready(LoginError::NoRandomness));
         }
         let (server, answer) = first.answer(mechanism, Some(credential), &nonce(&random))?;
-        Ok((
-            answer,
-            Progress::Continue(Expected::ScramProof(server, identity)),
-        ))
+        Ok((answer, Progress::Continue(Expected::ScramProof(server, identity))))
     }
 
     /// Looks up a delegation token.
@@ -200,18 +189,11 @@ impl Verifier<'_> {
         let client = match step {
             ServerStep::Challenge(exchange, token) => {
                 *self.user = Some(exchange.principal().to_owned());
-                return Ok((
-                    token,
-                    Progress::Continue(Expected::KerberosResponse(exchange)),
-                ));
+                return Ok((token, Progress::Continue(Expected::KerberosResponse(exchange))));
             }
             ServerStep::Complete(client) => client,
         };
-        let (_, rules) = self
-            .settings
-            .kerberos
-            .as_ref()
-            .ok_or(LoginError::NoVerifier)?;
+        let (_, rules) = self.settings.kerberos.as_ref().ok_or(LoginError::NoVerifier)?;
         let user = rules.user_of(&client).map_err(LoginError::KerberosName)?;
         Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
     }

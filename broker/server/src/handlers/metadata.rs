@@ -131,9 +131,7 @@ fn topics_to_create(
     let refused: Vec<Str> = refused;
     if enabled {
         let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-        known
-            .errors
-            .extend(refused.into_iter().map(|name| (name, code)));
+        known.errors.extend(refused.into_iter().map(|name| (name, code)));
     }
     allowed
 }
@@ -144,10 +142,7 @@ fn refused_vouch(call: &Call, image: &ClusterImage) -> Option<i32> {
     let asker: i32 = asker.parse().ok()?;
     let vouches = image.nodes.contains_key(&asker)
         && call.is_from_broker()
-        && call
-            .broker
-            .lease
-            .with(|lease, now| lease.vouch_for(BrokerId(asker), now));
+        && call.broker.lease.with(|lease, now| lease.vouch_for(BrokerId(asker), now));
     (!vouches).then_some(asker)
 }
 
@@ -157,16 +152,9 @@ fn respond(
     image: &ClusterImage,
     known: &Known,
 ) -> MetadataResponse {
-    let view = View {
-        call,
-        image,
-        has_operations: request.include_topic_authorized_operations,
-    };
+    let view = View { call, image, has_operations: request.include_topic_authorized_operations };
     let unvouched = refused_vouch(call, image);
-    let nodes = image
-        .nodes
-        .values()
-        .filter(|node| Some(node.id) != unvouched);
+    let nodes = image.nodes.values().filter(|node| Some(node.id) != unvouched);
     let brokers = nodes.filter_map(|node| {
         let point = node.end_point(&call.peer.listener)?;
         Some(MetadataResponseBroker {
@@ -232,11 +220,7 @@ impl View<'_> {
         let name = asked.name.clone().filter(|name| !name.is_empty());
         MetadataResponseTopic {
             error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-            topic_id: if name.is_some() {
-                Uuid::ZERO
-            } else {
-                asked.topic_id
-            },
+            topic_id: if name.is_some() { Uuid::ZERO } else { asked.topic_id },
             name: name.or((self.call.api_version < 12).then_some(Str::EMPTY)),
             topic_authorized_operations: NOT_ASKED,
             ..MetadataResponseTopic::default()
@@ -251,9 +235,7 @@ impl View<'_> {
     ) -> MetadataResponseTopic {
         let by_id = name.is_none_or(|name| name.is_empty()) && !id.is_zero();
         let found = if by_id {
-            self.image
-                .topic_name(&id)
-                .and_then(|name| self.image.topic(name))
+            self.image.topic_name(&id).and_then(|name| self.image.topic(name))
         } else {
             name.and_then(|name| self.image.topic(name))
         };
@@ -321,10 +303,7 @@ impl View<'_> {
         // version 0 promises that every replica in an answer can be reached
         let strict = self.call.api_version == 0;
         let shown = |ids: &[i32]| -> Vec<i32> {
-            ids.iter()
-                .copied()
-                .filter(|id| !strict || self.is_reachable(*id))
-                .collect()
+            ids.iter().copied().filter(|id| !strict || self.is_reachable(*id)).collect()
         };
         let (replica_nodes, isr_nodes) = (shown(&partition.replicas), shown(&partition.isr));
         let offline = partition.replicas.iter().copied();
@@ -341,11 +320,7 @@ impl View<'_> {
             let missing = strict
                 && (replica_nodes.len() < partition.replicas.len()
                     || isr_nodes.len() < partition.isr.len());
-            let error = if missing {
-                ErrorCode::REPLICA_NOT_AVAILABLE
-            } else {
-                ErrorCode::NONE
-            };
+            let error = if missing { ErrorCode::REPLICA_NOT_AVAILABLE } else { ErrorCode::NONE };
             (error, partition.leader)
         } else if self.image.nodes.contains_key(&partition.leader) && self.call.api_version >= 6 {
             (ErrorCode::LISTENER_NOT_FOUND, -1)

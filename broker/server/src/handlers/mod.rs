@@ -332,10 +332,7 @@ fn decode_and_handle<R: Request>(
     match R::decode(decoder, call.api_version) {
         Ok(request) => handler(call, request),
         Err(e) => {
-            warn!(
-                "{} v{} of {}: {e}",
-                call.api_key, call.api_version, call.peer.address
-            );
+            warn!("{} v{} of {}: {e}", call.api_key, call.api_version, call.peer.address);
             Handled::Close
         }
     }
@@ -343,8 +340,7 @@ fn decode_and_handle<R: Request>(
 
 /// The APIs and versions that are served, for ApiVersions.
 fn served_apis(broker: &Broker) -> impl Iterator<Item = (ApiKey, VersionRange)> {
-    APIS.iter()
-        .filter_map(|api| Some((api.key, api.served_versions(broker)?)))
+    APIS.iter().filter_map(|api| Some((api.key, api.served_versions(broker)?)))
 }
 
 impl Api {

@@ -68,8 +68,5 @@ fn validate_item(item: &AppendItem, config: &LogConfig, scratch: &mut Vec<u8>) -
     // offset and epoch are the shard's to give
     let rules = config.validator(&name, Origin::Client, LeaderEpoch::NONE, now_ms());
     let result = rules.validate(&item.records, 0, scratch);
-    Checked {
-        result,
-        took: begun.elapsed(),
-    }
+    Checked { result, took: begun.elapsed() }
 }

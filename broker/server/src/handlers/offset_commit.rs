@@ -24,9 +24,7 @@ type Checked = Result<(), ErrorCode>;
 
 pub(super) fn handle(call: Call, request: OffsetCommitRequest) -> Handled {
     if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
-        return call.answer_now(&response(&request, || {
-            ErrorCode::GROUP_AUTHORIZATION_FAILED
-        }));
+        return call.answer_now(&response(&request, || ErrorCode::GROUP_AUTHORIZATION_FAILED));
     }
     if request.group_instance_id.is_some() && call.api_version < 7 {
         return call.answer_now(&response(&request, || ErrorCode::UNSUPPORTED_VERSION));
@@ -171,10 +169,7 @@ fn offsets_to_commit(
         if *name != **topic {
             name = topic.as_str().into();
         }
-        let at = TopicPartition {
-            topic: name.clone(),
-            partition: partition.partition_index,
-        };
+        let at = TopicPartition { topic: name.clone(), partition: partition.partition_index };
         offsets.push((at, one(partition)));
     }
     offsets
@@ -202,8 +197,5 @@ fn response(
             ..OffsetCommitResponseTopic::default()
         });
     }
-    OffsetCommitResponse {
-        topics,
-        ..OffsetCommitResponse::default()
-    }
+    OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }
 }

@@ -15,10 +15,8 @@ use super::{Call, Handled};
 use crate::group::effect::Reply;
 
 pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
-    let failed = |error_code| OffsetDeleteResponse {
-        error_code,
-        ..OffsetDeleteResponse::default()
-    };
+    let failed =
+        |error_code| OffsetDeleteResponse { error_code, ..OffsetDeleteResponse::default() };
     if !call.authorize(Operation::Delete, ResourceType::Group, &request.group_id) {
         return call.answer_now(&failed(ErrorCode::GROUP_AUTHORIZATION_FAILED));
     }
@@ -31,16 +29,10 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
     let all: Vec<TopicPartition> = request
         .topics
         .iter()
-        .flat_map(|t| {
-            t.partitions
-                .iter()
-                .map(|p| TopicPartition::new(&t.name, p.partition_index))
-        })
+        .flat_map(|t| t.partitions.iter().map(|p| TopicPartition::new(&t.name, p.partition_index)))
         .collect();
-    let checked: Vec<Result<(), ErrorCode>> = all
-        .iter()
-        .map(|at| check_allowed(&denied, &metadata, &at.topic, at.partition))
-        .collect();
+    let checked: Vec<Result<(), ErrorCode>> =
+        all.iter().map(|at| check_allowed(&denied, &metadata, &at.topic, at.partition)).collect();
     let deletable: Vec<TopicPartition> = all
         .iter()
         .zip(&checked)
@@ -61,28 +53,22 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
         }
         let mut codes = codes.into_iter();
         let mut checked = checked.into_iter();
-        let topics = request
-            .topics
-            .iter()
-            .map(|topic| OffsetDeleteResponseTopic {
-                name: topic.name.clone(),
-                partitions: topic
-                    .partitions
-                    .iter()
-                    .map(|p| OffsetDeleteResponsePartition {
-                        partition_index: p.partition_index,
-                        error_code: match checked.next() {
-                            Some(Err(code)) => code,
-                            _ => codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
-                        },
-                        ..OffsetDeleteResponsePartition::default()
-                    })
-                    .collect(),
-                ..OffsetDeleteResponseTopic::default()
-            });
-        OffsetDeleteResponse {
-            topics: topics.collect(),
-            ..OffsetDeleteResponse::default()
-        }
+        let topics = request.topics.iter().map(|topic| OffsetDeleteResponseTopic {
+            name: topic.name.clone(),
+            partitions: topic
+                .partitions
+                .iter()
+                .map(|p| OffsetDeleteResponsePartition {
+                    partition_index: p.partition_index,
+                    error_code: match checked.next() {
+                        Some(Err(code)) => code,
+                        _ => codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
+                    },
+                    ..OffsetDeleteResponsePartition::default()
+                })
+                .collect(),
+            ..OffsetDeleteResponseTopic::default()
+        });
+        OffsetDeleteResponse { topics: topics.collect(), ..OffsetDeleteResponse::default() }
     })
 }

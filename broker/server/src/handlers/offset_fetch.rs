@@ -28,35 +28,19 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
         let one = |group: &proto::kafka::messages::offset_fetch::OffsetFetchRequestGroup| {
             let topics = group.topics.as_ref();
             let wanted = topics.map(|topics| {
-                topics
-                    .iter()
-                    .map(|t| (t.name.clone(), t.partition_indexes.clone()))
-                    .collect()
+                topics.iter().map(|t| (t.name.clone(), t.partition_indexes.clone())).collect()
             });
             // Administrators name no member.
-            let member = (group.member_id.is_some() || group.member_epoch >= 0).then(|| {
-                (
-                    group.member_id.as_deref().unwrap_or_default(),
-                    group.member_epoch,
-                )
-            });
-            group_response(
-                &group.group_id,
-                fetch(&call, &group.group_id, member, wanted, stable),
-            )
+            let member = (group.member_id.is_some() || group.member_epoch >= 0)
+                .then(|| (group.member_id.as_deref().unwrap_or_default(), group.member_epoch));
+            group_response(&group.group_id, fetch(&call, &group.group_id, member, wanted, stable))
         };
         let groups = unique_by(&request.groups, |group| &group.group_id);
         let groups = groups.map(one).collect();
-        return call.answer_now(&OffsetFetchResponse {
-            groups,
-            ..OffsetFetchResponse::default()
-        });
+        return call.answer_now(&OffsetFetchResponse { groups, ..OffsetFetchResponse::default() });
     }
     let wanted: Wanted = request.topics.as_ref().map(|topics| {
-        topics
-            .iter()
-            .map(|t| (t.name.clone(), t.partition_indexes.clone()))
-            .collect()
+        topics.iter().map(|t| (t.name.clone(), t.partition_indexes.clone())).collect()
     });
     if call.api_version == 0 {
         return fetch_from_zookeeper(call, request.group_id, wanted);
@@ -117,9 +101,7 @@ fn fetch(
     }
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let asks_for_all = wanted.is_none();
-    let (wanted, denied) = wanted
-        .map(|wanted| split_by_authorization(call, wanted))
-        .unzip();
+    let (wanted, denied) = wanted.map(|wanted| split_by_authorization(call, wanted)).unzip();
     let partitions = wanted.map(unique_partitions);
     let mut fetched = groups.with_machine(|coordinator, _| {
         if let Some((member_id, epoch)) = member {
@@ -144,13 +126,11 @@ fn split_by_authorization(
     let denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
     let is_denied = |(name, _): &(Str, Vec<i32>)| denied.contains(name);
     let (refused, allowed) = wanted.into_iter().partition(is_denied);
-    let refused = unique_partitions(refused)
-        .into_iter()
-        .map(|at| FetchedOffset {
-            at,
-            offset: None,
-            error: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-        });
+    let refused = unique_partitions(refused).into_iter().map(|at| FetchedOffset {
+        at,
+        offset: None,
+        error: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+    });
     (allowed, refused.collect())
 }
 
@@ -159,10 +139,11 @@ fn unique_partitions(topics: Vec<(Str, Vec<i32>)>) -> Vec<TopicPartition> {
     let mut all = IndexSet::new();
     for (name, partitions) in topics {
         let topic: Arc<str> = name.as_str().into();
-        all.extend(partitions.into_iter().map(|partition| TopicPartition {
-            topic: topic.clone(),
-            partition,
-        }));
+        all.extend(
+            partitions
+                .into_iter()
+                .map(|partition| TopicPartition { topic: topic.clone(), partition }),
+        );
     }
     all.into_iter().collect()
 }
@@ -170,10 +151,7 @@ fn unique_partitions(topics: Vec<(Str, Vec<i32>)>) -> Vec<TopicPartition> {
 fn group_by_topic(fetched: Vec<FetchedOffset>) -> IndexMap<Arc<str>, Vec<FetchedOffset>> {
     let mut topics: IndexMap<Arc<str>, Vec<FetchedOffset>> = IndexMap::new();
     for offset in fetched {
-        topics
-            .entry(offset.at.topic.clone())
-            .or_default()
-            .push(offset);
+        topics.entry(offset.at.topic.clone()).or_default().push(offset);
     }
     topics
 }
@@ -220,11 +198,7 @@ fn single_response(
         // Before version 2 there is no place for an error but the partitions.
         Err(error) if version < 2 => {
             let all = unique_partitions(wanted.unwrap_or_default());
-            let failed = |at| FetchedOffset {
-                at,
-                offset: None,
-                error,
-            };
+            let failed = |at| FetchedOffset { at, offset: None, error };
             (error, all.into_iter().map(failed).collect())
         }
         Err(error) => (error, Vec::new()),
@@ -256,10 +230,6 @@ fn single_response(
 fn response_fields(fetched: &FetchedOffset) -> (i64, i32, Option<Str>) {
     match &fetched.offset {
         None => (-1, -1, Some(Str::EMPTY)),
-        Some(offset) => (
-            offset.offset,
-            offset.leader_epoch,
-            Some(to_wire_str(&offset.metadata)),
-        ),
+        Some(offset) => (offset.offset, offset.leader_epoch, Some(to_wire_str(&offset.metadata))),
     }
 }

@@ -76,9 +76,7 @@ impl Peer {
     /// The time is over, unless it is another by now.
     pub(crate) fn unmute(&self, ms: u64) {
         let (exchanged, failed) = (Ordering::Relaxed, Ordering::Relaxed);
-        let _ = self
-            .held_until_ms
-            .compare_exchange(ms, 0, exchanged, failed);
+        let _ = self.held_until_ms.compare_exchange(ms, 0, exchanged, failed);
     }
 
     pub fn add_thread_time(&self, time: Duration) {

@@ -36,17 +36,10 @@ const WITH_ABORTABLE: i16 = 11;
 
 pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
     call.charge_produce();
-    let ProduceRequest {
-        acks, timeout_ms, ..
-    } = request;
+    let ProduceRequest { acks, timeout_ms, .. } = request;
     let limit = Duration::from_millis(timeout_ms.max(0) as u64);
-    let mut produce = Produce {
-        call,
-        acks,
-        limit,
-        response: ProduceResponse::default(),
-        at: Vec::new(),
-    };
+    let mut produce =
+        Produce { call, acks, limit, response: ProduceResponse::default(), at: Vec::new() };
     let transactional_id = request.transactional_id.clone();
     if !may_write_transactions(&produce.call, &request) {
         return produce.refuse_all(&request).into();
@@ -55,15 +48,9 @@ pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
     if items.is_empty() {
         return produce.respond().into();
     }
-    let verifies = produce
-        .call
-        .broker
-        .config()
-        .transaction_partition_verification_enable;
+    let verifies = produce.call.broker.config().transaction_partition_verification_enable;
     let transactional_id = transactional_id.filter(|_| verifies && transactions::has_any(&items));
-    let takes_long = items
-        .iter()
-        .any(|item| offload::is_slow_to_decompress(&item.records));
+    let takes_long = items.iter().any(|item| offload::is_slow_to_decompress(&item.records));
     if !takes_long && transactional_id.is_none() {
         return submit(produce, items);
     }
@@ -169,9 +156,7 @@ impl Produce {
     fn precheck_partitions(&mut self, request: ProduceRequest) -> Vec<AppendItem> {
         let image = self.call.broker.metadata.load_full();
         let names = request.topic_data.iter().map(|topic| &topic.name);
-        let denied = self
-            .call
-            .denied_names(Operation::Write, ResourceType::Topic, names);
+        let denied = self.call.denied_names(Operation::Write, ResourceType::Topic, names);
         let transactional_id = request.transactional_id.is_some();
         let mut items = Vec::with_capacity(1);
         for topic in request.topic_data {
@@ -297,9 +282,7 @@ impl Produce {
     }
 
     fn partition_response_mut(&mut self, at: usize) -> &mut PartitionProduceResponse {
-        let Place {
-            topic, partition, ..
-        } = self.at[at];
+        let Place { topic, partition, .. } = self.at[at];
         &mut self.response.responses[topic].partition_responses[partition]
     }
 
@@ -308,12 +291,7 @@ impl Produce {
         let answer = self.partition_response_mut(at);
         match &appended.result {
             Ok(info) => {
-                let AppendInfo {
-                    first_offset,
-                    log_append_time,
-                    log_start,
-                    ..
-                } = *info;
+                let AppendInfo { first_offset, log_append_time, log_start, .. } = *info;
                 answer.base_offset = first_offset;
                 answer.log_append_time_ms = log_append_time;
                 answer.log_start_offset = log_start;
@@ -337,11 +315,7 @@ impl Produce {
         let produced = match result {
             Ok(info) => {
                 let new = info.first_offset >= 0 && !info.duplicate;
-                let messages = if new {
-                    info.last_offset - info.first_offset + 1
-                } else {
-                    0
-                };
+                let messages = if new { info.last_offset - info.first_offset + 1 } else { 0 };
                 ProduceOutcome::Appended {
                     messages: u64::try_from(messages).unwrap_or(0),
                     bytes,
@@ -357,25 +331,15 @@ impl Produce {
                     let (fault, count) = error.fault();
                     ProduceOutcome::Invalid(fault, count as u64)
                 }
-                code => ProduceOutcome::Refused {
-                    our_fault: !is_expected(code),
-                },
+                code => ProduceOutcome::Refused { our_fault: !is_expected(code) },
             },
         };
-        self.call
-            .broker
-            .metrics
-            .topics
-            .record_produce(topic, produced);
+        self.call.broker.metrics.topics.record_produce(topic, produced);
     }
 
     fn respond(mut self) -> Answer {
         let failed = |p: &PartitionProduceResponse| p.error_code != ErrorCode::NONE;
-        let mut partitions = self
-            .response
-            .responses
-            .iter()
-            .flat_map(|t| &t.partition_responses);
+        let mut partitions = self.response.responses.iter().flat_map(|t| &t.partition_responses);
         if self.acks == 0 {
             self.call.discard_thread_time();
             return match partitions.find(|p| failed(p)) {
@@ -449,10 +413,8 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     }
     let records = error.record_errors();
     // the reason is what a producer can tell its user, though Java's broker leaves them out
-    let has_reason = matches!(
-        error,
-        LogError::NotEnoughReplicas { .. } | LogError::DiskFull { .. }
-    );
+    let has_reason =
+        matches!(error, LogError::NotEnoughReplicas { .. } | LogError::DiskFull { .. });
     if records.is_empty() && !has_reason {
         return;
     }
@@ -479,11 +441,8 @@ fn add_current_leaders(response: &mut ProduceResponse, image: &ClusterImage, lis
         for answer in topic.partition_responses.iter_mut().filter(elsewhere) {
             let (leader_id, leader_epoch, node) =
                 leader_of(image, &topic.name, answer.index, listener);
-            answer.current_leader = LeaderIdAndEpoch {
-                leader_id,
-                leader_epoch,
-                ..LeaderIdAndEpoch::default()
-            };
+            answer.current_leader =
+                LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
             let known = &mut response.node_endpoints;
             if let Some((host, port, rack)) = node {
                 if known.iter().all(|n| n.node_id != leader_id) {

@@ -31,11 +31,8 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
             }
         }
         let partitions: Vec<TopicPartition> = requests.iter().map(|(tp, _)| tp.clone()).collect();
-        let answers = ask_controller(&call, |answer| ControllerRequest::Reassign {
-            requests,
-            answer,
-        })
-        .await;
+        let answers =
+            ask_controller(&call, |answer| ControllerRequest::Reassign { requests, answer }).await;
         match answers {
             Err(code) => response.error_code = code,
             Ok(answers) => {
@@ -76,11 +73,8 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
             let all: Vec<TopicPartition> = all.collect();
             unique_by(&all, |tp| tp).cloned().collect()
         });
-        match ask_controller(&call, |answer| ControllerRequest::Reassignments {
-            wanted,
-            answer,
-        })
-        .await
+        match ask_controller(&call, |answer| ControllerRequest::Reassignments { wanted, answer })
+            .await
         {
             Err(code) => response.error_code = code,
             Ok(under_way) => {

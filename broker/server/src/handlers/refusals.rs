@@ -205,10 +205,7 @@ impl Refusable for move_logs::AlterReplicaLogDirsRequest {
             partitions: topic.partitions.iter().map(partition).collect(),
             ..Default::default()
         });
-        move_logs::AlterReplicaLogDirsResponse {
-            results: results.collect(),
-            ..Default::default()
-        }
+        move_logs::AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() }
     }
 }
 
@@ -226,10 +223,7 @@ impl Refusable for alter_quotas::AlterClientQuotasRequest {
             entity: entry.entity.iter().map(part).collect(),
             ..Default::default()
         });
-        alter_quotas::AlterClientQuotasResponse {
-            entries: entries.collect(),
-            ..Default::default()
-        }
+        alter_quotas::AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }
     }
 }
 

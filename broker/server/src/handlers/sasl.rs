@@ -95,9 +95,7 @@ fn silent_refusal(why: LoginError) -> Refusal {
 
 fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
     let (key, version, id) = (header.api_key, header.api_version, header.correlation_id);
-    frame::encode_response(key, version, id, body)
-        .ok()?
-        .into_bytes()
+    frame::encode_response(key, version, id, body).ok()?.into_bytes()
 }
 
 fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R, Refusal> {
@@ -105,13 +103,8 @@ fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R,
     if !key.versions().contains(version) {
         return Err(silent_refusal(LoginError::Version { key, version }));
     }
-    R::decode(body, version).map_err(|error| {
-        silent_refusal(LoginError::MalformedRequest {
-            key,
-            version,
-            error,
-        })
-    })
+    R::decode(body, version)
+        .map_err(|error| silent_refusal(LoginError::MalformedRequest { key, version, error }))
 }
 
 impl Login {
@@ -176,17 +169,13 @@ impl Login {
             self.mechanism = Some(Mechanism::Gssapi);
             self.stage = Stage::Token(Box::new(Expected::First(Mechanism::Gssapi)));
         }
-        let (expected, mechanism) = match (
-            std::mem::replace(&mut self.stage, Stage::Over),
-            self.mechanism,
-        ) {
-            (Stage::Token(expected), Some(mechanism)) => (*expected, mechanism),
-            (stage, _) => return self.handle_first_request(broker, peer, message, &stage),
-        };
+        let (expected, mechanism) =
+            match (std::mem::replace(&mut self.stage, Stage::Over), self.mechanism) {
+                (Stage::Token(expected), Some(mechanism)) => (*expected, mechanism),
+                (stage, _) => return self.handle_first_request(broker, peer, message, &stage),
+            };
         if !self.has_headers {
-            let answer = self
-                .handle_token(broker, mechanism, expected, &message)
-                .await;
+            let answer = self.handle_token(broker, mechanism, expected, &message).await;
             let (answer, granted) = answer.map_err(|failure| match failure {
                 Failure::Refused(_, why) | Failure::Unready(why) => silent_refusal(why),
             })?;
@@ -205,10 +194,7 @@ impl Login {
             return Err(silent_refusal(LoginError::EarlyRequest(header.api_key)));
         }
         let request: SaslAuthenticateRequest = read(&header, &mut decoder)?;
-        match self
-            .handle_token(broker, mechanism, expected, &request.auth_bytes)
-            .await
-        {
+        match self.handle_token(broker, mechanism, expected, &request.auth_bytes).await {
             Ok((answer, granted)) => {
                 let lifetime = granted.as_ref().and_then(|granted| granted.lifetime);
                 let body = SaslAuthenticateResponse {
@@ -287,11 +273,8 @@ impl Login {
         let names: Vec<Str> = names.collect();
         let wanted = Mechanism::by_name(&request.mechanism).filter(|one| served.contains(one));
         let Some(mechanism) = wanted else {
-            let why = LoginError::Mechanism {
-                wanted: request.mechanism,
-                holder,
-                served: names.clone(),
-            };
+            let why =
+                LoginError::Mechanism { wanted: request.mechanism, holder, served: names.clone() };
             let body = SaslHandshakeResponse {
                 error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
                 mechanisms: names,
@@ -303,10 +286,7 @@ impl Login {
         self.mechanism = Some(mechanism);
         self.has_headers = header.api_version > 0;
         self.stage = Stage::Token(Box::new(Expected::First(mechanism)));
-        let body = SaslHandshakeResponse {
-            mechanisms: names,
-            ..SaslHandshakeResponse::default()
-        };
+        let body = SaslHandshakeResponse { mechanisms: names, ..SaslHandshakeResponse::default() };
         let answer =
             response(header, &body).ok_or_else(|| silent_refusal(LoginError::UnencodableAnswer))?;
         Ok(Step::Continue(answer))
@@ -320,11 +300,7 @@ impl Login {
         expected: Expected,
         token: &[u8],
     ) -> Result<(Vec<u8>, Option<Granted>), Failure> {
-        let mut verifier = Verifier {
-            broker,
-            settings: &self.settings,
-            user: &mut self.user,
-        };
+        let mut verifier = Verifier { broker, settings: &self.settings, user: &mut self.user };
         let (answer, progress) = verifier.receive(expected, token).await?;
         let granted = match progress {
             Progress::Continue(expected) => {
@@ -341,21 +317,12 @@ impl Login {
         if let Some((_, old)) = self.previous.as_ref().filter(|(_, old)| old != new) {
             let why = LoginError::OtherPrincipal(old.clone());
             let [old, new] = [old, new].map(|one| format!("{}.{}", one.kind(), one.name()));
-            return Err(Failure::of_exchange(
-                SaslError::OtherPrincipal { old, new },
-                why,
-            ));
+            return Err(Failure::of_exchange(SaslError::OtherPrincipal { old, new }, why));
         }
-        let left = identity
-            .expires_ms
-            .map(|end| end.saturating_sub(now_ms()).max(0));
+        let left = identity.expires_ms.map(|end| end.saturating_sub(now_ms()).max(0));
         let left = left.map(|ms| Duration::from_millis(ms.unsigned_abs()));
         let limits = left.into_iter().chain(self.settings.max_session(mechanism));
-        Ok(Granted {
-            mechanism,
-            identity,
-            lifetime: limits.min(),
-        })
+        Ok(Granted { mechanism, identity, lifetime: limits.min() })
     }
 }
 

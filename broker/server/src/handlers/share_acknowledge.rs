@@ -29,11 +29,8 @@ pub(super) fn handle(call: Call, request: ShareAcknowledgeRequest) -> Handled {
 
 /// Applies the acknowledgements. Returns them with the group's lock duration.
 fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, i32), Refusal> {
-    let member = ShareMember::check(
-        call,
-        request.group_id.as_deref(),
-        request.member_id.as_deref(),
-    )?;
+    let member =
+        ShareMember::check(call, request.group_id.as_deref(), request.member_id.as_deref())?;
     let epoch = request.share_session_epoch;
     if epoch == OPENING_EPOCH {
         let why = "Only a ShareFetch opens a share session.";
@@ -42,10 +39,7 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
     let mut acks = Acks::new();
     for topic in request.topics {
         for one in topic.partitions {
-            let key = PartitionKey {
-                topic_id: topic.topic_id,
-                partition: one.partition_index,
-            };
+            let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition_index };
             let batches = one.acknowledgement_batches.into_iter();
             let batches = batches.map(|batch| AckBatch {
                 first_offset: batch.first_offset,
@@ -81,11 +75,7 @@ fn response(
             partition_index: key.partition,
             error_code,
             error_message,
-            current_leader: LeaderIdAndEpoch {
-                leader_id,
-                leader_epoch,
-                ..Default::default()
-            },
+            current_leader: LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() },
             ..Default::default()
         };
         match responses.last_mut() {

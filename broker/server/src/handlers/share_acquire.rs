@@ -108,11 +108,7 @@ impl Acquisition {
             keys,
             limits,
             settings,
-            outcome: Outcome {
-                acks,
-                deliveries: Vec::new(),
-                errors: BTreeMap::new(),
-            },
+            outcome: Outcome { acks, deliveries: Vec::new(), errors: BTreeMap::new() },
             is_urgent: false,
         }
     }
@@ -165,11 +161,7 @@ impl Acquisition {
         let mut partitions = Vec::with_capacity(self.keys.len());
         for key in std::mem::take(&mut self.keys) {
             match check_led(call, &image, denied, key) {
-                Ok((at, leader_epoch)) => partitions.push(Led {
-                    key,
-                    at,
-                    leader_epoch,
-                }),
+                Ok((at, leader_epoch)) => partitions.push(Led { key, at, leader_epoch }),
                 Err(code) => self.fail(key, code),
             }
         }
@@ -191,8 +183,7 @@ impl Acquisition {
                     Position::OverLimit => self.fail(key, ShareLeader::over_limit_refusal()),
                 }
             }
-            self.keys
-                .retain(|key| !self.outcome.errors.contains_key(key));
+            self.keys.retain(|key| !self.outcome.errors.contains_key(key));
             (!self.keys.is_empty()).then(|| Round {
                 readable,
                 without_start,
@@ -275,20 +266,13 @@ impl Acquisition {
             min_one_batch: true,
         };
         let items = partitions.iter().map(item).collect();
-        let wait = ReadWait {
-            min_bytes: limits.min_bytes.max(1),
-            max_wait,
-        };
+        let wait = ReadWait { min_bytes: limits.min_bytes.max(1), max_wait };
         let plans = call.broker.shards().read(items, Some(wait)).await?;
         let mut found = Vec::new();
         for ((led, read_offset), plan) in partitions.into_iter().zip(plans) {
             match plan {
                 Ok(plan) if read_offset >= plan.offsets.high_watermark => {}
-                Ok(plan) => found.push(Found {
-                    led,
-                    read_offset,
-                    plan,
-                }),
+                Ok(plan) => found.push(Found { led, read_offset, plan }),
                 Err(LogError::OffsetOutOfRange { start, end, .. }) => {
                     call.broker.shares().with(|state, now_ms| {
                         (state.leader).on_out_of_range(
@@ -329,9 +313,7 @@ impl Acquisition {
             if max_records <= 0 || max_bytes == 0 {
                 break;
             }
-            let Led {
-                key, leader_epoch, ..
-            } = one.led;
+            let Led { key, leader_epoch, .. } = one.led;
             let position = call.broker.shares().with(|state, now_ms| {
                 (state.leader).position(now_ms, &self.session, key, leader_epoch)
             });
@@ -367,10 +349,8 @@ impl Acquisition {
 
     /// Acquires records, and starts one write for them and the acknowledgements.
     fn acquire(&mut self, call: &Call, scanned: Vec<(Found, Scanned)>) {
-        let mut limit = AcquireLimit {
-            max_records: self.limits.max_records,
-            is_exact: self.limits.is_exact,
-        };
+        let mut limit =
+            AcquireLimit { max_records: self.limits.max_records, is_exact: self.limits.is_exact };
         let taken = call.broker.shares().with(|state, now_ms| {
             let (session, mut taken) = (&self.session, Vec::new());
             for (one, scanned) in scanned {
@@ -383,9 +363,7 @@ impl Acquisition {
                     taken.push((one, acquired, bytes, ticket, state.await_ticket(ticket)));
                 }
             }
-            let sizes = taken
-                .iter()
-                .map(|(_, _, at, ..)| (at.end - at.start) as usize);
+            let sizes = taken.iter().map(|(_, _, at, ..)| (at.end - at.start) as usize);
             if !taken.is_empty() && !call.charge_fetch(|| sizes.sum()) {
                 self.is_urgent = true;
                 for (.., ticket, _) in taken.drain(..) {
@@ -405,12 +383,9 @@ impl Acquisition {
                     copyable -= len;
                     Records::Bytes(copy)
                 }
-                None => Records::Region(Region {
-                    file,
-                    position,
-                    len,
-                    in_memory: one.plan.in_memory,
-                }),
+                None => {
+                    Records::Region(Region { file, position, len, in_memory: one.plan.in_memory })
+                }
             };
             self.outcome.deliveries.push(Delivery {
                 key: one.led.key,

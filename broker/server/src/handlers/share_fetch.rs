@@ -30,11 +30,7 @@ pub(super) fn handle(call: Call, request: ShareFetchRequest) -> Handled {
         Err(refusal) => refusal,
     };
     let (error_code, error_message) = to_wire_error(Err(refusal));
-    let response = ShareFetchResponse {
-        error_code,
-        error_message,
-        ..Default::default()
-    };
+    let response = ShareFetchResponse { error_code, error_message, ..Default::default() };
     if error_code != ErrorCode::SHARE_SESSION_LIMIT_REACHED {
         return call.answer_now(&response);
     }
@@ -66,27 +62,16 @@ fn begin(
     limits: FetchLimits,
 ) -> Result<(Acquisition, Vec<PartitionKey>), Refusal> {
     let invalid = |why| Err(Refusal::new(ErrorCode::INVALID_REQUEST, why));
-    let member = ShareMember::check(
-        call,
-        request.group_id.as_deref(),
-        request.member_id.as_deref(),
-    )?;
-    let sizes = [
-        request.max_bytes,
-        request.min_bytes,
-        request.max_records,
-        request.max_wait_ms,
-    ];
+    let member =
+        ShareMember::check(call, request.group_id.as_deref(), request.member_id.as_deref())?;
+    let sizes = [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms];
     if request.is_renew_ack && sizes != [0; 4] {
         return invalid("A renewal needs 0 for MaxBytes, MinBytes, MaxRecords and MaxWaitMs.");
     }
     if !(0..=RECORD_LIMIT_MODE).contains(&request.share_acquire_mode) {
         return invalid("The acquire mode is unknown.");
     }
-    let key = |topic_id, partition| PartitionKey {
-        topic_id,
-        partition,
-    };
+    let key = |topic_id, partition| PartitionKey { topic_id, partition };
     let (mut named, mut forgotten, mut acks) = (Vec::new(), Vec::new(), Acks::new());
     for topic in request.topics {
         for one in topic.partitions {
@@ -152,9 +137,7 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
         if await_confirmation(delivery.confirmation).await.is_ok() {
             let (topics, bytes) = (&call.broker.metrics.topics, delivery.records.len());
             let ranges = delivery.acquired.iter();
-            let records = ranges
-                .map(|one| one.offsets.end.abs_diff(one.offsets.start))
-                .sum();
+            let records = ranges.map(|one| one.offsets.end.abs_diff(one.offsets.start)).sum();
             topics.record_fetch(&delivery.at.topic, (records, bytes as u64), false, false);
             let data = partitions.entry(delivery.key);
             data.records = delivery.records;
@@ -195,11 +178,8 @@ impl Partitions {
             let hint = hints.add(call, key, data.error_code);
             let hint = hint.or_else(|| hints.add(call, key, data.acknowledge_error_code));
             if let Some((leader_id, leader_epoch)) = hint {
-                data.current_leader = LeaderIdAndEpoch {
-                    leader_id,
-                    leader_epoch,
-                    ..Default::default()
-                };
+                data.current_leader =
+                    LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() };
             }
             match responses.last_mut() {
                 Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(data),

@@ -280,13 +280,8 @@ pub(super) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) -> Han
         responses: names.into_iter().map(topic).collect(),
         ..Default::default()
     };
-    answer_when_ready(
-        call,
-        OFFSETS_TOPIC,
-        reply,
-        move |_, reply| match reply_code(reply) {
-            ErrorCode::NONE => response,
-            code => refusal(code, &group),
-        },
-    )
+    answer_when_ready(call, OFFSETS_TOPIC, reply, move |_, reply| match reply_code(reply) {
+        ErrorCode::NONE => response,
+        code => refusal(code, &group),
+    })
 }

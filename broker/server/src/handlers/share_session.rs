@@ -47,11 +47,7 @@ impl<'a> ShareMember<'a> {
         }
         let member = member.filter(|id| (1..=MAX_MEMBER_ID_CHARS).contains(&id.chars().count()));
         let member = member.ok_or_else(|| invalid("A member id has 1 to 36 characters."))?;
-        Ok(Self {
-            group,
-            member,
-            settings: call.broker.group_settings(group),
-        })
+        Ok(Self { group, member, settings: call.broker.group_settings(group) })
     }
 
     /// Returns a request that adds and forgets no partition.
@@ -200,12 +196,7 @@ impl LeaderHints {
         key: PartitionKey,
         code: ErrorCode,
     ) -> Option<(i32, i32)> {
-        if ![
-            ErrorCode::NOT_LEADER_OR_FOLLOWER,
-            ErrorCode::FENCED_LEADER_EPOCH,
-        ]
-        .contains(&code)
-        {
+        if ![ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH].contains(&code) {
             return None;
         }
         let image = call.broker.metadata.load();

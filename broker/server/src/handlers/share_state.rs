@@ -18,10 +18,7 @@ use crate::share::{OpenedState, PartitionKey};
 pub(super) fn read(call: Call, request: ReadShareGroupStateRequest) -> Handled {
     let partitions = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|one| {
-            let key = PartitionKey {
-                topic_id: topic.topic_id,
-                partition: one.partition,
-            };
+            let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition };
             (key, LeaderEpoch(one.leader_epoch))
         })
     });
@@ -83,10 +80,7 @@ pub(super) fn write(call: Call, request: WriteShareGroupStateRequest) -> Handled
                 let results = std::iter::repeat(Err(ErrorCode::INVALID_REQUEST));
                 return call.answer_now(&write_response(&request, results, Some(&why.into())));
             };
-            let key = PartitionKey {
-                topic_id: topic.topic_id,
-                partition: one.partition,
-            };
+            let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition };
             let state_epoch = one.state_epoch;
             let new = OpenedState { state_epoch, state };
             states.push((key, LeaderEpoch(one.leader_epoch), new));

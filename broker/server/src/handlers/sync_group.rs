@@ -15,19 +15,14 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
     let incomplete = call.api_version >= 5
         && (request.protocol_type.is_none() || request.protocol_name.is_none());
     if incomplete {
-        return call.answer_now(&response(SyncReply::error(
-            ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
-        )));
+        return call
+            .answer_now(&response(SyncReply::error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)));
     }
     if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
-        return call.answer_now(&response(SyncReply::error(
-            ErrorCode::GROUP_AUTHORIZATION_FAILED,
-        )));
+        return call.answer_now(&response(SyncReply::error(ErrorCode::GROUP_AUTHORIZATION_FAILED)));
     }
     let Some(groups) = group_coordinator(&call) else {
-        return call.answer_now(&response(SyncReply::error(
-            ErrorCode::COORDINATOR_NOT_AVAILABLE,
-        )));
+        return call.answer_now(&response(SyncReply::error(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
     };
     let request = SyncRequest {
         group_id: request.group_id.to_string(),
@@ -39,12 +34,7 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
         assignments: request
             .assignments
             .iter()
-            .map(|a| {
-                (
-                    a.member_id.to_string(),
-                    Bytes::copy_from_slice(&a.assignment),
-                )
-            })
+            .map(|a| (a.member_id.to_string(), Bytes::copy_from_slice(&a.assignment)))
             .collect(),
     };
     let reply =

@@ -1,10 +1,7 @@
 //! Quotas on a request's way: what it takes is counted for its client. A client over its quota is sent a throttle time. Its
 //! connection is not read for that time, whether the client waits or not (KIP-219). Mirrors
 //! kafka.server.RequestHandlerHelper and ControllerMutationQuota.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "measures the work of other threads"
-)]
+#![allow(clippy::disallowed_methods, reason = "measures the work of other threads")]
 
 use std::time::{Duration, Instant};
 
@@ -125,8 +122,7 @@ impl Call {
     pub(super) fn record_work_time(&self, begun: Option<Instant>, waited: Option<Duration>) {
         if let Some(begun) = begun {
             let waited = waited.unwrap_or_default();
-            self.peer
-                .add_thread_time(begun.elapsed().saturating_sub(waited));
+            self.peer.add_thread_time(begun.elapsed().saturating_sub(waited));
         }
     }
 

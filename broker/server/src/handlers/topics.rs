@@ -41,10 +41,7 @@ pub(super) fn check_name(name: &str) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
-    Err((
-        ErrorCode::INVALID_TOPIC_EXCEPTION,
-        format!("Topic name is invalid: {problem}"),
-    ))
+    Err((ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {problem}")))
 }
 
 /// A topic whose name would have the same metric names: `a.b` and `a_b`.
@@ -53,11 +50,7 @@ fn find_colliding_topic<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a s
         return None;
     }
     let folded = name.replace('.', "_");
-    image
-        .topics
-        .keys()
-        .map(|other| &**other)
-        .find(|other| other.replace('.', "_") == folded)
+    image.topics.keys().map(|other| &**other).find(|other| other.replace('.', "_") == folded)
 }
 
 /// Why a topic of this name cannot be created.
@@ -81,10 +74,7 @@ pub(super) fn check_absent(image: &ClusterImage, name: &str) -> Result<(), Refus
 }
 
 fn exists(name: &str) -> Refused {
-    (
-        ErrorCode::TOPIC_ALREADY_EXISTS,
-        format!("Topic '{name}' already exists."),
-    )
+    (ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists."))
 }
 
 /// A topic that is being deleted is in no broker's metadata, but its name is taken until all its replicas are gone.
@@ -110,9 +100,7 @@ pub(super) fn describe_absent_brokers(
     image: &ClusterImage,
     brokers: impl IntoIterator<Item = i32>,
 ) -> Option<String> {
-    let away = brokers
-        .into_iter()
-        .filter(|id| !image.nodes.contains_key(id));
+    let away = brokers.into_iter().filter(|id| !image.nodes.contains_key(id));
     let away: BTreeSet<i32> = away.collect();
     let ids: Vec<String> = away.iter().map(ToString::to_string).collect();
     let ids = ids.join(", ");
@@ -145,39 +133,23 @@ pub(super) fn assign_replicas(
     let candidates: Vec<Candidate> = image
         .nodes
         .values()
-        .map(|node| Candidate {
-            id: node.id,
-            rack: node.rack.as_deref().map(str::to_owned),
-        })
+        .map(|node| Candidate { id: node.id, rack: node.rack.as_deref().map(str::to_owned) })
         .collect();
-    let at = like.and_then(|leader| {
-        candidates
-            .iter()
-            .position(|candidate| candidate.id == leader)
-    });
+    let at = like.and_then(|leader| candidates.iter().position(|candidate| candidate.id == leader));
     let start = match at {
         // further partitions continue where the first ones began
-        Some(index) => Start {
-            index,
-            shift: index,
-        },
-        None => Start {
-            index: random_below(candidates.len()),
-            shift: random_below(candidates.len()),
-        },
+        Some(index) => Start { index, shift: index },
+        None => {
+            Start { index: random_below(candidates.len()), shift: random_below(candidates.len()) }
+        }
     };
     let made =
         assign::assign_replicas(&candidates, partitions, factor, first, start).or_else(|error| {
             match error {
                 // some racks unknown: spread without them, as topics made by clients are
                 AssignError::Racks => {
-                    let blind: Vec<_> = candidates
-                        .iter()
-                        .map(|c| Candidate {
-                            id: c.id,
-                            rack: None,
-                        })
-                        .collect();
+                    let blind: Vec<_> =
+                        candidates.iter().map(|c| Candidate { id: c.id, rack: None }).collect();
                     assign::assign_replicas(&blind, partitions, factor, first, start)
                 }
                 error => Err(error),
@@ -207,19 +179,10 @@ pub(super) async fn create(
     partitions: BTreeMap<i32, Vec<i32>>,
     configs: &TopicOverrides,
 ) -> Result<TopicAssignment, Refused> {
-    let partitions = partitions.into_iter().map(|(index, replicas)| {
-        (
-            index,
-            Assignment {
-                replicas,
-                ..Assignment::default()
-            },
-        )
-    });
-    let topic = TopicAssignment {
-        id: Some(new_topic_id()),
-        partitions: partitions.collect(),
-    };
+    let partitions = partitions
+        .into_iter()
+        .map(|(index, replicas)| (index, Assignment { replicas, ..Assignment::default() }));
+    let topic = TopicAssignment { id: Some(new_topic_id()), partitions: partitions.collect() };
     match broker.zk.create_topic(name, &topic, configs).await {
         Ok(()) => {
             if !configs.is_empty() {
@@ -344,9 +307,7 @@ async fn controller_adds_replicas(broker: &Broker, controller: i32) -> bool {
         return false;
     };
     let node = client.get_data(&paths::broker_id(controller), false).await;
-    let info = node
-        .ok()
-        .and_then(|(data, _)| BrokerInfo::decode(&data?).ok());
+    let info = node.ok().and_then(|(data, _)| BrokerInfo::decode(&data?).ok());
     info.is_some_and(|info| info.lease.is_some())
 }
 
@@ -376,10 +337,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
             overrides(&[
                 ("cleanup.policy", "compact"),
                 ("compression.type", "producer"),
-                (
-                    "segment.bytes",
-                    &config.offsets_topic_segment_bytes.to_string(),
-                ),
+                ("segment.bytes", &config.offsets_topic_segment_bytes.to_string()),
             ]),
         ),
         TRANSACTIONS_TOPIC => (
@@ -391,22 +349,12 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
             overrides(&[
                 ("cleanup.policy", "compact"),
                 ("compression.type", "uncompressed"),
-                (
-                    "min.insync.replicas",
-                    &config.transaction_state_log_min_isr.to_string(),
-                ),
-                (
-                    "segment.bytes",
-                    &config.transaction_state_log_segment_bytes.to_string(),
-                ),
+                ("min.insync.replicas", &config.transaction_state_log_min_isr.to_string()),
+                ("segment.bytes", &config.transaction_state_log_segment_bytes.to_string()),
                 ("unclean.leader.election.enable", "false"),
             ]),
         ),
-        _ => (
-            config.num_partitions,
-            config.default_replication_factor,
-            TopicOverrides::new(),
-        ),
+        _ => (config.num_partitions, config.default_replication_factor, TopicOverrides::new()),
     };
     let size = |value: i32| usize::try_from(value).unwrap_or(0);
     let made = match check_new(&image, name) {

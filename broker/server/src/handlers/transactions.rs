@@ -27,9 +27,7 @@ use crate::txn::effect::{Description, Filter, Producer};
 /// The coordinator; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn txn_coordinator(call: &Call) -> Option<Arc<Transactions>> {
     let transactions = call.broker.transactions.get();
-    transactions
-        .filter(|_| call.broker.may_coordinate(TRANSACTIONS_TOPIC))
-        .cloned()
+    transactions.filter(|_| call.broker.may_coordinate(TRANSACTIONS_TOPIC)).cloned()
 }
 
 /// Clients that are older than PRODUCER_FENCED get the code that it was before.
@@ -51,10 +49,9 @@ pub(super) fn group_by_topic(partitions: Vec<TopicPartition>) -> BTreeMap<Arc<st
 
 fn producer_of(item: &AppendItem) -> Option<Producer> {
     let header = BatchHeader::parse(&item.records).ok()??;
-    header.is_transactional().then_some(Producer {
-        id: header.producer_id,
-        epoch: header.producer_epoch,
-    })
+    header
+        .is_transactional()
+        .then_some(Producer { id: header.producer_id, epoch: header.producer_epoch })
 }
 
 /// Whether records belong to a transaction, by their first batch.
@@ -86,16 +83,12 @@ pub(super) async fn verify(
         let header = BatchHeader::parse(&item.records).ok().flatten();
         (item.partition.clone(), header)
     });
-    let statuses = broker
-        .shards()
-        .run_on_each(wanted.collect(), move |hosted, header| {
-            Ok(
-                match header.filter(|header| header.producer_id == producer.id) {
-                    Some(header) => hosted.log.begin_verification(&header),
-                    None => hosted.log.txn_status(producer.id),
-                },
-            )
-        });
+    let statuses = broker.shards().run_on_each(wanted.collect(), move |hosted, header| {
+        Ok(match header.filter(|header| header.producer_id == producer.id) {
+            Some(header) => hosted.log.begin_verification(&header),
+            None => hosted.log.txn_status(producer.id),
+        })
+    });
     let statuses = statuses.await.unwrap_or_default();
     let is_outside = |at: usize| {
         producers[at].is_some()
@@ -106,14 +99,7 @@ pub(super) async fn verify(
     let mut codes = match unknown.is_empty() {
         true => Vec::new(),
         false => {
-            service::verify(
-                broker,
-                transactional_id,
-                producer,
-                &unknown,
-                knows_abortable,
-            )
-            .await
+            service::verify(broker, transactional_id, producer, &unknown, knows_abortable).await
         }
     }
     .into_iter();

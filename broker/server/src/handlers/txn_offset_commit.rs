@@ -55,18 +55,12 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         };
         (TopicPartition::new(topic, one.partition_index), offset)
     });
-    let producer = Producer {
-        id: request.producer_id,
-        epoch: request.producer_epoch,
-    };
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let commit = CommitRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id,
         member: identity(&request.member_id, request.group_instance_id.as_ref()),
-        producer: Some(Committer {
-            producer,
-            open_at: None,
-        }),
+        producer: Some(Committer { producer, open_at: None }),
         offsets: offsets.collect(),
     };
     Handled::pending(async move {
@@ -93,10 +87,7 @@ async fn commit_verified(
     transactional_id: &str,
     mut commit: CommitRequest,
 ) -> Vec<ErrorCode> {
-    let verifies = call
-        .broker
-        .config()
-        .transaction_partition_verification_enable;
+    let verifies = call.broker.config().transaction_partition_verification_enable;
     if let Some(committer) = commit.producer.as_mut().filter(|_| verifies) {
         let producer = committer.producer;
         let group = &commit.group_id;
@@ -111,14 +102,7 @@ async fn commit_verified(
                 true => ErrorCode::NONE,
                 false => {
                     let knows_abortable = call.api_version >= WITH_ABORTABLE;
-                    verify(
-                        &call.broker,
-                        transactional_id,
-                        producer,
-                        &at,
-                        knows_abortable,
-                    )
-                    .await[0]
+                    verify(&call.broker, transactional_id, producer, &at, knows_abortable).await[0]
                 }
             };
             if code != ErrorCode::NONE {
@@ -166,8 +150,5 @@ fn response(
             ..TxnOffsetCommitResponseTopic::default()
         }
     });
-    TxnOffsetCommitResponse {
-        topics: topics.collect(),
-        ..TxnOffsetCommitResponse::default()
-    }
+    TxnOffsetCommitResponse { topics: topics.collect(), ..TxnOffsetCommitResponse::default() }
 }

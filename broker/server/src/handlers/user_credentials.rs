@@ -47,15 +47,10 @@ async fn find(
     call: &Call,
     users: &[UserName],
 ) -> Result<Vec<DescribeUserScramCredentialsResult>, Refused> {
-    let zk = call
-        .broker
-        .zk
-        .client()
-        .map_err(|e| topics::zk_refusal(&e))?;
+    let zk = call.broker.zk.client().map_err(|e| topics::zk_refusal(&e))?;
     let named = users.iter().filter(|user| !user.name.is_empty());
-    let mut entities: Vec<String> = named
-        .map(|user| format!("users/{}", text::encode(&user.name)))
-        .collect();
+    let mut entities: Vec<String> =
+        named.map(|user| format!("users/{}", text::encode(&user.name))).collect();
     let failed = |e: proto_client::zk_client::Error| topics::zk_refusal(&e.into());
     if users.is_empty() {
         let all = quotas::list_entity_paths(&zk, "users", &Names::All).await;
@@ -109,10 +104,7 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
         changes.push((one.mechanism, Some(one)));
     }
     for one in request.deletions {
-        users
-            .entry(one.name)
-            .or_default()
-            .push((one.mechanism, None));
+        users.entry(one.name).or_default().push((one.mechanism, None));
     }
     Handled::pending(async move {
         let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
@@ -226,9 +218,7 @@ fn describe_credentials(
         let Some(text) = config.get(mechanism.name()) else {
             continue;
         };
-        let iterations = text
-            .split(',')
-            .find_map(|part| part.strip_prefix("iterations="));
+        let iterations = text.split(',').find_map(|part| part.strip_prefix("iterations="));
         match iterations.and_then(|text| text.parse().ok()) {
             Some(iterations) => result.credential_infos.push(CredentialInfo {
                 mechanism: mechanism.code(),
@@ -252,10 +242,7 @@ mod tests {
             let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
             pairs.iter().map(owned).collect::<BTreeMap<_, _>>()
         };
-        assert_eq!(
-            describe_credentials("u", &config(&[("producer_byte_rate", "1")])),
-            None
-        );
+        assert_eq!(describe_credentials("u", &config(&[("producer_byte_rate", "1")])), None);
         let stored = "salt=a,stored_key=b,server_key=c,iterations=8192";
         let found = describe_credentials("u", &config(&[("SCRAM-SHA-512", stored)])).unwrap();
         let info = &found.credential_infos[0];

@@ -9,9 +9,6 @@ use crate::service::write_markers;
 pub(super) fn handle(call: Call, request: WriteTxnMarkersRequest) -> Handled {
     Handled::pending(async move {
         let markers = write_markers(&call.broker, &request.markers).await;
-        call.answer(&WriteTxnMarkersResponse {
-            markers,
-            ..WriteTxnMarkersResponse::default()
-        })
+        call.answer(&WriteTxnMarkersResponse { markers, ..WriteTxnMarkersResponse::default() })
     })
 }

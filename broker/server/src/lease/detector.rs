@@ -27,12 +27,7 @@ pub struct FailureDetector {
 
 impl FailureDetector {
     pub fn new(lease_ms: u64, now_ms: u64) -> Self {
-        Self {
-            lease_ms,
-            answered_ms: now_ms,
-            closed_ms: None,
-            is_refused: false,
-        }
+        Self { lease_ms, answered_ms: now_ms, closed_ms: None, is_refused: false }
     }
 
     /// The broker has answered a request.

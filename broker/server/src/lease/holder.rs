@@ -41,10 +41,7 @@ pub struct Lease {
 
 impl Lease {
     pub fn new(announced_ms: u64) -> Self {
-        Self {
-            announced_ms,
-            ..Self::default()
-        }
+        Self { announced_ms, ..Self::default() }
     }
 
     /// ZooKeeper had the registration without a mark at some moment after `sent_ms`.
@@ -157,9 +154,7 @@ impl Lease {
         if now_ms < self.valid_until_ms() {
             return true;
         }
-        let proposed = self
-            .proposed
-            .get(&TopicPartition::new(topic, partition.index));
+        let proposed = self.proposed.get(&TopicPartition::new(topic, partition.index));
         let proposed = proposed.filter(|(epoch, _)| partition.partition_epoch <= *epoch);
         let eligible = match is_unclean {
             true => &partition.replicas,
@@ -170,11 +165,7 @@ impl Lease {
             self.lost_epoch.is_none() && self.vouches.get(peer).is_some_and(|end| now_ms < *end)
         };
         let proposed = proposed.into_iter().flat_map(|(_, isr)| isr);
-        let mut successors = eligible
-            .iter()
-            .copied()
-            .map(BrokerId)
-            .chain(proposed.copied());
+        let mut successors = eligible.iter().copied().map(BrokerId).chain(proposed.copied());
         successors.all(|peer| peer == id || vouches(&peer))
     }
 

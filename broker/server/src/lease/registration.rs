@@ -43,10 +43,7 @@ pub async fn renew(client: &ZkClient, id: BrokerId, info: &BrokerInfo) -> Result
             LeaseMark::Replaced => return Ok(Renewal::Replaced),
             LeaseMark::Suspected => {}
         }
-        match client
-            .set_data(&path, Some(&info.encode()), stat.version)
-            .await
-        {
+        match client.set_data(&path, Some(&info.encode()), stat.version).await {
             Ok(_) => info!(
                 "Another broker gets no answer from this one, and suspected that it has stopped. This broker keeps its \
                  partitions. Check the network between the brokers"
@@ -65,10 +62,7 @@ pub async fn register_again(
     info: &BrokerInfo,
 ) -> Result<(), Error> {
     let path = paths::broker_id(id.get());
-    let delete = Op::Delete {
-        path: path.clone(),
-        version: -1,
-    };
+    let delete = Op::Delete { path: path.clone(), version: -1 };
     let create = Op::Create {
         path,
         data: Some(info.encode().into()),
@@ -146,8 +140,5 @@ async fn write_mark(
 }
 
 fn is_conflict(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        Some(ErrorCode::BadVersion | ErrorCode::NoNode)
-    )
+    matches!(error.code(), Some(ErrorCode::BadVersion | ErrorCode::NoNode))
 }

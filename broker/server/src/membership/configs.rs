@@ -71,10 +71,7 @@ pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<()
 async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
     let layers = load_broker(client, broker.id).await?;
     let next = with_dynamic(&broker.config(), layers);
-    for line in next
-        .settings
-        .deferred_change_notes(&broker.config().settings)
-    {
+    for line in next.settings.deferred_change_notes(&broker.config().settings) {
         info!("{line}");
     }
     broker.set_config(next);
@@ -86,14 +83,9 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
 /// The dynamic configuration of all brokers, and of this one.
 pub(crate) async fn load_broker(client: &ZkClient, id: i32) -> Result<[TopicOverrides; 2], Error> {
     let mut layers = [TopicOverrides::new(), TopicOverrides::new()];
-    for (layer, name) in layers
-        .iter_mut()
-        .zip([paths::DEFAULT_ENTITY.to_owned(), id.to_string()])
-    {
+    for (layer, name) in layers.iter_mut().zip([paths::DEFAULT_ENTITY.to_owned(), id.to_string()]) {
         let node = access::get(client, &paths::broker_config(&name), false).await?;
-        *layer = node
-            .map(|(data, _)| json::decode_config(&data))
-            .unwrap_or_default();
+        *layer = node.map(|(data, _)| json::decode_config(&data)).unwrap_or_default();
     }
     Ok(layers)
 }
@@ -192,9 +184,7 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
     match entity.split_once('/') {
         Some(("topics", topic)) => {
             let node = access::get(client, &paths::topic_config(topic), false).await?;
-            let overrides = node
-                .map(|(data, _)| json::decode_config(&data))
-                .unwrap_or_default();
+            let overrides = node.map(|(data, _)| json::decode_config(&data)).unwrap_or_default();
             info!("Processing override for entityPath: {entity} with config: {overrides:?}");
             broker.set_topic_overrides(topic, overrides);
             update_logs(broker, Some(topic));
@@ -225,10 +215,7 @@ fn resize_shards(broker: &Arc<Broker>) {
         let wanted = usize::try_from(broker.config().num_io_threads).unwrap_or(1);
         match shards.resize(wanted).await {
             Ok(count) if count != before => {
-                broker
-                    .metrics
-                    .handlers
-                    .set_runtimes(shards.threads().runtime_metrics());
+                broker.metrics.handlers.set_runtimes(shards.threads().runtime_metrics());
                 info!("Log threads are {count} now");
             }
             Ok(_) => {}
@@ -242,12 +229,7 @@ fn resize_shards(broker: &Arc<Broker>) {
 fn update_logs(broker: &Arc<Broker>, topic: Option<&str>) {
     let of_topic =
         |partition: &TopicPartition| topic.is_none_or(|topic| *topic == *partition.topic);
-    for partition in broker
-        .replicas
-        .hosted_partitions()
-        .into_iter()
-        .filter(of_topic)
-    {
+    for partition in broker.replicas.hosted_partitions().into_iter().filter(of_topic) {
         let broker = broker.clone();
         tokio::spawn(async move {
             let (latest, topic) = (broker.clone(), partition.topic.clone());

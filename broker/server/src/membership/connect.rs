@@ -64,10 +64,7 @@ pub(crate) async fn close_old(
     };
     let begun = Instant::now();
     let id = old.id;
-    let config = ClientConfig {
-        session: Some(old),
-        ..config.clone()
-    };
+    let config = ClientConfig { session: Some(old), ..config.clone() };
     match connect(&config, limit).await {
         Ok((client, _events)) if client.session().id == id => {
             info!("Closing session 0x{id:x} of this broker's former run");

@@ -36,11 +36,7 @@ pub(crate) async fn wait_for_controller_death(
         }
     };
     let config = Arc::clone(&broker.config());
-    let watched = LiveBroker {
-        id: controller.id,
-        epoch: controller.broker_epoch,
-        info,
-    };
+    let watched = LiveBroker { id: controller.id, epoch: controller.broker_epoch, info };
     broker_watch::wait_until_replaced(&client, &config, &watched).await;
     controller
 }

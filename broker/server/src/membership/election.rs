@@ -36,10 +36,7 @@ pub async fn try_become_controller(
         match now {
             None => {}
             Some(stat) if dead.is_some_and(|dead| dead.session == stat.ephemeral_owner) => {
-                claim.push(Op::Delete {
-                    path: paths::CONTROLLER.into(),
-                    version: stat.version,
-                });
+                claim.push(Op::Delete { path: paths::CONTROLLER.into(), version: stat.version });
             }
             Some(stat) if stat.ephemeral_owner != client.session().id => {
                 return Ok(ElectionResult::Elsewhere);
@@ -69,10 +66,7 @@ pub async fn try_become_controller(
         }
         let text = String::from_utf8_lossy(&data);
         let last: Option<i32> = text.trim().parse().ok();
-        let Some(epoch) = last
-            .and_then(|last| last.checked_add(1))
-            .map(ControllerEpoch)
-        else {
+        let Some(epoch) = last.and_then(|last| last.checked_add(1)).map(ControllerEpoch) else {
             return Err(ControlLoss::NoEpoch(text.into_owned()));
         };
         claim.extend([
@@ -105,10 +99,7 @@ pub async fn try_become_controller(
              {epoch} and epoch zk version is now {}",
             stat.version + 1
         );
-        return Ok(ElectionResult::Here {
-            epoch,
-            epoch_version: stat.version + 1,
-        });
+        return Ok(ElectionResult::Here { epoch, epoch_version: stat.version + 1 });
     }
 }
 

@@ -59,9 +59,7 @@ pub(crate) async fn take_over_replicas(
             }
         }
     }
-    let here = log_dirs
-        .partitions()
-        .map_err(|e: io::Error| e.to_string())?;
+    let here = log_dirs.partitions().map_err(|e: io::Error| e.to_string())?;
     let topics = access::children(client, paths::TOPICS, false).await;
     let topics = topics.map_err(|e| e.to_string())?;
     let heir = IdSuccessor { former, new, here };
@@ -128,9 +126,7 @@ async fn read_registration(
         return Ok(None);
     };
     let points = BrokerInfo::decode(&data).map_or_else(|_| Vec::new(), |info| info.end_points);
-    let text = points
-        .first()
-        .map_or_else(String::new, |p| format!(" at {}:{}", p.host, p.port));
+    let text = points.first().map_or_else(String::new, |p| format!(" at {}:{}", p.host, p.port));
     let lives = is_running_elsewhere(&points, own).await;
     Ok(Some(Registered { text, lives }))
 }
@@ -328,17 +324,10 @@ mod tests {
 
     #[test]
     fn the_new_id_has_the_places_of_the_former() {
-        let mut assignment = Assignment {
-            replicas: vec![2, 0, 3],
-            adding: vec![3],
-            removing: vec![0],
-        };
+        let mut assignment =
+            Assignment { replicas: vec![2, 0, 3], adding: vec![3], removing: vec![0] };
         assert!(replace_assigned(&mut assignment, 0, 1));
-        let wanted = Assignment {
-            replicas: vec![2, 1, 3],
-            adding: vec![3],
-            removing: vec![1],
-        };
+        let wanted = Assignment { replicas: vec![2, 1, 3], adding: vec![3], removing: vec![1] };
         assert_eq!(assignment, wanted);
         assert!(!replace_assigned(&mut assignment, 0, 1), "once is enough");
         let mut both = vec![1, 0];
@@ -355,10 +344,7 @@ mod tests {
         let mut without_log = state.clone();
         assert!(replace_in_state(&mut without_log, 0, 1, false));
         assert_eq!((without_log.leader, &without_log.isr[..]), (-1, &[2][..]));
-        let mut alone = LeaderAndIsr {
-            isr: vec![0],
-            ..state.clone()
-        };
+        let mut alone = LeaderAndIsr { isr: vec![0], ..state.clone() };
         assert!(!replace_in_state(&mut alone, 0, 1, false));
         assert!(replace_in_state(&mut state, 0, 1, true));
         assert_eq!((state.leader, state.isr.as_slice()), (-1, &[1, 2][..]));

@@ -58,10 +58,7 @@ async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Er
     let nodes = access::get_all(client, paths, false).await?;
     let brokers = ids.into_iter().zip(nodes).filter_map(|(id, node)| {
         let info = BrokerInfo::decode(&node?.0);
-        Some((
-            id,
-            info.map(|info| info.group_protocols).unwrap_or_default(),
-        ))
+        Some((id, info.map(|info| info.group_protocols).unwrap_or_default()))
     });
     let before = broker.brokers_without(GroupProtocol::Consumer);
     broker.set_registered_protocols(brokers.collect());
@@ -80,14 +77,8 @@ fn warn_of_running_groups(broker: &Broker, joined: &[i32]) {
     running.retain(|group| {
         group.kind != GroupKind::Classic && !matches!(group.state, "Empty" | "Dead")
     });
-    let names: Vec<String> = running
-        .iter()
-        .map(|group| group.group_id.to_string())
-        .collect();
+    let names: Vec<String> = running.iter().map(|group| group.group_id.to_string()).collect();
     if let Some(finding) = group_protocols::finding(joined, &names) {
-        warn!(
-            "{}. Replace that broker, or {}",
-            finding.sentence, finding.command
-        );
+        warn!("{}. Replace that broker, or {}", finding.sentence, finding.command);
     }
 }

@@ -37,16 +37,12 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts the lease of a registration that was sent at `sent_ms`, or extends it.
 pub(super) fn record_renewal(broker: &Broker, client: &ZkClient, sent_ms: u64) {
     let session_ms = u64::try_from(client.session_timeout().as_millis()).unwrap_or(u64::MAX);
-    broker
-        .lease
-        .with(|lease, _| lease.on_renewed(sent_ms, session_ms));
+    broker.lease.with(|lease, _| lease.on_renewed(sent_ms, session_ms));
 }
 
 pub(super) fn record_loss(broker: &Broker) {
     let epoch = broker.epoch();
-    broker
-        .lease
-        .with(|lease, _| lease.on_registration_lost(epoch));
+    broker.lease.with(|lease, _| lease.on_registration_lost(epoch));
 }
 
 /// Keeps the lease of one session. `info`: this broker's registration.
@@ -165,19 +161,14 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
         return Ok(());
     };
     let options = Options {
-        client_id: format!("{VOUCH_CLIENT_PREFIX}{}", broker.id)
-            .as_str()
-            .into(),
+        client_id: format!("{VOUCH_CLIENT_PREFIX}{}", broker.id).as_str().into(),
         connect_timeout: ASK_TIMEOUT,
         request_timeout: ASK_TIMEOUT,
         security: broker.config().peer_security.clone(),
         ..Options::default()
     };
     let connection = Connection::connect(&host, port, options).await?;
-    let request = MetadataRequest {
-        topics: Some(Vec::new()),
-        ..MetadataRequest::default()
-    };
+    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     loop {
         let sent_ms = broker.lease.now_ms();
         let answer = connection.call(&request).await?;

@@ -73,14 +73,7 @@ impl Lifecycle {
         } else {
             (Phase::Connecting, Next::Connect)
         };
-        (
-            Self {
-                phase,
-                timeout_ms,
-                served: false,
-            },
-            next,
-        )
+        (Self { phase, timeout_ms, served: false }, next)
     }
 
     pub fn on_event(&mut self, seen: Seen, now_ms: u64) -> Next {
@@ -108,16 +101,12 @@ impl Lifecycle {
                          with it by mistake: stop that one. A new broker needs another number here, and log.dirs of its own"
                     ));
                 }
-                Next::RegisterAfter {
-                    ms: 500,
-                    because: Obstacle::Taken(by),
-                }
+                Next::RegisterAfter { ms: 500, because: Obstacle::Taken(by) }
             }
             // An operator needs time to fix the cause, and a new session would be refused as well.
-            (Phase::Registering { .. }, Seen::Refused(why)) => Next::RegisterAfter {
-                ms: 1000,
-                because: Obstacle::Refused(why),
-            },
+            (Phase::Registering { .. }, Seen::Refused(why)) => {
+                Next::RegisterAfter { ms: 1000, because: Obstacle::Refused(why) }
+            }
             (Phase::ClosingOld, _) => Next::CloseOld,
             (Phase::Connecting, _) => Next::Connect,
             (Phase::Registering { .. }, _) => Next::Register,
@@ -147,14 +136,8 @@ mod tests {
         let (mut life, next) = Lifecycle::new(false, 1000);
         assert_eq!(next, Next::Connect);
         life.on_event(Seen::Connected, 100);
-        let taken = |lives| Seen::Taken {
-            by: "by h:9092".into(),
-            lives,
-        };
-        assert!(matches!(
-            life.on_event(taken(false), 200),
-            Next::RegisterAfter { .. }
-        ));
+        let taken = |lives| Seen::Taken { by: "by h:9092".into(), lives };
+        assert!(matches!(life.on_event(taken(false), 200), Next::RegisterAfter { .. }));
         let refused = |next| matches!(next, Next::Refuse(why) if why.contains("by h:9092"));
         assert!(refused(life.on_event(taken(false), 1100)));
         let (mut life, _) = Lifecycle::new(false, 1000);
@@ -180,13 +163,7 @@ mod tests {
         life.on_event(Seen::Registered, 0);
         life.on_event(Seen::Ended, 0);
         life.on_event(Seen::Connected, 0);
-        let taken = Seen::Taken {
-            by: "by h:9092".into(),
-            lives: true,
-        };
-        assert!(matches!(
-            life.on_event(taken, 99_999),
-            Next::RegisterAfter { .. }
-        ));
+        let taken = Seen::Taken { by: "by h:9092".into(), lives: true };
+        assert!(matches!(life.on_event(taken, 99_999), Next::RegisterAfter { .. }));
     }
 }

@@ -45,7 +45,5 @@ pub async fn register(
         Err(e) => return Err(e),
     }
     let stat = access::retry(|| client.exists(&path, false)).await?;
-    Ok(stat.map_or(Registration::Ended, |stat| {
-        Registration::Done(BrokerEpoch(stat.czxid))
-    }))
+    Ok(stat.map_or(Registration::Ended, |stat| Registration::Done(BrokerEpoch(stat.czxid))))
 }

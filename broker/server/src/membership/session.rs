@@ -180,33 +180,17 @@ pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
     }
     let id = u64::from_str_radix(id, 16).ok()? as i64;
     let bytes = (0..password.len() / 2).map(|at| {
-        password
-            .get(at * 2..at * 2 + 2)
-            .and_then(|hex| u8::from_str_radix(hex, 16).ok())
+        password.get(at * 2..at * 2 + 2).and_then(|hex| u8::from_str_radix(hex, 16).ok())
     });
-    Some(Credentials {
-        id,
-        password: bytes.collect::<Option<_>>()?,
-    })
+    Some(Credentials { id, password: bytes.collect::<Option<_>>()? })
 }
 
 /// Remembers the session, for the owner of the broker's files alone.
 pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()> {
-    let hex: String = credentials
-        .password
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
-    let (file, new) = (
-        session_file(log_dir),
-        log_dir.join(".zookeeper-session.tmp"),
-    );
-    let mut out = fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)?;
+    let hex: String = credentials.password.iter().map(|byte| format!("{byte:02x}")).collect();
+    let (file, new) = (session_file(log_dir), log_dir.join(".zookeeper-session.tmp"));
+    let mut out =
+        fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
     let inode = out.metadata()?.ino();
     writeln!(out, "{:x} {hex} {inode} {}", credentials.id, boot_id())?;
     fs::rename(new, file)
@@ -226,16 +210,10 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         assert!(load(dir.path()).is_none());
-        let session = Credentials {
-            id: -5,
-            password: vec![0, 255, 7],
-        };
+        let session = Credentials { id: -5, password: vec![0, 255, 7] };
         store(dir.path(), &session).unwrap();
         assert_eq!(load(dir.path()), Some(session));
-        let mode = fs::metadata(session_file(dir.path()))
-            .unwrap()
-            .permissions()
-            .mode();
+        let mode = fs::metadata(session_file(dir.path())).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         let copy = tempfile::tempdir().unwrap();
         fs::copy(session_file(dir.path()), session_file(copy.path())).unwrap();

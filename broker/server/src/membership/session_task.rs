@@ -238,10 +238,7 @@ impl ClusterMembership {
                     // its end is not known before
                     shards.recovery().wait_for(&tp).await;
                     let last = shards.run_on(tp, |hosted| Ok(hosted.last_active_epoch()));
-                    last.await
-                        .ok()
-                        .and_then(Result::ok)
-                        .unwrap_or(LeaderEpoch::NONE)
+                    last.await.ok().and_then(Result::ok).unwrap_or(LeaderEpoch::NONE)
                 })
             };
             match leave_all_isrs(&self.client, BrokerId(self.broker.id), &reason, &last_epoch).await
@@ -284,10 +281,7 @@ impl ClusterMembership {
             Ok(Seen::Registered) => {
                 self.ids = None;
                 if let Err(e) = session::store(&self.log_dir, &self.client.session()) {
-                    warn!(
-                        "the session cannot be kept in {}: {e}",
-                        self.log_dir.display()
-                    );
+                    warn!("the session cannot be kept in {}: {e}", self.log_dir.display());
                 }
                 self.broker.zk.set(Some(self.client.clone()));
                 Seen::Registered
@@ -373,9 +367,7 @@ impl ClusterMembership {
             return;
         }
         // its own controller's first requests are on their way to this broker
-        let mut reached = controllership
-            .active()
-            .map(|rule| rule.transport().own_queue_drained());
+        let mut reached = controllership.active().map(|rule| rule.transport().own_queue_drained());
         if reached.is_none() {
             self.mark_joined();
         }
@@ -528,9 +520,8 @@ impl ClusterMembership {
         events: usize,
     ) -> Result<(), ControlLoss> {
         if let ControllerRequest::Metrics { answer } = command {
-            let values = active
-                .as_ref()
-                .map(|rule| rule.metrics(events, rule.transport().queued_counts()));
+            let values =
+                active.as_ref().map(|rule| rule.metrics(events, rule.transport().queued_counts()));
             let _ = answer.send(values.unwrap_or_default());
             return Ok(());
         }
@@ -538,17 +529,12 @@ impl ClusterMembership {
             return Ok(());
         };
         match command {
-            ControllerRequest::ControlledShutdown {
-                broker,
-                broker_epoch,
-                answer,
-            } => drop(answer.send(rule.controlled_shutdown(broker, broker_epoch).await?)),
-            ControllerRequest::ChangeIsr {
-                leader,
-                broker_epoch,
-                proposals,
-                answer,
-            } => drop(answer.send(rule.change_isr(leader, broker_epoch, proposals).await?)),
+            ControllerRequest::ControlledShutdown { broker, broker_epoch, answer } => {
+                drop(answer.send(rule.controlled_shutdown(broker, broker_epoch).await?))
+            }
+            ControllerRequest::ChangeIsr { leader, broker_epoch, proposals, answer } => {
+                drop(answer.send(rule.change_isr(leader, broker_epoch, proposals).await?))
+            }
             ControllerRequest::TopicNames { ids, answer } => {
                 let _ = answer.send(Ok(rule.topic_names(&ids)));
             }
@@ -558,16 +544,12 @@ impl ClusterMembership {
             ControllerRequest::Reassignments { wanted, answer } => {
                 drop(answer.send(Ok(rule.reassignments(wanted.as_deref()))));
             }
-            ControllerRequest::Elect {
-                partitions,
-                kind,
-                answer,
-            } => drop(answer.send(Ok(rule.elect_leaders(&partitions, kind).await?))),
-            ControllerRequest::ProducerIds {
-                broker,
-                broker_epoch,
-                answer,
-            } => drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await)),
+            ControllerRequest::Elect { partitions, kind, answer } => {
+                drop(answer.send(Ok(rule.elect_leaders(&partitions, kind).await?)))
+            }
+            ControllerRequest::ProducerIds { broker, broker_epoch, answer } => {
+                drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await))
+            }
             ControllerRequest::Metrics { .. } => {}
         }
         Ok(())
@@ -583,11 +565,7 @@ impl ClusterMembership {
         let elected =
             election::try_become_controller(client, BrokerId(self.broker.id), now_ms(), dead)
                 .await?;
-        let ElectionResult::Here {
-            epoch,
-            epoch_version,
-        } = elected
-        else {
+        let ElectionResult::Here { epoch, epoch_version } = elected else {
             let death =
                 controller_watch::wait_for_controller_death(client.clone(), self.broker.clone());
             return Ok(Controllership::Elsewhere(Box::pin(death)));

@@ -87,9 +87,7 @@ impl TokenChanges {
             let new = names.iter().filter(|name| Some(*name) > self.last.as_ref());
             let paths = new.map(|name| format!("{TOKEN_CHANGES}/{name}")).collect();
             let nodes = access::get_all(client, paths, false).await?.into_iter();
-            let ids = nodes
-                .flatten()
-                .map(|(id, _)| String::from_utf8_lossy(&id).into_owned());
+            let ids = nodes.flatten().map(|(id, _)| String::from_utf8_lossy(&id).into_owned());
             let ids = ids.collect();
             store.reload(client, ids).await?;
         } else {

@@ -43,10 +43,7 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
     let listener = &config.inter_broker_listener;
     let begin = format!("brokers log in at each other's listener {listener} as user {user:?}, and");
     let Mechanism::Scram(mechanism) = login.mechanism() else {
-        let point = config
-            .listeners
-            .iter()
-            .find(|point| point.name == *listener);
+        let point = config.listeners.iter().find(|point| point.name == *listener);
         let known = config.read_sasl_settings(point?).ok()?;
         let is_known = known.password_of(user) == Some(password);
         return (!is_known).then(|| {

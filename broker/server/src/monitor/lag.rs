@@ -43,10 +43,7 @@ pub(super) struct LagReader {
 
 impl Default for LagReader {
     fn default() -> Self {
-        Self {
-            connections: Arc::new(Connections::new("metrics")),
-            last: Mutex::default(),
-        }
+        Self { connections: Arc::new(Connections::new("metrics")), last: Mutex::default() }
     }
 }
 
@@ -76,10 +73,7 @@ impl LagReader {
         for group in &mut lags {
             for (topic, partitions) in &mut group.topics {
                 for one in partitions {
-                    let at = TopicPartition {
-                        topic: topic.clone(),
-                        partition: one.partition,
-                    };
+                    let at = TopicPartition { topic: topic.clone(), partition: one.partition };
                     one.end = ends.get(&at).copied();
                 }
             }
@@ -92,10 +86,12 @@ impl LagReader {
         let mut wanted = HashSet::new();
         for group in lags {
             for (topic, partitions) in &group.topics {
-                wanted.extend(partitions.iter().map(|one| TopicPartition {
-                    topic: topic.clone(),
-                    partition: one.partition,
-                }));
+                wanted.extend(
+                    partitions.iter().map(|one| TopicPartition {
+                        topic: topic.clone(),
+                        partition: one.partition,
+                    }),
+                );
             }
         }
         fetch_end_offsets(broker, &self.connections, wanted).await
@@ -107,9 +103,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
     let group = |progress: Progress| {
         let committed: HashMap<TopicPartition, i64> = progress.committed.into_iter().collect();
         let topics: HashSet<&Arc<str>> = committed.keys().map(|at| &at.topic).collect();
-        let known = topics
-            .into_iter()
-            .filter_map(|topic| Some((topic, image.topic(topic)?)));
+        let known = topics.into_iter().filter_map(|topic| Some((topic, image.topic(topic)?)));
         let topics: Vec<_> = known.collect();
         let count = topics.iter().map(|(_, known)| known.partitions.len()).sum();
         let fits = count <= room;
@@ -118,10 +112,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
             let partitions = known.partitions.keys().map(|&partition| PartitionLag {
                 partition,
                 committed: committed
-                    .get(&TopicPartition {
-                        topic: topic.clone(),
-                        partition,
-                    })
+                    .get(&TopicPartition { topic: topic.clone(), partition })
                     .copied(),
                 end: None,
             });

@@ -32,18 +32,11 @@ pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
     )?;
     for (listener, meters) in metrics.listeners.all() {
         let (accepted, closed) = meters.accepted_and_closed();
-        writeln!(
-            out,
-            "Listener {listener}: {} connections",
-            accepted - closed
-        )?;
+        writeln!(out, "Listener {listener}: {} connections", accepted - closed)?;
     }
     let mut waiting = |what: &str, meter: &WaitMeter| {
         let (requests, partitions) = meter.waiting_counts();
-        writeln!(
-            out,
-            "{what}: {requests} requests for {partitions} partitions"
-        )
+        writeln!(out, "{what}: {requests} requests for {partitions} partitions")
     };
     waiting("Wait for records", &metrics.waiting.fetch)?;
     waiting("Wait for replicas", broker.shards().uncommitted())

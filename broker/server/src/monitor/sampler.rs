@@ -13,11 +13,7 @@ use crate::service::inquiry::TRAFFIC;
 
 /// Never returns.
 pub(super) async fn run(broker: Arc<Broker>) {
-    tokio::join!(
-        record_traffic(&broker),
-        record_disk(&broker),
-        record_lags(&broker)
-    );
+    tokio::join!(record_traffic(&broker), record_disk(&broker), record_lags(&broker));
 }
 
 /// Waits for the next step, and returns its number.

@@ -41,11 +41,7 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     };
     let port = listener.local_addr().map_or(port, |address| address.port());
     info!("Serving metrics for Prometheus at http://{host}:{port}/metrics");
-    let limits = Limits {
-        idle: Duration::from_secs(30),
-        connections: 32,
-        crowded_from: u64::MAX,
-    };
+    let limits = Limits { idle: Duration::from_secs(30), connections: 32, crowded_from: u64::MAX };
     let broker = broker.clone();
     let lags = Arc::new(LagReader::default());
     let page = Arc::new(StatusPage::new(&broker, port));

@@ -45,15 +45,10 @@ impl ReadBuffer {
 
     fn with_room(size: usize) -> Self {
         SPARE.with_borrow_mut(|spare| {
-            let free = spare
-                .iter_mut()
-                .rposition(|buffer| buffer.bytes.try_reclaim(size));
+            let free = spare.iter_mut().rposition(|buffer| buffer.bytes.try_reclaim(size));
             match free {
                 Some(free) => spare.swap_remove(free),
-                None => Self {
-                    bytes: BytesMut::with_capacity(size),
-                    size,
-                },
+                None => Self { bytes: BytesMut::with_capacity(size), size },
             }
         })
     }
@@ -111,10 +106,7 @@ mod tests {
         let first = buffer.bytes.split_to(5);
         buffer.make_room(10_000);
         assert!(buffer.spare_capacity() >= 10_000);
-        assert_eq!(
-            (&first[..], &buffer.bytes[..]),
-            (&b"what "[..], &b"came first"[..])
-        );
+        assert_eq!((&first[..], &buffer.bytes[..]), (&b"what "[..], &b"came first"[..]));
     }
 
     #[test]

@@ -35,9 +35,6 @@ pub(super) enum CloseReason {
 impl CloseReason {
     /// Whether earlier requests are answered first. A client without their answers would send records again.
     pub(super) fn waits_for_answers(&self) -> bool {
-        !matches!(
-            self,
-            Self::Closed | Self::Idle | Self::Evicted(_) | Self::Io(_)
-        )
+        !matches!(self, Self::Closed | Self::Idle | Self::Evicted(_) | Self::Io(_))
     }
 }

@@ -182,11 +182,8 @@ impl Connection {
             else {
                 break end;
             };
-            let wire = Wire {
-                stream: &self.stream,
-                tls: self.outbox.tls(),
-                received: &mut self.buf,
-            };
+            let wire =
+                Wire { stream: &self.stream, tls: self.outbox.tls(), received: &mut self.buf };
             // on the heap: other connections have no room for it
             match Box::pin(session.renew(wire, &self.peer, &self.broker)).await {
                 Ok(session) => self.session = session,
@@ -380,11 +377,7 @@ impl Connection {
             }
             Handled::Pending(answer) | Handled::Direct(answer) => Work::Answering(answer),
             Handled::Barrier(handled) => {
-                self.entering = Some(PendingBarrier {
-                    handled,
-                    timed,
-                    reserved,
-                });
+                self.entering = Some(PendingBarrier { handled, timed, reserved });
                 return Ok(());
             }
             Handled::NoReply => {
@@ -439,9 +432,7 @@ impl Connection {
             Next::Unknown => 0,
             Next::Request(size) => frames::bytes_to_reserve(here, size),
         };
-        let room = missing
-            .max(self.reach.saturating_sub(here))
-            .max(READ_SIZE_RANGE.0);
+        let room = missing.max(self.reach.saturating_sub(here)).max(READ_SIZE_RANGE.0);
         self.buf.make_room(room);
         let spare = self.buf.spare_capacity();
         match self.read_some(spare) {
@@ -543,10 +534,7 @@ impl Connection {
         let mut clock = LazyClock::default();
         let mut any = false;
         while self.outbox.len() < MAX_UNSENT_BYTES
-            && self
-                .in_progress
-                .front()
-                .is_some_and(InProgress::is_answered)
+            && self.in_progress.front().is_some_and(InProgress::is_answered)
         {
             any = true;
             let Some(mut request) = self.in_progress.pop_front() else {
@@ -588,10 +576,7 @@ impl Connection {
         let Poll::Ready(handled) = entering.handled.as_mut().poll(cx) else {
             return Ok(false);
         };
-        if let Some(PendingBarrier {
-            timed, reserved, ..
-        }) = self.entering.take()
-        {
+        if let Some(PendingBarrier { timed, reserved, .. }) = self.entering.take() {
             self.accept_handler_result(handled, timed, reserved, cx)?;
         }
         Ok(true)

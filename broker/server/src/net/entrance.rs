@@ -45,14 +45,9 @@ pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, Security
     let guarded = points.filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
     let entrance = |point: &EndPoint| {
         let secure = point.protocol.has_tls().then(|| Secure::new(config, point));
-        let logins = point
-            .protocol
-            .has_sasl()
-            .then(|| Logins::new(config, point));
-        let entrance = Entrance {
-            secure: secure.transpose()?,
-            logins: logins.transpose()?.map(Arc::new),
-        };
+        let logins = point.protocol.has_sasl().then(|| Logins::new(config, point));
+        let entrance =
+            Entrance { secure: secure.transpose()?, logins: logins.transpose()?.map(Arc::new) };
         Ok((point.name.clone(), Arc::new(entrance)))
     };
     guarded.map(entrance).collect()
@@ -73,9 +68,7 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityErro
     // without any secured listener the line has no news
     let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
     let plain = plain.filter(|point| !entrances.contains_key(&point.name));
-    found
-        .users
-        .extend(plain.map(|point| open_listener(&point.name)));
+    found.users.extend(plain.map(|point| open_listener(&point.name)));
     for (name, entrance) in entrances {
         found.warnings.extend(entrance.warnings(config));
         if let Some(secure) = &entrance.secure {
@@ -122,18 +115,12 @@ impl Entrance {
             peer.allow_token_requests(of_certificate != entered.principal);
             entered.principal = of_certificate;
             entered.received.make_room(accepted.first_bytes.len());
-            entered
-                .received
-                .bytes
-                .extend_from_slice(&accepted.first_bytes);
+            entered.received.bytes.extend_from_slice(&accepted.first_bytes);
             entered.tls = Some(Tls::new(accepted.records));
         }
         if let Some(logins) = &self.logins {
-            let mut wire = Wire {
-                stream,
-                tls: entered.tls.as_mut(),
-                received: &mut entered.received,
-            };
+            let mut wire =
+                Wire { stream, tls: entered.tls.as_mut(), received: &mut entered.received };
             let granted = logins.accept(&mut wire, peer, broker, None).await?;
             entered.session = Session::begin(logins, &granted, peer);
             entered.principal = granted.identity.principal;
@@ -145,12 +132,7 @@ impl Entrance {
     pub(super) fn warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let secure = self.secure.iter();
         let mut lines: Vec<String> = secure
-            .flat_map(|one| {
-                [
-                    one.missing_name_warnings(config),
-                    one.certificate_warnings(config),
-                ]
-            })
+            .flat_map(|one| [one.missing_name_warnings(config), one.certificate_warnings(config)])
             .flatten()
             .collect();
         lines.extend(self.logins.iter().flat_map(|logins| logins.warnings()));
@@ -164,10 +146,7 @@ impl Entrance {
                 Mechanism::Plain => settings.users().collect::<Vec<_>>().join(", "),
                 Mechanism::Scram(_) => "those in ZooKeeper".to_owned(),
                 Mechanism::Gssapi => {
-                    let own = settings
-                        .kerberos
-                        .as_ref()
-                        .and_then(|(keys, _)| keys.principal());
+                    let own = settings.kerberos.as_ref().and_then(|(keys, _)| keys.principal());
                     format!(
                         "those with a ticket for {}",
                         own.unwrap_or("a principal of the keytab")
@@ -185,9 +164,6 @@ impl Entrance {
             format!("{} ({users})", mechanism.name())
         });
         let mechanisms: Vec<String> = mechanisms.collect();
-        Some(format!(
-            "users of listener {listener}: {}",
-            mechanisms.join(", ")
-        ))
+        Some(format!("users of listener {listener}: {}", mechanisms.join(", ")))
     }
 }

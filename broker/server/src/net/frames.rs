@@ -76,9 +76,7 @@ pub(super) fn take_frame(buf: &mut BytesMut, size: usize) -> Bytes {
 /// so that memory follows what was sent and not what was announced.
 pub(super) fn bytes_to_reserve(buffered: usize, size: usize) -> usize {
     const FIRST_BUFFER_BYTES: usize = 64 * 1024;
-    (PREFIX + size)
-        .saturating_sub(buffered)
-        .min(buffered.max(FIRST_BUFFER_BYTES))
+    (PREFIX + size).saturating_sub(buffered).min(buffered.max(FIRST_BUFFER_BYTES))
 }
 
 #[cfg(test)]
@@ -98,22 +96,10 @@ mod tests {
 
     #[test]
     fn names_what_is_not_kafka() {
-        assert_eq!(
-            peek_size(b"GET / HTTP/1.1", usize::MAX),
-            Err(FrameError::Http)
-        );
-        assert_eq!(
-            peek_size(&[0x16, 3, 1, 2, 0], usize::MAX),
-            Err(FrameError::Tls)
-        );
-        assert_eq!(
-            peek_size(&[0xff, 0xff, 0xff, 0xff], 10),
-            Err(FrameError::Negative(-1))
-        );
-        assert_eq!(
-            peek_size(&[0, 0, 0, 11], 10),
-            Err(FrameError::TooLarge { size: 11, max: 10 })
-        );
+        assert_eq!(peek_size(b"GET / HTTP/1.1", usize::MAX), Err(FrameError::Http));
+        assert_eq!(peek_size(&[0x16, 3, 1, 2, 0], usize::MAX), Err(FrameError::Tls));
+        assert_eq!(peek_size(&[0xff, 0xff, 0xff, 0xff], 10), Err(FrameError::Negative(-1)));
+        assert_eq!(peek_size(&[0, 0, 0, 11], 10), Err(FrameError::TooLarge { size: 11, max: 10 }));
     }
 
     #[test]

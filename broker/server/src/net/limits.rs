@@ -73,9 +73,7 @@ fn per_ip_overrides(config: &KafkaConfig) -> HashMap<IpAddr, usize> {
             Ok(found) => all.extend(found.map(|address| (address.ip(), max))),
             Err(e) => warn!(
                 "{}: max.connections.per.ip.overrides: {host} has no address ({e}), so the override has no effect",
-                config
-                    .settings
-                    .location_of("max.connections.per.ip.overrides")
+                config.settings.location_of("max.connections.per.ip.overrides")
             ),
         }
     }
@@ -153,8 +151,7 @@ impl Limits {
     ) -> Option<u64> {
         let window = self.quotas.window;
         if self.address_rates.len() >= self.most_addresses {
-            self.address_rates
-                .retain(|_, rate| rate.sum(window, now_ms) > 0.0);
+            self.address_rates.retain(|_, rate| rate.sum(window, now_ms) > 0.0);
             self.most_addresses = FEW_ADDRESSES.max(self.address_rates.len() * 2);
         }
         let rate = self.address_rates.entry(address).or_default();

@@ -35,30 +35,15 @@ pub enum BindError {
         "{place}: listeners={listener}: port {port} is taken by {by}: {stop}choose another port. A second \
          broker needs listeners, broker.id and log.dirs of its own"
     )]
-    Taken {
-        place: String,
-        listener: String,
-        port: u16,
-        by: String,
-        stop: &'static str,
-    },
+    Taken { place: String, listener: String, port: u16, by: String, stop: &'static str },
     /// such as the public address of a machine in a cloud, which its router has
     #[error(
         "{place}: listeners={listener}: no network interface of this machine has that address: write \
          listeners={name}://0.0.0.0:{port}, and advertised.listeners={listener} if clients are to use it"
     )]
-    Elsewhere {
-        place: String,
-        listener: String,
-        name: String,
-        port: u16,
-    },
+    Elsewhere { place: String, listener: String, name: String, port: u16 },
     #[error("{place}: listeners={listener}: {error}")]
-    Other {
-        place: String,
-        listener: String,
-        error: io::Error,
-    },
+    Other { place: String, listener: String, error: io::Error },
     /// about key stores or users
     #[error(transparent)]
     Entrance(broker_common::config::SecurityError),
@@ -67,11 +52,7 @@ pub enum BindError {
 }
 
 /// The threads that connections run on. Their blocking threads read data that is not in memory.
-const THREADS: Purpose = Purpose {
-    name: "network",
-    sockets: true,
-    blocking: 16,
-};
+const THREADS: Purpose = Purpose { name: "network", sockets: true, blocking: 16 };
 
 /// Returns `num.network.threads`, limited to the number of threads that the machine can run at a time.
 fn network_thread_count(config: &KafkaConfig) -> usize {
@@ -93,9 +74,7 @@ impl NetSettings {
     pub fn new(config: &KafkaConfig) -> Self {
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
         let buffer = |value: i32| usize::try_from(value).ok().filter(|bytes| *bytes > 0);
-        let idle = u64::try_from(config.connections_max_idle_ms)
-            .ok()
-            .map(Duration::from_millis);
+        let idle = u64::try_from(config.connections_max_idle_ms).ok().map(Duration::from_millis);
         Self {
             max_request: size(config.socket_request_max_bytes),
             max_in_progress: size(config.queued_max_requests).max(1),
@@ -185,22 +164,13 @@ impl Net {
                     name: point.name.clone(),
                     port: point.port,
                 },
-                _ => BindError::Other {
-                    place: place(),
-                    listener: point.to_string(),
-                    error,
-                },
+                _ => BindError::Other { place: place(), listener: point.to_string(), error },
             })?;
             bound.push((point.clone(), listener));
         }
         let threads =
             Threads::start(THREADS, network_thread_count(config)).map_err(BindError::Threads)?;
-        Ok(Self {
-            bound,
-            entrances: Entrances::new(),
-            settings,
-            threads: Arc::new(threads),
-        })
+        Ok(Self { bound, entrances: Entrances::new(), settings, threads: Arc::new(threads) })
     }
 
     /// The port that a listener got.
@@ -224,10 +194,7 @@ impl Net {
     /// Serves until `stop` turns true; connections end with it.
     pub fn serve(self, broker: &Arc<Broker>, stop: &watch::Receiver<bool>) {
         let s = self.settings;
-        broker
-            .metrics
-            .threads
-            .set_runtimes(self.threads.runtime_metrics());
+        broker.metrics.threads.set_runtimes(self.threads.runtime_metrics());
         let shared = Arc::new(Shared {
             limits: Mutex::new(Limits::new(Quotas::new(&broker.config()))),
             open: Mutex::default(),
@@ -264,10 +231,7 @@ impl Net {
                 "" => "0.0.0.0",
                 host => host,
             };
-            info!(
-                "Awaiting socket connections on {host}:{}.",
-                port_of(&listener)
-            );
+            info!("Awaiting socket connections on {host}:{}.", port_of(&listener));
             let name: Arc<str> = point.name.as_str().into();
             let meters = broker.metrics.listeners.register(&name);
             if let Some(entrance) = &entrance {
@@ -360,8 +324,7 @@ impl Acceptor {
                 Ok(()) => {
                     if let Some(since) = since {
                         let blocked = now_us.saturating_sub(since);
-                        self.meters
-                            .record_blocked_time(Duration::from_micros(blocked));
+                        self.meters.record_blocked_time(Duration::from_micros(blocked));
                     }
                     return;
                 }
@@ -389,10 +352,7 @@ impl Acceptor {
                 Ok(()) => info!("Network threads are {count} now"),
                 Err(e) => warn!("network threads cannot be started: {e}"),
             }
-            self.broker
-                .metrics
-                .threads
-                .set_runtimes(threads.runtime_metrics());
+            self.broker.metrics.threads.set_runtimes(threads.runtime_metrics());
         }
     }
 
@@ -401,10 +361,7 @@ impl Acceptor {
     fn throttle_delay(&self, ip: IpAddr) -> Option<Duration> {
         let per_second = self.broker.quotas.connection_rate(&ip)?;
         let now_ms = self.shared.now_us() / 1000;
-        let delay = self
-            .shared
-            .lock()
-            .throttle_delay_ms(&self.name, ip, per_second, now_ms)?;
+        let delay = self.shared.lock().throttle_delay_ms(&self.name, ip, per_second, now_ms)?;
         Some(Duration::from_millis(delay))
     }
 
@@ -512,10 +469,7 @@ async fn serve_behind(
         return CloseReason::Closed;
     };
     peer.principal = entered.principal.clone();
-    serve(stream, peer, broker)
-        .with_handshake(entered)
-        .run()
-        .await
+    serve(stream, peer, broker).with_handshake(entered).run().await
 }
 
 impl Shared {
@@ -581,10 +535,7 @@ mod tests {
             let sockets = NetSettings::new(&config).sockets;
             let listener = listen::listen(loopback, &sockets).unwrap();
             let socket = SockRef::from(&listener);
-            (
-                socket.send_buffer_size().unwrap(),
-                socket.recv_buffer_size().unwrap(),
-            )
+            (socket.send_buffer_size().unwrap(), socket.recv_buffer_size().unwrap())
         };
         // Linux doubles the size to allow for its own bookkeeping
         let given = "socket.send.buffer.bytes=20000\nsocket.receive.buffer.bytes=30000";
@@ -602,15 +553,8 @@ mod tests {
             port,
             protocol: broker_common::config::SecurityProtocol::Plaintext,
         };
-        let points = [
-            point("0.0.0.0", 9092),
-            point("::1", 9092),
-            point("0.0.0.0", 9093),
-        ];
+        let points = [point("0.0.0.0", 9092), point("::1", 9092), point("0.0.0.0", 9093)];
         let first = |at: usize| bind_addresses(&points[at], &points).unwrap()[0].to_string();
-        assert_eq!(
-            [0, 1, 2].map(first),
-            ["0.0.0.0:9092", "[::1]:9092", "[::]:9093"]
-        );
+        assert_eq!([0, 1, 2].map(first), ["0.0.0.0:9092", "[::1]:9092", "[::]:9093"]);
     }
 }

@@ -92,9 +92,7 @@ impl Logins {
             format!("PLAIN has no users, and refuses all clients: write {line}")
         });
         let lines = of_plain.iter().chain(&self.settings.warnings);
-        lines
-            .map(|line| format!("listener {name}: {line}"))
-            .collect()
+        lines.map(|line| format!("listener {name}: {line}")).collect()
     }
 
     /// Runs a login, or with the mechanism of a session the next one. `None`: the client was turned away, and the log has
@@ -116,10 +114,7 @@ impl Logins {
                 return Some(granted);
             }
             Err(End::Gone(error)) => {
-                debug!(
-                    "connection of {} closed during its login: {error}",
-                    peer.address
-                );
+                debug!("connection of {} closed during its login: {error}", peer.address);
                 login.pending_refusal()?
             }
             Err(End::Refused(refusal)) => refusal,

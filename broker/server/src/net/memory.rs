@@ -32,11 +32,7 @@ pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 impl Memory {
     pub(super) fn new(bytes: usize, is_short: ShortageCallback) -> Self {
         let bytes = bytes.min(Semaphore::MAX_PERMITS);
-        Self {
-            bytes: Arc::new(Semaphore::new(bytes)),
-            size: bytes,
-            is_short,
-        }
+        Self { bytes: Arc::new(Semaphore::new(bytes)), size: bytes, is_short }
     }
 
     /// Size of the pool in bytes, with its free part.
@@ -45,23 +41,14 @@ impl Memory {
     }
 
     fn counted_bytes(size: usize) -> Option<u32> {
-        if size < UNCOUNTED_REQUEST_BYTES {
-            None
-        } else {
-            u32::try_from(size).ok()
-        }
+        if size < UNCOUNTED_REQUEST_BYTES { None } else { u32::try_from(size).ok() }
     }
 
     /// Reserves at once, if there is room.
     pub(super) fn try_reserve(&self, size: usize) -> Option<Reservation> {
         match Self::counted_bytes(size) {
             None => Some(None),
-            Some(size) => self
-                .bytes
-                .clone()
-                .try_acquire_many_owned(size)
-                .ok()
-                .map(Some),
+            Some(size) => self.bytes.clone().try_acquire_many_owned(size).ok().map(Some),
         }
     }
 

@@ -158,10 +158,7 @@ mod tests {
         all.evict_slow(now);
         assert!(!is_slow(&silent));
         all.evict_slow(later);
-        assert_eq!(
-            [&silent, &slow, &sends, &idle].map(is_slow),
-            [true, true, false, false]
-        );
+        assert_eq!([&silent, &slow, &sends, &idle].map(is_slow), [true, true, false, false]);
         sends.clear_body_deadline();
         all.evict_slow(later + 1000 * REPORT_INTERVAL);
         assert!(!is_slow(&sends));

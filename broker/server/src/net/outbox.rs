@@ -378,10 +378,7 @@ mod tests {
         let bytes: Vec<u8> = (0..3_000_000u32).map(|n| (n % 251) as u8).collect();
         let warm = tempfile::tempfile().unwrap();
         warm.write_all_at(&bytes, 0).unwrap();
-        assert_eq!(
-            deliver(outbox(&Arc::new(warm), bytes.len()), &bytes).await,
-            0
-        );
+        assert_eq!(deliver(outbox(&Arc::new(warm), bytes.len()), &bytes).await, 0);
         if let Some(cold) = page_cache::tests::cold_file(&bytes) {
             assert!(deliver(outbox(&cold, bytes.len()), &bytes).await >= 1);
         }

@@ -46,12 +46,7 @@ fn cached_prefix_len(len: usize, is_cold: impl Fn(usize) -> bool) -> usize {
 /// Only a clear answer counts: where the file system gives none, the file is sent as it is.
 fn is_cold(file: &File, position: u64) -> bool {
     let mut byte = [0];
-    let asked = preadv2(
-        file,
-        &mut [IoSliceMut::new(&mut byte)],
-        position,
-        ReadWriteFlags::NOWAIT,
-    );
+    let asked = preadv2(file, &mut [IoSliceMut::new(&mut byte)], position, ReadWriteFlags::NOWAIT);
     // the byte exists, so 0 is the way of Linux 5.9 and 5.10 to say that it is not in memory
     matches!(asked, Err(Errno::AGAIN) | Ok(0))
 }
@@ -81,10 +76,9 @@ impl Readers {
 }
 
 fn read(file: &File, position: u64, len: usize) -> io::Result<()> {
-    if let (Ok(offset), Ok(len)) = (
-        off_t::try_from(position),
-        off_t::try_from(len + READ_AHEAD_BYTES),
-    ) {
+    if let (Ok(offset), Ok(len)) =
+        (off_t::try_from(position), off_t::try_from(len + READ_AHEAD_BYTES))
+    {
         // everything is on its way at once; the reads below wait for it
         let will_need = PosixFadviseAdvice::POSIX_FADV_WILLNEED;
         let _ = posix_fadvise(file, offset, len, will_need);

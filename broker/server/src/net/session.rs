@@ -46,9 +46,7 @@ impl Session {
         // behind the length
         let key = (ApiKey::SaslHandshake as i16).to_be_bytes();
         if received.get(4..6) == Some(&key[..])
-            && self
-                .handshake_at
-                .is_none_or(|at| at.elapsed() >= MIN_HANDSHAKE_INTERVAL)
+            && self.handshake_at.is_none_or(|at| at.elapsed() >= MIN_HANDSHAKE_INTERVAL)
         {
             self.handshake_at = Some(Instant::now());
             return Err(CloseReason::Reauthenticates);
@@ -66,9 +64,7 @@ impl Session {
         peer: &Peer,
         broker: &Arc<Broker>,
     ) -> Result<Option<Box<Self>>, CloseReason> {
-        let granted = self
-            .logins
-            .accept(&mut wire, peer, broker, Some(self.mechanism));
+        let granted = self.logins.accept(&mut wire, peer, broker, Some(self.mechanism));
         let granted = granted.await.ok_or(CloseReason::Closed)?;
         let mut next = Self::begin(&self.logins, &granted, peer);
         if let Some(next) = &mut next {

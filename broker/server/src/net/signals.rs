@@ -58,11 +58,7 @@ impl Signal {
 impl Signals {
     /// A signal for the request of this number.
     pub(super) fn new_signal(&self, number: u64) -> Arc<Signal> {
-        Arc::new(Signal {
-            number,
-            is_rung: AtomicBool::new(false),
-            board: self.0.clone(),
-        })
+        Arc::new(Signal { number, is_rung: AtomicBool::new(false), board: self.0.clone() })
     }
 
     /// Moves the numbers that were rung for into `rung`, which is empty. Whatever rings later wakes the task.

@@ -30,12 +30,7 @@ pub(super) struct Tls {
 
 impl Tls {
     pub(super) fn new(records: Box<Records>) -> Self {
-        Self {
-            records,
-            sealed: Vec::new(),
-            written: 0,
-            has_ended: false,
-        }
+        Self { records, sealed: Vec::new(), written: 0, has_ended: false }
     }
 
     /// Reads once, and puts what the bytes say into `buffer`. Returns the number of received bytes, 0 at the end of the
@@ -63,9 +58,7 @@ impl Tls {
             if got == 0 {
                 return read.map(|()| 0);
             }
-            let progress = self
-                .records
-                .receive(&mut received[..got], plain, &mut self.sealed);
+            let progress = self.records.receive(&mut received[..got], plain, &mut self.sealed);
             // an answer of TLS itself, or the reason of an error
             self.flush(stream)?;
             let progress = progress.map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;

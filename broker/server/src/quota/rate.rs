@@ -13,10 +13,7 @@ impl Window {
     /// From the configuration, which has at least 1 of each.
     pub fn new(samples: i32, seconds: i32) -> Self {
         let least_1 = |value: i32| u64::try_from(value).unwrap_or(1).max(1);
-        Self {
-            samples: least_1(samples),
-            length_ms: least_1(seconds) * 1000,
-        }
+        Self { samples: least_1(samples), length_ms: least_1(seconds) * 1000 }
     }
 
     pub fn all_ms(self) -> u64 {
@@ -33,11 +30,7 @@ struct Sample {
 
 impl Sample {
     fn new(now_ms: u64) -> Self {
-        Self {
-            begun_ms: now_ms,
-            last_ms: now_ms,
-            sum: 0.0,
-        }
+        Self { begun_ms: now_ms, last_ms: now_ms, sum: 0.0 }
     }
 }
 
@@ -162,10 +155,7 @@ pub struct Mean {
 
 impl Mean {
     /// Java's where a metric sets none.
-    const WINDOW: Window = Window {
-        samples: 2,
-        length_ms: 30_000,
-    };
+    const WINDOW: Window = Window { samples: 2, length_ms: 30_000 };
 
     pub fn record(&mut self, value: f64, now_ms: u64) {
         self.sum.record(Self::WINDOW, value, now_ms);
@@ -182,10 +172,7 @@ impl Mean {
 mod tests {
     use super::*;
 
-    const WINDOW: Window = Window {
-        samples: 11,
-        length_ms: 1000,
-    };
+    const WINDOW: Window = Window { samples: 11, length_ms: 1000 };
 
     /// Worked out by hand from Rate.windowSize and QuotaUtils.throttleTime.
     #[test]

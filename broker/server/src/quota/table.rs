@@ -193,11 +193,7 @@ mod tests {
         assert_eq!(limit(&table, "other", "other"), Some(4.0));
         for (value, path) in (1..9).zip(paths).skip(1).rev() {
             set(&mut table, path, "");
-            assert_eq!(
-                limit(&table, "u", "c"),
-                Some(f64::from(value - 1)),
-                "{path}"
-            );
+            assert_eq!(limit(&table, "u", "c"), Some(f64::from(value - 1)), "{path}");
         }
         assert!(!table.is_empty());
     }

@@ -55,11 +55,7 @@ pub struct QuotaMetrics {
 
 impl Usage {
     pub fn new(windows: Windows, table: Table) -> Self {
-        Self {
-            windows,
-            table,
-            accounts: Default::default(),
-        }
+        Self { windows, table, accounts: Default::default() }
     }
 
     pub fn has_limits(&self) -> bool {
@@ -177,9 +173,8 @@ impl Usage {
                         user: user.clone(),
                         client: id.clone(),
                         rate: account.rate.per_second(window, now_ms),
-                        tokens: limit.map_or(f64::NAN, |limit| {
-                            account.bucket.tokens(window, limit, now_ms)
-                        }),
+                        tokens: limit
+                            .map_or(f64::NAN, |limit| account.bucket.tokens(window, limit, now_ms)),
                         throttle_time: account.waits.mean(now_ms),
                     });
                 }
@@ -212,14 +207,8 @@ mod tests {
     use super::*;
 
     const WINDOWS: Windows = Windows {
-        clients: Window {
-            samples: 11,
-            length_ms: 1000,
-        },
-        controller: Window {
-            samples: 11,
-            length_ms: 1000,
-        },
+        clients: Window { samples: 11, length_ms: 1000 },
+        controller: Window { samples: 11, length_ms: 1000 },
     };
     const CLIENT: Client<'static> = Client { user: "u", id: "c" };
 

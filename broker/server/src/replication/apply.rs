@@ -48,9 +48,7 @@ pub(super) fn apply(
     let current = match partition.role() {
         Role::Follower { epoch, .. } => *epoch,
         _ => {
-            return Err(LogError::NotHere {
-                partition: partition.name.to_string(),
-            });
+            return Err(LogError::NotHere { partition: partition.name.to_string() });
         }
     };
     if current != leader_epoch {
@@ -66,12 +64,7 @@ pub(super) fn apply(
         // the log was truncated or recreated meanwhile: the next fetch begins at its end
         Work::Append { from, .. } if log.log_end() != from => {}
         Work::Look | Work::CheckRoom => {}
-        Work::Append {
-            from: _,
-            records,
-            high_watermark,
-            log_start,
-        } => {
+        Work::Append { from: _, records, high_watermark, log_start } => {
             partition.append_as_follower(
                 &records,
                 leader_epoch,
@@ -81,9 +74,7 @@ pub(super) fn apply(
             )?;
         }
         Work::CutByEpoch(leader) => {
-            let own_end = leader
-                .epoch
-                .and_then(|epoch| log.end_offset_for_epoch(epoch));
+            let own_end = leader.epoch.and_then(|epoch| log.end_offset_for_epoch(epoch));
             let cut = cut_by_epoch(leader, own_end, log.log_end(), log.high_watermark());
             compared = cut.compared;
             truncate(log, cut.offset, now_ms)?;
@@ -104,11 +95,7 @@ pub(super) fn apply(
     }
     let log = &partition.log;
     Ok(Done {
-        log: OwnLog {
-            start: log.log_start(),
-            end: log.log_end(),
-            last_epoch: log.latest_epoch(),
-        },
+        log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
         compared,
         has_room: partition.has_room(),
     })

@@ -39,10 +39,7 @@ pub struct AssignedRole {
 impl AssignedRole {
     fn new(topic: &Arc<str>, topic_id: Uuid, state: &LeaderAndIsrPartitionState) -> Self {
         Self {
-            partition: TopicPartition {
-                topic: topic.clone(),
-                partition: state.partition_index,
-            },
+            partition: TopicPartition { topic: topic.clone(), partition: state.partition_index },
             topic_id,
             state: Assignment {
                 leader: BrokerId(state.leader),
@@ -93,11 +90,7 @@ impl StopOrder {
     /// The partitions of a StopReplica of any version.
     pub fn from_request(request: &StopReplicaRequest) -> Vec<Self> {
         let all = request.delete_partitions;
-        let epoch = if all {
-            LeaderEpoch::DURING_DELETE
-        } else {
-            LeaderEpoch::NONE
-        };
+        let epoch = if all { LeaderEpoch::DURING_DELETE } else { LeaderEpoch::NONE };
         let one = |topic: &str, index: i32, leader_epoch: LeaderEpoch, delete: bool| Self {
             partition: TopicPartition::new(topic, index),
             leader_epoch,
@@ -170,11 +163,7 @@ impl Fence {
 
     /// Returns the action that an assignment asks for, or the reason why it is refused.
     pub fn check(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
-        let AssignedRole {
-            partition,
-            topic_id,
-            state,
-        } = assigned;
+        let AssignedRole { partition, topic_id, state } = assigned;
         if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
@@ -205,11 +194,7 @@ impl Fence {
         if !state.replicas.contains(&self.id) {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         }
-        Ok(if gives_id {
-            AssignmentAction::Opens
-        } else {
-            AssignmentAction::Changes
-        })
+        Ok(if gives_id { AssignmentAction::Opens } else { AssignmentAction::Changes })
     }
 
     /// A controller that has learnt of topic ids repeats its last assignment, with the id.
@@ -232,9 +217,7 @@ impl Fence {
         self.stopped.remove(&assigned.partition);
         self.refused_logs.remove(&assigned.partition);
         self.hosted.insert(assigned.partition.clone(), hosted);
-        let Assignment {
-            adding, removing, ..
-        } = &assigned.state;
+        let Assignment { adding, removing, .. } = &assigned.state;
         if !adding.is_empty() || !removing.is_empty() {
             let reassigned = Arc::make_mut(&mut self.reassigned);
             reassigned.insert(assigned.partition.clone(), adding.clone());
@@ -280,11 +263,7 @@ impl Fence {
 
     /// Returns the state of a partition that is to stop, or the reason why it continues.
     pub fn check_stop(&self, stopped: &StopOrder) -> Result<Option<HostedReplica>, ErrorCode> {
-        let StopOrder {
-            partition,
-            leader_epoch,
-            ..
-        } = stopped;
+        let StopOrder { partition, leader_epoch, .. } = stopped;
         if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
@@ -348,10 +327,7 @@ mod tests {
             delete: false,
         };
         fence.defer(assigned(4));
-        assert_eq!(
-            fence.check(&assigned(3)),
-            Err(ErrorCode::STALE_CONTROLLER_EPOCH)
-        );
+        assert_eq!(fence.check(&assigned(3)), Err(ErrorCode::STALE_CONTROLLER_EPOCH));
         let late = fence.check_stop(&stopped(3));
         assert_eq!(late.err(), Some(ErrorCode::FENCED_LEADER_EPOCH));
         assert_eq!(fence.check(&assigned(5)), Ok(AssignmentAction::Opens));
@@ -367,10 +343,7 @@ mod tests {
         let late = fence.check(&assigned(4));
         assert_eq!(late, Err(ErrorCode::STALE_CONTROLLER_EPOCH));
         // the topic is deleted, and may be created again
-        fence.record_stopped(&StopOrder {
-            delete: true,
-            ..stopped(5)
-        });
+        fence.record_stopped(&StopOrder { delete: true, ..stopped(5) });
         assert_eq!(fence.check(&assigned(0)), Ok(AssignmentAction::Opens));
     }
 }

@@ -174,11 +174,7 @@ impl Fetcher {
         run_by: RunBy,
         orders: mpsc::UnboundedReceiver<Vec<Order>>,
     ) -> Self {
-        let Identity {
-            replica,
-            leader,
-            fetcher,
-        } = identity;
+        let Identity { replica, leader, fetcher } = identity;
         let name =
             format!("[ReplicaFetcher replicaId={replica}, leaderId={leader}, fetcherId={fetcher}]");
         Self {
@@ -190,10 +186,7 @@ impl Fetcher {
             run_by,
             orders,
             behind: Behind::default(),
-            rate: Rate {
-                value: 0.0,
-                at: Instant::now(),
-            },
+            rate: Rate { value: 0.0, at: Instant::now() },
             link: None,
             failures: 0,
             was_interrupted: false,
@@ -270,11 +263,7 @@ impl Fetcher {
         let (mut come, mut gone) = (false, false);
         for order in orders {
             match order {
-                Order::Follow {
-                    partition,
-                    topic_id,
-                    leader_epoch,
-                } => {
+                Order::Follow { partition, topic_id, leader_epoch } => {
                     self.followers.follow(partition, topic_id, leader_epoch);
                     come = true;
                 }
@@ -315,9 +304,7 @@ impl Fetcher {
         }
         let max_bytes = self.peers.config().replica_fetch_max_bytes;
         let throttle = &self.shards.throttles().follower;
-        let changes = self
-            .followers
-            .session_changes(leader, max_bytes, throttle, Instant::now());
+        let changes = self.followers.session_changes(leader, max_bytes, throttle, Instant::now());
         let is_fetching = changes.is_some();
         if let Some(changes) = changes {
             self.fetch(changes).await?;
@@ -334,9 +321,7 @@ impl Fetcher {
         }
         let longest = self.peers.config().replica_lag_time_max_ms;
         let longest = Duration::from_millis(u64::try_from(longest).unwrap_or(0));
-        let lacking = self
-            .followers
-            .lag_summary(&self.shards.throttles().follower);
+        let lacking = self.followers.lag_summary(&self.shards.throttles().follower);
         match self.behind.diagnose(now, longest, lacking.as_ref()) {
             Some(Line::Behind(line)) => warn!("{} {line}", self.name),
             Some(Line::CaughtUp(line)) => info!("{} {line}", self.name),
@@ -400,9 +385,7 @@ impl Fetcher {
         for (partition, answer) in answers {
             match answer {
                 Ok(work) => works.push((partition, work)),
-                Err(code) => self
-                    .followers
-                    .pause(&partition, &format_args!("{code:?}"), now),
+                Err(code) => self.followers.pause(&partition, &format_args!("{code:?}"), now),
             }
         }
         Ok(())
@@ -447,8 +430,7 @@ impl Fetcher {
         continued.map_err(FetchError::Session)?;
         let works = self.read(answer, version);
         self.apply(works).await?;
-        self.behind
-            .record_fetch(answered - asked, answered.elapsed());
+        self.behind.record_fetch(answered - asked, answered.elapsed());
         Ok(())
     }
 
@@ -487,10 +469,8 @@ impl Fetcher {
             };
             let Some(name) = name else { continue };
             for data in topic.partitions {
-                let partition = TopicPartition {
-                    topic: name.clone(),
-                    partition: data.partition_index,
-                };
+                let partition =
+                    TopicPartition { topic: name.clone(), partition: data.partition_index };
                 let Some(work) = self.followers.read(&partition, data, now) else {
                     continue;
                 };

@@ -3,10 +3,7 @@
 //!
 //! A fetcher looks for its leader's address itself, so a leader that the metadata does not know yet is followed once it
 //! does. (Java leaves such a partition alone until the controller sends it again.)
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: starts the fetchers' tasks"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: starts the fetchers' tasks")]
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -36,11 +33,7 @@ pub(crate) struct Following {
 const REPORT: Duration = Duration::from_millis(500);
 
 /// The thread of a fetcher, which may wait for the disk. Its blocking threads sync logs, look up names and log in.
-const THREAD: Purpose = Purpose {
-    name: "fetcher",
-    sockets: true,
-    blocking: 16,
-};
+const THREAD: Purpose = Purpose { name: "fetcher", sockets: true, blocking: 16 };
 
 /// The leader, and which of its fetchers.
 type Place = (BrokerId, usize);
@@ -82,10 +75,7 @@ impl Fetchers {
             peers,
             shards,
             threads,
-            state: Mutex::new(State {
-                count,
-                ..State::default()
-            }),
+            state: Mutex::new(State { count, ..State::default() }),
         }
     }
 
@@ -190,11 +180,7 @@ impl Fetchers {
 
     fn start(&self, (leader, fetcher): Place) -> mpsc::UnboundedSender<Vec<Order>> {
         let (sender, orders) = mpsc::unbounded_channel();
-        let identity = Identity {
-            replica: self.replica,
-            leader,
-            fetcher,
-        };
+        let identity = Identity { replica: self.replica, leader, fetcher };
         let (seat, run_by) = match ThreadSlot::on_new_thread(THREAD, fetcher) {
             Ok(seat) => (Some(seat), RunBy::ShardOrCaller),
             Err(e) => {

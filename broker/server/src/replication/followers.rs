@@ -278,9 +278,7 @@ impl Followers {
             self.in_session = 0;
             self.forgotten.clear();
             self.ready.clear();
-            self.partitions
-                .values_mut()
-                .for_each(|f| f.requested = None);
+            self.partitions.values_mut().for_each(|f| f.requested = None);
             self.due = self.partitions.keys().cloned().collect();
         }
     }
@@ -318,11 +316,7 @@ impl Followers {
                 Some(Next::AskEpoch(epoch)) => Question::EndOfEpoch(epoch),
                 Some(Next::AskBounds) => Question::Bounds,
             };
-            todo.asked.push(Asked {
-                leader_epoch: followed.leader_epoch,
-                partition,
-                question,
-            });
+            todo.asked.push(Asked { leader_epoch: followed.leader_epoch, partition, question });
         }
         Some(todo)
     }
@@ -371,12 +365,7 @@ impl Followers {
             return;
         };
         let next = followed.follower.as_ref().map(|f| f.next_action(leader));
-        let Some(Next::Fetch {
-            offset,
-            last_epoch,
-            log_start,
-        }) = next
-        else {
+        let Some(Next::Fetch { offset, last_epoch, log_start }) = next else {
             return;
         };
         let partition_max_bytes = match (followed.has_room, partition_max_bytes) {
@@ -411,10 +400,7 @@ impl Followers {
         let followed = self.partitions.get_mut(partition)?;
         // for one that has come back meanwhile nothing is requested yet
         let asked = followed.requested.as_ref()?.fetch_offset;
-        let follower = followed
-            .follower
-            .as_mut()
-            .filter(|f| f.expects_offset(asked))?;
+        let follower = followed.follower.as_mut().filter(|f| f.expects_offset(asked))?;
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -558,8 +544,7 @@ impl Followers {
     /// Partitions that fail again and again.
     pub(super) fn failing_count(&self) -> usize {
         let all = self.partitions.values();
-        all.filter(|followed| followed.failures >= PERSISTENT_FAILURES)
-            .count()
+        all.filter(|followed| followed.failures >= PERSISTENT_FAILURES).count()
     }
 }
 
@@ -574,21 +559,11 @@ mod tests {
     use broker_storage::partition::follower::OwnLog;
     use broker_storage::shard::Window;
 
-    const LEADER: LeaderFeatures = LeaderFeatures {
-        compares_on_fetch: true,
-        knows_epochs: true,
-    };
+    const LEADER: LeaderFeatures = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
 
     fn ends_at(end: i64) -> Result<Done, LogError> {
-        let log = OwnLog {
-            end,
-            ..OwnLog::default()
-        };
-        Ok(Done {
-            log,
-            compared: true,
-            has_room: true,
-        })
+        let log = OwnLog { end, ..OwnLog::default() };
+        Ok(Done { log, compared: true, has_room: true })
     }
 
     #[test]
@@ -602,9 +577,7 @@ mod tests {
         followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(5));
         let fetches = |followers: &mut Followers, now| {
             while followers.next_work(LEADER).is_some() {}
-            followers
-                .session_changes(LEADER, 1000, &throttle, now)
-                .is_some()
+            followers.session_changes(LEADER, 1000, &throttle, now).is_some()
         };
         followers.next_work(LEADER);
         followers.on_step_done(partition.clone(), Step::Look, ends_at(0), now);
@@ -629,10 +602,7 @@ mod tests {
 
         let later = followers.next_resumes().unwrap();
         followers.resume(later);
-        assert!(
-            !fetches(&mut followers, later),
-            "the limit is exceeded still"
-        );
+        assert!(!fetches(&mut followers, later), "the limit is exceeded still");
         throttle.set_limit(None);
         let later = followers.next_resumes().unwrap();
         followers.resume(later);
@@ -641,9 +611,6 @@ mod tests {
         throttle.set_limit(Some(0));
         assert!(answer(&mut followers, 2).is_some());
         followers.on_step_done(partition.clone(), Step::Append, ends_at(2), later);
-        assert!(
-            fetches(&mut followers, later),
-            "it has all that is committed"
-        );
+        assert!(fetches(&mut followers, later), "it has all that is committed");
     }
 }

@@ -43,8 +43,7 @@ impl Behind {
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        self.looked
-            .is_none_or(|looked| now >= looked + CHECK_INTERVAL)
+        self.looked.is_none_or(|looked| now >= looked + CHECK_INTERVAL)
     }
 
     /// Returns the lines to log for replicas that have lagged for `longest`
@@ -75,9 +74,7 @@ impl Behind {
         };
         let seconds = passed.as_secs();
         let why = self.describe_cause(lacking);
-        Some(Line::Behind(format!(
-            "has been behind for {seconds} s: {lacks}. {why}"
-        )))
+        Some(Line::Behind(format!("has been behind for {seconds} s: {lacks}. {why}")))
     }
 
     fn describe_cause(&self, lacking: &LagSummary) -> String {
@@ -107,11 +104,7 @@ mod tests {
     const MAX_LAG_TIME: Duration = Duration::from_secs(30);
 
     fn lacking(partitions: usize, is_held_back: bool) -> LagSummary {
-        LagSummary {
-            partitions,
-            worst: (TopicPartition::new("t", 3), 700),
-            is_held_back,
-        }
+        LagSummary { partitions, worst: (TopicPartition::new("t", 3), 700), is_held_back }
     }
 
     /// The line that is logged 30 seconds later.
@@ -128,11 +121,7 @@ mod tests {
             panic!("it is behind");
         };
         let later = begin + 2 * MAX_LAG_TIME;
-        assert_eq!(
-            behind.diagnose(later, MAX_LAG_TIME, Some(lacking)),
-            None,
-            "once"
-        );
+        assert_eq!(behind.diagnose(later, MAX_LAG_TIME, Some(lacking)), None, "once");
         let caught_up = Line::CaughtUp("has caught up after 60 s".into());
         assert_eq!(behind.diagnose(later, MAX_LAG_TIME, None), Some(caught_up));
         assert_eq!(behind.diagnose(later, MAX_LAG_TIME, None), None);

@@ -51,7 +51,6 @@ impl ReplicaManager {
     /// another broker.
     pub(crate) async fn has_begun_with_empty_dir(&self) -> bool {
         let logs = self.logs().await;
-        logs.as_ref()
-            .is_some_and(|logs| logs.has_begun_with_empty_dir())
+        logs.as_ref().is_some_and(|logs| logs.has_begun_with_empty_dir())
     }
 }

@@ -45,9 +45,8 @@ pub(super) async fn query_leader(
     replica: BrokerId,
     asked: Vec<Asked>,
 ) -> Result<Answers, CallError> {
-    let (bounds, ends): (Vec<_>, Vec<_>) = asked
-        .into_iter()
-        .partition(|asked| asked.question == Question::Bounds);
+    let (bounds, ends): (Vec<_>, Vec<_>) =
+        asked.into_iter().partition(|asked| asked.question == Question::Bounds);
     let mut answers = Vec::new();
     if let Some(version) = epochs.filter(|_| !ends.is_empty()) {
         answers = ask_epochs(connection, version, replica, &ends).await?;
@@ -83,13 +82,11 @@ async fn ask_epochs(
         },
         ..OffsetForLeaderPartition::default()
     });
-    let topics = topics
-        .into_iter()
-        .map(|(topic, partitions)| OffsetForLeaderTopic {
-            topic: Str::from(&*topic),
-            partitions,
-            ..OffsetForLeaderTopic::default()
-        });
+    let topics = topics.into_iter().map(|(topic, partitions)| OffsetForLeaderTopic {
+        topic: Str::from(&*topic),
+        partitions,
+        ..OffsetForLeaderTopic::default()
+    });
     let request = OffsetForLeaderEpochRequest {
         replica_id: replica_id.get(),
         topics: topics.collect(),
@@ -100,10 +97,9 @@ async fn ask_epochs(
     for topic in answer.topics {
         for end in topic.partitions {
             let work = match end.error_code {
-                ErrorCode::NONE => Ok(Work::CutByEpoch(EpochEnd::from_wire(
-                    end.leader_epoch,
-                    end.end_offset,
-                ))),
+                ErrorCode::NONE => {
+                    Ok(Work::CutByEpoch(EpochEnd::from_wire(end.leader_epoch, end.end_offset)))
+                }
                 code => Err(code),
             };
             answers.push((TopicPartition::new(&topic.topic, end.partition), work));
@@ -124,10 +120,9 @@ async fn ask_bounds(
     let answers = starts.into_iter().filter_map(|(partition, start)| {
         let end = ends.remove(&partition)?;
         let work = match (start.error_code, end.error_code) {
-            (ErrorCode::NONE, ErrorCode::NONE) => Ok(Work::CutToBounds {
-                start: start.offset,
-                end: end.offset,
-            }),
+            (ErrorCode::NONE, ErrorCode::NONE) => {
+                Ok(Work::CutToBounds { start: start.offset, end: end.offset })
+            }
             (ErrorCode::NONE, code) | (code, _) => Err(code),
         };
         Some((partition, work))
@@ -148,13 +143,11 @@ async fn list_offsets(
         timestamp,
         ..ListOffsetsPartition::default()
     });
-    let topics = topics
-        .into_iter()
-        .map(|(topic, partitions)| ListOffsetsTopic {
-            name: Str::from(&*topic),
-            partitions,
-            ..ListOffsetsTopic::default()
-        });
+    let topics = topics.into_iter().map(|(topic, partitions)| ListOffsetsTopic {
+        name: Str::from(&*topic),
+        partitions,
+        ..ListOffsetsTopic::default()
+    });
     let request = ListOffsetsRequest {
         replica_id: replica_id.get(),
         topics: topics.collect(),
@@ -173,9 +166,7 @@ async fn list_offsets(
 /// A partition that is missing in the leader's answer is asked for again.
 fn fill_missing_answers(asked: &[Asked], mut answers: Answers) -> Answers {
     let answered: HashSet<TopicPartition> = answers.iter().map(|(p, _)| p.clone()).collect();
-    let missing = asked
-        .iter()
-        .filter(|one| !answered.contains(&one.partition));
+    let missing = asked.iter().filter(|one| !answered.contains(&one.partition));
     let missing = missing.map(|one| (one.partition.clone(), Err(ErrorCode::UNKNOWN_SERVER_ERROR)));
     answers.extend(missing);
     answers

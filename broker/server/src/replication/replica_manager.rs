@@ -163,10 +163,7 @@ impl ReplicaManager {
                 request.controller_id, request.controller_epoch
             );
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
-            return LeaderAndIsrResponse {
-                error_code,
-                ..LeaderAndIsrResponse::default()
-            };
+            return LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() };
         }
         let all = AssignedRole::from_request(request);
         let errors = all.iter().map(|assigned| LeaderAndIsrPartitionError {
@@ -204,9 +201,7 @@ impl ReplicaManager {
     pub(crate) async fn assign_deferred(&self, config: &ConfigOf<'_>) {
         let _changing = self.changing.lock().await;
         let recovery = self.shards.recovery();
-        let due = self
-            .lock()
-            .take_due(|partition| !recovery.is_pending(partition));
+        let due = self.lock().take_due(|partition| !recovery.is_pending(partition));
         if due.is_empty() {
             return;
         }
@@ -217,12 +212,10 @@ impl ReplicaManager {
             let config = config(&partition.topic);
             (partition, config)
         });
-        let set = self
-            .shards
-            .run_on_each(configs.collect(), |hosted, config| {
-                hosted.log.set_config(config);
-                Ok(())
-            });
+        let set = self.shards.run_on_each(configs.collect(), |hosted, config| {
+            hosted.log.set_config(config);
+            Ok(())
+        });
         let _ = set.await;
     }
 
@@ -249,9 +242,7 @@ impl ReplicaManager {
             }
         }
         self.answer_repeated(repeated, &mut codes).await;
-        let opening = to_open
-            .iter()
-            .map(|(_, one)| self.open(one, config, is_retry));
+        let opening = to_open.iter().map(|(_, one)| self.open(one, config, is_retry));
         let opened = join_bounded(opening.collect()).await;
         for ((at, assigned), opened) in to_open.into_iter().zip(opened) {
             match opened {
@@ -264,15 +255,11 @@ impl ReplicaManager {
         let items = taken.iter();
         let items = items.map(|(_, one)| (one.partition.clone(), one.state.clone()));
         let id = self.id;
-        let became = self
-            .shards
-            .run_on_each(items.collect(), move |partition, state| {
-                apply_role(partition, id, &state)
-            });
+        let became = self.shards.run_on_each(items.collect(), move |partition, state| {
+            apply_role(partition, id, &state)
+        });
         let Ok(became) = became.await else {
-            taken
-                .iter()
-                .for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
+            taken.iter().for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
             return codes;
         };
         let mut following = Vec::new();
@@ -284,10 +271,7 @@ impl ReplicaManager {
                     codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
                     // the listeners learn the new leader; nothing is fetched for a failed disk
                     if assigned.state.leader != self.id {
-                        let led = self
-                            .lock()
-                            .get(&assigned.partition)
-                            .is_some_and(|one| one.leads);
+                        let led = self.lock().get(&assigned.partition).is_some_and(|one| one.leads);
                         let _ = self.record_role(assigned, led);
                     }
                 }
@@ -309,12 +293,9 @@ impl ReplicaManager {
         if repeated.is_empty() {
             return;
         }
-        let items = repeated
-            .iter()
-            .map(|(_, partition)| (partition.clone(), ()));
-        let usable = self.shards.run_on_each(items.collect(), |partition, ()| {
-            partition.log.check_usable()
-        });
+        let items = repeated.iter().map(|(_, partition)| (partition.clone(), ()));
+        let usable =
+            self.shards.run_on_each(items.collect(), |partition, ()| partition.log.check_usable());
         let usable = usable.await.unwrap_or_default();
         for (index, (at, _)) in repeated.iter().enumerate() {
             codes[*at] = match usable.get(index) {
@@ -331,11 +312,7 @@ impl ReplicaManager {
         config: &ConfigOf<'_>,
         is_retry: bool,
     ) -> Result<bool, ErrorCode> {
-        let AssignedRole {
-            partition,
-            topic_id,
-            state,
-        } = assigned;
+        let AssignedRole { partition, topic_id, state } = assigned;
         let logs = self.logs.read().await;
         let logs = logs.as_ref().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         let id = (!topic_id.is_zero()).then(|| topic_id.to_string());
@@ -375,11 +352,7 @@ impl ReplicaManager {
     /// A partition has its role; `led`: it was led here before. Gives whom it follows.
     fn record_role(&self, assigned: AssignedRole, led: bool) -> (TopicPartition, Following) {
         self.lock().record_role(&assigned);
-        let AssignedRole {
-            partition,
-            topic_id,
-            state,
-        } = assigned;
+        let AssignedRole { partition, topic_id, state } = assigned;
         let (leader, leader_epoch) = (state.leader, state.leader_epoch);
         let leads = leader == self.id;
         for listener in self.listeners.get().into_iter().flatten() {
@@ -404,10 +377,7 @@ impl ReplicaManager {
         let _changing = self.changing.lock().await;
         if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
-            return StopReplicaResponse {
-                error_code,
-                ..StopReplicaResponse::default()
-            };
+            return StopReplicaResponse { error_code, ..StopReplicaResponse::default() };
         }
         let stopped = StopOrder::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
@@ -422,18 +392,11 @@ impl ReplicaManager {
             error_code,
             ..StopReplicaPartitionError::default()
         });
-        StopReplicaResponse {
-            partition_errors: errors.collect(),
-            ..StopReplicaResponse::default()
-        }
+        StopReplicaResponse { partition_errors: errors.collect(), ..StopReplicaResponse::default() }
     }
 
     async fn stop(&self, stopped: &StopOrder) -> ErrorCode {
-        let StopOrder {
-            partition,
-            leader_epoch,
-            delete,
-        } = stopped;
+        let StopOrder { partition, leader_epoch, delete } = stopped;
         let known = match self.lock().check_stop(stopped) {
             Ok(known) => known,
             Err(code) => return code,
@@ -579,9 +542,7 @@ mod tests {
         let request = assigned(1);
         assert_eq!(replicas.missing_logs(&request).await.len(), 50);
         let lost = HashSet::from([TopicPartition::new("t", 8)]);
-        replicas
-            .apply_leader_and_isr(&request, &lost, &|_: &str| LogConfig::default())
-            .await;
+        replicas.apply_leader_and_isr(&request, &lost, &|_: &str| LogConfig::default()).await;
         std::fs::remove_dir_all(dir.path().join("t-7")).unwrap();
         let missing = replicas.missing_logs(&request).await;
         let missing = missing.iter().map(|one| one.partition.partition);

@@ -58,10 +58,7 @@ pub struct SimFetcher {
 }
 
 impl SimFetcher {
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "only times between two moments count"
-    )]
+    #[allow(clippy::disallowed_methods, reason = "only times between two moments count")]
     pub fn new(replica: BrokerId, leader: LeaderFeatures, longest_pause: Duration) -> Self {
         let mut followers = Followers::new(format!("[ReplicaFetcher replicaId={replica}]"));
         followers.longest_pause = longest_pause;
@@ -120,9 +117,7 @@ impl SimFetcher {
             }
         }
         let now = self.instant_at(now_ms);
-        let changes = self
-            .followers
-            .session_changes(self.leader, MAX_BYTES, &self.throttle, now);
+        let changes = self.followers.session_changes(self.leader, MAX_BYTES, &self.throttle, now);
         let Some(changes) = changes else {
             return Vec::new();
         };
@@ -130,13 +125,9 @@ impl SimFetcher {
             true => VERSION,
             false => VERSION_WITHOUT_EPOCHS,
         };
-        let mut request = FetchRequest {
-            replica_id: self.replica.get(),
-            ..FetchRequest::default()
-        };
-        self.followers
-            .session
-            .fill_request(version, changes, &mut request);
+        let mut request =
+            FetchRequest { replica_id: self.replica.get(), ..FetchRequest::default() };
+        self.followers.session.fill_request(version, changes, &mut request);
         for topic in &mut request.topics {
             topic.partitions.sort_by_key(|p| p.partition);
         }
@@ -145,10 +136,7 @@ impl SimFetcher {
 
     pub fn on_fetch_response(&mut self, answer: FetchResponse, shard: &mut SimShard, now_ms: u64) {
         let session = &mut self.followers.session;
-        if session
-            .on_response(answer.error_code, answer.session_id)
-            .is_err()
-        {
+        if session.on_response(answer.error_code, answer.session_id).is_err() {
             return;
         }
         let mut works = Vec::new();
@@ -179,9 +167,7 @@ impl SimFetcher {
             Ok(LeaderAnswer::Bounds { start, end }) => Work::CutToBounds { start, end },
             Err(code) => {
                 let now = self.instant_at(now_ms);
-                return self
-                    .followers
-                    .pause(&partition, &format_args!("{code:?}"), now);
+                return self.followers.pause(&partition, &format_args!("{code:?}"), now);
             }
         };
         self.apply(vec![(partition, work)], shard, now_ms);

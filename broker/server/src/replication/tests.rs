@@ -73,27 +73,16 @@ impl Link {
     async fn accept_with(listener: &TcpListener, max_version: i16) -> Self {
         let accepted = timeout(Duration::from_secs(60), listener.accept()).await;
         let (stream, _) = accepted.expect("a fetcher").unwrap();
-        let mut link = Self {
-            stream,
-            correlation_id: 0,
-            version: 0,
-        };
+        let mut link = Self { stream, correlation_id: 0, version: 0 };
         assert_eq!(link.next().await.0, ApiKey::ApiVersions);
-        let known = [
-            ApiKey::Fetch,
-            ApiKey::ListOffsets,
-            ApiKey::OffsetForLeaderEpoch,
-        ];
+        let known = [ApiKey::Fetch, ApiKey::ListOffsets, ApiKey::OffsetForLeaderEpoch];
         let api_keys = known.map(|key| ApiVersion {
             api_key: key as i16,
             min_version: 0,
             max_version: key.versions().max.min(max_version),
             ..Default::default()
         });
-        let versions = ApiVersionsResponse {
-            api_keys: api_keys.into(),
-            ..Default::default()
-        };
+        let versions = ApiVersionsResponse { api_keys: api_keys.into(), ..Default::default() };
         link.answer(ApiKey::ApiVersions, &versions).await;
         link
     }
@@ -106,10 +95,7 @@ impl Link {
         let mut decoder = Decoder::new(&body);
         let header = RequestHeader::read(&mut decoder).unwrap();
         (self.correlation_id, self.version) = (header.correlation_id, header.api_version);
-        (
-            header.api_key,
-            body.slice(body.len() - decoder.remaining()..),
-        )
+        (header.api_key, body.slice(body.len() - decoder.remaining()..))
     }
 
     async fn fetch(&mut self) -> FetchRequest {
@@ -150,21 +136,14 @@ async fn follow(
     let text = format!("zookeeper.connect=a:1\n{lines}");
     let file = Properties::parse("f", text.as_bytes()).unwrap();
     let config = KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap();
-    let peers = Knows {
-        port: listener.local_addr().unwrap().port(),
-        config: Arc::new(config),
-    };
+    let peers = Knows { port: listener.local_addr().unwrap().port(), config: Arc::new(config) };
     let dir = tempfile::tempdir().unwrap();
     let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
     let settings = LogManagerSettings::default();
     let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
     let shards = logs.shards().clone();
     let replicas = ReplicaManager::new(BrokerId(1), shards.clone(), Some(logs));
-    let purpose = Purpose {
-        name: "fetch",
-        sockets: true,
-        blocking: 1,
-    };
+    let purpose = Purpose { name: "fetch", sockets: true, blocking: 1 };
     let threads = Arc::new(Threads::start(purpose, 1).unwrap());
     replicas.fetch_with(Fetchers::new(BrokerId(1), Arc::new(peers), shards, threads));
     assign(&replicas, partitions, LEADER_EPOCH).await;
@@ -187,10 +166,7 @@ async fn assign(replicas: &ReplicaManager, partitions: i32, leader_epoch: i32) {
         partition_states: states.collect(),
         ..Default::default()
     };
-    let request = LeaderAndIsrRequest {
-        topic_states: vec![topic],
-        ..Default::default()
-    };
+    let request = LeaderAndIsrRequest { topic_states: vec![topic], ..Default::default() };
     let answer = replicas
         .apply_leader_and_isr(&request, &HashSet::new(), &|_: &str| LogConfig::default())
         .await;

@@ -30,8 +30,7 @@ impl Protocol {
     /// Of inter.broker.protocol.version; the newest where that is not set.
     pub(crate) fn from_config(config: &KafkaConfig) -> Self {
         let set = config.settings.text("inter.broker.protocol.version");
-        set.and_then(|(text, _)| Self::parse(text))
-            .unwrap_or(Self::NEWEST)
+        set.and_then(|(text, _)| Self::parse(text)).unwrap_or(Self::NEWEST)
     }
 
     /// `2.7` and `2.7.0` are all of 2.7, `2.7-IV1` a part of it.
@@ -85,12 +84,8 @@ impl BetweenBrokers for FetchRequest {
 }
 
 impl BetweenBrokers for OffsetForLeaderEpochRequest {
-    const SINCE: &'static [(Protocol, i16)] = &[
-        (new(2, 0, 0), 1),
-        (new(2, 1, 1), 2),
-        (new(2, 3, 1), 3),
-        (new(2, 8, 0), 4),
-    ];
+    const SINCE: &'static [(Protocol, i16)] =
+        &[(new(2, 0, 0), 1), (new(2, 1, 1), 2), (new(2, 3, 1), 3), (new(2, 8, 0), 4)];
 }
 
 impl BetweenBrokers for ListOffsetsRequest {
@@ -117,9 +112,7 @@ pub(crate) fn request_version<R: BetweenBrokers>(
     protocol: Protocol,
     connection: &Connection,
 ) -> Result<i16, CallError> {
-    Ok(connection
-        .version_of::<R>()?
-        .min(protocol.highest_version(R::SINCE)))
+    Ok(connection.version_of::<R>()?.min(protocol.highest_version(R::SINCE)))
 }
 
 #[cfg(test)]
@@ -128,11 +121,7 @@ mod tests {
 
     #[test]
     fn versions_as_java_chooses_them() {
-        let fetch = |text| {
-            Protocol::parse(text)
-                .unwrap()
-                .highest_version(FetchRequest::SINCE)
-        };
+        let fetch = |text| Protocol::parse(text).unwrap().highest_version(FetchRequest::SINCE);
         let found = ["0.8.2", "0.10.1-IV0", "0.10.1", "1.0", "2.7-IV0", "2.7"].map(fetch);
         assert_eq!(found, [0, 2, 3, 5, 11, 12]);
         assert_eq!(["2.7.0", "3.0", "3.9-IV0"].map(fetch), [12, 12, 17]);

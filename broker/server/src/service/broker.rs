@@ -192,10 +192,7 @@ impl Broker {
     }
 
     pub(crate) fn add_acceptor(&self, listener: &str, acceptor: Arc<Acceptor>) {
-        let mut acceptors = self
-            .acceptors
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut acceptors = self.acceptors.lock().unwrap_or_else(PoisonError::into_inner);
         acceptors.insert(listener.to_lowercase(), acceptor);
     }
 
@@ -204,10 +201,7 @@ impl Broker {
         &self,
         listener: &str,
     ) -> Result<(), proto_security::tls::TlsError> {
-        let acceptors = self
-            .acceptors
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let acceptors = self.acceptors.lock().unwrap_or_else(PoisonError::into_inner);
         let acceptor = acceptors.get(listener).cloned();
         drop(acceptors);
         acceptor.map_or(Ok(()), |acceptor| acceptor.live().reload())?;
@@ -254,11 +248,7 @@ impl Broker {
 
     /// The configuration that a topic sets itself.
     pub fn topic_overrides(&self, topic: &str) -> TopicOverrides {
-        self.topic_overrides
-            .load()
-            .get(topic)
-            .cloned()
-            .unwrap_or_default()
+        self.topic_overrides.load().get(topic).cloned().unwrap_or_default()
     }
 
     pub(crate) fn all_topic_overrides(&self) -> Arc<BTreeMap<String, TopicOverrides>> {
@@ -278,10 +268,7 @@ impl Broker {
         let throttles = self.shards.throttles();
         for (throttle, key) in [
             (&throttles.leader, "leader.replication.throttled.replicas"),
-            (
-                &throttles.follower,
-                "follower.replication.throttled.replicas",
-            ),
+            (&throttles.follower, "follower.replication.throttled.replicas"),
         ] {
             let replicas = overrides.get(key).map(String::as_str);
             throttle.set_replicas(topic, replicas, BrokerId(self.id));
@@ -409,15 +396,9 @@ impl Broker {
         &self,
         request: &UpdateMetadataRequest,
     ) -> UpdateMetadataResponse {
-        if !self
-            .replicas
-            .accept_controller(ControllerEpoch(request.controller_epoch))
-        {
+        if !self.replicas.accept_controller(ControllerEpoch(request.controller_epoch)) {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
-            return UpdateMetadataResponse {
-                error_code,
-                ..UpdateMetadataResponse::default()
-            };
+            return UpdateMetadataResponse { error_code, ..UpdateMetadataResponse::default() };
         }
         let before = self.metadata.load_full();
         let deleted = self.metadata.update(request);
@@ -432,14 +413,7 @@ impl Broker {
         {
             proto_status::history::record(event);
         }
-        let live = self
-            .metadata
-            .load()
-            .nodes
-            .keys()
-            .copied()
-            .map(BrokerId)
-            .collect();
+        let live = self.metadata.load().nodes.keys().copied().map(BrokerId).collect();
         self.shards.set_live_brokers(live);
         let logged = self.logged_dead_coordinators.lock();
         let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
@@ -472,10 +446,8 @@ fn initial_quotas(config: &KafkaConfig) -> Quotas {
         ),
     };
     let limit = |bytes: i64| (bytes < i64::MAX).then_some(bytes as f64);
-    let table = Table::new(
-        limit(config.quota_producer_default),
-        limit(config.quota_consumer_default),
-    );
+    let table =
+        Table::new(limit(config.quota_producer_default), limit(config.quota_consumer_default));
     Quotas::new(windows, table)
 }
 

@@ -35,12 +35,7 @@ pub(crate) struct Channels {
 impl Channels {
     /// `events`: where answers go.
     pub(crate) fn new(broker: Arc<Broker>, events: mpsc::Sender<Event>) -> Self {
-        Self {
-            broker,
-            channels: HashMap::new(),
-            watches: HashMap::new(),
-            events,
-        }
+        Self { broker, channels: HashMap::new(), watches: HashMap::new(), events }
     }
 
     /// Starts the watch on a broker. The controller learns of its replacement from ZooKeeper.
@@ -59,9 +54,7 @@ impl Channels {
     /// Number of queued requests for each broker.
     pub(crate) fn queued_counts(&self) -> Vec<(BrokerId, usize)> {
         let channels = self.channels.iter();
-        let mut waiting: Vec<_> = channels
-            .map(|(id, one)| (*id, one.queued_count()))
-            .collect();
+        let mut waiting: Vec<_> = channels.map(|(id, one)| (*id, one.queued_count())).collect();
         waiting.sort_unstable();
         waiting
     }
@@ -129,10 +122,7 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
             Item::Request(ControlRequest::LeaderAndIsr(request)) => {
                 let answer = broker.apply_leader_and_isr(&request).await;
                 let results = leader_and_isr_results(&request, answer);
-                Event::Assigned {
-                    broker: id,
-                    results,
-                }
+                Event::Assigned { broker: id, results }
             }
             Item::Request(ControlRequest::UpdateMetadata(request)) => {
                 broker.update_metadata(&request);
@@ -141,10 +131,7 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
             Item::Request(ControlRequest::StopReplica(request)) => {
                 let answer = broker.replicas.stop_replicas(&request).await;
                 let results = deletion_results(&request, answer);
-                Event::Stopped {
-                    broker: id,
-                    results,
-                }
+                Event::Stopped { broker: id, results }
             }
             Item::Mark(reached) => {
                 let _ = reached.send(());
@@ -166,10 +153,7 @@ pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: ControllerEpoch) -> 
         imbalance_percentage: usize::try_from(config.leader_imbalance_per_broker_percentage)
             .unwrap_or(10),
         internal_topics: vec![
-            (
-                OFFSETS_TOPIC,
-                usize::try_from(config.offsets_topic_replication_factor).unwrap_or(0),
-            ),
+            (OFFSETS_TOPIC, usize::try_from(config.offsets_topic_replication_factor).unwrap_or(0)),
             (
                 TRANSACTIONS_TOPIC,
                 usize::try_from(config.transaction_state_log_replication_factor).unwrap_or(0),
@@ -179,9 +163,7 @@ pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: ControllerEpoch) -> 
         // a 2.7 controller rewrites znodes without their ids (Java then assigns new ids, and refuses the logs that have the
         // old ones)
         topic_id: Box::new(move |topic, znode| {
-            let stored = logs
-                .replicas
-                .stored_topic_id(topic, znode.partitions.keys());
+            let stored = logs.replicas.stored_topic_id(topic, znode.partitions.keys());
             stored.unwrap_or_else(new_topic_id)
         }),
     }

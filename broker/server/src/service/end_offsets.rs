@@ -1,8 +1,5 @@
 //! The ends of logs, for the lag of groups. Each leader gets one request.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts a task for each leader that is asked"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts a task for each leader that is asked")]
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -98,13 +95,11 @@ pub(crate) async fn list_offsets(
             ..ListOffsetsPartition::default()
         });
     }
-    let topics = topics
-        .into_iter()
-        .map(|(name, partitions)| ListOffsetsTopic {
-            name: Str::from(&*name),
-            partitions,
-            ..ListOffsetsTopic::default()
-        });
+    let topics = topics.into_iter().map(|(name, partitions)| ListOffsetsTopic {
+        name: Str::from(&*name),
+        partitions,
+        ..ListOffsetsTopic::default()
+    });
     let request = ListOffsetsRequest {
         replica_id: CONSUMER,
         topics: topics.collect(),
@@ -119,16 +114,10 @@ pub(crate) async fn list_offsets(
         let sound = topic.partitions.iter();
         let sound = sound.filter(|found| found.error_code == ErrorCode::NONE);
         ends.extend(sound.map(|found| {
-            let at = TopicPartition {
-                topic: name.clone(),
-                partition: found.partition_index,
-            };
+            let at = TopicPartition { topic: name.clone(), partition: found.partition_index };
             // version 0 answers with a list
             let first = found.old_style_offsets.first();
-            (
-                at,
-                (first.copied().unwrap_or(found.offset), found.timestamp),
-            )
+            (at, (first.copied().unwrap_or(found.offset), found.timestamp))
         }));
     }
     ends

@@ -1,8 +1,5 @@
 //! Collects the offers of replicas on a full disk to leave their ISRs, and has them written.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: starts its task, waits between rounds"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between rounds")]
 
 use std::sync::Arc;
 use std::time::Duration;

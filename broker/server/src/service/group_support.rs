@@ -44,18 +44,13 @@ impl Broker {
     pub fn group_settings(&self, group: &str) -> GroupSettings {
         let support = &self.group_support;
         let configured = support.configured.load();
-        configured
-            .get(group)
-            .map_or(support.defaults, |own| own.settings)
+        configured.get(group).map_or(support.defaults, |own| own.settings)
     }
 
     /// The keys that a group sets itself.
     pub(crate) fn group_overrides(&self, group: &str) -> GroupOverrides {
         let configured = self.group_support.configured.load();
-        configured
-            .get(group)
-            .map(|own| own.overrides.clone())
-            .unwrap_or_default()
+        configured.get(group).map(|own| own.overrides.clone()).unwrap_or_default()
     }
 
     pub fn set_group_overrides(&self, group: &str, overrides: GroupOverrides) {
@@ -86,10 +81,7 @@ impl Broker {
             );
         }
         let settings = GroupSettings::new(&config.settings, &overrides);
-        Arc::new(Configured {
-            overrides,
-            settings,
-        })
+        Arc::new(Configured { overrides, settings })
     }
 
     /// The reason why no group may begin to use `protocol` now, as a sentence for the client.

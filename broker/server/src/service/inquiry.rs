@@ -10,12 +10,8 @@ use proto_status::page::inquiry::{Inquiry, Reply};
 use super::{Broker, why};
 
 /// The measures of each topic, and of the broker.
-pub(crate) const TRAFFIC: [Measure; 4] = [
-    Measure::RecordsIn,
-    Measure::RecordsOut,
-    Measure::BytesIn,
-    Measure::BytesOut,
-];
+pub(crate) const TRAFFIC: [Measure; 4] =
+    [Measure::RecordsIn, Measure::RecordsOut, Measure::BytesIn, Measure::BytesOut];
 
 /// The clients that get the page of this broker.
 pub(crate) fn audience(broker: &Broker) -> Audience {
@@ -31,8 +27,7 @@ pub(crate) async fn reply(broker: &Broker, inquiry: &Inquiry) -> Option<Reply> {
     let (curves, step) = (&broker.curves, broker.uptime_ms() / STEP_MS);
     let read = |measures: &[Measure], subject: &str| -> Vec<_> {
         let each = measures.iter();
-        each.filter_map(|measure| curves.read(step, *measure, subject))
-            .collect()
+        each.filter_map(|measure| curves.read(step, *measure, subject)).collect()
     };
     match inquiry {
         Inquiry::Why(pairs) => {

@@ -68,18 +68,13 @@ impl IsrReport {
     pub(crate) fn take_events(&mut self) -> Vec<Event> {
         let removed = std::mem::take(&mut self.removed).into_iter();
         let removed = removed.map(|((broker, _), (partitions, worst))| {
-            let sentence = format!(
-                "Broker {broker} left the ISR of {partitions}: {}",
-                removal_reason(&worst)
-            );
+            let sentence =
+                format!("Broker {broker} left the ISR of {partitions}: {}", removal_reason(&worst));
             (sentence, partitions)
         });
         let added = std::mem::take(&mut self.added).into_iter();
         let added = added.map(|(broker, partitions)| {
-            (
-                format!("Broker {broker} caught up and joined the ISR of {partitions}."),
-                partitions,
-            )
+            (format!("Broker {broker} caught up and joined the ISR of {partitions}."), partitions)
         });
         let event = |(sentence, partitions): (String, Partitions)| {
             Event::new(Kind::Isr, &sentence).with_partitions(partitions)
@@ -90,9 +85,7 @@ impl IsrReport {
     /// Takes the log lines about replicas that left the ISR, and those about replicas that rejoined it.
     pub(crate) fn take_lines(&mut self) -> (Vec<String>, Vec<String>) {
         let left = std::mem::take(&mut self.left).into_iter();
-        let left = left
-            .map(|(broker, all)| shrink_line(broker, &all))
-            .collect();
+        let left = left.map(|(broker, all)| shrink_line(broker, &all)).collect();
         let mut lines = Vec::new();
         for (broker, count) in std::mem::take(&mut self.back) {
             let rest = self.without.get(&broker).map_or(0, BTreeSet::len);
@@ -101,9 +94,8 @@ impl IsrReport {
                 rest => format!(", {rest} to go"),
             };
             let partitions = partition_count_text(count);
-            lines.push(format!(
-                "broker {broker} has caught up: back in sync in {partitions}{rest}"
-            ));
+            lines
+                .push(format!("broker {broker} has caught up: back in sync in {partitions}{rest}"));
             self.without.retain(|_, without| !without.is_empty());
         }
         (left, lines)
@@ -131,9 +123,8 @@ fn removal_reason(worst: &ReplicaLag) -> String {
         None => "since this broker became the leader".to_owned(),
     };
     let behind = worst.records.filter(|records| *records > 0);
-    let behind = behind.map_or_else(String::new, |records| {
-        format!(", and was up to {records} records behind")
-    });
+    let behind = behind
+        .map_or_else(String::new, |records| format!(", and was up to {records} records behind"));
     match is_silent(worst) {
         true => format!(
             "it had not fetched {}{behind}. Was it stopped, paused, or cut off from the leader?",
@@ -199,13 +190,7 @@ mod tests {
     use super::*;
 
     fn lagging(records: Option<i64>, silent_ms: i64) -> ReplicaLag {
-        ReplicaLag {
-            is_full: false,
-            replica: BrokerId(3),
-            records,
-            behind_ms: 30_000,
-            silent_ms,
-        }
+        ReplicaLag { is_full: false, replica: BrokerId(3), records, behind_ms: 30_000, silent_ms }
     }
 
     #[test]
@@ -226,10 +211,7 @@ mod tests {
             report.record_joined(partition, BrokerId(3));
         }
         let back = "broker 3 has caught up: back in sync in ";
-        assert_eq!(
-            report.take_lines().1,
-            [format!("{back}49 partitions, 1 to go")]
-        );
+        assert_eq!(report.take_lines().1, [format!("{back}49 partitions, 1 to go")]);
         report.record_joined(&partitions[49], BrokerId(3));
         assert_eq!(report.take_lines().1, [format!("{back}1 partition")]);
         report.record_joined(&partitions[0], BrokerId(3));
@@ -239,10 +221,7 @@ mod tests {
     #[test]
     fn a_replica_that_has_just_stopped_is_reported_as_stopped() {
         let mut report = IsrReport::default();
-        let stopped = ReplicaLag {
-            behind_ms: 20,
-            ..lagging(Some(0), 20)
-        };
+        let stopped = ReplicaLag { behind_ms: 20, ..lagging(Some(0), 20) };
         report.record_left(&TopicPartition::new("t", 0), &[stopped]);
         let line = report.take_lines().0.remove(0);
         let begin = "broker 3 does not fetch any more: t-0 goes on without it. It has stopped";

@@ -1,10 +1,7 @@
 //! Asks for the ISRs that leaders here want, and brings them the answers: of the controller, or, where that is older
 //! than 2.7, by writing the partitions' states itself. Mirrors kafka.server.DefaultAlterPartitionManager and
 //! ZkAlterPartitionManager.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: starts its task, waits between tries"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between tries")]
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -167,17 +164,11 @@ impl IsrSender {
         let meters = &metrics.isr;
         let mut again = Vec::new();
         for (one, answer) in wanted.into_iter().zip(answers) {
-            let RequestedIsrChange {
-                partition,
-                proposal,
-            } = one;
+            let RequestedIsrChange { partition, proposal } = one;
             let isr = proposal.isr.clone();
-            let answered = self
-                .broker
-                .shards()
-                .run_on(partition.clone(), move |hosted| {
-                    Ok(hosted.on_isr_answer(&proposal, answer))
-                });
+            let answered = self.broker.shards().run_on(partition.clone(), move |hosted| {
+                Ok(hosted.on_isr_answer(&proposal, answer))
+            });
             // a partition that is gone wants nothing
             let Ok(Ok(outcome)) = answered.await else {
                 continue;
@@ -200,10 +191,7 @@ impl IsrSender {
                 IsrChangeResult::Refused | IsrChangeResult::Unknown => meters.failed_updates.add(1),
                 IsrChangeResult::Again(proposal) => {
                     meters.failed_updates.add(1);
-                    again.push(RequestedIsrChange {
-                        partition,
-                        proposal,
-                    });
+                    again.push(RequestedIsrChange { partition, proposal });
                 }
             }
         }
@@ -332,10 +320,7 @@ async fn write_one(
     client: &ZkClient,
     wanted: &RequestedIsrChange,
 ) -> Result<Result<ConfirmedIsr, ErrorCode>, ZkError> {
-    let RequestedIsrChange {
-        partition,
-        proposal,
-    } = wanted;
+    let RequestedIsrChange { partition, proposal } = wanted;
     let path = paths::partition_state(&partition.topic, partition.partition);
     loop {
         let Some((data, stat)) = access::get(client, &path, false).await? else {
@@ -352,10 +337,7 @@ async fn write_one(
             return Ok(Err(ErrorCode::INVALID_UPDATE_VERSION));
         }
         // the rest stays, above all the epoch of the controller that has chosen this leader
-        let next = LeaderAndIsr {
-            isr: proposal.isr.clone(),
-            ..now
-        };
+        let next = LeaderAndIsr { isr: proposal.isr.clone(), ..now };
         let data = next.encode();
         match client.set_data(&path, Some(&data), stat.version).await {
             Ok(stat) => return Ok(Ok(to_confirmed(next, PartitionEpoch(stat.version)))),
@@ -367,11 +349,7 @@ async fn write_one(
 }
 
 fn to_confirmed(state: LeaderAndIsr<BrokerId>, version: PartitionEpoch) -> ConfirmedIsr {
-    ConfirmedIsr {
-        leader_epoch: state.leader_epoch,
-        partition_epoch: version,
-        isr: state.isr,
-    }
+    ConfirmedIsr { leader_epoch: state.leader_epoch, partition_epoch: version, isr: state.isr }
 }
 
 /// From version 2 on topics have ids alone.
@@ -381,18 +359,12 @@ fn request_topics(
     image: &ClusterImage,
 ) -> Vec<RequestTopicData> {
     let mut topics: HashMap<&str, RequestTopicData> = HashMap::new();
-    for RequestedIsrChange {
-        partition,
-        proposal,
-    } in wanted
-    {
-        let topic = topics
-            .entry(&partition.topic)
-            .or_insert_with(|| RequestTopicData {
-                topic_name: Str::from(&*partition.topic),
-                topic_id: image.topic_id(&partition.topic),
-                ..RequestTopicData::default()
-            });
+    for RequestedIsrChange { partition, proposal } in wanted {
+        let topic = topics.entry(&partition.topic).or_insert_with(|| RequestTopicData {
+            topic_name: Str::from(&*partition.topic),
+            topic_id: image.topic_id(&partition.topic),
+            ..RequestTopicData::default()
+        });
         let mut data = RequestPartitionData {
             partition_index: partition.partition,
             leader_epoch: proposal.leader_epoch.get(),
@@ -403,10 +375,10 @@ fn request_topics(
             data.new_isr = BrokerId::numbers(&proposal.isr);
         } else {
             // brokers that live by ZooKeeper send no epochs here
-            let states = proposal.isr.iter().map(|id| BrokerState {
-                broker_id: id.get(),
-                ..BrokerState::default()
-            });
+            let states = proposal
+                .isr
+                .iter()
+                .map(|id| BrokerState { broker_id: id.get(), ..BrokerState::default() });
             data.new_isr_with_epochs = states.collect();
         }
         topic.partitions.push(data);

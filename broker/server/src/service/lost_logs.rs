@@ -74,9 +74,7 @@ impl Broker {
                 join_names(lost_now.iter())
             );
         }
-        let begun = missing
-            .iter()
-            .filter(|one| !one.is_new && !lost.contains(&one.partition));
+        let begun = missing.iter().filter(|one| !one.is_new && !lost.contains(&one.partition));
         // what may lie on a disk that has failed does not begin
         let begun = begun.filter(|one| self.replicas.is_hosted(&one.partition));
         let begun: Vec<_> = begun.map(|one| &one.partition).collect();

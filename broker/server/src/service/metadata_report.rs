@@ -16,10 +16,7 @@ enum Change {
 
 /// `broker 2 (pi2)`
 pub(crate) fn broker_name(image: &ClusterImage, id: i32) -> String {
-    let point = image
-        .nodes
-        .get(&id)
-        .and_then(|node| node.end_points.first());
+    let point = image.nodes.get(&id).and_then(|node| node.end_points.first());
     match point {
         Some(point) => format!("broker {id} ({})", point.host),
         None => format!("broker {id}"),
@@ -48,22 +45,15 @@ pub(super) fn change_events(me: i32, before: &ClusterImage, now: &ClusterImage) 
             Change::Leader { to: ..0, .. } => {
                 (Kind::Leader, format!("No broker leads {partitions}"))
             }
-            Change::Leader { from: ..0, to } => (
-                Kind::Leader,
-                format!("Broker {to} took the leadership of {partitions}"),
-            ),
+            Change::Leader { from: ..0, to } => {
+                (Kind::Leader, format!("Broker {to} took the leadership of {partitions}"))
+            }
             Change::Leader { from, to } => (
                 Kind::Leader,
                 format!("Broker {to} took the leadership of {partitions} from broker {from}"),
             ),
-            Change::LeftIsr(id) => (
-                Kind::Isr,
-                format!("Broker {id} left the ISR of {partitions}"),
-            ),
-            Change::Deletion => (
-                Kind::Deletion,
-                format!("The deletion of {partitions} began"),
-            ),
+            Change::LeftIsr(id) => (Kind::Isr, format!("Broker {id} left the ISR of {partitions}")),
+            Change::Deletion => (Kind::Deletion, format!("The deletion of {partitions} began")),
         };
         events.push(ask(decider, kind, what).with_partitions(partitions));
     }
@@ -80,9 +70,7 @@ fn changes_by_decider(
     for (name, old_topic) in &before.topics {
         let Some(topic) = now.topics.get(name) else {
             if controller != me {
-                all.entry((controller, Change::Deletion))
-                    .or_default()
-                    .add_topic(name);
+                all.entry((controller, Change::Deletion)).or_default().add_topic(name);
             }
             continue;
         };
@@ -95,11 +83,7 @@ fn changes_by_decider(
             };
             // A leader changes the ISR within its epoch.
             let is_same_epoch = old.leader_epoch == new.leader_epoch;
-            let decider = if is_same_epoch {
-                new.leader
-            } else {
-                controller
-            };
+            let decider = if is_same_epoch { new.leader } else { controller };
             if decider == me || decider < 0 {
                 continue;
             }

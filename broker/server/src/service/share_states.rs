@@ -69,10 +69,7 @@ pub(crate) fn from_wire_runs(
             return None;
         }
         next = last.checked_add(1)?;
-        state.runs.push(StateRun {
-            len: next.checked_sub(first)?,
-            delivery_count,
-        });
+        state.runs.push(StateRun { len: next.checked_sub(first)?, delivery_count });
     }
     state.is_valid().then_some(state)
 }
@@ -286,9 +283,7 @@ where
             let version = connection.version_of::<R>();
             let version = version.map_err(|_| ErrorCode::UNSUPPORTED_VERSION)?;
             let response = connection.call_with_version(version, &request).await;
-            response
-                .map(parse)
-                .map_err(|_| ErrorCode::NETWORK_EXCEPTION)
+            response.map(parse).map_err(|_| ErrorCode::NETWORK_EXCEPTION)
         };
         // a coordinator that has stopped answering is replaced long before the request's timeout
         let group_moved = broker.metadata.wait_for(|image| {

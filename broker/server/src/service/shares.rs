@@ -35,10 +35,7 @@ pub(crate) struct LazyShares {
 
 impl LazyShares {
     pub(super) fn new() -> Self {
-        Self {
-            runtime: Handle::try_current().ok(),
-            shares: OnceLock::new(),
-        }
+        Self { runtime: Handle::try_current().ok(), shares: OnceLock::new() }
     }
 
     /// Forgets the partitions that are deleted, or that the broker no longer leads.
@@ -188,12 +185,7 @@ impl Shares {
         results: share_states::Results<T>,
         input: Input<T>,
     ) {
-        let mut report = Report {
-            shares: self.clone(),
-            calls,
-            results: Vec::new(),
-            input,
-        };
+        let mut report = Report { shares: self.clone(), calls, results: Vec::new(), input };
         runtime.spawn(async move {
             report.results = results.await;
             drop(report);

@@ -30,11 +30,7 @@ pub(crate) struct StoredToken {
 
 impl TokenStore {
     pub(super) fn new(rules: TokenRules) -> Self {
-        Self {
-            rules,
-            known: Mutex::default(),
-            reading: tokio::sync::Mutex::default(),
-        }
+        Self { rules, known: Mutex::default(), reading: tokio::sync::Mutex::default() }
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<String, Arc<StoredToken>>> {
@@ -51,10 +47,7 @@ impl TokenStore {
 
     pub(crate) fn find_by_hmac(&self, hmac: &[u8]) -> Option<Arc<StoredToken>> {
         let known = self.known();
-        known
-            .values()
-            .find(|one| constant_time_eq(&one.hmac, hmac))
-            .cloned()
+        known.values().find(|one| constant_time_eq(&one.hmac, hmac)).cloned()
     }
 
     /// Returns the credential of logins with the token. `None`: the runtime is shutting down.
@@ -140,23 +133,13 @@ impl TokenStore {
                 let mut token = stored.token.clone();
                 token.expires_ms = expires_ms;
                 let data = Some(token.encode().into());
-                Op::SetData {
-                    path,
-                    data,
-                    version,
-                }
+                Op::SetData { path, data, version }
             }
         };
         match self.write(client, &stored.token.id, change).await {
             Ok(()) => Ok(true),
-            Err(Error::Multi {
-                index: 0,
-                code: ErrorCode::NoNode,
-            }) => Ok(expires_ms.is_none()),
-            Err(Error::Multi {
-                index: 0,
-                code: ErrorCode::BadVersion,
-            }) => Ok(false),
+            Err(Error::Multi { index: 0, code: ErrorCode::NoNode }) => Ok(expires_ms.is_none()),
+            Err(Error::Multi { index: 0, code: ErrorCode::BadVersion }) => Ok(false),
             Err(error) => Err(error),
         }
     }

@@ -115,10 +115,7 @@ async fn send_request(
 ) -> Option<Vec<WritableTxnMarkerResult>> {
     let protocol = Protocol::from_config(&broker.config());
     let answered = async {
-        let connection = broker
-            .txn_connections
-            .get_or_connect(broker, leader)
-            .await?;
+        let connection = broker.txn_connections.get_or_connect(broker, leader).await?;
         let version = request_version::<WriteTxnMarkersRequest>(protocol, &connection)?;
         Ok::<_, Unreachable>(connection.call_with_version(version, request).await?)
     };

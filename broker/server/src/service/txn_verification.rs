@@ -1,9 +1,6 @@
 //! Asks the coordinator whether a partition belongs to a transaction, before the transaction's first record in it (KIP-890).
 //! A late record would otherwise open a transaction that never ends. Mirrors kafka.server.AddPartitionsToTxnManager.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "measures how long coordinators take"
-)]
+#![allow(clippy::disallowed_methods, reason = "measures how long coordinators take")]
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -56,9 +53,7 @@ async fn ask_coordinator(
     partitions: &[TopicPartition],
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     let image = broker.metadata.load_full();
-    let count = image
-        .topic(TRANSACTIONS_TOPIC)
-        .map_or(0, |topic| topic.partitions.len());
+    let count = image.topic(TRANSACTIONS_TOPIC).map_or(0, |topic| topic.partitions.len());
     let count = i32::try_from(count).unwrap_or(0);
     let partition = partition_for(transactional_id, count);
     let known = image.partition(TRANSACTIONS_TOPIC, partition);
@@ -66,19 +61,12 @@ async fn ask_coordinator(
     if coordinator < 0 {
         return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
-    if let Some(transactions) = broker
-        .transactions
-        .get()
-        .filter(|_| coordinator == broker.id)
-    {
+    if let Some(transactions) = broker.transactions.get().filter(|_| coordinator == broker.id) {
         return transactions.with_machine(|machine, _| {
             machine.verify_partitions(transactional_id, producer, partitions)
         });
     }
-    let connection = broker
-        .txn_connections
-        .get_or_connect(broker, coordinator)
-        .await;
+    let connection = broker.txn_connections.get_or_connect(broker, coordinator).await;
     let connection = connection.map_err(|why| report_no_answer(coordinator, &why))?;
     let version = connection.version_of::<AddPartitionsToTxnRequest>();
     let version = version.map_err(|why| report_no_answer(coordinator, &why))?;
@@ -100,9 +88,7 @@ async fn ask_coordinator(
         }
     }
     let code = |at| codes.get(at).copied();
-    let codes = partitions
-        .iter()
-        .map(|at| code(at).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR));
+    let codes = partitions.iter().map(|at| code(at).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR));
     Ok(codes.collect())
 }
 
@@ -123,13 +109,11 @@ fn verify_request(
     for at in partitions {
         topics.entry(&at.topic).or_default().push(at.partition);
     }
-    let topics = topics
-        .into_iter()
-        .map(|(name, partitions)| AddPartitionsToTxnTopic {
-            name: Str::from(name),
-            partitions,
-            ..AddPartitionsToTxnTopic::default()
-        });
+    let topics = topics.into_iter().map(|(name, partitions)| AddPartitionsToTxnTopic {
+        name: Str::from(name),
+        partitions,
+        ..AddPartitionsToTxnTopic::default()
+    });
     AddPartitionsToTxnRequest {
         transactions: vec![AddPartitionsToTxnTransaction {
             transactional_id: Str::from(transactional_id),

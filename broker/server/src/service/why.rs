@@ -49,10 +49,7 @@ fn describe_coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> S
         groups.and_then(|groups| groups.with_machine(|machine, _| machine.partition_for(group)));
     let state = partition.and_then(|partition| image.partition(OFFSETS_TOPIC, partition));
     let group = text::format_name(group);
-    match state
-        .map(|state| state.leader)
-        .filter(|leader| *leader >= 0)
-    {
+    match state.map(|state| state.leader).filter(|leader| *leader >= 0) {
         Some(id) => format!(
             "The coordinator of group {group} is {}. It records the rebalances.",
             broker_name(image, id)
@@ -69,15 +66,12 @@ async fn describe_topic(
 ) {
     let Some(known) = image.topic(topic) else {
         let topic = text::format_name(topic);
-        return answer.add_note(&format!(
-            "Topic {topic} does not exist, or is being deleted."
-        ));
+        return answer.add_note(&format!("Topic {topic} does not exist, or is being deleted."));
     };
     let count = text::format_count(known.partitions.len(), "partition");
     let all = known.partitions.values();
-    let states: Vec<_> = all
-        .filter(|state| wanted.is_none_or(|index| index == state.index))
-        .collect();
+    let states: Vec<_> =
+        all.filter(|state| wanted.is_none_or(|index| index == state.index)).collect();
     for state in states.iter().take(MAX_DESCRIBED_PARTITIONS) {
         let tp = TopicPartition::new(topic, state.index);
         let leader = match state.leader {
@@ -88,9 +82,7 @@ async fn describe_topic(
         answer.add_note(&format!(
             "{tp} is led by {leader}, with replicas {replicas:?} and ISR {isr:?}."
         ));
-        let kept = broker
-            .shards()
-            .run_on(tp, |hosted| hosted.log.explain_kept(now_ms()));
+        let kept = broker.shards().run_on(tp, |hosted| hosted.log.explain_kept(now_ms()));
         // Only a broker with a replica knows its segments.
         if let Ok(Ok(kept)) = kept.await {
             answer.add_note(&format!("On broker {}, {kept}", broker.id));
@@ -99,8 +91,6 @@ async fn describe_topic(
     if states.is_empty() {
         answer.add_note(&format!("Topic {topic} has only {count}."));
     } else if states.len() > MAX_DESCRIBED_PARTITIONS {
-        answer.add_note(&format!(
-            "Topic {topic} has {count}: name one to see its state."
-        ));
+        answer.add_note(&format!("Topic {topic} has {count}: name one to see its state."));
     }
 }

@@ -34,10 +34,7 @@ pub(crate) async fn write_markers(
     let (mut items, mut places) = (Vec::new(), Vec::new());
     let mut of_groups: Vec<(Place, oneshot::Receiver<Reply>)> = Vec::new();
     for (m, wanted) in markers.iter().enumerate() {
-        let producer = Producer {
-            id: wanted.producer_id,
-            epoch: wanted.producer_epoch,
-        };
+        let producer = Producer { id: wanted.producer_id, epoch: wanted.producer_epoch };
         let marker = EndTxnMarker {
             commit: wanted.transaction_result,
             coordinator_epoch: wanted.coordinator_epoch,
@@ -49,11 +46,8 @@ pub(crate) async fn write_markers(
             for (p, &partition_index) in topic.partition_indexes.iter().enumerate() {
                 let at = TopicPartition::new(&topic.name, partition_index);
                 let mut error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-                let is_known = broker
-                    .metadata
-                    .load()
-                    .partition(&topic.name, partition_index)
-                    .is_some();
+                let is_known =
+                    broker.metadata.load().partition(&topic.name, partition_index).is_some();
                 match (&batch, broker.groups.get()) {
                     _ if !is_known => {}
                     (Err(_), _) => error_code = ErrorCode::UNKNOWN_SERVER_ERROR,
@@ -124,10 +118,8 @@ pub(super) fn try_append_marker(
     if known.is_none_or(|known| known.leader != broker.id) || &*partition.topic == OFFSETS_TOPIC {
         return false;
     }
-    let marker = EndTxnMarker {
-        commit: markers.commit,
-        coordinator_epoch: markers.coordinator_epoch,
-    };
+    let marker =
+        EndTxnMarker { commit: markers.commit, coordinator_epoch: markers.coordinator_epoch };
     let Producer { id, epoch } = markers.producer;
     let Ok(batch) = control_batch(marker, now_ms(), id, epoch) else {
         return false;
@@ -230,14 +222,9 @@ mod tests {
         topic: &str,
         codes: &[(i32, ErrorCode)],
     ) -> WritableTxnMarkerResult {
-        let partitions =
-            codes.iter().map(
-                |&(partition_index, error_code)| WritableTxnMarkerPartitionResult {
-                    partition_index,
-                    error_code,
-                    ..Default::default()
-                },
-            );
+        let partitions = codes.iter().map(|&(partition_index, error_code)| {
+            WritableTxnMarkerPartitionResult { partition_index, error_code, ..Default::default() }
+        });
         WritableTxnMarkerResult {
             producer_id,
             topics: vec![WritableTxnMarkerTopicResult {
@@ -270,11 +257,7 @@ mod tests {
             ErrorCode::FENCED_LEADER_EPOCH,
             ErrorCode::NOT_COORDINATOR,
         ] {
-            assert_eq!(
-                coordinator_safe_code(code),
-                ErrorCode::NOT_LEADER_OR_FOLLOWER,
-                "{code}"
-            );
+            assert_eq!(coordinator_safe_code(code), ErrorCode::NOT_LEADER_OR_FOLLOWER, "{code}");
         }
         let fenced = ErrorCode::TRANSACTION_COORDINATOR_FENCED;
         assert_eq!(coordinator_safe_code(fenced), fenced);

@@ -176,11 +176,7 @@ impl ShareLeader {
     fn session_id(&self, request: &SessionRequest) -> Option<SessionId> {
         let (name, group) = self.groups.get_key_value(request.group)?;
         let (member, session) = group.sessions.get_key_value(request.member)?;
-        Some(SessionId {
-            group: name.clone(),
-            member: member.clone(),
-            number: session.number,
-        })
+        Some(SessionId { group: name.clone(), member: member.clone(), number: session.number })
     }
 
     /// A member that replaces its session keeps its records.
@@ -274,9 +270,7 @@ impl ShareLeader {
             let partition = SharePartition::new(id.group.clone(), key, &mut self.ctx);
             entry.insert(Box::new(partition));
         }
-        self.update(now_ms, &id.group, key, |partition, ctx| {
-            partition.position(leader_epoch, ctx)
-        })
+        self.update(now_ms, &id.group, key, |partition, ctx| partition.position(leader_epoch, ctx))
     }
 
     /// Returns the refusal that goes with [`Position::OverLimit`].
@@ -349,10 +343,7 @@ impl ShareLeader {
         let confirm = |partition: &mut SharePartition, ctx: &mut Context| {
             partition.confirm(ticket, ctx);
         };
-        if self
-            .update(now_ms, &id.group, ticket.key, confirm)
-            .is_none()
-        {
+        if self.update(now_ms, &id.group, ticket.key, confirm).is_none() {
             let failure = Effect::Confirmed(ticket, Err(state_replaced()));
             self.ctx.effects.push(failure);
         }

@@ -209,10 +209,7 @@ impl SharePartition {
         if acquired.is_empty() {
             return None;
         }
-        self.waiters.push(Waiter {
-            ticket: number,
-            deadline_ms: ctx.now_ms + CONFIRM_TIMEOUT_MS,
-        });
+        self.waiters.push(Waiter { ticket: number, deadline_ms: ctx.now_ms + CONFIRM_TIMEOUT_MS });
         self.wanted = number;
         Some((acquired, self.ticket(number)))
     }
@@ -239,10 +236,9 @@ impl SharePartition {
             }
             number => {
                 self.wanted = self.wanted.max(number);
-                return self.waiters.push(Waiter {
-                    ticket: number,
-                    deadline_ms: ctx.now_ms + CONFIRM_TIMEOUT_MS,
-                });
+                return self
+                    .waiters
+                    .push(Waiter { ticket: number, deadline_ms: ctx.now_ms + CONFIRM_TIMEOUT_MS });
             }
         };
         ctx.effects.push(Effect::Confirmed(ticket, result));
@@ -347,10 +343,8 @@ impl SharePartition {
                 self.set_stored(found, ctx);
             }
             Err(code) => {
-                let is_final = matches!(
-                    code,
-                    ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::GROUP_ID_NOT_FOUND
-                );
+                let is_final =
+                    matches!(code, ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::GROUP_ID_NOT_FOUND);
                 self.refusal = is_final.then_some(code);
                 if is_final {
                     self.discard(ctx);

@@ -105,10 +105,7 @@ pub fn scan(
                 record_count += offsets.end - offsets.start;
             }
             positions.push(position);
-            batches.push(LogBatch {
-                offsets,
-                is_deliverable,
-            });
+            batches.push(LogBatch { offsets, is_deliverable });
         }
         (offset, position) = (header.next_offset(), position + size as u64);
         chunk = chunk.slice(size.min(chunk.len())..);
@@ -127,11 +124,7 @@ pub fn scan(
         offsets: first_offset..offset.max(first_offset),
         batches,
     };
-    Ok(Scanned {
-        slice,
-        positions,
-        record_count,
-    })
+    Ok(Scanned { slice, positions, record_count })
 }
 
 /// `aborted` is sorted by producer and first offset.

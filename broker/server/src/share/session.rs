@@ -23,13 +23,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(number: u64, connection: u64) -> Self {
-        Self {
-            number,
-            connection,
-            partitions: BTreeSet::new(),
-            epoch: OPENING_EPOCH,
-            fetches: 0,
-        }
+        Self { number, connection, partitions: BTreeSet::new(), epoch: OPENING_EPOCH, fetches: 0 }
     }
 
     /// Accepts the epoch of a request.

@@ -11,10 +11,7 @@ use super::partition::{CHECK_INTERVAL_MS, CONFIRM_TIMEOUT_MS, IDLE_TIMEOUT_MS};
 use super::window::MAX_IN_FLIGHT_RECORDS;
 use super::*;
 
-const KEY: PartitionKey = PartitionKey {
-    topic_id: Uuid([1; 16]),
-    partition: 0,
-};
+const KEY: PartitionKey = PartitionKey { topic_id: Uuid([1; 16]), partition: 0 };
 
 struct Rig {
     leader: ShareLeader,
@@ -36,20 +33,14 @@ impl Rig {
         let mut end = 0;
         let batch = |size: &i64| {
             end += size;
-            LogBatch {
-                offsets: end - size..end,
-                is_deliverable: true,
-            }
+            LogBatch { offsets: end - size..end, is_deliverable: true }
         };
         Self {
             leader: ShareLeader::new(3),
             now_ms: 0,
             settings: ShareSettings::default(),
             log: sizes.iter().map(batch).collect(),
-            stored: OpenedState {
-                state_epoch: 7,
-                state: ShareState::starting_at(0),
-            },
+            stored: OpenedState { state_epoch: 7, state: ShareState::starting_at(0) },
             is_down: false,
             held: Vec::new(),
             writes: 0,
@@ -153,18 +144,12 @@ impl Rig {
         let acquired = self.acquire(id, limit);
         let sent = acquired.filter(|(_, ticket)| self.outcome(*ticket) == Some(Ok(())));
         let range = |one: Acquired| (one.offsets.start, one.offsets.end, one.delivery_count);
-        sent.into_iter()
-            .flat_map(|(all, _)| all)
-            .map(range)
-            .collect()
+        sent.into_iter().flat_map(|(all, _)| all).map(range).collect()
     }
 
     fn send(&mut self, id: &SessionId, at: Range<i64>, types: &[i8]) -> Result<Ticket, ErrorCode> {
-        let batch = AckBatch {
-            first_offset: at.start,
-            last_offset: at.end - 1,
-            types: types.to_vec(),
-        };
+        let batch =
+            AckBatch { first_offset: at.start, last_offset: at.end - 1, types: types.to_vec() };
         let ticket = self.leader.acknowledge(self.now_ms, id, KEY, &[batch]);
         let ticket = ticket.map_err(|why| why.code)?;
         self.leader.confirm(self.now_ms, id, ticket);
@@ -211,17 +196,11 @@ impl Rig {
 }
 
 fn about(max_records: i64) -> AcquireLimit {
-    AcquireLimit {
-        max_records,
-        is_exact: false,
-    }
+    AcquireLimit { max_records, is_exact: false }
 }
 
 fn exactly(max_records: i64) -> AcquireLimit {
-    AcquireLimit {
-        max_records,
-        is_exact: true,
-    }
+    AcquireLimit { max_records, is_exact: true }
 }
 
 const ACCEPT: &[i8] = &[AckBatch::ACCEPT];
@@ -476,10 +455,7 @@ fn sessions_have_a_limit_of_partitions() {
     let keys =
         (0..=MAX_SESSION_PARTITIONS as i32).map(|partition| PartitionKey { partition, ..KEY });
     let keys: Vec<_> = keys.collect();
-    let request = SessionRequest {
-        added: &keys,
-        ..rig.request("a", OPENING_EPOCH)
-    };
+    let request = SessionRequest { added: &keys, ..rig.request("a", OPENING_EPOCH) };
     let refused = rig.leader.begin(0, request).unwrap_err();
     assert_eq!(refused.code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
     assert!(rig.leader.is_empty());

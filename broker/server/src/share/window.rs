@@ -85,10 +85,7 @@ impl Window {
             let len = offsets.end - offsets.start;
             match runs.last_mut() {
                 Some(last) if last.delivery_count == delivery_count => last.len += len,
-                _ => runs.push(StateRun {
-                    len,
-                    delivery_count,
-                }),
+                _ => runs.push(StateRun { len, delivery_count }),
             }
         }
         if runs.last().is_some_and(|run| run.delivery_count == Some(0)) {
@@ -178,10 +175,7 @@ impl Window {
         let Some((last, _)) = edits.last() else {
             return Ok(false);
         };
-        let after = Run {
-            end: last.end,
-            state: State::Available(0),
-        };
+        let after = Run { end: last.end, state: State::Available(0) };
         let mut runs = Vec::with_capacity(self.runs.len() + 2);
         let (mut at, mut is_changed) = (self.start, false);
         let mut edits = edits.iter().peekable();
@@ -269,11 +263,7 @@ impl Window {
         let edits: Vec<_> = acquired.iter().map(edit).collect();
         let _ = self.change_ranges(&edits, |_, &count| {
             let member = member.clone();
-            Ok(State::Reserved {
-                count,
-                member,
-                ticket,
-            })
+            Ok(State::Reserved { count, member, ticket })
         });
         acquired
     }
@@ -327,10 +317,7 @@ impl Window {
                     {
                         last.offsets.end = at;
                     }
-                    _ => acquired.push(Acquired {
-                        offsets: first..at,
-                        delivery_count,
-                    }),
+                    _ => acquired.push(Acquired { offsets: first..at, delivery_count }),
                 }
                 (left, is_begun) = (left - (at - first), true);
             }
@@ -341,15 +328,9 @@ impl Window {
     /// Starts the locks of the tickets up to `confirmed`, whose records are sent now.
     pub(super) fn lock_reserved(&mut self, confirmed: u64, until_ms: u64) {
         self.change_all(|state| match state {
-            State::Reserved {
-                count,
-                member,
-                ticket,
-            } if *ticket <= confirmed => Some(State::Locked {
-                count: count + 1,
-                member: member.clone(),
-                until_ms,
-            }),
+            State::Reserved { count, member, ticket } if *ticket <= confirmed => {
+                Some(State::Locked { count: count + 1, member: member.clone(), until_ms })
+            }
             _ => None,
         });
     }
@@ -383,11 +364,9 @@ impl Window {
         matches: impl Fn(&str, u64) -> bool,
     ) -> bool {
         self.change_all(|state| match state {
-            State::Locked {
-                count,
-                member,
-                until_ms,
-            } if matches(member, *until_ms) => Some(State::released(*count, settings)),
+            State::Locked { count, member, until_ms } if matches(member, *until_ms) => {
+                Some(State::released(*count, settings))
+            }
             _ => None,
         })
     }
@@ -448,10 +427,8 @@ fn ack_ranges(batches: &[AckBatch], window: Range<i64>) -> Result<Vec<(Range<i64
         if batch.first_offset <= previous || batch.last_offset < batch.first_offset {
             return invalid("The acknowledged offsets are not in ascending order.");
         }
-        let (more_types, span) = (
-            batch.types.len() as i64 - 1,
-            batch.last_offset - batch.first_offset,
-        );
+        let (more_types, span) =
+            (batch.types.len() as i64 - 1, batch.last_offset - batch.first_offset);
         if more_types != 0 && more_types != span {
             return invalid("An acknowledgement needs one type, or one for each offset.");
         }

@@ -37,9 +37,7 @@ pub struct Arguments {
 /// Returns the definition for the manual page and the completions of the script `name`.
 pub fn command(name: &'static str) -> Command {
     let file = Arg::new("server.properties").help("Configuration of the broker");
-    Options::command(name)
-        .override_usage(USAGE)
-        .arg(file.value_hint(ValueHint::FilePath))
+    Options::command(name).override_usage(USAGE).arg(file.value_hint(ValueHint::FilePath))
 }
 
 /// Mistakes are printed as Java prints them; `Err` is the exit code.
@@ -47,9 +45,5 @@ pub fn parse(args: Vec<String>) -> Result<Arguments, i32> {
     let (options, mut words) = parse_with_words::<Options>(&TOOL, args.clone())?;
     let file = (!words.is_empty()).then(|| words.remove(0));
     check_extra_words(&words, &args)?;
-    Ok(Arguments {
-        file,
-        overrides: options.overrides,
-        check: options.check,
-    })
+    Ok(Arguments { file, overrides: options.overrides, check: options.check })
 }

@@ -18,8 +18,6 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
     secrets::hide_in_logs(secrets::harmless_values(&properties));
     let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
     let settings = settings.expand_variables().map_err(to_start_error)?;
-    let settings = settings
-        .with_zookeeper_properties()
-        .map_err(to_start_error)?;
+    let settings = settings.with_zookeeper_properties().map_err(to_start_error)?;
     KafkaConfig::new(settings).map_err(to_start_error)
 }

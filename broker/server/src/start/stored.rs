@@ -31,10 +31,7 @@ pub(super) async fn load(
         info!("Stored passwords are now encrypted with {}", stored::SECRET);
     }
     let mut config = configs::with_dynamic(config, [default.clone(), own.clone()]);
-    for line in config
-        .adopt_stored(&default, &own)
-        .map_err(to_start_error)?
-    {
+    for line in config.adopt_stored(&default, &own).map_err(to_start_error)? {
         warn!(target: proto_runtime::logging::STARTUP, "/config/brokers/{id}: {line}");
     }
     let names = config.settings.stored_names().join(", ");

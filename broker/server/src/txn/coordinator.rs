@@ -216,11 +216,7 @@ impl TransactionCoordinator {
         partitions: Vec<TopicPartition>,
     ) {
         self.now = now;
-        let added = Added {
-            token,
-            producer,
-            partitions,
-        };
+        let added = Added { token, producer, partitions };
         let code = match self.check_adding(transactional_id, &added) {
             Ok(None) => return self.wait_for_end(transactional_id, added),
             Ok(Some(state)) => {
@@ -308,15 +304,8 @@ impl TransactionCoordinator {
             return;
         };
         transaction.is_writing = true;
-        let record = Record {
-            transactional_id: id.clone(),
-            state: Some(next.clone()),
-        };
-        let then = Then::Written {
-            transactional_id: id.clone(),
-            next,
-            step,
-        };
+        let record = Record { transactional_id: id.clone(), state: Some(next.clone()) };
+        let then = Then::Written { transactional_id: id.clone(), next, step };
         let content = Content::Records(vec![record]);
         self.out.append(transaction.partition, content, then);
     }
@@ -360,11 +349,7 @@ impl TransactionCoordinator {
             (Step::Decide { fences: true, .. }, Err(_)) => transaction.has_unused_epoch = true,
             (Step::Complete, Ok(())) => {
                 if let Some(added) = transaction.added.take() {
-                    let Added {
-                        token,
-                        producer,
-                        partitions,
-                    } = added;
+                    let Added { token, producer, partitions } = added;
                     self.add_partitions(self.now, token, id, producer, partitions);
                 }
             }
@@ -379,24 +364,15 @@ impl TransactionCoordinator {
         let code = result.err().unwrap_or(ErrorCode::NONE);
         match *step {
             Step::Init { token, .. } => self.out.reply(token, Reply::Producer(result)),
-            Step::Add(token)
-            | Step::Decide {
-                asker: Asker::End(token),
-                ..
-            } => self.out.reply(token, Reply::Done(code)),
-            Step::Decide {
-                asker: Asker::Init(token),
-                ..
-            } => {
+            Step::Add(token) | Step::Decide { asker: Asker::End(token), .. } => {
+                self.out.reply(token, Reply::Done(code))
+            }
+            Step::Decide { asker: Asker::Init(token), .. } => {
                 // the next try finds the transaction aborted, and gets an epoch of its own
                 let code = result.err().unwrap_or(ErrorCode::CONCURRENT_TRANSACTIONS);
                 self.out.reply(token, Reply::Producer(Err(code)));
             }
-            Step::Decide {
-                asker: Asker::Clock,
-                ..
-            }
-            | Step::Complete => {}
+            Step::Decide { asker: Asker::Clock, .. } | Step::Complete => {}
         }
     }
 
@@ -468,11 +444,9 @@ impl Machine for TransactionCoordinator {
         let result = result.map(drop).map_err(append_error);
         match self.out.finish_append(id) {
             None => {}
-            Some(Then::Written {
-                transactional_id,
-                next,
-                step,
-            }) => self.on_state_written(&transactional_id, next, step, result),
+            Some(Then::Written { transactional_id, next, step }) => {
+                self.on_state_written(&transactional_id, next, step, result)
+            }
             Some(Then::Removed(ids)) => self.on_tombstones_written(&ids, result.is_ok()),
         }
         self.run_due();

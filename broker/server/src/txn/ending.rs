@@ -130,11 +130,8 @@ impl TransactionCoordinator {
         let is_done = transaction.state.partitions.is_empty();
         if !again.is_empty() {
             let due = now.mono_ms + backoff_ms(markers.failed);
-            let markers = Markers {
-                partitions: again,
-                failed: markers.failed + 1,
-                ..markers.clone()
-            };
+            let markers =
+                Markers { partitions: again, failed: markers.failed + 1, ..markers.clone() };
             self.timers.set(due, Timer::Mark(markers));
         } else if is_done {
             self.complete_transaction(id);

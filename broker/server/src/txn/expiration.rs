@@ -12,17 +12,13 @@ const TOMBSTONES: usize = 16 << 10;
 
 impl TransactionCoordinator {
     pub(super) fn schedule_timeout_check(&mut self) {
-        let interval = self
-            .config
-            .transaction_abort_timed_out_transaction_cleanup_interval_ms;
+        let interval = self.config.transaction_abort_timed_out_transaction_cleanup_interval_ms;
         let due = self.now.mono_ms.saturating_add(interval.max(1));
         self.timers.set(due, Timer::TimedOut);
     }
 
     pub(super) fn schedule_expiry_check(&mut self) {
-        let interval = self
-            .config
-            .transaction_remove_expired_transaction_cleanup_interval_ms;
+        let interval = self.config.transaction_remove_expired_transaction_cleanup_interval_ms;
         let due = self.now.mono_ms.saturating_add(interval.max(1));
         self.timers.set(due, Timer::Expired);
     }
@@ -82,10 +78,7 @@ impl TransactionCoordinator {
                 transaction.is_writing = true;
             }
         }
-        let tombstones = ids.iter().map(|id| Record {
-            transactional_id: id.clone(),
-            state: None,
-        });
+        let tombstones = ids.iter().map(|id| Record { transactional_id: id.clone(), state: None });
         let content = Content::Records(tombstones.collect());
         self.out.append(partition, content, Then::Removed(ids));
     }

@@ -24,10 +24,7 @@ pub fn group_by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Ma
             Some(known) => leaders.entry(known.leader).or_default().push(at.clone()),
         }
     }
-    let part = |partitions| Markers {
-        partitions,
-        ..markers.clone()
-    };
+    let part = |partitions| Markers { partitions, ..markers.clone() };
     let leaders = leaders.into_iter();
     let leaders = leaders.map(|(id, of_it)| (id, part(of_it)));
     (leaders.collect(), failed)
@@ -40,13 +37,11 @@ pub(crate) fn build_request(all: &[Markers]) -> WriteTxnMarkersRequest {
         for at in &markers.partitions {
             topics.entry(&at.topic).or_default().push(at.partition);
         }
-        let topics = topics
-            .into_iter()
-            .map(|(name, partition_indexes)| WritableTxnMarkerTopic {
-                name: Str::from(name),
-                partition_indexes,
-                ..WritableTxnMarkerTopic::default()
-            });
+        let topics = topics.into_iter().map(|(name, partition_indexes)| WritableTxnMarkerTopic {
+            name: Str::from(name),
+            partition_indexes,
+            ..WritableTxnMarkerTopic::default()
+        });
         WritableTxnMarker {
             producer_id: markers.producer.id,
             producer_epoch: markers.producer.epoch,
@@ -56,10 +51,7 @@ pub(crate) fn build_request(all: &[Markers]) -> WriteTxnMarkersRequest {
             ..WritableTxnMarker::default()
         }
     });
-    WriteTxnMarkersRequest {
-        markers: markers.collect(),
-        ..WriteTxnMarkersRequest::default()
-    }
+    WriteTxnMarkersRequest { markers: markers.collect(), ..WriteTxnMarkersRequest::default() }
 }
 
 /// Results of the markers of each transaction, from the answers to [`build_request`]. `None`: there is no answer.
@@ -80,9 +72,8 @@ pub(crate) fn results_of(
     let results = all.iter().map(|markers| {
         let results = markers.partitions.iter().map(|at| {
             let code = codes.get(&(markers.producer.id, at.clone()));
-            let marked = code.map_or(MarkerResult::Unanswered, |code| {
-                MarkerResult::Answered(*code)
-            });
+            let marked =
+                code.map_or(MarkerResult::Unanswered, |code| MarkerResult::Answered(*code));
             (at.clone(), marked)
         });
         results.collect()

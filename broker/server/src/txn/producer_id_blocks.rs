@@ -98,10 +98,7 @@ fn next_block(data: &[u8]) -> Option<Block> {
     }
     match json::decode_producer_id_block(data) {
         Ok((_, _, last)) if !(-1..=i64::MAX - BLOCK_SIZE).contains(&last) => {
-            warn!(
-                "{}: no producer id is left after {last}",
-                paths::PRODUCER_ID_BLOCK
-            );
+            warn!("{}: no producer id is left after {last}", paths::PRODUCER_ID_BLOCK);
             None
         }
         Ok((_, _, last)) => Some(last + 1..=last + BLOCK_SIZE),

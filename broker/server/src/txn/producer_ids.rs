@@ -35,11 +35,7 @@ impl std::fmt::Debug for ProducerIds {
 
 impl ProducerIds {
     pub fn new(source: Box<dyn BlockSource>) -> Self {
-        Self {
-            left: Mutex::new(RangeInclusive::new(1, 0)),
-            failures: AtomicU64::new(0),
-            source,
-        }
+        Self { left: Mutex::new(RangeInclusive::new(1, 0)), failures: AtomicU64::new(0), source }
     }
 
     /// Reserves a block if none is left, as Java does at start, so that producers can start while ZooKeeper is away.
@@ -85,9 +81,7 @@ mod tests {
         fn reserve(&self) -> Pin<Box<dyn Future<Output = Option<Block>> + Send + '_>> {
             let n = self.0.fetch_add(1, Ordering::Relaxed);
             // every second call fails
-            Box::pin(std::future::ready(
-                (n % 2 == 1).then_some(n * 10..=n * 10 + 1),
-            ))
+            Box::pin(std::future::ready((n % 2 == 1).then_some(n * 10..=n * 10 + 1)))
         }
     }
 

@@ -47,13 +47,11 @@ fn encode_state(state: &State) -> Result<Bytes, EncodeError> {
     for at in &state.partitions {
         topics.entry(&at.topic).or_default().push(at.partition);
     }
-    let partitions = topics
-        .into_iter()
-        .map(|(topic, partition_ids)| PartitionsSchema {
-            topic: Str::from(topic),
-            partition_ids,
-            ..PartitionsSchema::default()
-        });
+    let partitions = topics.into_iter().map(|(topic, partition_ids)| PartitionsSchema {
+        topic: Str::from(topic),
+        partition_ids,
+        ..PartitionsSchema::default()
+    });
     let value = TransactionLogValue {
         producer_id: state.producer.id,
         producer_epoch: state.producer.epoch,
@@ -80,19 +78,15 @@ fn decode_state(bytes: &Bytes) -> Result<State, StoredError> {
         value.transaction_timeout_ms,
         value.transaction_last_update_timestamp_ms,
     );
-    state.producer = Producer {
-        id: value.producer_id,
-        epoch: value.producer_epoch,
-    };
+    state.producer = Producer { id: value.producer_id, epoch: value.producer_epoch };
     state.status = status;
     state.started_ms = value.transaction_start_timestamp_ms;
     for topic in value.transaction_partitions.into_iter().flatten() {
         let name: Arc<str> = topic.topic.as_str().into();
         let all = topic.partition_ids.into_iter();
-        state.partitions.extend(all.map(|partition| TopicPartition {
-            topic: name.clone(),
-            partition,
-        }));
+        state
+            .partitions
+            .extend(all.map(|partition| TopicPartition { topic: name.clone(), partition }));
     }
     Ok(state)
 }
@@ -116,10 +110,7 @@ mod tests {
         // an empty one has none
         states[0].partitions.clear();
         for state in states.map(Some).into_iter().chain([None]) {
-            let record = Record {
-                transactional_id: "t".into(),
-                state,
-            };
+            let record = Record { transactional_id: "t".into(), state };
             let (key, value) = encode(&record).unwrap();
             assert_eq!(decode(&key, value.as_ref()).unwrap(), Some(record));
         }
@@ -129,10 +120,7 @@ mod tests {
     fn foreign_txn_records_are_refused_or_skipped() {
         let later = Bytes::from_static(&[0, 1, 0, 1, b't']);
         assert_eq!(decode(&later, None).unwrap(), None);
-        let record = Record {
-            transactional_id: "t".into(),
-            state: Some(State::new(1, 1, 1)),
-        };
+        let record = Record { transactional_id: "t".into(), state: Some(State::new(1, 1, 1)) };
         let (key, value) = encode(&record).unwrap();
         let mut value = value.unwrap().to_vec();
         value[2 + 8 + 2 + 4] = 7;

@@ -114,10 +114,7 @@ impl Transaction {
     pub(super) fn new(partition: i32, state: State) -> Self {
         Self {
             partition,
-            former: Producer {
-                id: -1,
-                epoch: NO_EPOCH,
-            },
+            former: Producer { id: -1, epoch: NO_EPOCH },
             state,
             is_writing: false,
             has_unused_epoch: false,
@@ -171,10 +168,7 @@ impl Transaction {
             let last = goes_on.map_or(NO_EPOCH, |_| now.epoch);
             return Ok((Producer { id, epoch: 0 }, former(last)));
         }
-        let next = || Producer {
-            id: now.id,
-            epoch: now.epoch.saturating_add(1),
-        };
+        let next = || Producer { id: now.id, epoch: now.epoch.saturating_add(1) };
         match goes_on {
             None => Ok((next(), former(NO_EPOCH))),
             Some(own) if now.epoch == NO_EPOCH || own.epoch == now.epoch => {
@@ -215,10 +209,7 @@ impl State {
     /// The state of a new transactional id.
     pub(super) fn new(producer_id: i64, timeout_ms: i32, now_ms: i64) -> Self {
         Self {
-            producer: Producer {
-                id: producer_id,
-                epoch: NO_EPOCH,
-            },
+            producer: Producer { id: producer_id, epoch: NO_EPOCH },
             timeout_ms,
             status: Status::Empty,
             partitions: BTreeSet::new(),
@@ -233,10 +224,7 @@ impl State {
         request: &InitRequest,
         now_ms: i64,
     ) -> Self {
-        Self {
-            producer,
-            ..Self::new(self.producer.id, request.timeout_ms, now_ms)
-        }
+        Self { producer, ..Self::new(self.producer.id, request.timeout_ms, now_ms) }
     }
 
     pub(super) fn with_partitions(&self, added: Vec<TopicPartition>, now_ms: i64) -> Self {
@@ -255,11 +243,7 @@ impl State {
             true => Status::PrepareCommit,
             false => Status::PrepareAbort,
         };
-        Self {
-            status,
-            updated_ms: now_ms,
-            ..self.clone()
-        }
+        Self { status, updated_ms: now_ms, ..self.clone() }
     }
 
     /// All partitions have their markers.
@@ -268,11 +252,6 @@ impl State {
             true => Status::CompleteCommit,
             false => Status::CompleteAbort,
         };
-        Self {
-            status,
-            partitions: BTreeSet::new(),
-            updated_ms: now_ms,
-            ..self.clone()
-        }
+        Self { status, partitions: BTreeSet::new(), updated_ms: now_ms, ..self.clone() }
     }
 }

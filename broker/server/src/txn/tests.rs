@@ -38,19 +38,12 @@ fn partitions(count: i32) -> Vec<TopicPartition> {
 }
 
 fn init(timeout_ms: i32, goes_on: Option<Producer>) -> InitRequest {
-    InitRequest {
-        transactional_id: id("a"),
-        timeout_ms,
-        goes_on,
-    }
+    InitRequest { transactional_id: id("a"), timeout_ms, goes_on }
 }
 
 impl World {
     fn new() -> Self {
-        let now = Now {
-            mono_ms: 1000,
-            wall_ms: 1_000_000,
-        };
+        let now = Now { mono_ms: 1000, wall_ms: 1_000_000 };
         let mut coordinator = TransactionCoordinator::new(Config::default(), now);
         coordinator.set_partition_count(1);
         coordinator.begin_load(0, LeaderEpoch(5));
@@ -99,8 +92,7 @@ impl World {
     fn mark(&mut self, markers: &Markers, marked: MarkerResult) {
         let results = markers.partitions.iter().map(|at| (at.clone(), marked));
         let results = results.collect();
-        self.coordinator
-            .on_markers_written(self.now, markers, results);
+        self.coordinator.on_markers_written(self.now, markers, results);
     }
 
     fn wait(&mut self, ms: u64) {
@@ -180,10 +172,9 @@ impl World {
 #[test]
 fn a_transaction_from_its_first_partition_to_its_end() {
     use Status::*;
-    for (commit, ends) in [
-        (true, [PrepareCommit, CompleteCommit]),
-        (false, [PrepareAbort, CompleteAbort]),
-    ] {
+    for (commit, ends) in
+        [(true, [PrepareCommit, CompleteCommit]), (false, [PrepareAbort, CompleteAbort])]
+    {
         let mut w = World::new();
         let producer = w.init(None).unwrap();
         assert_eq!(producer, Producer { id: 7, epoch: 0 });
@@ -203,10 +194,7 @@ fn a_transaction_from_its_first_partition_to_its_end() {
         assert_eq!(w.init(None), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
         w.mark(&markers, MarkerResult::Answered(ErrorCode::NONE));
         w.settle();
-        assert_eq!(
-            w.written(),
-            [&[Empty, Ongoing, Ongoing][..], &ends].concat()
-        );
+        assert_eq!(w.written(), [&[Empty, Ongoing, Ongoing][..], &ends].concat());
         assert_eq!(w.end(producer, commit), ErrorCode::NONE, "asked again");
         assert_eq!(w.end(producer, !commit), ErrorCode::INVALID_TXN_STATE);
         assert_eq!(w.add(producer, 1), ErrorCode::NONE, "the next one");
@@ -224,8 +212,7 @@ fn the_next_transaction_waits_for_the_end_of_the_last() {
     let markers = w.orders.remove(0);
     let add = |w: &mut World, token| {
         let (now, added) = (w.now, partitions(1));
-        w.coordinator
-            .add_partitions(now, Token(token), &id("a"), producer, added);
+        w.coordinator.add_partitions(now, Token(token), &id("a"), producer, added);
         w.settle();
     };
     let busy = Reply::Done(ErrorCode::CONCURRENT_TRANSACTIONS);
@@ -258,10 +245,9 @@ fn only_the_producer_of_a_transactional_id_may_use_it() {
     let producer = w.init(None).unwrap();
     assert_eq!(producer, Producer { id: 7, epoch: 1 });
     let stranger = Producer { id: 8, epoch: 1 };
-    for (who, code) in [
-        (old, ErrorCode::PRODUCER_FENCED),
-        (stranger, ErrorCode::INVALID_PRODUCER_ID_MAPPING),
-    ] {
+    for (who, code) in
+        [(old, ErrorCode::PRODUCER_FENCED), (stranger, ErrorCode::INVALID_PRODUCER_ID_MAPPING)]
+    {
         assert_eq!((w.add(who, 1), w.end(who, true)), (code, code));
         let verified = w.coordinator.verify_partitions("a", who, &partitions(1));
         assert_eq!(verified, Err(code));
@@ -269,9 +255,7 @@ fn only_the_producer_of_a_transactional_id_may_use_it() {
     let none = w.coordinator.verify_partitions("b", old, &partitions(1));
     assert_eq!(none, Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
     w.add(producer, 1);
-    let verified = w
-        .coordinator
-        .verify_partitions("a", producer, &partitions(2));
+    let verified = w.coordinator.verify_partitions("a", producer, &partitions(2));
     let codes = vec![ErrorCode::NONE, ErrorCode::TRANSACTION_ABORTABLE];
     assert_eq!(verified, Ok(codes));
 }
@@ -433,8 +417,7 @@ fn waiting_request_fails_when_coordinator_moves() {
     let producer = w.init(None).unwrap();
     let token = Token(99);
     let added = partitions(1);
-    w.coordinator
-        .add_partitions(w.now, token, &id("a"), producer, added);
+    w.coordinator.add_partitions(w.now, token, &id("a"), producer, added);
     w.coordinator.unload(0);
     let replies = w.coordinator.effects().into_iter();
     let mut replies = replies.filter_map(|effect| match effect {

@@ -58,20 +58,13 @@ async fn every_version_reads_in_its_own_format() {
     server.topic("t", 1, LogConfig::default(), true).await;
     let mut client = server.client().await;
     for compression in [Compression::None, Compression::Gzip, Compression::Lz4] {
-        let options = BatchOptions {
-            compression,
-            ..BatchOptions::default()
-        };
+        let options = BatchOptions { compression, ..BatchOptions::default() };
         client.produce("t", batch(options, &["a", "b"])).await;
     }
     for version in 0..=17 {
         let response = client.call(version, &fetch("t", 0)).await;
         assert_eq!(error(&response), ErrorCode::NONE, "v{version}");
-        assert_eq!(
-            texts(&response),
-            ["a", "b", "a", "b", "a", "b"],
-            "v{version}"
-        );
+        assert_eq!(texts(&response), ["a", "b", "a", "b", "a", "b"], "v{version}");
         let magic = match version {
             0 | 1 => 0,
             2 | 3 => 1,
@@ -87,21 +80,12 @@ async fn every_version_reads_in_its_own_format() {
 async fn old_clients_and_codecs_they_do_not_know() {
     let server = start();
     server.topic("t", 1, LogConfig::default(), true).await;
-    let never = LogConfig {
-        down_conversion: false,
-        ..LogConfig::default()
-    };
+    let never = LogConfig { down_conversion: false, ..LogConfig::default() };
     server.topic("never", 1, never, true).await;
-    let zstd_only = LogConfig {
-        compression: Some(Compression::Zstd),
-        ..LogConfig::default()
-    };
+    let zstd_only = LogConfig { compression: Some(Compression::Zstd), ..LogConfig::default() };
     server.topic("zstd", 1, zstd_only, true).await;
     let mut client = server.client().await;
-    let zstd = BatchOptions {
-        compression: Compression::Zstd,
-        ..BatchOptions::default()
-    };
+    let zstd = BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() };
     client.produce("t", values(&["a"])).await;
     client.produce("t", batch(zstd, &["b"])).await;
     client.produce("never", values(&["a"])).await;
@@ -150,10 +134,7 @@ async fn a_fetch_waits_for_data_and_not_for_ever() {
     server.topic("t", 2, LogConfig::default(), true).await;
     let (mut reader, mut writer) = (server.client().await, server.client().await);
     let mut request = fetch("t", 0);
-    let second = FetchPartition {
-        partition: 1,
-        ..request.topics[0].partitions[0].clone()
-    };
+    let second = FetchPartition { partition: 1, ..request.topics[0].partitions[0].clone() };
     request.topics[0].partitions.push(second);
     request.max_wait_ms = 100;
     let begun = Instant::now();
@@ -188,23 +169,14 @@ async fn limits_of_bytes_leave_whole_batches() {
     let mut client = server.client().await;
     let large = "x".repeat(5000);
     for index in [0, 1] {
-        client
-            .call(9, &produce("t", index, values(&[&large]), 1))
-            .await;
+        client.call(9, &produce("t", index, values(&[&large]), 1)).await;
     }
     let mut request = fetch("t", 0);
     request.topics[0].partitions[0].partition_max_bytes = 10;
-    let second = FetchPartition {
-        partition: 1,
-        ..request.topics[0].partitions[0].clone()
-    };
+    let second = FetchPartition { partition: 1, ..request.topics[0].partitions[0].clone() };
     request.topics[0].partitions.push(second);
     let response = client.call(4, &request).await;
-    assert_eq!(
-        texts(&response),
-        [large.as_str()],
-        "the first batch is whole"
-    );
+    assert_eq!(texts(&response), [large.as_str()], "the first batch is whole");
     assert!(response.responses[0].partitions[1].records.is_empty());
     let old = client.call(2, &request).await;
     let partitions = &old.responses[0].partitions;
@@ -226,11 +198,8 @@ async fn a_session_names_only_what_changes() {
         let first = client.call(version, &full).await;
         assert_ne!(first.session_id, 0);
         assert_eq!(first.responses.len(), 2);
-        let mut next = FetchRequest {
-            session_id: first.session_id,
-            session_epoch: 1,
-            ..fetch("a", 1)
-        };
+        let mut next =
+            FetchRequest { session_id: first.session_id, session_epoch: 1, ..fetch("a", 1) };
         let response = client.call(version, &next).await;
         assert_eq!(response.session_id, first.session_id);
         assert_eq!(response.responses, [], "nothing is new");

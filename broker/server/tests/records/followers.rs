@@ -26,10 +26,7 @@ use super::support::{
 
 /// Broker 2 asks for what comes after what it has.
 pub(crate) fn replicate(topic: &str, offset: i64) -> FetchRequest {
-    FetchRequest {
-        replica_id: 2,
-        ..fetch(topic, offset)
-    }
+    FetchRequest { replica_id: 2, ..fetch(topic, offset) }
 }
 
 async fn answer(client: &mut Client, version: i16, request: &FetchRequest) -> PartitionData {
@@ -58,11 +55,8 @@ async fn followers_of_every_version_read_to_the_end_of_the_log() {
         let mut request = replicate("t", 0);
         if version >= 15 {
             request.replica_id = -1;
-            request.replica_state = ReplicaState {
-                replica_id: 2,
-                replica_epoch: 5,
-                ..Default::default()
-            };
+            request.replica_state =
+                ReplicaState { replica_id: 2, replica_epoch: 5, ..Default::default() };
         }
         let response = client.call(version, &request).await;
         assert_eq!(texts(&response), ["a", "b"], "v{version}");
@@ -116,10 +110,7 @@ async fn non_replica_fetch_is_refused() {
 }
 
 async fn next(events: &mut UnboundedReceiver<IsrEvent>) -> RequestedIsrChange {
-    match tokio::time::timeout(TEST_TIMEOUT, events.recv())
-        .await
-        .unwrap()
-    {
+    match tokio::time::timeout(TEST_TIMEOUT, events.recv()).await.unwrap() {
         Some(IsrEvent::Wanted(wanted)) => wanted,
         other => panic!("{other:?}"),
     }
@@ -140,10 +131,7 @@ async fn confirm(server: &Server, wanted: RequestedIsrChange) -> IsrChangeResult
 async fn a_follower_that_is_behind_leaves_and_comes_back() {
     let server = start_with("replica.fetch.wait.max.ms=10\nreplica.lag.time.max.ms=50");
     let mut wanted = server.logs.shards().take_isr_events().unwrap();
-    let topic = LogConfig {
-        min_insync_replicas: 2,
-        ..LogConfig::default()
-    };
+    let topic = LogConfig { min_insync_replicas: 2, ..LogConfig::default() };
     server.topic("t", 1, topic, false).await;
     let mut client = server.client().await;
     let mut request = produce("t", 0, values(&["a"]), -1);
@@ -174,10 +162,7 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     let join = next(&mut wanted).await;
     assert_eq!(
         (&join.proposal.change, &join.proposal.isr[..]),
-        (
-            &ChangeKind::Join(BrokerId(2)),
-            &[BrokerId(1), BrokerId(2)][..]
-        )
+        (&ChangeKind::Join(BrokerId(2)), &[BrokerId(1), BrokerId(2)][..])
     );
     confirm(&server, join).await;
     let (_, done) = client.receive::<ProduceRequest>(9).await;
@@ -196,10 +181,7 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
 #[tokio::test]
 async fn consumers_read_nothing_that_fewer_than_min_isr_have() {
     let server = start();
-    let topic = LogConfig {
-        min_insync_replicas: 2,
-        ..LogConfig::default()
-    };
+    let topic = LogConfig { min_insync_replicas: 2, ..LogConfig::default() };
     server.topic("t", 1, topic, false).await;
     let alone = broker_storage::partition::Assignment {
         leader: BrokerId(1),
@@ -268,10 +250,7 @@ async fn a_follower_out_of_sync_waits_while_replication_takes_too_much() {
     again.max_wait_ms = 1;
     let second = client.call(11, &again).await;
     assert!(texts(&second).is_empty());
-    assert_eq!(
-        second.responses[0].partitions[0].error_code,
-        ErrorCode::NONE
-    );
+    assert_eq!(second.responses[0].partitions[0].error_code, ErrorCode::NONE);
     lead(5, &[1, 2]).await;
     let in_sync = client.call(11, &again).await;
     assert_eq!(texts(&in_sync), ["a", "b"]);
@@ -305,18 +284,14 @@ async fn a_new_leader_does_not_send_consumers_back() {
         replica_id: -1,
         topics: vec![ListOffsetsTopic {
             name: "t".into(),
-            partitions: vec![ListOffsetsPartition {
-                timestamp: -1,
-                ..Default::default()
-            }],
+            partitions: vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
     };
-    for (version, code) in [
-        (4, ErrorCode::LEADER_NOT_AVAILABLE),
-        (5, ErrorCode::OFFSET_NOT_AVAILABLE),
-    ] {
+    for (version, code) in
+        [(4, ErrorCode::LEADER_NOT_AVAILABLE), (5, ErrorCode::OFFSET_NOT_AVAILABLE)]
+    {
         let answer = client.call(version, &latest).await;
         assert_eq!(answer.topics[0].partitions[0].error_code, code);
     }
@@ -354,10 +329,7 @@ async fn consumers_read_from_a_follower_in_their_rack() {
     let mut client = server.client().await;
     client.produce("t", values(&["a"])).await;
     answer(&mut client, 11, &replicate("t", 1)).await;
-    let of = |rack: &str| FetchRequest {
-        rack_id: rack.into(),
-        ..fetch("t", 0)
-    };
+    let of = |rack: &str| FetchRequest { rack_id: rack.into(), ..fetch("t", 0) };
     for (rack, nearest) in [("", -1), ("rack-1", -1), ("rack-2", 2), ("rack-3", -1)] {
         let found = answer(&mut client, 11, &of(rack)).await;
         assert_eq!(found.preferred_read_replica, nearest, "{rack}");
@@ -391,10 +363,7 @@ async fn records_are_deleted_when_all_replicas_have_deleted_them() {
     let mut request = DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic {
             name: "t".into(),
-            partitions: vec![DeleteRecordsPartition {
-                offset: 1,
-                ..Default::default()
-            }],
+            partitions: vec![DeleteRecordsPartition { offset: 1, ..Default::default() }],
             ..Default::default()
         }],
         timeout_ms: 1,
@@ -402,18 +371,12 @@ async fn records_are_deleted_when_all_replicas_have_deleted_them() {
     };
     let first = client.call(1, &request).await;
     let first = &first.topics[0].partitions[0];
-    assert_eq!(
-        (first.error_code, first.low_watermark),
-        (ErrorCode::REQUEST_TIMED_OUT, 0)
-    );
+    assert_eq!((first.error_code, first.low_watermark), (ErrorCode::REQUEST_TIMED_OUT, 0));
     request.timeout_ms = 60_000;
     client.send(1, &request).await;
     fetch.topics[0].partitions[0].log_start_offset = 1;
     answer(&mut follower, 11, &fetch).await;
     let (_, second) = client.receive::<DeleteRecordsRequest>(1).await;
     let second = &second.topics[0].partitions[0];
-    assert_eq!(
-        (second.error_code, second.low_watermark),
-        (ErrorCode::NONE, 1)
-    );
+    assert_eq!((second.error_code, second.low_watermark), (ErrorCode::NONE, 1));
 }

@@ -83,9 +83,7 @@ async fn lead(server: &Server, groups: &Arc<Groups>, epoch: i32) {
 /// other replica in sync.
 async fn coordinator(server: &Server, sole: bool) -> Arc<Groups> {
     server.topic("t", 1, LogConfig::default(), true).await;
-    server
-        .topic(OFFSETS_TOPIC, 1, LogConfig::default(), sole)
-        .await;
+    server.topic(OFFSETS_TOPIC, 1, LogConfig::default(), sole).await;
     let config = server.broker.config().clone();
     let groups = start_groups(&config, server.logs.shards().clone());
     let _ = server.broker.groups.set(groups.clone());
@@ -122,20 +120,13 @@ async fn offset_fetch_sees_the_commit_sent_before_it() {
     let groups = coordinator(&server, true).await;
     lead(&server, &groups, 3).await;
     let mut client = server.client().await;
-    let all = OffsetFetchRequest {
-        group_id: "g".into(),
-        topics: None,
-        ..Default::default()
-    };
+    let all = OffsetFetchRequest { group_id: "g".into(), topics: None, ..Default::default() };
     for offset in 0..200 {
         client.send(8, &commit_request(offset)).await;
         client.send(5, &all).await;
         client.receive::<OffsetCommitRequest>(8).await;
         let (_, fetched) = client.receive::<OffsetFetchRequest>(5).await;
-        let found = fetched
-            .topics
-            .first()
-            .map(|t| t.partitions[0].committed_offset);
+        let found = fetched.topics.first().map(|t| t.partitions[0].committed_offset);
         assert_eq!(found, Some(offset));
     }
 }

@@ -25,10 +25,7 @@ struct Numbers(u64);
 
 impl Numbers {
     fn below(&mut self, n: usize) -> usize {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.0 >> 33) as usize % n
     }
 }
@@ -91,38 +88,20 @@ async fn repeated_partition_is_answered_once() {
     let server = start();
     server.topic("t", 100, LogConfig::default(), true).await;
     let mut client = server.client().await;
-    let topic = MetadataRequestTopic {
-        name: Some("t".into()),
-        ..Default::default()
-    };
-    let request = MetadataRequest {
-        topics: Some(vec![topic; 100_000]),
-        ..Default::default()
-    };
+    let topic = MetadataRequestTopic { name: Some("t".into()), ..Default::default() };
+    let request = MetadataRequest { topics: Some(vec![topic; 100_000]), ..Default::default() };
     assert_eq!(client.call(9, &request).await.topics.len(), 1);
     let broker = DescribeConfigsResource {
         resource_type: 4,
         resource_name: "1".into(),
         ..Default::default()
     };
-    let request = DescribeConfigsRequest {
-        resources: vec![broker; 100_000],
-        ..Default::default()
-    };
+    let request = DescribeConfigsRequest { resources: vec![broker; 100_000], ..Default::default() };
     assert_eq!(client.call(1, &request).await.results.len(), 1);
-    let request = DescribeGroupsRequest {
-        groups: vec!["g".into(); 100_000],
-        ..Default::default()
-    };
+    let request = DescribeGroupsRequest { groups: vec!["g".into(); 100_000], ..Default::default() };
     assert_eq!(client.call(0, &request).await.groups.len(), 1);
-    let group = OffsetFetchRequestGroup {
-        group_id: "g".into(),
-        ..Default::default()
-    };
-    let request = OffsetFetchRequest {
-        groups: vec![group; 100_000],
-        ..Default::default()
-    };
+    let group = OffsetFetchRequestGroup { group_id: "g".into(), ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![group; 100_000], ..Default::default() };
     assert_eq!(client.call(8, &request).await.groups.len(), 1);
     let request = OffsetFetchRequest {
         group_id: "g".into(),

@@ -29,27 +29,15 @@ async fn log<T: Send + 'static>(
     work: impl FnOnce(&mut Partition) -> T + Send + 'static,
 ) -> T {
     let partition = TopicPartition::new("t", 0);
-    let done = server
-        .logs
-        .shards()
-        .run_on(partition, |hosted| Ok(work(hosted)));
+    let done = server.logs.shards().run_on(partition, |hosted| Ok(work(hosted)));
     done.await.unwrap().unwrap()
 }
 
 /// Intervals and what is written after them.
 const CHECKPOINTS: [(&str, &str); 3] = [
-    (
-        "log.flush.offset.checkpoint.interval.ms",
-        "recovery-point-offset-checkpoint",
-    ),
-    (
-        "log.flush.start.offset.checkpoint.interval.ms",
-        "log-start-offset-checkpoint",
-    ),
-    (
-        "replica.high.watermark.checkpoint.interval.ms",
-        "replication-offset-checkpoint",
-    ),
+    ("log.flush.offset.checkpoint.interval.ms", "recovery-point-offset-checkpoint"),
+    ("log.flush.start.offset.checkpoint.interval.ms", "log-start-offset-checkpoint"),
+    ("replica.high.watermark.checkpoint.interval.ms", "replication-offset-checkpoint"),
 ];
 
 #[tokio::test]
@@ -73,26 +61,15 @@ async fn each_checkpoint_is_written_at_its_own_interval() {
         let follow = async {
             for offset in 1..=RECORD_ROUNDS {
                 client.produce("t", values(&["v"])).await;
-                log(&server, move |h| h.log.advance_log_start(offset))
-                    .await
-                    .unwrap();
-                let (_, file) = CHECKPOINTS
-                    .into_iter()
-                    .find(|(key, _)| *key == often)
-                    .unwrap();
+                log(&server, move |h| h.log.advance_log_start(offset)).await.unwrap();
+                let (_, file) = CHECKPOINTS.into_iter().find(|(key, _)| *key == often).unwrap();
                 wait_until(async || has_offset(file, offset)).await;
             }
         };
         // the shortest default is 5 s a round
-        tokio::time::timeout(TEST_TIMEOUT, follow)
-            .await
-            .expect(often);
+        tokio::time::timeout(TEST_TIMEOUT, follow).await.expect(often);
         for (key, file) in CHECKPOINTS {
-            assert_eq!(
-                has_offset(file, RECORD_ROUNDS),
-                key == often,
-                "{file}, {often}"
-            );
+            assert_eq!(has_offset(file, RECORD_ROUNDS), key == often, "{file}, {often}");
         }
     }
 }
@@ -132,9 +109,7 @@ async fn as_many_logs_move_at_once_as_configured() {
         };
         wait_until(async || moving().await >= at_once).await;
         assert_eq!(moving().await, at_once);
-        tokio::task::spawn_blocking(move || logs.close(BrokerEpoch(1)))
-            .await
-            .unwrap();
+        tokio::task::spawn_blocking(move || logs.close(BrokerEpoch(1))).await.unwrap();
     }
 }
 
@@ -160,11 +135,7 @@ async fn files_of_deleted_segments_stay_as_long_as_configured() {
     for _ in 0..10 {
         client.produce("t", values(&["v"])).await;
     }
-    let count = || {
-        std::fs::read_dir(server.dir.path().join("t-0"))
-            .unwrap()
-            .count()
-    };
+    let count = || std::fs::read_dir(server.dir.path().join("t-0")).unwrap().count();
     let gone = wait_until(async || {
         let left = log(&server, |hosted| hosted.log.segment_count()).await;
         // the ten segments had more than thirty
@@ -196,10 +167,7 @@ async fn segments_end_by_their_keys() {
         ("log.roll.ms=1000000", "log.roll.jitter.ms=1000000"),
         ("log.roll.hours=1", "log.roll.jitter.hours=1"),
     ] {
-        let (even, spread) = (
-            segments(age).await,
-            segments(&format!("{age}\n{jitter}")).await,
-        );
+        let (even, spread) = (segments(age).await, segments(&format!("{age}\n{jitter}")).await);
         assert!(even > 1 && spread > even, "{jitter}: {even} and {spread}");
     }
 }
@@ -209,10 +177,9 @@ async fn records_are_compressed_at_the_level_of_their_key() {
     // numbers in an order that no short window finds again
     let numbers = (0..60_000u32).map(|n| n.wrapping_mul(2_654_435_761) >> 19);
     let text: String = numbers.map(|n| format!("{n} ")).collect();
-    for (codec, key, levels) in [
-        ("gzip", "compression.gzip.level", [1, 9]),
-        ("zstd", "compression.zstd.level", [-50, 19]),
-    ] {
+    for (codec, key, levels) in
+        [("gzip", "compression.gzip.level", [1, 9]), ("zstd", "compression.zstd.level", [-50, 19])]
+    {
         let mut sizes = Vec::new();
         for level in levels {
             let server = serving(&format!("compression.type={codec}\n{key}={level}")).await;
@@ -259,10 +226,7 @@ async fn producers_are_remembered_as_long_as_configured() {
 async fn appended_behind_a_fetch(lines: &str, max_wait_ms: i32) -> Vec<String> {
     let server = serving(lines).await;
     let mut client = server.client().await;
-    let waiting = FetchRequest {
-        max_wait_ms,
-        ..fetch("t", 0)
-    };
+    let waiting = FetchRequest { max_wait_ms, ..fetch("t", 0) };
     client.send(4, &waiting).await;
     client.send(9, &produce("t", 0, values(&["a"]), 1)).await;
     let (_, found) = client.receive::<FetchRequest>(4).await;

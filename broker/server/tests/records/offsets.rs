@@ -101,10 +101,7 @@ async fn records_are_deleted_up_to_an_offset() {
         let request = DeleteRecordsRequest {
             topics: vec![DeleteRecordsTopic {
                 name: "t".into(),
-                partitions: vec![DeleteRecordsPartition {
-                    offset,
-                    ..Default::default()
-                }],
+                partitions: vec![DeleteRecordsPartition { offset, ..Default::default() }],
                 ..Default::default()
             }],
             timeout_ms: 1000,

@@ -53,20 +53,12 @@ async fn pipelined_requests_keep_their_order() {
 #[tokio::test]
 async fn invalid_input_is_refused() {
     let server = start();
-    let small = LogConfig {
-        max_message_bytes: 100,
-        ..LogConfig::default()
-    };
+    let small = LogConfig { max_message_bytes: 100, ..LogConfig::default() };
     server.topic("t", 1, LogConfig::default(), true).await;
     server.topic("small", 1, small, true).await;
-    let compacted = LogConfig {
-        compact: true,
-        ..LogConfig::default()
-    };
+    let compacted = LogConfig { compact: true, ..LogConfig::default() };
     server.topic("compacted", 1, compacted, true).await;
-    server
-        .topic("__consumer_offsets", 1, LogConfig::default(), true)
-        .await;
+    server.topic("__consumer_offsets", 1, LogConfig::default(), true).await;
     let mut client = server.client().await;
     let good = values(&["value"]);
     let mut corrupt = good.to_vec();
@@ -76,18 +68,10 @@ async fn invalid_input_is_refused() {
         ("none", good.clone(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         ("t", corrupt.into(), ErrorCode::CORRUPT_MESSAGE),
         ("t", Bytes::new(), ErrorCode::INVALID_RECORD),
-        (
-            "t",
-            [&good[..], &good[..]].concat().into(),
-            ErrorCode::INVALID_RECORD,
-        ),
+        ("t", [&good[..], &good[..]].concat().into(), ErrorCode::INVALID_RECORD),
         ("small", values(&[&large]), ErrorCode::MESSAGE_TOO_LARGE),
         ("compacted", good.clone(), ErrorCode::INVALID_RECORD),
-        (
-            "__consumer_offsets",
-            good.clone(),
-            ErrorCode::INVALID_TOPIC_EXCEPTION,
-        ),
+        ("__consumer_offsets", good.clone(), ErrorCode::INVALID_TOPIC_EXCEPTION),
         ("t", good.slice(..30), ErrorCode::INVALID_RECORD),
     ];
     for (topic, records, error) in cases {
@@ -99,13 +83,8 @@ async fn invalid_input_is_refused() {
     let response = client.call(9, &produce("t", 0, good.clone(), 2)).await;
     let answer = &response.responses[0].partition_responses[0];
     assert_eq!(answer.error_code, ErrorCode::INVALID_REQUIRED_ACKS);
-    let zstd = batch(
-        BatchOptions {
-            compression: Compression::Zstd,
-            ..BatchOptions::default()
-        },
-        &["a"],
-    );
+    let zstd =
+        batch(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() }, &["a"]);
     let response = client.call(6, &produce("t", 0, zstd, 1)).await;
     let answer = &response.responses[0].partition_responses[0];
     assert_eq!(answer.error_code, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
@@ -142,10 +121,7 @@ async fn acks_all_wait_for_the_high_watermark() {
     }
     let (_, response) = client.receive::<ProduceRequest>(9).await;
     let answer = &response.responses[0].partition_responses[0];
-    assert_eq!(
-        (answer.error_code, answer.base_offset),
-        (ErrorCode::NONE, 1)
-    );
+    assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, 1));
 }
 
 #[tokio::test]
@@ -153,10 +129,7 @@ async fn idempotent_producers_write_once() {
     let server = start();
     server.topic("t", 1, LogConfig::default(), true).await;
     let mut client = server.client().await;
-    let request = InitProducerIdRequest {
-        producer_epoch: -1,
-        ..Default::default()
-    };
+    let request = InitProducerIdRequest { producer_epoch: -1, ..Default::default() };
     let given = client.call(4, &request).await;
     assert_eq!((given.producer_id, given.producer_epoch), (4000, 0));
     let numbered = |sequence| {
@@ -170,11 +143,7 @@ async fn idempotent_producers_write_once() {
     };
     assert_eq!(client.produce("t", numbered(0)).await.base_offset, 0);
     assert_eq!(client.produce("t", numbered(2)).await.base_offset, 2);
-    assert_eq!(
-        client.produce("t", numbered(0)).await.base_offset,
-        0,
-        "again"
-    );
+    assert_eq!(client.produce("t", numbered(0)).await.base_offset, 0, "again");
     let gap = client.produce("t", numbered(9)).await;
     assert_eq!(gap.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
 }

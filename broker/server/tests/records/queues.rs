@@ -130,10 +130,7 @@ async fn a_producer_keeps_its_order_through_a_full_queue() {
     for offset in 0..100 {
         let (_, answer) = client.receive::<ProduceRequest>(9).await;
         let answer = &answer.responses[0].partition_responses[0];
-        assert_eq!(
-            (answer.error_code, answer.base_offset),
-            (ErrorCode::NONE, offset)
-        );
+        assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, offset));
     }
 }
 

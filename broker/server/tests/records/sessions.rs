@@ -107,22 +107,17 @@ impl Reader {
 }
 
 async fn change(server: &Server, index: i32, work: impl FnOnce(&mut Partition) + Send + 'static) {
-    let done = server
-        .logs
-        .shards()
-        .run_on(TopicPartition::new("t", index), |p| {
-            work(p);
-            Ok(())
-        });
+    let done = server.logs.shards().run_on(TopicPartition::new("t", index), |p| {
+        work(p);
+        Ok(())
+    });
     done.await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn sessions_report_what_full_fetches_report() {
     let server = start();
-    server
-        .topic("t", PARTITIONS, LogConfig::default(), false)
-        .await;
+    server.topic("t", PARTITIONS, LogConfig::default(), false).await;
     let mut producer = server.client().await;
     let mut follower = Reader::new(&server, 2).await;
     let mut consumer = Reader::new(&server, -1).await;
@@ -145,11 +140,7 @@ async fn sessions_report_what_full_fetches_report() {
                 let delete = move |p: &mut Partition| drop(p.log.advance_log_start(consumed));
                 change(&server, index, delete).await;
             }
-            _ => drop(
-                producer
-                    .call(9, &produce("t", index, values(&["a"]), 1))
-                    .await,
-            ),
+            _ => drop(producer.call(9, &produce("t", index, values(&["a"]), 1)).await),
         }
         // changes of several steps accumulate in the sessions
         if random >> 16 & 3 == 0 {
@@ -165,9 +156,7 @@ async fn sessions_report_what_full_fetches_report() {
 #[tokio::test]
 async fn append_wakes_a_session_that_reads_no_other_partition() {
     let server = start();
-    server
-        .topic("t", PARTITIONS, LogConfig::default(), false)
-        .await;
+    server.topic("t", PARTITIONS, LogConfig::default(), false).await;
     let mut producer = server.client().await;
     let mut follower = Reader::new(&server, 2).await;
     let mut consumer = Reader::new(&server, -1).await;

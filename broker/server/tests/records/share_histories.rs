@@ -16,10 +16,7 @@ use broker_common::names::TopicPartition;
 use broker_common::share_state::ShareState;
 use proto::kafka::{ErrorCode, Uuid};
 
-const KEY: PartitionKey = PartitionKey {
-    topic_id: Uuid([1; 16]),
-    partition: 0,
-};
+const KEY: PartitionKey = PartitionKey { topic_id: Uuid([1; 16]), partition: 0 };
 const SETTINGS: ShareSettings = ShareSettings {
     lock_duration_ms: 3000,
     delivery_count_limit: 4,
@@ -362,20 +359,14 @@ impl World {
             });
         }
         let (mut call, token) = (self.requests.swap_remove(index), self.next_token());
-        let led = LedBy {
-            at: at(),
-            topic_id: KEY.topic_id,
-            leader_epoch: call.call.leader_epoch,
-        };
+        let led = LedBy { at: at(), topic_id: KEY.topic_id, leader_epoch: call.call.leader_epoch };
         let (coordinator, now) = (&mut self.coordinator, Now::default());
         call.result = match call.write.clone() {
             Some(new) => {
                 let results = coordinator.write_share_states(now, token, "g", vec![(led, new)]);
                 results[0].map(|()| None)
             }
-            None => (coordinator.read_share_states(now, token, "g", &[led]))
-                .remove(0)
-                .map(Some),
+            None => (coordinator.read_share_states(now, token, "g", &[led])).remove(0).map(Some),
         };
         self.deciding.insert(token, call);
         self.check_nothing_is_skipped();
@@ -415,11 +406,9 @@ impl World {
     fn apply_effects(&mut self) {
         for effect in self.coordinator.effects() {
             match effect {
-                coordinator::Effect::Append {
-                    id,
-                    content: Content::Records(records),
-                    ..
-                } => self.appends.push_back((id, records)),
+                coordinator::Effect::Append { id, content: Content::Records(records), .. } => {
+                    self.appends.push_back((id, records))
+                }
                 coordinator::Effect::Reply { token, reply } => {
                     if let Some(mut call) = self.deciding.remove(&token) {
                         if reply != Reply::ShareStates(ErrorCode::NONE) {
@@ -449,12 +438,7 @@ impl World {
                     // a leader that reads may have lost its locks
                     self.locks.retain(|(at, _), _| *at != leader);
                 }
-                self.requests.push(Call {
-                    leader: Some(leader),
-                    call,
-                    write,
-                    result: Ok(None),
-                });
+                self.requests.push(Call { leader: Some(leader), call, write, result: Ok(None) });
             }
         }
     }
@@ -466,11 +450,7 @@ impl World {
                 self.acknowledged.extend(ended);
             }
             Awaited::Acks { .. } => {}
-            Awaited::Records {
-                member,
-                acquired,
-                is_repeated,
-            } => {
+            Awaited::Records { member, acquired, is_repeated } => {
                 assert!(!is_repeated, "{acquired:?} has an acknowledged record");
                 for one in acquired {
                     assert!(one.delivery_count <= SETTINGS.delivery_count_limit);
@@ -528,11 +508,7 @@ fn run_history(seed: u64) -> usize {
         assert!(steps.next().is_some(), "a leader keeps its memory");
         world.now_ms += 500;
         (world.leaders.iter_mut()).for_each(|(leader, _)| leader.tick(world.now_ms));
-        for step in [
-            World::deliver_request,
-            World::finish_append,
-            World::deliver_answer,
-        ] {
+        for step in [World::deliver_request, World::finish_append, World::deliver_answer] {
             step(&mut world);
             world.apply_effects();
         }

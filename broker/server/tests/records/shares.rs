@@ -42,11 +42,7 @@ impl Queue {
         let offsets = server.topic(OFFSETS_TOPIC, 1, LogConfig::default(), true);
         offsets.await;
         let (loader, client) = (attach_groups(&server.broker), server.client().await);
-        let queue = Self {
-            server,
-            loader,
-            client,
-        };
+        let queue = Self { server, loader, client };
         queue.coordinate().await;
         queue.reset(&[]).await;
         queue.configure(&[]);
@@ -237,10 +233,7 @@ async fn members_share_a_partition() {
     one.add_ack(0, 1, AckBatch::ACCEPT);
     let response = one.fetch().await;
     let acked = response.responses[0].partitions[0].acknowledge_error_code;
-    assert_eq!(
-        (texts(&response), acked),
-        (vec!["e/1".into()], ErrorCode::NONE)
-    );
+    assert_eq!((texts(&response), acked), (vec!["e/1".into()], ErrorCode::NONE));
     assert_eq!(queue.progress().await, (4, 1));
 }
 
@@ -271,19 +264,14 @@ async fn waiting_fetch_wakes_for_each_source_of_records() {
 #[tokio::test]
 async fn new_group_starts_where_its_setting_says() {
     // the records of the tests have timestamps of 2023
-    for (reset, start) in [
-        ("latest", 2),
-        ("by_duration:PT1H", 2),
-        ("by_duration:P36500D", 0),
-    ] {
+    for (reset, start) in [("latest", 2), ("by_duration:PT1H", 2), ("by_duration:P36500D", 0)] {
         let mut queue = Queue::start("").await;
         queue.configure(&[("share.auto.offset.reset", reset)]);
         queue.write(&["a", "b"]).await;
         let mut member = queue.member("1").await;
         member.send().await;
-        let stored = tokio::time::timeout(TEST_TIMEOUT, async {
-            while queue.progress().await.0 < 0 {}
-        });
+        let stored =
+            tokio::time::timeout(TEST_TIMEOUT, async { while queue.progress().await.0 < 0 {} });
         stored.await.unwrap();
         assert_eq!(queue.progress().await, (start, 2 - start), "{reset}");
     }
@@ -315,10 +303,7 @@ async fn leader_follows_a_reset_and_a_deletion() {
 
     let request = delete::DeleteShareGroupOffsetsRequest {
         group_id: "g".into(),
-        topics: vec![delete::RequestTopic {
-            topic_name: "t".into(),
-            ..Default::default()
-        }],
+        topics: vec![delete::RequestTopic { topic_name: "t".into(), ..Default::default() }],
         ..Default::default()
     };
     for code in [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION] {
@@ -329,10 +314,7 @@ async fn leader_follows_a_reset_and_a_deletion() {
     assert_eq!(two.ack(2, 2, AckBatch::ACCEPT).await, replaced);
     assert_eq!(two.take().await, ["a/1", "b/1", "c/1"]);
 
-    let request = DeleteGroupsRequest {
-        groups_names: vec!["g".into()],
-        ..Default::default()
-    };
+    let request = DeleteGroupsRequest { groups_names: vec!["g".into()], ..Default::default() };
     let deleted = queue.client.call(2, &request).await;
     assert_eq!(deleted.results[0].error_code, ErrorCode::NONE);
     assert_eq!(two.ack(0, 2, AckBatch::ACCEPT).await, replaced);
@@ -438,27 +420,15 @@ async fn wrong_requests_get_their_errors() {
     type Change = fn(&mut ShareFetchRequest);
     let cases: [(Change, ErrorCode); 7] = [
         (|r| r.group_id = None, ErrorCode::INVALID_REQUEST),
-        (
-            |r| r.member_id = Some("".into()),
-            ErrorCode::INVALID_REQUEST,
-        ),
+        (|r| r.member_id = Some("".into()), ErrorCode::INVALID_REQUEST),
         (|r| r.is_renew_ack = true, ErrorCode::INVALID_REQUEST),
-        (
-            |r| r.topics = partitions(&[0], vec![Default::default()]),
-            ErrorCode::INVALID_REQUEST,
-        ),
-        (
-            |r| r.share_session_epoch = 5,
-            ErrorCode::INVALID_SHARE_SESSION_EPOCH,
-        ),
+        (|r| r.topics = partitions(&[0], vec![Default::default()]), ErrorCode::INVALID_REQUEST),
+        (|r| r.share_session_epoch = 5, ErrorCode::INVALID_SHARE_SESSION_EPOCH),
         (
             |r| (r.group_id, r.share_session_epoch) = (Some("h".into()), -1),
             ErrorCode::SHARE_SESSION_NOT_FOUND,
         ),
-        (
-            |r| r.member_id = Some("2".into()),
-            ErrorCode::SHARE_SESSION_LIMIT_REACHED,
-        ),
+        (|r| r.member_id = Some("2".into()), ErrorCode::SHARE_SESSION_LIMIT_REACHED),
     ];
     for (change, code) in cases {
         let mut request = first.clone();
@@ -477,10 +447,7 @@ async fn read_state(client: &mut Client, leader_epoch: i32) -> read::PartitionRe
         group_id: "g".into(),
         topics: vec![read::ReadStateData {
             topic_id: topic_id("t"),
-            partitions: vec![read::PartitionData {
-                leader_epoch,
-                ..Default::default()
-            }],
+            partitions: vec![read::PartitionData { leader_epoch, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -518,10 +485,7 @@ async fn only_the_last_reader_of_a_state_writes_it() {
     let mut queue = Queue::start("").await;
     let client = &mut queue.client;
     let first = read_state(client, 3).await;
-    assert_eq!(
-        (first.error_code, first.start_offset),
-        (ErrorCode::NONE, -1)
-    );
+    assert_eq!((first.error_code, first.start_offset), (ErrorCode::NONE, -1));
     let epoch = first.state_epoch;
     assert_eq!(write_state(client, 3, epoch).await, ErrorCode::NONE);
     let second = read_state(client, 4).await;

@@ -95,13 +95,7 @@ pub(crate) fn start_with(lines: &str) -> Server {
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(Blocks)));
     let (stop, stopped) = watch::channel(false);
     net.serve(&broker, &stopped);
-    Server {
-        broker,
-        logs,
-        port,
-        dir,
-        _stop: stop,
-    }
+    Server { broker, logs, port, dir, _stop: stop }
 }
 
 pub(crate) fn topic_id(name: &str) -> Uuid {
@@ -144,9 +138,7 @@ impl Server {
         });
         for index in 0..partitions {
             let partition = TopicPartition::new(name, index);
-            let created = self
-                .logs
-                .create(partition.clone(), None, true, config.clone());
+            let created = self.logs.create(partition.clone(), None, true, config.clone());
             created.await.unwrap().unwrap();
             let replicas = BrokerId::list(if sole { &[1] } else { &[1, 2] });
             let assigned = Assignment {
@@ -165,10 +157,7 @@ impl Server {
 
     pub(crate) async fn client(&self) -> Client {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await.unwrap();
-        Client {
-            stream,
-            correlation_id: 0,
-        }
+        Client { stream, correlation_id: 0 }
     }
 }
 

@@ -45,10 +45,7 @@ async fn coordinating(lines: &str) -> (Server, Coordinators) {
     for topic in ["t", OFFSETS_TOPIC, TRANSACTIONS_TOPIC] {
         server.topic(topic, 1, LogConfig::default(), true).await;
     }
-    let coordinators = (
-        attach_groups(&server.broker),
-        attach_transactions(&server.broker),
-    );
+    let coordinators = (attach_groups(&server.broker), attach_transactions(&server.broker));
     lead(&coordinators, 3).await;
     (server, coordinators)
 }
@@ -97,12 +94,7 @@ impl Producer {
         loop {
             let (code, id, epoch) = init(&mut client, timeout_ms).await;
             if code == ErrorCode::NONE {
-                return Self {
-                    client,
-                    id,
-                    epoch,
-                    sequence: 0,
-                };
+                return Self { client, id, epoch, sequence: 0 };
             }
             assert_eq!(code, ErrorCode::CONCURRENT_TRANSACTIONS);
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -199,10 +191,7 @@ async fn end_of(client: &mut Client, isolation_level: i8) -> i64 {
         isolation_level,
         topics: vec![ListOffsetsTopic {
             name: "t".into(),
-            partitions: vec![ListOffsetsPartition {
-                timestamp: -1,
-                ..Default::default()
-            }],
+            partitions: vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -236,10 +225,7 @@ async fn consumers_see_what_is_committed() {
     let Some([aborted]) = aborted.as_deref() else {
         panic!("{found:?}");
     };
-    assert_eq!(
-        (aborted.producer_id, aborted.first_offset),
-        (producer.id, 2)
-    );
+    assert_eq!((aborted.producer_id, aborted.first_offset), (producer.id, 2));
 }
 
 #[tokio::test]
@@ -315,10 +301,7 @@ async fn administrators_find_and_end_a_transaction() {
     let mut client = server.client().await;
     let listed = client.call(1, &ListTransactionsRequest::default()).await;
     let listed = &listed.transaction_states[0];
-    assert_eq!(
-        (&*listed.transactional_id, &*listed.transaction_state),
-        ("mine", "Ongoing")
-    );
+    assert_eq!((&*listed.transactional_id, &*listed.transaction_state), ("mine", "Ongoing"));
     let described = DescribeTransactionsRequest {
         transactional_ids: vec!["mine".into(), "none".into()],
         ..Default::default()
@@ -364,10 +347,7 @@ async fn administrators_find_and_end_a_transaction() {
 #[tokio::test]
 async fn verification_refuses_a_write_outside_a_transaction() {
     let unverified = "transaction.partition.verification.enable=false";
-    for (lines, code) in [
-        ("", ErrorCode::INVALID_TXN_STATE),
-        (unverified, ErrorCode::NONE),
-    ] {
+    for (lines, code) in [("", ErrorCode::INVALID_TXN_STATE), (unverified, ErrorCode::NONE)] {
         let (server, _coordinators) = coordinating(lines).await;
         let mut producer = Producer::new(&server, 60_000).await;
         assert_eq!(producer.write("too early").await, code);
@@ -401,10 +381,7 @@ async fn brokers_ask_about_many_transactions_at_once() {
         transactions: vec![ask("mine", producer.epoch), ask("mine", 7), ask("none", 0)],
         ..Default::default()
     };
-    for (is_in, code) in [
-        (false, ErrorCode::TRANSACTION_ABORTABLE),
-        (true, ErrorCode::NONE),
-    ] {
+    for (is_in, code) in [(false, ErrorCode::TRANSACTION_ABORTABLE), (true, ErrorCode::NONE)] {
         if is_in {
             producer.add().await;
         }
@@ -413,10 +390,7 @@ async fn brokers_ask_about_many_transactions_at_once() {
             let partition = &one.topic_results[0].results_by_partition[0];
             ErrorCode(partition.partition_error_code)
         });
-        let others = [
-            ErrorCode::PRODUCER_FENCED,
-            ErrorCode::INVALID_PRODUCER_ID_MAPPING,
-        ];
+        let others = [ErrorCode::PRODUCER_FENCED, ErrorCode::INVALID_PRODUCER_ID_MAPPING];
         let expected = [&[code][..], &others].concat();
         assert_eq!(codes.collect::<Vec<_>>(), expected);
     }

@@ -121,13 +121,9 @@ impl Stored {
         let work = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let bytes = self.read_and_convert(magic)?;
-            Ok(Bytes::from_owner(ReservedRecords {
-                bytes,
-                _share: share,
-            }))
+            Ok(Bytes::from_owner(ReservedRecords { bytes, _share: share }))
         });
-        work.await
-            .unwrap_or_else(|e| Err(io::Error::other(e).into()))
+        work.await.unwrap_or_else(|e| Err(io::Error::other(e).into()))
     }
 
     fn read_and_convert(&self, magic: u8) -> Result<Vec<u8>, ConvertError> {
@@ -215,16 +211,8 @@ mod tests {
         assert_eq!(most, MAX_CONVERTED_BYTES - 1000);
         let (rest, _other) = all.reserve_memory(5000, 500, true);
         assert_eq!(rest, 1000);
-        assert_eq!(
-            all.reserve_memory(5000, 500, true).0,
-            500,
-            "a batch each at the least"
-        );
-        assert_eq!(
-            all.reserve_memory(200, 500, true).0,
-            200,
-            "what the client has room for"
-        );
+        assert_eq!(all.reserve_memory(5000, 500, true).0, 500, "a batch each at the least");
+        assert_eq!(all.reserve_memory(200, 500, true).0, 200, "what the client has room for");
         assert_eq!(all.reserve_memory(5000, 500, false).0, 0, "but one only");
         drop(share);
         assert_eq!(all.reserve_memory(5000, 500, false).0, 5000);

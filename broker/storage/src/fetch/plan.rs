@@ -13,11 +13,7 @@ pub struct Budget {
 
 impl Budget {
     pub fn new(max_bytes: usize, hard: bool) -> Self {
-        Self {
-            left: max_bytes,
-            at_least_one: !hard,
-            hard,
-        }
+        Self { left: max_bytes, at_least_one: !hard, hard }
     }
 
     /// Whether a partition is to offer its first batch whole, however large.
@@ -58,16 +54,8 @@ mod tests {
         let mut budget = Budget::new(100, false);
         assert_eq!(budget.grant_bytes(0, 0, 10), 0);
         assert_eq!(budget.grant_bytes(500, 300, 10), 300);
-        assert_eq!(
-            budget.grant_bytes(500, 50, 10),
-            0,
-            "one such batch is enough"
-        );
-        assert_eq!(
-            budget.grant_bytes(500, 50, 400),
-            0,
-            "and it used the budget up"
-        );
+        assert_eq!(budget.grant_bytes(500, 50, 10), 0, "one such batch is enough");
+        assert_eq!(budget.grant_bytes(500, 50, 400), 0, "and it used the budget up");
     }
 
     #[test]

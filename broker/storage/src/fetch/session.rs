@@ -225,9 +225,7 @@ impl Session {
         (self.is_unanswered, self.conditions) = (true, conditions);
         let cancelled = forgotten.into_iter().chain(self.active.iter().copied());
         let (round, changed) = self.subscription.begin_round(cancelled);
-        let known = changed
-            .into_iter()
-            .filter(|slot| self.slots.contains(*slot));
+        let known = changed.into_iter().filter(|slot| self.slots.contains(*slot));
         self.active.extend(known);
         let wanted = self.active.iter().map(|slot| {
             let wanted = &mut self.slots[*slot].wanted;
@@ -332,12 +330,7 @@ impl BegunFetch {
         let slots = wanted.iter_mut().enumerate();
         slots.for_each(|(slot, wanted)| wanted.slot = slot);
         let round = Round::first();
-        Self {
-            context: context(&round),
-            round,
-            wanted,
-            idle: 0,
-        }
+        Self { context: context(&round), round, wanted, idle: 0 }
     }
 
     fn refused(error: ErrorCode) -> Self {
@@ -380,10 +373,7 @@ impl FetchSessions {
 
     /// `slots` is max.incremental.fetch.session.cache.slots.
     pub fn new(slots: usize, random: fn() -> i32) -> Self {
-        Self {
-            cache: Mutex::new(Cache::new(slots)),
-            random,
-        }
+        Self { cache: Mutex::new(Cache::new(slots)), random }
     }
 
     /// Finds the session of a request, and the partitions that are to be read. Names of topics come from `image`, so that no
@@ -404,10 +394,7 @@ impl FetchSessions {
                 lock(&self.cache).remove(id);
             }
             let context = |round: &Round| match epoch == INITIAL_EPOCH && may_stay {
-                true => Context::Full {
-                    conditions,
-                    subscription: round.subscription().clone(),
-                },
+                true => Context::Full { conditions, subscription: round.subscription().clone() },
                 false => Context::Sessionless,
             };
             return BegunFetch::full(context, wanted);
@@ -465,10 +452,7 @@ impl FetchSessions {
             }
             Context::Sessionless => (ErrorCode::NONE, NO_SESSION),
             Context::Unanswered(id) => (ErrorCode::NONE, id),
-            Context::Full {
-                conditions,
-                subscription,
-            } => {
+            Context::Full { conditions, subscription } => {
                 let id = self.create(now_ms, conditions, subscription, &answers);
                 (ErrorCode::NONE, id)
             }
@@ -484,11 +468,7 @@ impl FetchSessions {
                 }
             }
         };
-        Outcome {
-            error,
-            session_id,
-            answers,
-        }
+        Outcome { error, session_id, answers }
     }
 
     /// `answers` has every slot of the first request once.
@@ -514,9 +494,7 @@ impl FetchSessions {
             };
             (answer.wanted.slot, cached)
         });
-        let keys = answers
-            .iter()
-            .map(|one| (one.wanted.key(), one.wanted.slot));
+        let keys = answers.iter().map(|one| (one.wanted.key(), one.wanted.slot));
         let active = answers.iter().filter(|answer| answer.stays_active());
         let session = Session {
             id,
@@ -553,10 +531,7 @@ fn requested_partitions(request: &FetchRequest, by_id: bool, image: &ClusterImag
             (image.topic_name(&topic.topic_id).cloned(), topic.topic_id)
         } else {
             let known = image.topic(&topic.topic).map(|known| known.name.clone());
-            (
-                Some(known.unwrap_or_else(|| topic.topic.detach())),
-                Uuid::ZERO,
-            )
+            (Some(known.unwrap_or_else(|| topic.topic.detach())), Uuid::ZERO)
         };
         let new = |asked| Wanted::new(name.clone(), id, asked);
         all.extend(topic.partitions.iter().map(new));

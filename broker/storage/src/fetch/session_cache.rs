@@ -142,11 +142,8 @@ impl Cache {
             self.evictions += 1;
             return true;
         }
-        let evictable = if privileged {
-            &self.evictable_by_privileged
-        } else {
-            &self.evictable_by_all
-        };
+        let evictable =
+            if privileged { &self.evictable_by_privileged } else { &self.evictable_by_all };
         match evictable.first().copied() {
             Some(least) if (privileged, size, 0) >= least => {
                 self.remove(least.2);

@@ -89,9 +89,7 @@ impl Log {
         scratch: &mut Vec<u8>,
     ) -> Result<AppendInfo, LogError> {
         self.check_usable()?;
-        let rules = self
-            .config
-            .validator(&self.name, origin, leader_epoch, now_ms);
+        let rules = self.config.validator(&self.name, origin, leader_epoch, now_ms);
         let checked = rules.validate(records, self.log_end, scratch)?;
         self.stage_validated(checked, origin, leader_epoch, now_ms)
     }
@@ -127,10 +125,7 @@ impl Log {
         self.check_fits(header.size)?;
         let marker = if header.is_control() {
             let whole = [&batch.head[..], &batch.records].concat();
-            marker_of(&Batch {
-                header,
-                bytes: &whole,
-            })?
+            marker_of(&Batch { header, bytes: &whole })?
         } else {
             None
         };
@@ -231,11 +226,7 @@ impl Log {
     fn check_fits(&self, size: usize) -> Result<(), LogError> {
         let max = self.config.segment_bytes;
         if size as u64 > max {
-            return Err(LogError::LargerThanSegment {
-                partition: self.name.clone(),
-                size,
-                max,
-            });
+            return Err(LogError::LargerThanSegment { partition: self.name.clone(), size, max });
         }
         Ok(())
     }
@@ -266,13 +257,7 @@ impl Log {
         } else {
             header.last_offset() - i64::from(i32::MAX)
         };
-        self.maybe_roll(
-            header.size,
-            roll_at,
-            header.last_offset(),
-            header.max_timestamp,
-            now_ms,
-        )?;
+        self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;
         let interval = self.config.index_interval_bytes;
         self.active_segment().append(header, content, interval)?;
         self.log_end = header.next_offset();

@@ -28,9 +28,8 @@ pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
 /// Gives the bytes that were written.
 pub(crate) fn write_offsets(dir: &Path, name: &str, offsets: &Offsets) -> io::Result<usize> {
-    let lines = offsets
-        .iter()
-        .map(|(tp, offset)| format!("{} {} {offset}", tp.topic, tp.partition));
+    let lines =
+        offsets.iter().map(|(tp, offset)| format!("{} {} {offset}", tp.topic, tp.partition));
     let text = format_lines(lines);
     file::write_atomically(&dir.join(name), text.as_bytes())?;
     Ok(text.len())
@@ -120,18 +119,14 @@ mod tests {
     #[test]
     fn offsets_come_back() {
         let dir = tempfile::tempdir().unwrap();
-        let offsets: Offsets = [("a", 0, 5), ("b.c", 12, 0)]
-            .map(|(t, p, o)| (TopicPartition::new(t, p), o))
-            .into();
+        let offsets: Offsets =
+            [("a", 0, 5), ("b.c", 12, 0)].map(|(t, p, o)| (TopicPartition::new(t, p), o)).into();
         write_offsets(dir.path(), RECOVERY_POINT, &offsets).unwrap();
         assert_eq!(
             std::fs::read_to_string(dir.path().join(RECOVERY_POINT)).unwrap(),
             "0\n2\na 0 5\nb.c 12 0\n"
         );
-        assert_eq!(
-            read_offsets(dir.path(), RECOVERY_POINT).unwrap(),
-            Ok(offsets)
-        );
+        assert_eq!(read_offsets(dir.path(), RECOVERY_POINT).unwrap(), Ok(offsets));
         std::fs::write(dir.path().join(RECOVERY_POINT), "0\n2\na 0 5\n").unwrap();
         assert!(
             read_offsets(dir.path(), RECOVERY_POINT)

@@ -185,11 +185,7 @@ mod tests {
     #[test]
     fn a_coordinators_records_have_the_room_of_a_segment() {
         let config = LogConfig::default();
-        let most = |origin| {
-            config
-                .validator("t-0", origin, LeaderEpoch(0), 0)
-                .max_message_bytes
-        };
+        let most = |origin| config.validator("t-0", origin, LeaderEpoch(0), 0).max_message_bytes;
         assert_eq!(most(Origin::Client), (1 << 20) + 12);
         assert_eq!(most(Origin::Coordinator) as u64, config.segment_bytes);
     }

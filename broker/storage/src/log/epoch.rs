@@ -37,8 +37,7 @@ impl LeaderEpochs {
 
     fn to_text(&self) -> String {
         debug_assert!(
-            self.entries
-                .is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset < b.start_offset),
+            self.entries.is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset < b.start_offset),
             "epochs and their offsets grow: {:?}",
             self.entries
         );
@@ -64,16 +63,10 @@ impl LeaderEpochs {
             return false;
         }
         // Entries that contradict the new one came from a leader whose records were truncated.
-        while self
-            .latest()
-            .is_some_and(|l| l.epoch >= epoch || l.start_offset >= start_offset)
-        {
+        while self.latest().is_some_and(|l| l.epoch >= epoch || l.start_offset >= start_offset) {
             self.entries.pop();
         }
-        self.entries.push(EpochEntry {
-            epoch,
-            start_offset,
-        });
+        self.entries.push(EpochEntry { epoch, start_offset });
         self.version += 1;
         true
     }
@@ -96,9 +89,7 @@ impl LeaderEpochs {
 
     /// Moves the epoch that holds `start_offset` up to it and removes those before.
     pub(crate) fn truncate_from_start(&mut self, start_offset: i64) {
-        let passed = self
-            .entries
-            .partition_point(|e| e.start_offset <= start_offset);
+        let passed = self.entries.partition_point(|e| e.start_offset <= start_offset);
         let Some(last) = passed.checked_sub(1) else {
             return;
         };
@@ -142,11 +133,7 @@ impl LeaderEpochs {
         let requested = requested.known()?;
         let n = self.entries.partition_point(|e| e.epoch <= requested);
         let higher = self.entries.get(n)?;
-        let epoch = if n == 0 {
-            requested
-        } else {
-            self.entries[n - 1].epoch
-        };
+        let epoch = if n == 0 { requested } else { self.entries[n - 1].epoch };
         Some((epoch, higher.start_offset))
     }
 }
@@ -189,19 +176,14 @@ impl EpochFile {
             Some(bytes) => LeaderEpochs::parse(&bytes),
             None => Ok(LeaderEpochs::default()),
         };
-        let written = Written {
-            path: Some(path),
-            version: 0,
-        };
+        let written = Written { path: Some(path), version: 0 };
         Ok((Self(Arc::new(Mutex::new(written))), epochs))
     }
 
     /// Returns the pending write, if anything has changed.
     pub(super) fn to_write(&self, epochs: &LeaderEpochs) -> Option<EpochWrite> {
-        (lock(&self.0).version < epochs.version).then(|| EpochWrite {
-            file: self.0.clone(),
-            epochs: epochs.clone(),
-        })
+        (lock(&self.0).version < epochs.version)
+            .then(|| EpochWrite { file: self.0.clone(), epochs: epochs.clone() })
     }
 
     /// Writes what has changed; durable when it returns.
@@ -246,9 +228,7 @@ mod tests {
         assert_eq!(epochs.to_text(), "0\n3\n2 0\n4 10\n7 20\n");
         let ends: Vec<_> = [0, 2, 3, 4, 6, 7, 8]
             .map(|e| {
-                epochs
-                    .end_offset_for(LeaderEpoch(e), 30)
-                    .map(|(epoch, end)| (epoch.get(), end))
+                epochs.end_offset_for(LeaderEpoch(e), 30).map(|(epoch, end)| (epoch.get(), end))
             })
             .into();
         assert_eq!(

@@ -18,11 +18,7 @@ pub enum LogError {
     #[error(
         "Message batch size is {size} bytes in append to partition {partition}, which exceeds the maximum configured segment size of {max}."
     )]
-    LargerThanSegment {
-        partition: String,
-        size: usize,
-        max: u64,
-    },
+    LargerThanSegment { partition: String, size: usize, max: u64 },
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
     #[error("{0}")]
     OutOfOrderSequence(String),
@@ -39,21 +35,12 @@ pub enum LogError {
     #[error(
         "Received request for offset {offset} for partition {partition}, but we only have log segments from {start} to {end}."
     )]
-    OffsetOutOfRange {
-        partition: String,
-        offset: i64,
-        start: i64,
-        end: i64,
-    },
+    OffsetOutOfRange { partition: String, offset: i64, start: i64, end: i64 },
     /// A follower was given records that don't continue its log.
     #[error(
         "Unexpected offset in append to {partition}: {offset} is less than the next offset {next}"
     )]
-    UnexpectedOffset {
-        partition: String,
-        offset: i64,
-        next: i64,
-    },
+    UnexpectedOffset { partition: String, offset: i64, next: i64 },
     /// NOT_LEADER_OR_FOLLOWER
     #[error("There is no log of {partition} on this broker")]
     NotHere { partition: String },
@@ -61,12 +48,7 @@ pub enum LogError {
     #[error(
         "{in_sync} of {replicas} replicas of {partition} in sync, and min.insync.replicas asks for {least}"
     )]
-    NotEnoughReplicas {
-        partition: String,
-        replicas: usize,
-        in_sync: usize,
-        least: usize,
-    },
+    NotEnoughReplicas { partition: String, replicas: usize, in_sync: usize, least: usize },
     /// NOT_ENOUGH_REPLICAS, with which all clients try again: nothing was written, and there may be room again
     #[error("the disk of broker {broker} is full")]
     DiskFull { broker: BrokerId },
@@ -78,11 +60,7 @@ pub enum LogError {
     /// A follower's fetch of a broker that has no replica, as far as this one knows: UNKNOWN_LEADER_EPOCH where
     /// the follower may know more, else NOT_LEADER_OR_FOLLOWER
     #[error("Broker {broker} fetches {partition} and is not one of its replicas")]
-    NotAReplica {
-        partition: String,
-        broker: BrokerId,
-        is_ahead: bool,
-    },
+    NotAReplica { partition: String, broker: BrokerId, is_ahead: bool },
     /// OFFSET_NOT_AVAILABLE
     #[error("The new leader of {partition} does not know yet where its committed records end")]
     OffsetNotAvailable { partition: String },
@@ -90,20 +68,12 @@ pub enum LogError {
     #[error(
         "The leader epoch {epoch} of the request for {partition} is older than the current {current}"
     )]
-    FencedEpoch {
-        partition: String,
-        epoch: LeaderEpoch,
-        current: LeaderEpoch,
-    },
+    FencedEpoch { partition: String, epoch: LeaderEpoch, current: LeaderEpoch },
     /// UNKNOWN_LEADER_EPOCH
     #[error(
         "The leader epoch {epoch} of the request for {partition} is newer than the current {current}"
     )]
-    UnknownEpoch {
-        partition: String,
-        epoch: LeaderEpoch,
-        current: LeaderEpoch,
-    },
+    UnknownEpoch { partition: String, epoch: LeaderEpoch, current: LeaderEpoch },
     /// KAFKA_STORAGE_ERROR
     #[error("the disk failed: {0}")]
     Io(#[from] io::Error),

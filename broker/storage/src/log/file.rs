@@ -295,10 +295,7 @@ impl DataFile {
         let file = self.file.as_ref().filter(|_| is_written)?;
         let end = self.len - self.len % WRITE_BACK_BYTES;
         let start = std::mem::replace(&mut self.written_back, end);
-        (start < end).then(|| WriteBack {
-            file: file.clone(),
-            range: start..end,
-        })
+        (start < end).then(|| WriteBack { file: file.clone(), range: start..end })
     }
 
     /// Reads into `out` from `position`; returns how much was there.
@@ -369,14 +366,7 @@ impl DataFile {
 
     fn not_cached_error(&self, position: u64, len: usize) -> io::Error {
         let path = self.path.clone();
-        io::Error::new(
-            io::ErrorKind::WouldBlock,
-            NotCached {
-                path,
-                position,
-                len,
-            },
-        )
+        io::Error::new(io::ErrorKind::WouldBlock, NotCached { path, position, len })
     }
 
     /// Copies everything from `position` on into a file of its own; durable when it returns.
@@ -467,10 +457,7 @@ fn with_path_context(path: &Path, what: &str, e: io::Error) -> io::Error {
 
 /// Whether a write failed for want of room.
 pub fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Waits until a file's bytes and size are on stable storage.
@@ -484,9 +471,7 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
 /// Waits until a file's bytes are on stable storage, if it is there.
 pub(super) fn sync_path(path: &Path) -> io::Result<()> {
     match File::open(path) {
-        Ok(file) => file
-            .sync_all()
-            .map_err(|e| with_path_context(path, "fsync", e)),
+        Ok(file) => file.sync_all().map_err(|e| with_path_context(path, "fsync", e)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(with_path_context(path, "open", e)),
     }
@@ -570,8 +555,7 @@ pub(crate) fn size_of_logs(dir: &Path, from: i64) -> io::Result<u64> {
     let logs: Vec<(i64, &String)> = logs.collect();
     let first = logs.partition_point(|(base, _)| *base <= from);
     let logs = logs[first.saturating_sub(1)..].iter();
-    logs.map(|(_, name)| Ok(DataFile::at_path(dir.join(name))?.len()))
-        .sum()
+    logs.map(|(_, name)| Ok(DataFile::at_path(dir.join(name))?.len())).sum()
 }
 
 /// Names of the plain files (`dirs` false) or directories in `dir`, sorted. A link counts as what it leads to: operators
@@ -580,9 +564,7 @@ pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(dir).map_err(|e| with_path_context(dir, "list", e))? {
         let entry = entry.map_err(|e| with_path_context(dir, "list", e))?;
-        let mut kind = entry
-            .file_type()
-            .map_err(|e| with_path_context(dir, "list", e))?;
+        let mut kind = entry.file_type().map_err(|e| with_path_context(dir, "list", e))?;
         if kind.is_symlink() {
             let path = entry.path();
             kind = match fs::metadata(&path) {

@@ -28,10 +28,7 @@ struct Entries<const N: usize> {
 
 impl<const N: usize> Entries<N> {
     fn at_path(path: PathBuf) -> io::Result<Self> {
-        Ok(Self {
-            file: DataFile::at_path(path)?,
-            pending: Vec::new(),
-        })
+        Ok(Self { file: DataFile::at_path(path)?, pending: Vec::new() })
     }
 
     fn len(&self) -> usize {
@@ -46,11 +43,7 @@ impl<const N: usize> Entries<N> {
 
     fn push(&mut self, entry: [u8; N]) -> io::Result<()> {
         self.pending.extend_from_slice(&entry);
-        if self.pending.len() >= WRITE_BLOCK_BYTES {
-            self.write()
-        } else {
-            Ok(())
-        }
+        if self.pending.len() >= WRITE_BLOCK_BYTES { self.write() } else { Ok(()) }
     }
 
     fn write(&mut self) -> io::Result<()> {
@@ -109,11 +102,7 @@ impl<const N: usize> Entries<N> {
                 next = Some(entry);
             }
         }
-        Ok(Found {
-            count: low,
-            last,
-            next,
-        })
+        Ok(Found { count: low, last, next })
     }
 
     /// Entries from `n` on, as many as fit into `out`.
@@ -147,10 +136,7 @@ fn entry_at<const N: usize>(bytes: &[u8], n: usize) -> [u8; N] {
 }
 
 fn truncated_error() -> io::Error {
-    io::Error::new(
-        io::ErrorKind::UnexpectedEof,
-        "index file is shorter than it was",
-    )
+    io::Error::new(io::ErrorKind::UnexpectedEof, "index file is shorter than it was")
 }
 
 fn i32_of(bytes: &[u8]) -> i32 {
@@ -166,10 +152,7 @@ pub(super) struct OffsetIndex {
 
 impl OffsetIndex {
     pub(super) fn at_path(path: PathBuf, base: i64) -> io::Result<Self> {
-        Ok(Self {
-            entries: Entries::at_path(path)?,
-            base,
-        })
+        Ok(Self { entries: Entries::at_path(path)?, base })
     }
 
     pub(super) fn file(&mut self) -> &mut DataFile {
@@ -193,10 +176,7 @@ impl OffsetIndex {
     }
 
     fn decode(&self, entry: [u8; 8]) -> (i64, u64) {
-        (
-            self.base + i64::from(i32_of(&entry)),
-            u64::from(i32_of(&entry[4..]) as u32),
-        )
+        (self.base + i64::from(i32_of(&entry)), u64::from(i32_of(&entry[4..]) as u32))
     }
 
     pub(super) fn last(&mut self, disk: Disk) -> io::Result<Option<(i64, u64)>> {
@@ -219,9 +199,7 @@ impl OffsetIndex {
     /// Position of the last entry at or below `offset`, or 0.
     pub(super) fn lookup(&mut self, offset: i64, disk: Disk) -> io::Result<u64> {
         let relative = offset - self.base;
-        let found = self
-            .entries
-            .partition_point(disk, |e| i64::from(i32_of(e)) <= relative)?;
+        let found = self.entries.partition_point(disk, |e| i64::from(i32_of(e)) <= relative)?;
         self.entries.file.close_handle();
         Ok(found.last.map_or(0, |entry| self.decode(entry).1))
     }
@@ -232,9 +210,8 @@ impl OffsetIndex {
         position: u64,
         disk: Disk,
     ) -> io::Result<Option<i64>> {
-        let found = self
-            .entries
-            .partition_point(disk, |e| u64::from(i32_of(&e[4..]) as u32) < position)?;
+        let found =
+            self.entries.partition_point(disk, |e| u64::from(i32_of(&e[4..]) as u32) < position)?;
         self.entries.file.close_handle();
         Ok(found.next.map(|entry| self.decode(entry).0))
     }
@@ -242,9 +219,8 @@ impl OffsetIndex {
     /// Removes the entries at or above `offset`.
     pub(super) fn truncate_to(&mut self, offset: i64) -> io::Result<()> {
         let relative = offset - self.base;
-        let found = self
-            .entries
-            .partition_point(Disk::Wait, |e| i64::from(i32_of(e)) < relative)?;
+        let found =
+            self.entries.partition_point(Disk::Wait, |e| i64::from(i32_of(e)) < relative)?;
         self.entries.truncate(found.count)
     }
 
@@ -267,10 +243,7 @@ pub(super) struct TimeIndex {
 
 impl TimeIndex {
     pub(super) fn at_path(path: PathBuf, base: i64) -> io::Result<Self> {
-        Ok(Self {
-            entries: Entries::at_path(path)?,
-            base,
-        })
+        Ok(Self { entries: Entries::at_path(path)?, base })
     }
 
     pub(super) fn file(&mut self) -> &mut DataFile {
@@ -331,9 +304,8 @@ impl TimeIndex {
     /// Removes the entries at or above `offset`.
     pub(super) fn truncate_to(&mut self, offset: i64) -> io::Result<()> {
         let relative = offset - self.base;
-        let found = self
-            .entries
-            .partition_point(Disk::Wait, |e| i64::from(i32_of(&e[8..])) < relative)?;
+        let found =
+            self.entries.partition_point(Disk::Wait, |e| i64::from(i32_of(&e[8..])) < relative)?;
         self.entries.truncate(found.count)
     }
 
@@ -356,9 +328,7 @@ pub(super) struct TxnIndex {
 
 impl TxnIndex {
     pub(super) fn at_path(path: PathBuf) -> io::Result<Self> {
-        Ok(Self {
-            file: DataFile::at_path(path)?,
-        })
+        Ok(Self { file: DataFile::at_path(path)? })
     }
 
     pub(super) fn file(&mut self) -> &mut DataFile {
@@ -380,10 +350,7 @@ impl TxnIndex {
 
     pub(super) fn is_sane(&mut self, base: i64) -> io::Result<bool> {
         Ok(self.file.len() % AbortedTxn::BYTES as u64 == 0
-            && self
-                .read_all(Disk::Wait)?
-                .iter()
-                .all(|t| t.last_offset >= base))
+            && self.read_all(Disk::Wait)?.iter().all(|t| t.last_offset >= base))
     }
 
     /// Adds the transactions that a reader of `from..to` must know; true once no later segment can
@@ -407,11 +374,7 @@ impl TxnIndex {
     }
 
     pub(super) fn truncate_to(&mut self, offset: i64) -> io::Result<()> {
-        let keep = self
-            .read_all(Disk::Wait)?
-            .iter()
-            .take_while(|t| t.last_offset < offset)
-            .count();
+        let keep = self.read_all(Disk::Wait)?.iter().take_while(|t| t.last_offset < offset).count();
         self.file.truncate((keep * AbortedTxn::BYTES) as u64)
     }
 }
@@ -428,20 +391,12 @@ mod tests {
         for i in 0..300 {
             index.append(100 + i * 10, i as u64 * 4096).unwrap();
         }
-        for (offset, want) in [
-            (99, 0),
-            (100, 0),
-            (109, 0),
-            (110, 4096),
-            (3095, 299 * 4096),
-            (9999, 299 * 4096),
-        ] {
+        for (offset, want) in
+            [(99, 0), (100, 0), (109, 0), (110, 4096), (3095, 299 * 4096), (9999, 299 * 4096)]
+        {
             assert_eq!(index.lookup(offset, Disk::Wait).unwrap(), want, "{offset}");
         }
-        assert_eq!(
-            index.offset_at_or_after(4097, Disk::Wait).unwrap(),
-            Some(120)
-        );
+        assert_eq!(index.offset_at_or_after(4097, Disk::Wait).unwrap(), Some(120));
         index.truncate_to(150).unwrap();
         assert_eq!(index.last(Disk::Wait).unwrap(), Some((140, 4 * 4096)));
         let mut again =

@@ -150,15 +150,7 @@ impl Log {
         options: LoadOptions,
         observer: Observer<'_>,
     ) -> Result<Self, LogError> {
-        let LoadOptions {
-            name,
-            config,
-            log_start,
-            recovery_point,
-            clean,
-            whole,
-            now_ms,
-        } = options;
+        let LoadOptions { name, config, log_start, recovery_point, clean, whole, now_ms } = options;
         // looked at once: a start does this for thousands of logs
         let names = finish_swaps(dir)?;
         let (epoch_file, epochs) = EpochFile::open(dir)?;
@@ -206,11 +198,7 @@ impl Log {
                 dir.display()
             );
         }
-        log.recovery_point = if clean {
-            log_end
-        } else {
-            recovery_point.min(log_end)
-        };
+        log.recovery_point = if clean { log_end } else { recovery_point.min(log_end) };
         log.flush_asked = log.recovery_point;
         log.log_start = log_start.max(log.segments[0].base_offset);
         log.high_watermark = log.log_start;
@@ -261,9 +249,7 @@ impl Log {
             .filter_map(|n| base_offset_of(n))
             .collect();
         for name in names {
-            let is_index = [".index", ".timeindex", ".txnindex"]
-                .iter()
-                .any(|s| name.ends_with(s));
+            let is_index = [".index", ".timeindex", ".txnindex"].iter().any(|s| name.ends_with(s));
             if is_index && base_offset_of(name).is_some_and(|base| !bases.contains(&base)) {
                 tracing::warn!(
                     "[{}] Removing index file {name}, which has no data file",
@@ -306,10 +292,7 @@ impl Log {
             self.rebuild_producers(self.log_start, base, false, now_ms)?;
         }
         segment.reset_indexes()?;
-        let mut end = SoundEnd {
-            position: 0,
-            offset: base,
-        };
+        let mut end = SoundEnd { position: 0, offset: base };
         let mut position = 0;
         loop {
             let (found, stop) = read_valid_batches(segment, position, whole)?;
@@ -317,10 +300,7 @@ impl Log {
             for (header, marker) in found {
                 self.recover_batch(segment, &header, marker, position)?;
                 position += header.size as u64;
-                end = SoundEnd {
-                    position,
-                    offset: header.next_offset(),
-                };
+                end = SoundEnd { position, offset: header.next_offset() };
             }
             if !observer(position - begin) {
                 return Err(io::Error::other("its recovery was called off").into());
@@ -359,13 +339,8 @@ impl Log {
         if header.magic < 2 {
             return Ok(());
         }
-        self.epochs
-            .recover(LeaderEpoch(header.leader_epoch), header.offset);
-        if let Some(done) = self
-            .producers
-            .apply(header, marker, 0)
-            .filter(|d| d.aborted)
-        {
+        self.epochs.recover(LeaderEpoch(header.leader_epoch), header.offset);
+        if let Some(done) = self.producers.apply(header, marker, 0).filter(|d| d.aborted) {
             segment.append_aborted(AbortedTxn {
                 producer_id: done.producer_id,
                 first_offset: done.first_offset,
@@ -382,9 +357,7 @@ impl Log {
         let cut = segment.size() - end.position;
         let is_loss = cut > 0
             && (end.offset < self.recovery_point
-                || segment
-                    .scan(end.position)
-                    .seek_valid_after(end.position, end.offset)?);
+                || segment.scan(end.position).seek_valid_after(end.position, end.offset)?);
         if is_loss {
             let kept = segment.save_tail_copy(end.position)?;
             tracing::error!(
@@ -405,9 +378,8 @@ impl Log {
         now_ms: i64,
         observer: Observer<'_>,
     ) -> Result<(), LogError> {
-        let mut rest = self
-            .segments
-            .split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
+        let mut rest =
+            self.segments.split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
         if let Some(first) = rest.front() {
             // What the file has of these is older than their records, or of a leader's that were cut off.
             self.epochs.truncate_from_end(first.base_offset);
@@ -509,8 +481,7 @@ impl Log {
             }
             self.epochs.clear();
         }
-        self.segments
-            .push_back(Segment::open(&self.dir, self.log_start, now_ms)?);
+        self.segments.push_back(Segment::open(&self.dir, self.log_start, now_ms)?);
         Ok(self.log_start)
     }
 
@@ -521,8 +492,7 @@ impl Log {
             let mut scanner = segment.scan(0);
             while let Some((_, header)) = scanner.next_header_past_damage(base)? {
                 if header.magic >= 2 {
-                    self.epochs
-                        .recover(LeaderEpoch(header.leader_epoch), header.offset);
+                    self.epochs.recover(LeaderEpoch(header.leader_epoch), header.offset);
                 }
             }
             segment.close_handles();
@@ -539,13 +509,7 @@ impl Log {
         clean: bool,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        let bases: Vec<i64> = self
-            .segments
-            .iter()
-            .rev()
-            .take(2)
-            .map(|s| s.base_offset)
-            .collect();
+        let bases: Vec<i64> = self.segments.iter().rev().take(2).map(|s| s.base_offset).collect();
         if !self.producers.has_snapshot() && clean {
             // A clean log without snapshots has no idempotent producers.
             for offset in bases.into_iter().rev().chain([end]) {
@@ -559,9 +523,7 @@ impl Log {
         // the snapshot may have one that has expired since, with a transaction that has ended behind it
         let knows_nobody = was_empty && self.producers.is_empty();
         if end > self.producers.map_end_offset() && !knows_nobody {
-            let from = self
-                .segment_index_of(self.producers.map_end_offset())
-                .unwrap_or(0);
+            let from = self.segment_index_of(self.producers.map_end_offset()).unwrap_or(0);
             for i in from..self.segments.len() {
                 let base = self.segments[i].base_offset;
                 if base >= end {
@@ -610,11 +572,8 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     if !names.iter().any(is_left) {
         return Ok(names);
     }
-    let first_cleaned = names
-        .iter()
-        .filter(|n| n.ends_with(".cleaned"))
-        .filter_map(|n| base_offset_of(n))
-        .min();
+    let first_cleaned =
+        names.iter().filter(|n| n.ends_with(".cleaned")).filter_map(|n| base_offset_of(n)).min();
     for name in &names {
         // A swap that follows an unfinished cleaning was never complete (KAFKA-6264).
         let unfinished = name.ends_with(".swap")

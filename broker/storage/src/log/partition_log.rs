@@ -231,9 +231,7 @@ impl Log {
 
     /// Base offset of the first segment.
     pub fn first_segment(&self) -> i64 {
-        self.segments
-            .front()
-            .map_or(self.log_start, |s| s.base_offset)
+        self.segments.front().map_or(self.log_start, |s| s.base_offset)
     }
 
     pub fn segment_count(&self) -> usize {
@@ -316,8 +314,7 @@ impl Log {
     }
 
     pub fn expire_producers(&mut self, now_ms: i64) {
-        self.producers
-            .expire(now_ms, self.config.producer_id_expiration_ms);
+        self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
     }
 
     pub(super) fn active_segment(&mut self) -> &mut Segment {
@@ -327,9 +324,7 @@ impl Log {
 
     /// Index of the segment that an offset falls into.
     pub(super) fn segment_index_of(&self, offset: i64) -> Option<usize> {
-        self.segments
-            .partition_point(|s| s.base_offset <= offset)
-            .checked_sub(1)
+        self.segments.partition_point(|s| s.base_offset <= offset).checked_sub(1)
     }
 
     /// Passes a result on; an I/O error stops all further appends.
@@ -354,10 +349,7 @@ impl Log {
     pub fn check_usable(&self) -> Result<(), LogError> {
         if self.poisoned {
             let dir = self.dir.display().to_string();
-            return Err(LogError::Poisoned {
-                partition: self.name.clone(),
-                dir,
-            });
+            return Err(LogError::Poisoned { partition: self.name.clone(), dir });
         }
         Ok(())
     }
@@ -498,10 +490,7 @@ impl Log {
     }
 
     fn flush_ticket(&self, up_to: i64) -> FlushTicket {
-        FlushTicket {
-            lineage: self.lineage.clone(),
-            up_to,
-        }
+        FlushTicket { lineage: self.lineage.clone(), up_to }
     }
 
     /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
@@ -579,10 +568,7 @@ impl Log {
         }
         self.active_segment().seal()?;
         for i in self.segment_index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
-            self.segments[i]
-                .files_to_sync()?
-                .iter()
-                .try_for_each(|f| file::sync(f))?;
+            self.segments[i].files_to_sync()?.iter().try_for_each(|f| file::sync(f))?;
         }
         self.segments.iter_mut().for_each(Segment::close_handles);
         self.epoch_file.write(&self.epochs)?;

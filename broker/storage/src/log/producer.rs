@@ -90,10 +90,7 @@ impl Producer {
             return None;
         }
         let range = (batch.base_sequence, batch.last_sequence());
-        self.batches
-            .iter()
-            .find(|b| (b.first_sequence(), b.last_sequence) == range)
-            .copied()
+        self.batches.iter().find(|b| (b.first_sequence(), b.last_sequence) == range).copied()
     }
 }
 
@@ -140,9 +137,7 @@ fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
 impl ProducerState {
     /// With the snapshots that are among the folder's files.
     pub(super) fn new(partition: &str, dir: &Path, files: &[String]) -> Self {
-        let snapshots = files
-            .iter()
-            .filter_map(|n| n.strip_suffix(".snapshot")?.parse().ok());
+        let snapshots = files.iter().filter_map(|n| n.strip_suffix(".snapshot")?.parse().ok());
         Self {
             partition: partition.to_owned(),
             dir: dir.to_owned(),
@@ -210,9 +205,7 @@ impl ProducerState {
         let none = Producer::default();
         let known = self.producers.get(&batch.producer_id);
         if known.is_none() && origin == Origin::Client && !self.share.all().has_room() {
-            return Err(LogError::TooManyProducers {
-                partition: self.partition.clone(),
-            });
+            return Err(LogError::TooManyProducers { partition: self.partition.clone() });
         }
         let known = known.unwrap_or(&none);
         if origin == Origin::Client {
@@ -248,12 +241,8 @@ impl ProducerState {
     }
 
     fn check_sequence(&self, known: &Producer, batch: &BatchHeader) -> Result<(), LogError> {
-        let (id, offset, partition, first) = (
-            batch.producer_id,
-            batch.offset,
-            &self.partition,
-            batch.base_sequence,
-        );
+        let (id, offset, partition, first) =
+            (batch.producer_id, batch.offset, &self.partition, batch.base_sequence);
         // Without a current epoch (all its records were deleted) any sequence is taken, but for one whose batch before that
         // has been here.
         if known.epoch == NO_PRODUCER_EPOCH {
@@ -349,21 +338,12 @@ impl ProducerState {
         last_offset: i64,
         aborted: bool,
     ) -> CompletedTxn {
-        let next_open = self
-            .ongoing
-            .iter()
-            .find(|(_, id)| **id != producer_id)
-            .map(|(first, _)| *first);
+        let next_open =
+            self.ongoing.iter().find(|(_, id)| **id != producer_id).map(|(first, _)| *first);
         self.ongoing.remove(&first_offset);
         self.unreplicated.insert(first_offset, last_offset);
         let last_stable_offset = next_open.unwrap_or(last_offset + 1);
-        CompletedTxn {
-            producer_id,
-            first_offset,
-            last_offset,
-            aborted,
-            last_stable_offset,
-        }
+        CompletedTxn { producer_id, first_offset, last_offset, aborted, last_stable_offset }
     }
 
     pub(super) fn on_high_watermark(&mut self, high_watermark: i64) {
@@ -489,12 +469,7 @@ impl ProducerState {
     /// Keeps snapshots at segments' base offsets, and the newest one if it is above them all.
     pub(super) fn remove_stray_snapshots(&mut self, bases: &BTreeSet<i64>) -> io::Result<()> {
         let newest_base = bases.last().copied().unwrap_or(i64::MIN);
-        let newest_stray = self
-            .snapshots
-            .iter()
-            .rev()
-            .find(|o| !bases.contains(o))
-            .copied();
+        let newest_stray = self.snapshots.iter().rev().find(|o| !bases.contains(o)).copied();
         self.remove_snapshots(|offset| {
             !bases.contains(&offset) && (Some(offset) != newest_stray || offset < newest_base)
         })
@@ -574,10 +549,7 @@ mod tests {
             assert!(s.check(&b, None, Origin::Client).unwrap().is_none());
             s.apply(&b, None, 0);
         }
-        let again = s
-            .check(&batch(12, 0, 2, 2, false), None, Origin::Client)
-            .unwrap()
-            .unwrap();
+        let again = s.check(&batch(12, 0, 2, 2, false), None, Origin::Client).unwrap().unwrap();
         assert_eq!((again.first_offset(), again.last_offset), (2, 3));
         let gone = s.check(&batch(12, 0, 0, 2, false), None, Origin::Client);
         assert!(matches!(gone, Err(LogError::OutOfOrderSequence(_))));
@@ -606,10 +578,7 @@ mod tests {
             Err(LogError::InvalidTxnState(_))
         ));
         let bytes = proto::records::control_batch(
-            EndTxnMarker {
-                commit: false,
-                coordinator_epoch: 3,
-            },
+            EndTxnMarker { commit: false, coordinator_epoch: 3 },
             2000,
             9,
             0,
@@ -618,25 +587,10 @@ mod tests {
         let mut marker = Batch::first(&bytes).unwrap().unwrap().header;
         marker.offset = 7;
         let done = s
-            .apply(
-                &marker,
-                Some((
-                    EndTxnMarker {
-                        commit: false,
-                        coordinator_epoch: 3,
-                    },
-                    2000,
-                )),
-                0,
-            )
+            .apply(&marker, Some((EndTxnMarker { commit: false, coordinator_epoch: 3 }, 2000)), 0)
             .unwrap();
         assert_eq!(
-            (
-                done.first_offset,
-                done.last_offset,
-                done.aborted,
-                done.last_stable_offset
-            ),
+            (done.first_offset, done.last_offset, done.aborted, done.last_stable_offset),
             (5, 7, true, 8)
         );
         assert_eq!(s.first_unstable_offset(), Some(5));

@@ -114,10 +114,7 @@ impl Log {
 
     /// Whether a read from this offset finds its batches without a look at the files.
     pub fn remembers_position_of(&self, offset: i64) -> bool {
-        let first = self
-            .segments
-            .back()
-            .and_then(|active| active.first_recent_offset());
+        let first = self.segments.back().and_then(|active| active.first_recent_offset());
         offset >= first.unwrap_or(self.log_end)
     }
 
@@ -152,10 +149,7 @@ impl Log {
         let Some((found, end_offset)) = end.filter(|_| offset >= self.log_start) else {
             return Err(self.out_of_range_error(offset));
         };
-        let end = EpochEnd {
-            epoch: found,
-            end_offset,
-        };
+        let end = EpochEnd { epoch: found, end_offset };
         Ok((found < epoch || end_offset < offset).then_some(end))
     }
 
@@ -187,11 +181,7 @@ impl Log {
                 continue;
             };
             let end = self.end_position(at, bound, disk)?;
-            let wanted = if min_one_batch {
-                max_bytes.max(first.size)
-            } else {
-                max_bytes
-            };
+            let wanted = if min_one_batch { max_bytes.max(first.size) } else { max_bytes };
             plan.position = first.position;
             plan.len = (end.saturating_sub(first.position)).min(wanted as u64) as usize;
             plan.first_entry_incomplete = wanted < first.size;
@@ -222,17 +212,12 @@ impl Log {
     fn end_position(&mut self, at: usize, bound: i64, disk: Disk) -> Result<u64, ScanError> {
         let last = at + 1 == self.segments.len();
         if last && bound >= self.log_end
-            || self
-                .segments
-                .get(at + 1)
-                .is_some_and(|next| next.base_offset <= bound)
+            || self.segments.get(at + 1).is_some_and(|next| next.base_offset <= bound)
         {
             return Ok(self.segments[at].size());
         }
         let size = self.segments[at].size();
-        Ok(self.segments[at]
-            .locate(bound, disk)?
-            .map_or(size, |b| b.position))
+        Ok(self.segments[at].locate(bound, disk)?.map_or(size, |b| b.position))
     }
 
     fn aborted_between(
@@ -252,26 +237,15 @@ impl Log {
     }
 
     pub fn earliest_offset(&self) -> TimestampAndOffset {
-        let first = self
-            .epochs
-            .earliest()
-            .filter(|e| e.start_offset <= self.log_start);
+        let first = self.epochs.earliest().filter(|e| e.start_offset <= self.log_start);
         let leader_epoch = first.map(|e| e.epoch);
-        TimestampAndOffset {
-            timestamp: NO_TIMESTAMP,
-            offset: self.log_start,
-            leader_epoch,
-        }
+        TimestampAndOffset { timestamp: NO_TIMESTAMP, offset: self.log_start, leader_epoch }
     }
 
     /// The end of what a reader with this isolation sees.
     pub fn latest_offset(&self, isolation: Isolation) -> TimestampAndOffset {
         let offset = self.visible_end(isolation);
-        TimestampAndOffset {
-            timestamp: NO_TIMESTAMP,
-            offset,
-            leader_epoch: self.latest_epoch(),
-        }
+        TimestampAndOffset { timestamp: NO_TIMESTAMP, offset, leader_epoch: self.latest_epoch() }
     }
 
     /// The leader epoch that wrote an offset.
@@ -384,10 +358,9 @@ impl Log {
         let count = match timestamp {
             -1 => times.len(),
             -2 => 1,
-            _ => times
-                .iter()
-                .rposition(|(_, modified)| *modified <= timestamp)
-                .map_or(0, |i| i + 1),
+            _ => {
+                times.iter().rposition(|(_, modified)| *modified <= timestamp).map_or(0, |i| i + 1)
+            }
         };
         let mut found: Vec<i64> = times[..count].iter().rev().take(max).map(|t| t.0).collect();
         found.sort_by(|a, b| b.cmp(a));

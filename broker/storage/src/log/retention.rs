@@ -134,11 +134,7 @@ impl Log {
         for limit in self.retention_limits() {
             if self.is_beyond_limit(limit, (0, self.size()), now_ms)? {
                 let is_replicated = self.is_replicated(0);
-                return Ok(if is_replicated {
-                    Kept::Due
-                } else {
-                    Kept::Unreplicated
-                });
+                return Ok(if is_replicated { Kept::Due } else { Kept::Unreplicated });
             }
         }
         Ok(if self.is_last_and_empty(0) {
@@ -155,10 +151,7 @@ impl Log {
 
     /// Whether segment `i` lies below the high watermark as a whole.
     fn is_replicated(&self, i: usize) -> bool {
-        let end = self
-            .segments
-            .get(i + 1)
-            .map_or(self.log_end, |next| next.base_offset);
+        let end = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
         self.high_watermark >= end
     }
 

@@ -33,15 +33,7 @@ impl<'a> Scanner<'a> {
     /// Batches from `position`, where one must begin, to the file's end.
     pub(super) fn new(file: &'a mut DataFile, position: u64, disk: Disk) -> Self {
         let end = file.len();
-        Self {
-            file,
-            disk,
-            position,
-            end,
-            chunk: Vec::new(),
-            chunk_at: 0,
-            piece: None,
-        }
+        Self { file, disk, position, end, chunk: Vec::new(), chunk_at: 0, piece: None }
     }
 
     /// Reads `bytes` at a time, for a caller that needs all bytes.
@@ -64,9 +56,7 @@ impl<'a> Scanner<'a> {
         if self.position < self.chunk_at || from + need as u64 > self.chunk.len() as u64 {
             let want = (self.end - self.position).min(need.max(read) as u64) as usize;
             self.chunk.resize(want, 0);
-            let got = self
-                .file
-                .read_at(&mut self.chunk, self.position, self.disk)?;
+            let got = self.file.read_at(&mut self.chunk, self.position, self.disk)?;
             self.chunk.truncate(got);
             self.chunk_at = self.position;
         }

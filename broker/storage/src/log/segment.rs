@@ -100,10 +100,7 @@ impl Segment {
     /// Opens a segment read-only. Its owner may remove it at any time.
     pub(super) fn to_read(dir: &Path, base_offset: i64) -> io::Result<Self> {
         let mut segment = Self::open(dir, base_offset, 0)?;
-        segment
-            .files()
-            .into_iter()
-            .for_each(DataFile::set_read_only);
+        segment.files().into_iter().for_each(DataFile::set_read_only);
         Ok(segment)
     }
 
@@ -148,9 +145,7 @@ impl Segment {
 
     /// Whether everything from here on is of the last appends.
     pub(super) fn is_in_recent_appends(&self, position: u64) -> bool {
-        self.recent
-            .front()
-            .is_some_and(|first| first.position <= position)
+        self.recent.front().is_some_and(|first| first.position <= position)
     }
 
     pub(super) fn handle(&mut self) -> io::Result<Arc<File>> {
@@ -195,10 +190,7 @@ impl Segment {
         if let Some(newest) = self.max_timestamp {
             return Ok(newest);
         }
-        let newest = self
-            .times
-            .last(disk)?
-            .unwrap_or((NO_TIMESTAMP, self.base_offset));
+        let newest = self.times.last(disk)?.unwrap_or((NO_TIMESTAMP, self.base_offset));
         self.max_timestamp = Some(newest);
         Ok(newest)
     }
@@ -206,11 +198,7 @@ impl Segment {
     /// The timestamp that retention by time uses: that of the newest record, or the file's age if no record has one.
     pub(super) fn largest_timestamp(&mut self, disk: Disk) -> io::Result<i64> {
         let (timestamp, _) = self.newest_timestamp(disk)?;
-        Ok(if timestamp >= 0 {
-            timestamp
-        } else {
-            self.log.modified_ms()
-        })
+        Ok(if timestamp >= 0 { timestamp } else { self.log.modified_ms() })
     }
 
     pub(super) fn modified_ms(&self) -> i64 {
@@ -283,11 +271,7 @@ impl Segment {
 
     pub(super) fn copy_unwritten(&self) -> Option<LastWrite> {
         let (file, position, bytes) = self.log.copy_unwritten()?;
-        Some(LastWrite {
-            file,
-            position,
-            bytes,
-        })
+        Some(LastWrite { file, position, bytes })
     }
 
     /// Writes the batches that were appended.
@@ -340,22 +324,16 @@ impl Segment {
         offset: i64,
         disk: Disk,
     ) -> Result<Option<BatchPosition>, ScanError> {
-        if self
-            .recent
-            .front()
-            .is_some_and(|first| first.first_offset <= offset)
-        {
+        if self.recent.front().is_some_and(|first| first.first_offset <= offset) {
             let n = self.recent.partition_point(|b| b.last_offset < offset);
             return Ok(self.recent.get(n).copied());
         }
-        Ok(self
-            .locate_header(offset, disk)?
-            .map(|(position, h)| BatchPosition {
-                first_offset: h.offset,
-                last_offset: h.last_offset(),
-                position,
-                size: h.size,
-            }))
+        Ok(self.locate_header(offset, disk)?.map(|(position, h)| BatchPosition {
+            first_offset: h.offset,
+            last_offset: h.last_offset(),
+            position,
+            size: h.size,
+        }))
     }
 
     fn locate_header(
@@ -508,10 +486,8 @@ impl Segment {
     }
 
     fn reload_newest_timestamp(&mut self) -> io::Result<()> {
-        let (mut newest, mut at) = self
-            .times
-            .last(Disk::Wait)?
-            .unwrap_or((NO_TIMESTAMP, self.base_offset));
+        let (mut newest, mut at) =
+            self.times.last(Disk::Wait)?.unwrap_or((NO_TIMESTAMP, self.base_offset));
         let base = self.base_offset;
         let mut scanner = self.scan_from(at, Disk::Wait)?;
         while let Some((_, header)) = scanner.next_header_past_damage(base)? {
@@ -549,10 +525,7 @@ impl Segment {
         self.times.write()?;
         let mut files = vec![self.log.handle()?];
         let aborted = Some(self.txns.file()).filter(|txns| txns.len() > 0);
-        for index in [self.offsets.file(), self.times.file()]
-            .into_iter()
-            .chain(aborted)
-        {
+        for index in [self.offsets.file(), self.times.file()].into_iter().chain(aborted) {
             files.push(index.handle()?);
             index.close_handle();
         }

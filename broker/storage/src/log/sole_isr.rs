@@ -18,10 +18,7 @@ pub(super) struct Alone {
 impl Log {
     /// Notes that no other replica is in sync from this leader epoch on.
     pub fn mark_sole_isr(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
-        self.alone = Alone {
-            epoch: self.sole_isr_epoch(),
-            next: Some((epoch, self.log_end)),
-        };
+        self.alone = Alone { epoch: self.sole_isr_epoch(), next: Some((epoch, self.log_end)) };
         let job = self.flush_job()?;
         self.flush_jobs.extend(job);
         Ok(())
@@ -44,10 +41,7 @@ impl Log {
     pub fn last_active_epoch(&self) -> LeaderEpoch {
         match self.config.flush_messages {
             1 => LeaderEpoch::MAX,
-            _ => self
-                .last_record_epoch()
-                .max(self.sole_isr_epoch())
-                .unwrap_or(LeaderEpoch::NONE),
+            _ => self.last_record_epoch().max(self.sole_isr_epoch()).unwrap_or(LeaderEpoch::NONE),
         }
     }
 }

@@ -71,9 +71,7 @@ fn read_all(log: &mut Log, from: i64, step: usize) -> Vec<(i64, Vec<u8>)> {
     let mut out = Vec::new();
     let mut next = from;
     loop {
-        let plan = log
-            .read(next, step, Isolation::HighWatermark, true, Disk::Wait)
-            .unwrap();
+        let plan = log.read(next, step, Isolation::HighWatermark, true, Disk::Wait).unwrap();
         let Some(file) = plan.file else { return out };
         let mut bytes = vec![0; plan.len];
         file.read_exact_at(&mut bytes, plan.position).unwrap();
@@ -169,17 +167,11 @@ impl World {
                 let to = start + ((self.end - start) as f64 * share) as i64;
                 self.log().advance_log_start(to).unwrap();
                 self.log().delete_old_segments(NOW).unwrap();
-                self.log()
-                    .take_files_to_delete()
-                    .iter()
-                    .for_each(FileToDelete::remove);
+                self.log().take_files_to_delete().iter().for_each(FileToDelete::remove);
                 self.model.retain(|r| r.0 >= to);
             }
             Op::RetainBytes(n) => {
-                let config = LogConfig {
-                    retention_bytes: i64::from(*n),
-                    ..config()
-                };
+                let config = LogConfig { retention_bytes: i64::from(*n), ..config() };
                 self.log().set_config(config);
                 self.log().delete_old_segments(NOW).unwrap();
                 let start = self.log().log_start();
@@ -210,13 +202,7 @@ impl World {
         if to < self.end {
             self.log().truncate_to(to, NOW).unwrap();
             // The batch that holds the offset goes as a whole.
-            let cut = self
-                .batches
-                .iter()
-                .copied()
-                .filter(|b| *b <= to)
-                .max()
-                .unwrap_or(to);
+            let cut = self.batches.iter().copied().filter(|b| *b <= to).max().unwrap_or(to);
             self.end = cut;
             self.model.retain(|r| r.0 < cut);
             self.batches.retain(|b| *b < cut);
@@ -252,19 +238,15 @@ impl World {
                 .unwrap()
                 .map_or(size, |b| b.position)
         };
-        let path = self
-            .dir
-            .path()
-            .join(segment::file_name(old.segments[active].base_offset, ".log"));
+        let path =
+            self.dir.path().join(segment::file_name(old.segments[active].base_offset, ".log"));
         let keep = flushed + ((size - flushed) as f64 * share) as u64;
         let file = OpenOptions::new().write(true).open(&path).unwrap();
         file.set_len(keep).unwrap();
         std::os::unix::fs::FileExt::write_all_at(&file, garbage, keep).unwrap();
         for suffix in [".index", ".timeindex"] {
-            let path = self
-                .dir
-                .path()
-                .join(segment::file_name(old.segments[active].base_offset, suffix));
+            let path =
+                self.dir.path().join(segment::file_name(old.segments[active].base_offset, suffix));
             std::fs::write(path, garbage).unwrap();
         }
         self.reopen(&old, false);
@@ -323,15 +305,10 @@ fn timestamps_are_found() {
         (NOW + 492, Some(149)),
         (NOW + 493, None),
     ] {
-        let got = log
-            .offset_for_timestamp(timestamp, &mut scratch, Disk::Wait)
-            .unwrap();
+        let got = log.offset_for_timestamp(timestamp, &mut scratch, Disk::Wait).unwrap();
         assert_eq!(got.map(|t| t.offset), want, "{timestamp}");
     }
-    let max = log
-        .max_timestamp(&mut scratch, Disk::Wait)
-        .unwrap()
-        .unwrap();
+    let max = log.max_timestamp(&mut scratch, Disk::Wait).unwrap().unwrap();
     assert_eq!(
         (max.timestamp, max.offset, max.leader_epoch),
         (NOW + 492, 149, Some(LeaderEpoch(0)))
@@ -344,47 +321,22 @@ fn timestamps_are_found() {
 
 #[test]
 fn retention_by_time_keeps_what_is_young() {
-    let (dir, mut log) = fresh(LogConfig {
-        retention_ms: 1000,
-        ..config()
-    });
+    let (dir, mut log) = fresh(LogConfig { retention_ms: 1000, ..config() });
     for i in 0..30 {
         append(&mut log, &[vec![1; 300]], NOW - 3000 + i * 100);
     }
     let before = log.segment_count();
     assert!(log.delete_old_segments(NOW).unwrap() > 0);
     assert!(log.segment_count() < before);
-    assert!(
-        log.log_start() > 5 && log.log_start() <= 20,
-        "{}",
-        log.log_start()
-    );
-    let marked = file::list(dir.path(), false)
-        .unwrap()
-        .iter()
-        .filter(|n| n.ends_with(".deleted"))
-        .count();
+    assert!(log.log_start() > 5 && log.log_start() <= 20, "{}", log.log_start());
+    let marked =
+        file::list(dir.path(), false).unwrap().iter().filter(|n| n.ends_with(".deleted")).count();
     assert!(marked >= 3);
-    log.take_files_to_delete()
-        .iter()
-        .for_each(FileToDelete::remove);
-    assert!(
-        !file::list(dir.path(), false)
-            .unwrap()
-            .iter()
-            .any(|n| n.ends_with(".deleted"))
-    );
+    log.take_files_to_delete().iter().for_each(FileToDelete::remove);
+    assert!(!file::list(dir.path(), false).unwrap().iter().any(|n| n.ends_with(".deleted")));
     // Everything is old: a new empty segment takes over at the end.
     log.delete_old_segments(NOW + 100_000).unwrap();
-    assert_eq!(
-        (
-            log.log_start(),
-            log.log_end(),
-            log.segment_count(),
-            log.size()
-        ),
-        (30, 30, 1, 0)
-    );
+    assert_eq!((log.log_start(), log.log_end(), log.segment_count(), log.size()), (30, 30, 1, 0));
     assert!(read_all(&mut log, 30, 100).is_empty());
 }
 
@@ -430,19 +382,9 @@ fn producer_state_survives_a_crash() {
     }
     let before = log.producers.producers().clone();
     drop(log);
-    let log = Log::load(
-        dir.path(),
-        LoadOptions {
-            clean: false,
-            ..options(config())
-        },
-    )
-    .unwrap();
+    let log = Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     assert_eq!(log.producers.producers().len(), 1);
-    assert_eq!(
-        log.producers.producers()[&7].last_sequence(),
-        before[&7].last_sequence()
-    );
+    assert_eq!(log.producers.producers()[&7].last_sequence(), before[&7].last_sequence());
 }
 
 #[test]
@@ -466,51 +408,22 @@ fn readers_of_committed_records_get_aborted_transactions() {
     .unwrap();
     append(&mut log, &[vec![3]], NOW);
     assert_eq!(log.last_stable(), 0);
-    assert!(
-        log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait)
-            .unwrap()
-            .file
-            .is_none()
-    );
-    let marker = EndTxnMarker {
-        commit: false,
-        coordinator_epoch: 1,
-    };
+    assert!(log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap().file.is_none());
+    let marker = EndTxnMarker { commit: false, coordinator_epoch: 1 };
     let control = Bytes::from(control_batch(marker, NOW, 7, 0).unwrap());
-    log.append_as_leader(
-        &control,
-        Origin::Coordinator,
-        LeaderEpoch(0),
-        NOW,
-        &mut Vec::new(),
-    )
-    .unwrap();
+    log.append_as_leader(&control, Origin::Coordinator, LeaderEpoch(0), NOW, &mut Vec::new())
+        .unwrap();
     log.set_high_watermark(log.log_end());
     assert_eq!(log.last_stable(), 4);
-    let want = AbortedTxn {
-        producer_id: 7,
-        first_offset: 0,
-        last_offset: 3,
-        last_stable_offset: 4,
-    };
-    let plan = log
-        .read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait)
-        .unwrap();
+    let want =
+        AbortedTxn { producer_id: 7, first_offset: 0, last_offset: 3, last_stable_offset: 4 };
+    let plan = log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap();
     assert_eq!(plan.aborted, Some(vec![want]));
     drop(log);
-    let mut log = Log::load(
-        dir.path(),
-        LoadOptions {
-            clean: false,
-            ..options(config())
-        },
-    )
-    .unwrap();
+    let mut log = Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     log.set_high_watermark(4);
     assert_eq!(
-        log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait)
-            .unwrap()
-            .aborted,
+        log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap().aborted,
         Some(vec![want])
     );
 }
@@ -522,10 +435,7 @@ fn a_follower_keeps_bytes_and_epochs() {
         let bytes = batch(
             &[vec![i; 50], vec![i; 60]],
             NOW,
-            BatchOptions {
-                compression: Compression::Lz4,
-                ..Default::default()
-            },
+            BatchOptions { compression: Compression::Lz4, ..Default::default() },
         );
         leader
             .append_as_leader(
@@ -537,16 +447,10 @@ fn a_follower_keeps_bytes_and_epochs() {
             )
             .unwrap();
     }
-    let (_dir, mut follower) = fresh(LogConfig {
-        segment_bytes: 400,
-        ..config()
-    });
+    let (_dir, mut follower) = fresh(LogConfig { segment_bytes: 400, ..config() });
     let path = leader.dir().join(segment::file_name(0, ".log"));
     let bytes = valid_batch_prefix(&std::fs::read(&path).unwrap().into()).unwrap();
-    assert_eq!(
-        follower.append_as_follower(&bytes, NOW).unwrap(),
-        leader.log_end()
-    );
+    assert_eq!(follower.append_as_follower(&bytes, NOW).unwrap(), leader.log_end());
     assert_eq!(follower.leader_epochs(), leader.leader_epochs());
     assert_eq!(follower.leader_epochs().len(), 3);
     assert!(follower.segment_count() > 1);
@@ -577,33 +481,17 @@ fn a_follower_begins_with_a_whole_batch() {
 
 #[test]
 fn a_time_index_that_lies_is_rebuilt() {
-    let (dir, mut log) = fresh(LogConfig {
-        retention_ms: 1000,
-        ..config()
-    });
+    let (dir, mut log) = fresh(LogConfig { retention_ms: 1000, ..config() });
     for _ in 0..20 {
         append(&mut log, &[vec![1; 300]], NOW);
     }
     log.close(NOW).unwrap();
     let end = log.log_end();
     // Zeros as after a power cut would mean 1970 (KAFKA-10207).
-    std::fs::write(
-        dir.path().join(segment::file_name(0, ".timeindex")),
-        [0; 24],
-    )
-    .unwrap();
-    let config = LogConfig {
-        retention_ms: 1000,
-        ..config()
-    };
-    let mut log = Log::load(
-        dir.path(),
-        LoadOptions {
-            recovery_point: end,
-            ..options(config)
-        },
-    )
-    .unwrap();
+    std::fs::write(dir.path().join(segment::file_name(0, ".timeindex")), [0; 24]).unwrap();
+    let config = LogConfig { retention_ms: 1000, ..config() };
+    let mut log =
+        Log::load(dir.path(), LoadOptions { recovery_point: end, ..options(config) }).unwrap();
     log.set_high_watermark(end);
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 0);
     assert_eq!(read_all(&mut log, 0, 1000).len(), 20);
@@ -613,8 +501,7 @@ fn a_time_index_that_lies_is_rebuilt() {
 fn after_a_failed_write_nothing_is_appended() {
     let (dir, mut log) = fresh(config());
     append(&mut log, &[vec![1]], NOW);
-    log.poison_on_error::<()>(Err(std::io::Error::other("disk gone")))
-        .unwrap_err();
+    log.poison_on_error::<()>(Err(std::io::Error::other("disk gone"))).unwrap_err();
     let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
     let again = log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
     assert!(matches!(again, Err(LogError::Poisoned { .. })));
@@ -646,10 +533,7 @@ fn next_roll_flushes_segments_of_a_killed_process() {
         assert!(files.contains(&name), "{name} is not flushed: {files}");
     }
     log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
-    assert_eq!(
-        log.offsets().recovery_point,
-        log.segments[segments].base_offset
-    );
+    assert_eq!(log.offsets().recovery_point, log.segments[segments].base_offset);
     // from then on each segment is flushed once
     while log.segment_count() < segments + 2 {
         append(&mut log, &[vec![0; 150]], NOW);
@@ -692,9 +576,6 @@ fn only_the_last_appends_of_this_process_are_taken_for_in_memory() {
 }
 
 fn reload(dir: &Path) -> Log {
-    let options = LoadOptions {
-        clean: false,
-        ..options(config())
-    };
+    let options = LoadOptions { clean: false, ..options(config()) };
     Log::load(dir, options).unwrap()
 }

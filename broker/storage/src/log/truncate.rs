@@ -33,10 +33,7 @@ impl Log {
                 .and_then(|()| self.producers.remove_snapshots(|o| o == base));
             self.poison_on_error(done)?;
         }
-        let cut = self
-            .active_segment()
-            .truncate_to(offset, now_ms)
-            .map_err(to_io_error);
+        let cut = self.active_segment().truncate_to(offset, now_ms).map_err(to_io_error);
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
         let offset = self.poison_on_error(cut)?;
@@ -60,10 +57,7 @@ impl Log {
     /// Removes everything; the log continues at `offset`.
     pub fn truncate_fully(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
-        tracing::info!(
-            "[{}] Truncating fully, to start at offset {offset}",
-            self.name
-        );
+        tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
         self.lineage.truncations += 1;
         self.dir_changed = true;
         let old: Vec<Segment> = self.segments.drain(..).collect();

@@ -21,11 +21,7 @@ pub struct MetadataCache {
 
 impl Default for MetadataCache {
     fn default() -> Self {
-        Self {
-            image: ArcSwap::default(),
-            updating: Mutex::new(()),
-            changed: watch::Sender::new(0),
-        }
+        Self { image: ArcSwap::default(), updating: Mutex::new(()), changed: watch::Sender::new(0) }
     }
 }
 

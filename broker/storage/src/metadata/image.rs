@@ -33,9 +33,7 @@ pub struct Node {
 impl Node {
     /// Address of the broker on a listener.
     pub fn end_point(&self, listener: &str) -> Option<&NodeEndPoint> {
-        self.end_points
-            .iter()
-            .find(|point| &*point.listener == listener)
+        self.end_points.iter().find(|point| &*point.listener == listener)
     }
 }
 
@@ -108,19 +106,10 @@ impl ClusterImage {
         next.generation += 1;
         next.controller_id = (request.controller_id >= 0).then_some(request.controller_id);
         next.controller_epoch = request.controller_epoch;
-        next.nodes = request
-            .live_brokers
-            .iter()
-            .map(to_node)
-            .map(|n| (n.id, Arc::new(n)))
-            .collect();
+        next.nodes =
+            request.live_brokers.iter().map(to_node).map(|n| (n.id, Arc::new(n))).collect();
         for state in &request.ungrouped_partition_states {
-            next.apply(
-                &state.topic_name,
-                None,
-                std::slice::from_ref(state),
-                &mut deleted,
-            );
+            next.apply(&state.topic_name, None, std::slice::from_ref(state), &mut deleted);
         }
         for topic in &request.topic_states {
             let id = Some(topic.topic_id).filter(|id| !id.is_zero());
@@ -139,11 +128,7 @@ impl ClusterImage {
         let mut topic = match self.topics.get(name) {
             Some(topic) => TopicImage::clone(topic),
             // detached: the image outlives the request's frame by far
-            None => TopicImage {
-                name: name.detach(),
-                id: Uuid::ZERO,
-                partitions: BTreeMap::new(),
-            },
+            None => TopicImage { name: name.detach(), id: Uuid::ZERO, partitions: BTreeMap::new() },
         };
         if let Some(id) = id {
             if id != topic.id {
@@ -157,9 +142,7 @@ impl ClusterImage {
                 topic.partitions.remove(&state.partition_index);
                 deleted.push((topic.name.clone(), state.partition_index));
             } else {
-                topic
-                    .partitions
-                    .insert(state.partition_index, Arc::new(to_partition_image(state)));
+                topic.partitions.insert(state.partition_index, Arc::new(to_partition_image(state)));
             }
         }
         if topic.partitions.is_empty() {
@@ -196,11 +179,7 @@ fn to_node(broker: &UpdateMetadataBroker) -> Node {
             security_protocol: 0,
         });
     }
-    Node {
-        id: broker.id,
-        end_points,
-        rack: broker.rack.as_ref().map(Str::detach),
-    }
+    Node { id: broker.id, end_points, rack: broker.rack.as_ref().map(Str::detach) }
 }
 
 fn protocol_name(id: i16) -> &'static str {
@@ -266,14 +245,9 @@ mod tests {
         let (image, _) = ClusterImage::default().with_update(&request("t", 7, 0, 1));
         let (image, _) = image.with_update(&request("t", 7, 1, 2));
         assert_eq!(image.topic("t").unwrap().partitions.len(), 2);
+        assert_eq!(image.topic_name(&Uuid([7; 16])).map(|name| &**name), Some("t"));
         assert_eq!(
-            image.topic_name(&Uuid([7; 16])).map(|name| &**name),
-            Some("t")
-        );
-        assert_eq!(
-            image
-                .leader_on("t", 0, "PLAINTEXT")
-                .map(|(id, point)| (id, point.port)),
+            image.leader_on("t", 0, "PLAINTEXT").map(|(id, point)| (id, point.port)),
             Some((1, 9))
         );
         assert!(image.leader_on("t", 1, "PLAINTEXT").is_none());

@@ -41,10 +41,7 @@ pub struct Waits<'a> {
 impl WaitMeter {
     pub fn track_wait(&self, partitions: usize) -> Waits<'_> {
         self.begin_wait(partitions);
-        Waits {
-            meter: self,
-            partitions,
-        }
+        Waits { meter: self, partitions }
     }
 
     /// One more waits, until [`Self::end_wait`].
@@ -63,10 +60,7 @@ impl WaitMeter {
     /// Requests and partitions.
     pub fn waiting_counts(&self) -> (i64, i64) {
         let (requests, partitions) = (&self.requests, &self.partitions);
-        (
-            requests.load(Ordering::Relaxed),
-            partitions.load(Ordering::Relaxed),
-        )
+        (requests.load(Ordering::Relaxed), partitions.load(Ordering::Relaxed))
     }
 }
 
@@ -115,15 +109,9 @@ impl ControllerTask {
         (Self::ManualLeaderBalance, "manualleaderbalance"),
         (Self::ControlledShutdown, "controlledshutdown"),
         (Self::IsrChange, "isrchange"),
-        (
-            Self::LeaderAndIsrResponseReceived,
-            "leaderandisrresponsereceived",
-        ),
+        (Self::LeaderAndIsrResponseReceived, "leaderandisrresponsereceived"),
         (Self::LogDirChange, "logdirchange"),
-        (
-            Self::TopicUncleanLeaderElectionEnable,
-            "topicuncleanleaderelectionenable",
-        ),
+        (Self::TopicUncleanLeaderElectionEnable, "topicuncleanleaderelectionenable"),
     ];
 }
 

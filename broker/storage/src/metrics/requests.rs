@@ -229,9 +229,7 @@ impl RequestMetrics {
         let Some(meters) = self.apis.get(api as usize) else {
             return;
         };
-        let errors = meters
-            .errors
-            .get_or_init(|| Box::new([const { Counter::new() }; ERRORS]));
+        let errors = meters.errors.get_or_init(|| Box::new([const { Counter::new() }; ERRORS]));
         let place = |code: ErrorCode| usize::try_from(code.0 + 1).ok();
         let count = |code, times| {
             if let Some(counter) = place(code).and_then(|at| errors.get(at)) {
@@ -340,12 +338,7 @@ mod tests {
             let timed = timed(&[0, 0, 0, version, 1]).unwrap();
             metrics.record_request(&timed, Instant::now());
         }
-        for uncounted in [
-            &[0, 0, 0][..],
-            &[1, 0, 0, 0],
-            &[0, 0, 0xff, 0xff],
-            &[0, 200, 0, 0],
-        ] {
+        for uncounted in [&[0, 0, 0][..], &[1, 0, 0, 0], &[0, 0, 0xff, 0xff], &[0, 200, 0, 0]] {
             assert!(timed(uncounted).is_none());
         }
         let apis = metrics.api_metrics();
@@ -370,10 +363,7 @@ mod tests {
         let mut produce = timed(&[0, 0, 0, 9, 0]).unwrap();
         let start = produce.begun;
         produce.mark_waiting(start + ms(1));
-        let account = Account {
-            waited: Some(ms(40)),
-            ..Account::default()
-        };
+        let account = Account { waited: Some(ms(40)), ..Account::default() };
         produce.mark_ready(start + ms(100), account);
         metrics.record_request(&produce, start + ms(100));
         let apis = metrics.api_metrics();
@@ -392,10 +382,8 @@ mod tests {
         let metrics = RequestMetrics::default();
         for waited in [0, 0, 0, 1000] {
             let mut timed = timed(&[0, 3, 0, 1, 0]).unwrap();
-            let account = Account {
-                waited: Some(Duration::from_micros(waited)),
-                ..Account::default()
-            };
+            let account =
+                Account { waited: Some(Duration::from_micros(waited)), ..Account::default() };
             timed.mark_ready(timed.begun + Duration::from_millis(2), account);
             metrics.record_request(&timed, timed.ready);
         }
@@ -406,16 +394,12 @@ mod tests {
     #[test]
     fn errors_are_counted_by_api() {
         let metrics = RequestMetrics::default();
-        let tally = ErrorTally {
-            none: 2,
-            failed: vec![ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode(9999)],
-        };
+        let tally =
+            ErrorTally { none: 2, failed: vec![ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode(9999)] };
         metrics.record_errors(ApiKey::Fetch, &tally);
         metrics.record_errors(ApiKey::Fetch, &tally);
-        let expected = [
-            ("Fetch", ErrorCode::UNKNOWN_SERVER_ERROR, 2),
-            ("Fetch", ErrorCode::NONE, 4),
-        ];
+        let expected =
+            [("Fetch", ErrorCode::UNKNOWN_SERVER_ERROR, 2), ("Fetch", ErrorCode::NONE, 4)];
         assert_eq!(metrics.error_counts(), expected);
     }
 

@@ -41,11 +41,7 @@ impl ThreadMeters {
         *watched = Some(Watched {
             since: now,
             before: watched.as_ref().map_or(Duration::ZERO, Watched::idle_time),
-            last: BusySample {
-                at: now,
-                idle: vec![1.0; busy.len()],
-                busy,
-            },
+            last: BusySample { at: now, idle: vec![1.0; busy.len()], busy },
             runtimes,
         });
     }
@@ -57,9 +53,7 @@ impl ThreadMeters {
 
     /// The idle share of each thread since it was last asked.
     pub fn idle_ratios(&self) -> Vec<f64> {
-        self.lock()
-            .as_mut()
-            .map_or_else(Vec::new, Watched::idle_ratios)
+        self.lock().as_mut().map_or_else(Vec::new, Watched::idle_ratios)
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Watched>> {

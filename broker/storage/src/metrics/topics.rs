@@ -71,11 +71,7 @@ impl BrokerTopicStats {
         self.count(topic, |meters| {
             meters.produce_requests.add(1);
             match produced {
-                ProduceOutcome::Appended {
-                    messages,
-                    bytes,
-                    converted,
-                } => {
+                ProduceOutcome::Appended { messages, bytes, converted } => {
                     meters.messages_in.add(messages);
                     meters.bytes_in.add(bytes);
                     if converted {
@@ -158,10 +154,8 @@ impl BrokerTopicStats {
     /// By name.
     pub fn topics(&self) -> Vec<(Box<str>, Arc<TopicMeters>)> {
         let topics = self.topics.load();
-        let mut all: Vec<_> = topics
-            .iter()
-            .map(|(name, meters)| (name.clone(), meters.clone()))
-            .collect();
+        let mut all: Vec<_> =
+            topics.iter().map(|(name, meters)| (name.clone(), meters.clone())).collect();
         all.sort_by(|a, b| a.0.cmp(&b.0));
         all
     }
@@ -174,11 +168,7 @@ mod tests {
     #[test]
     fn all_and_each_topic() {
         let stats = BrokerTopicStats::default();
-        let appended = ProduceOutcome::Appended {
-            messages: 3,
-            bytes: 100,
-            converted: true,
-        };
+        let appended = ProduceOutcome::Appended { messages: 3, bytes: 100, converted: true };
         stats.record_produce("a", appended);
         stats.record_produce("b", ProduceOutcome::Refused { our_fault: true });
         stats.record_produce("a", ProduceOutcome::TooLarge(9));
@@ -187,10 +177,7 @@ mod tests {
         let all = stats.all();
         assert_eq!((all.messages_in.get(), all.bytes_in.get()), (3, 100));
         assert_eq!(all.failed_produce_requests.get(), 1);
-        assert_eq!(
-            (all.produce_conversions.get(), all.bytes_rejected.get()),
-            (3, 9)
-        );
+        assert_eq!((all.produce_conversions.get(), all.bytes_rejected.get()), (3, 9));
         let topics = stats.topics();
         assert_eq!(&*topics[0].0, "a");
         assert_eq!(topics[0].1.produce_requests.get(), 2);

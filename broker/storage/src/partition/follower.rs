@@ -64,11 +64,7 @@ pub struct Follower {
 impl Follower {
     pub fn new(leader_epoch: LeaderEpoch, log: OwnLog) -> Self {
         debug_assert!(log.start <= log.end, "{log:?}");
-        Self {
-            leader_epoch,
-            log,
-            state: State::Doubtful,
-        }
+        Self { leader_epoch, log, state: State::Doubtful }
     }
 
     pub fn leader_epoch(&self) -> LeaderEpoch {
@@ -80,11 +76,7 @@ impl Follower {
     }
 
     pub fn next_action(&self, leader: LeaderFeatures) -> Next {
-        let OwnLog {
-            start,
-            end,
-            last_epoch,
-        } = self.log;
+        let OwnLog { start, end, last_epoch } = self.log;
         let compares = leader.compares_on_fetch && !mutants::is_active(Mutant::CutToHighWatermark);
         let fetch = Next::Fetch {
             offset: end,
@@ -120,11 +112,7 @@ impl Follower {
     pub fn on_truncated(&mut self, log: OwnLog, compared: bool) {
         debug_assert!(log.start <= log.end, "{log:?}");
         self.log = log;
-        self.state = if compared {
-            State::Fetching
-        } else {
-            State::Doubtful
-        };
+        self.state = if compared { State::Fetching } else { State::Doubtful };
     }
 
     pub fn on_out_of_range(&mut self) {
@@ -144,10 +132,7 @@ pub struct EpochEnd {
 impl EpochEnd {
     /// Converts from the fields of Kafka's messages, where -1 means absent.
     pub fn from_wire(epoch: i32, end: i64) -> Self {
-        Self {
-            epoch: LeaderEpoch(epoch).known(),
-            end: Some(end).filter(|end| *end >= 0),
-        }
+        Self { epoch: LeaderEpoch(epoch).known(), end: Some(end).filter(|end| *end >= 0) }
     }
 }
 
@@ -169,10 +154,7 @@ pub fn cut_by_epoch(
     high_watermark: i64,
 ) -> Cut {
     let Some(end) = leader.end else {
-        return Cut {
-            offset: high_watermark,
-            compared: true,
-        };
+        return Cut { offset: high_watermark, compared: true };
     };
     let (offset, compared) = match (leader.epoch, own_end) {
         // This log does not have that epoch: the logs diverge before it, at an offset that is not known yet (KIP-279).
@@ -185,10 +167,7 @@ pub fn cut_by_epoch(
         // all that this log has is of later epochs, or the leader does not name its epoch
         _ => (end, true),
     };
-    Cut {
-        offset: offset.min(log_end),
-        compared,
-    }
+    Cut { offset: offset.min(log_end), compared }
 }
 
 /// Action for a log whose end is out of the leader's range.

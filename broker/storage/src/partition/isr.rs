@@ -75,12 +75,7 @@ pub struct Isr {
 
 impl Isr {
     pub fn new(committed: Vec<BrokerId>, partition_epoch: PartitionEpoch) -> Self {
-        Self {
-            committed,
-            partition_epoch,
-            pending: None,
-            closed_until_ms: i64::MIN,
-        }
+        Self { committed, partition_epoch, pending: None, closed_until_ms: i64::MIN }
     }
 
     /// The ISR that the controller has confirmed.
@@ -95,10 +90,8 @@ impl Isr {
     /// Whether the controller may regard a replica as in sync, since it may have written a pending change already. A leaving
     /// replica counts until the change is confirmed, and a joining replica counts from the start.
     pub fn maximal_contains(&self, replica: BrokerId) -> bool {
-        if let Some(pending) = self
-            .pending
-            .as_ref()
-            .filter(|_| mutants::is_active(Mutant::ShrinkAtOnce))
+        if let Some(pending) =
+            self.pending.as_ref().filter(|_| mutants::is_active(Mutant::ShrinkAtOnce))
         {
             return pending.isr.contains(&replica);
         }
@@ -150,13 +143,8 @@ impl Isr {
             "the leader stays in its ISR"
         );
         debug_assert_ne!(isr, self.committed, "a change of the ISR changes nothing");
-        let proposal = IsrChange {
-            leader,
-            leader_epoch,
-            partition_epoch: self.partition_epoch,
-            isr,
-            change,
-        };
+        let proposal =
+            IsrChange { leader, leader_epoch, partition_epoch: self.partition_epoch, isr, change };
         self.pending = Some(proposal.clone());
         proposal
     }
@@ -239,10 +227,7 @@ mod tests {
         assert!(isr.maximal_contains(BrokerId(3)) && isr.maximal_size() == 3 && !isr.is_settled());
         assert_eq!(isr.committed(), [1, 2].map(BrokerId));
         let joined = isr.on_answer(&join, confirmed(&[1, 2, 3], 8), 0);
-        assert_eq!(
-            joined,
-            IsrChangeResult::Changed(ChangeKind::Join(BrokerId(3)))
-        );
+        assert_eq!(joined, IsrChangeResult::Changed(ChangeKind::Join(BrokerId(3))));
         let leave = isr.propose(leaving(BrokerId(2)), BrokerId(1), LeaderEpoch(5));
         assert_eq!(leave.isr, [1, 3].map(BrokerId));
         assert!(isr.maximal_contains(BrokerId(2)) && isr.maximal_size() == 3);
@@ -268,11 +253,7 @@ mod tests {
             let outcome = isr.on_answer(&join, Err(error), 100);
             assert_eq!(isr.is_settled(), settled, "{error:?}");
             assert_eq!(isr.maximal_contains(BrokerId(3)), !settled, "{error:?}");
-            assert_eq!(
-                matches!(outcome, IsrChangeResult::Again(_)),
-                again,
-                "{error:?}"
-            );
+            assert_eq!(matches!(outcome, IsrChangeResult::Again(_)), again, "{error:?}");
             assert!(!isr.may_join(BrokerId(3), 100) && isr.may_join(BrokerId(3), 9999) == settled);
         }
     }
@@ -285,15 +266,9 @@ mod tests {
         assert_eq!((older, isr.is_settled()), (IsrChangeResult::Unknown, false));
         let mut known = Isr::new(BrokerId::list(&[1, 3]), PartitionEpoch(8));
         let same = known.on_answer(&join, confirmed(&[1, 3], 8), 0);
-        assert_eq!(
-            same,
-            IsrChangeResult::Changed(ChangeKind::Join(BrokerId(3)))
-        );
+        assert_eq!(same, IsrChangeResult::Changed(ChangeKind::Join(BrokerId(3))));
         let mut next = Isr::new(BrokerId::list(&[1, 2]), PartitionEpoch(9));
-        assert_eq!(
-            next.on_answer(&join, confirmed(&[1, 3], 8), 0),
-            IsrChangeResult::Late
-        );
+        assert_eq!(next.on_answer(&join, confirmed(&[1, 3], 8), 0), IsrChangeResult::Late);
         assert_eq!(next.committed(), [1, 2].map(BrokerId));
     }
 }

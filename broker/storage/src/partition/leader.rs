@@ -171,11 +171,7 @@ impl Leader {
             self.epoch_start = log_end;
             for follower in &mut self.followers {
                 // earlier fetches do not bring a follower back into the ISR
-                let since = if assigned.isr.contains(&follower.id) {
-                    now_ms
-                } else {
-                    LONG_AGO_MS
-                };
+                let since = if assigned.isr.contains(&follower.id) { now_ms } else { LONG_AGO_MS };
                 follower.leaders_end = log_end;
                 (follower.fetched_ms, follower.caught_up_ms) = (since, since);
             }
@@ -189,11 +185,7 @@ impl Leader {
         self.followers.retain(|f| replicas.contains(&f.id));
         for id in replicas.iter().filter(|id| **id != self.id) {
             if self.followers.iter().all(|f| f.id != *id) {
-                let caught_up_ms = if isr.contains(id) {
-                    now_ms
-                } else {
-                    LONG_AGO_MS
-                };
+                let caught_up_ms = if isr.contains(id) { now_ms } else { LONG_AGO_MS };
                 self.followers.push(Follower::new(*id, caught_up_ms));
             }
         }
@@ -235,11 +227,7 @@ impl Leader {
     ) -> Result<(), RejectedFetch> {
         let follower = self.followers.iter_mut().find(|f| f.id == at.replica);
         let follower = follower.ok_or(RejectedFetch::NoReplica)?;
-        if at
-            .broker_epoch
-            .known()
-            .is_some_and(|epoch| epoch < follower.broker_epoch)
-        {
+        if at.broker_epoch.known().is_some_and(|epoch| epoch < follower.broker_epoch) {
             return Err(RejectedFetch::FormerRun);
         }
         // Under steady load a follower never reaches the end, but where it was at the last fetch.
@@ -285,11 +273,7 @@ impl Leader {
                 || f.has_room && f.is_caught_up(log_end, inputs) && inputs.is_alive(f.id)
         };
         let behind = self.followers.iter().filter(|f| f.log_end < log_end);
-        behind
-            .filter(counts)
-            .map(|f| f.log_end)
-            .min()
-            .unwrap_or(log_end)
+        behind.filter(counts).map(|f| f.log_end).min().unwrap_or(log_end)
     }
 
     /// Records a result of [`Self::high_watermark`], whether or not it commits anything.
@@ -331,17 +315,12 @@ impl Leader {
         let follower = self.followers.iter().find(|f| f.id == replica)?;
         let least = match mutants::is_active(Mutant::JoinBeforeEpochStart) {
             true => high_watermark,
-            false => high_watermark
-                .max(self.replicated_end)
-                .max(self.epoch_start),
+            false => high_watermark.max(self.replicated_end).max(self.epoch_start),
         };
         let has_all = follower.log_end >= least;
         let joins =
             has_all && self.isr.may_join(replica, inputs.now_ms) && inputs.is_alive(replica);
-        joins.then(|| {
-            self.isr
-                .propose(ChangeKind::Join(replica), self.id, self.epoch)
-        })
+        joins.then(|| self.isr.propose(ChangeKind::Join(replica), self.id, self.epoch))
     }
 
     /// Whether a follower without room belongs outside the ISR. It does if it is behind, since it cannot catch up, and if
@@ -368,10 +347,7 @@ impl Leader {
         };
         let full = self.followers.iter().filter(leaves);
         let full: Vec<_> = full.map(|f| f.lag(room.log_end, now_ms)).collect();
-        (!full.is_empty()).then(|| {
-            self.isr
-                .propose(ChangeKind::Leave(full), self.id, self.epoch)
-        })
+        (!full.is_empty()).then(|| self.isr.propose(ChangeKind::Leave(full), self.id, self.epoch))
     }
 
     /// Returns the followers that can lead without a loss, even of records with acks=1: they are in the ISR, have room,
@@ -386,11 +362,7 @@ impl Leader {
                 && has_all(f)
                 && self.isr.committed().contains(&f.id)
         };
-        self.followers
-            .iter()
-            .filter(is_able)
-            .map(|f| f.id)
-            .collect()
+        self.followers.iter().filter(is_able).map(|f| f.id).collect()
     }
 
     /// Discounts a pause of this broker (a stopped process, a stalled disk) in which it saw no fetch. That time does not
@@ -412,10 +384,8 @@ impl Leader {
         let lagging = self.followers.iter().filter(|f| isr.contains(&f.id));
         let lagging = lagging.filter(|f| !f.is_caught_up(log_end, inputs));
         let lagging: Vec<_> = lagging.map(|f| f.lag(log_end, inputs.now_ms)).collect();
-        (!lagging.is_empty()).then(|| {
-            self.isr
-                .propose(ChangeKind::Leave(lagging), self.id, self.epoch)
-        })
+        (!lagging.is_empty())
+            .then(|| self.isr.propose(ChangeKind::Leave(lagging), self.id, self.epoch))
     }
 
     /// The controller has answered a proposal.

@@ -63,12 +63,7 @@ impl Worker {
             self.unwritten.bytes += item.records.len();
         }
         self.trim_scratch();
-        self.unwritten.appends.push(Taken {
-            items,
-            results,
-            commit_within,
-            reply,
-        });
+        self.unwritten.appends.push(Taken { items, results, commit_within, reply });
         let StagedAppends { appends, bytes } = &self.unwritten;
         if *bytes >= ENOUGH_BYTES || appends.len() >= ENOUGH_APPENDS {
             self.write_staged();
@@ -125,13 +120,7 @@ impl Worker {
         };
         let result = result.and_then(|info| partition.write_staged(now).map(|()| info));
         let appended = partition.append_result(result, took, place);
-        finish_operation(
-            partition,
-            &self.flusher,
-            &self.own,
-            &self.events,
-            &mut self.to_wake,
-        );
+        finish_operation(partition, &self.flusher, &self.own, &self.events, &mut self.to_wake);
         appended
     }
 }
@@ -141,7 +130,5 @@ fn may_be_converted(records: &[u8]) -> bool {
     const MAGIC: usize = 16;
     const CODEC: usize = 22;
     records.get(MAGIC).is_some_and(|magic| *magic < 2)
-        || records
-            .get(CODEC)
-            .is_some_and(|attributes| attributes & 7 > 0)
+        || records.get(CODEC).is_some_and(|attributes| attributes & 7 > 0)
 }

@@ -77,11 +77,7 @@ impl BootNotes {
                 due.push(dir.to_owned());
             }
         }
-        Ok(Self {
-            due,
-            failed: watch::channel(BTreeSet::new()).1,
-            may_lack_records,
-        })
+        Ok(Self { due, failed: watch::channel(BTreeSet::new()).1, may_lack_records })
     }
 
     /// Directories that fail get no note.
@@ -128,10 +124,7 @@ mod tests {
             || BootNotes::read(&LogDirs::open(std::slice::from_ref(&path)).unwrap()).unwrap();
         let new = notes();
         assert!(new.may_lack_records(), "a new disk has nothing");
-        assert!(
-            notes().may_lack_records(),
-            "and the cluster does not know yet"
-        );
+        assert!(notes().may_lack_records(), "and the cluster does not know yet");
         new.write().unwrap();
         assert!(!notes().may_lack_records(), "a process was killed");
         checkpoint::write_boot(&path, &format!("{} 0", boot_id())).unwrap();

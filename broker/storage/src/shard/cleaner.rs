@@ -363,12 +363,7 @@ impl Thread {
             if !survey.config.compact || !dirt.is_due(survey.config.min_cleanable_ratio) {
                 return Ok(None);
             }
-            let job = Job {
-                survey: survey.clone(),
-                dirt,
-                producers,
-                now_ms,
-            };
+            let job = Job { survey: survey.clone(), dirt, producers, now_ms };
             let means = self.cleaner().lock().settings.buffers_per_thread();
             let mut around = CompactionHost {
                 thread: self,
@@ -505,12 +500,9 @@ impl CleanerHost for CompactionHost<'_> {
 
     fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
         let (survey, end) = (self.survey.clone(), cleaned.end);
-        let taken = self
-            .thread
-            .shards
-            .blocking_run_on(self.partition, move |hosted| {
-                hosted.log.install_cleaned(&survey, cleaned)
-            });
+        let taken = self.thread.shards.blocking_run_on(self.partition, move |hosted| {
+            hosted.log.install_cleaned(&survey, cleaned)
+        });
         match taken {
             Ok(true) => {
                 *self.done_to = end;
@@ -537,14 +529,8 @@ mod tests {
         assert!(begun.elapsed() >= Duration::from_millis(90));
         assert_eq!(cleaner.lock().io_bytes, 1_000_000);
         // there is one thread, and then none
-        assert!(matches!(
-            cleaner.throttle_io(1, 1),
-            Err(CleanError::GivenUp)
-        ));
+        assert!(matches!(cleaner.throttle_io(1, 1), Err(CleanError::GivenUp)));
         cleaner.close();
-        assert!(matches!(
-            cleaner.throttle_io(0, 1),
-            Err(CleanError::GivenUp)
-        ));
+        assert!(matches!(cleaner.throttle_io(0, 1), Err(CleanError::GivenUp)));
     }
 }

@@ -137,12 +137,7 @@ pub struct FollowerFetch {
 
 impl FollowerFetch {
     pub fn new(broker: BrokerId, broker_epoch: BrokerEpoch, log_start: i64) -> Self {
-        Self {
-            broker,
-            broker_epoch,
-            log_start,
-            is_recorded: false,
-        }
+        Self { broker, broker_epoch, log_start, is_recorded: false }
     }
 
     pub(super) fn position(&self, offset: i64, max_bytes: usize) -> Position {

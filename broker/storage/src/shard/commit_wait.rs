@@ -61,13 +61,7 @@ impl WaitingRequest {
     ) -> Self {
         let open = done.iter().filter(|append| append.is_open()).count();
         context.uncommitted.begin_wait(open);
-        Self {
-            done,
-            open,
-            begun: Instant::now(),
-            reply,
-            _counted: Counted(context.clone(), open),
-        }
+        Self { done, open, begun: Instant::now(), reply, _counted: Counted(context.clone(), open) }
     }
 
     /// Ends the wait of one append. Returns whether it was the last.
@@ -102,13 +96,7 @@ impl Partition {
         if let (Some(place), Ok(info)) = (place, &result) {
             uncommitted = self.wait_for_commit(info.last_offset + 1, place);
         }
-        Appended {
-            result,
-            uncommitted,
-            offsets: self.log.offsets(),
-            took,
-            waited: Duration::ZERO,
-        }
+        Appended { result, uncommitted, offsets: self.log.offsets(), took, waited: Duration::ZERO }
     }
 
     fn wait_for_commit(&mut self, end: i64, (waiter, item): (u64, usize)) -> Option<ErrorCode> {
@@ -116,12 +104,7 @@ impl Partition {
             return self.min_isr_error();
         }
         let epoch = self.leader().map_or(LeaderEpoch::NONE, Leader::epoch);
-        let append = Uncommitted {
-            end,
-            epoch,
-            waiter,
-            item,
-        };
+        let append = Uncommitted { end, epoch, waiter, item };
         // only what an idempotent producer repeats is not the last
         let at = self.uncommitted.partition_point(|other| other.end <= end);
         self.uncommitted.insert(at, append);

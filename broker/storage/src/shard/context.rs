@@ -123,10 +123,7 @@ impl ShardContext {
         if let Some(proposal) = proposal {
             let partition = partition.clone();
             // without a sender (a broker in a test) the ISR stays as it is
-            let _ = self.events.send(IsrEvent::Wanted(RequestedIsrChange {
-                partition,
-                proposal,
-            }));
+            let _ = self.events.send(IsrEvent::Wanted(RequestedIsrChange { partition, proposal }));
         }
     }
 

@@ -93,10 +93,8 @@ pub(super) fn write_checkpoints(
             // A start that is in the first segment's name needs no entry.
             _ => (l.offsets.log_start > l.first_segment).then_some(l.offsets.log_start),
         };
-        let offsets: Offsets = here
-            .clone()
-            .filter_map(|l| Some((l.partition.clone(), of(l)?)))
-            .collect();
+        let offsets: Offsets =
+            here.clone().filter_map(|l| Some((l.partition.clone(), of(l)?))).collect();
         let key = (dir.to_owned(), name);
         // the file is not created while no log has been the sole member of its ISR
         let has_none = name == checkpoint::ALONE && offsets.is_empty();
@@ -125,10 +123,7 @@ struct Timer {
 impl Timer {
     /// First after `initial`, as the scheduled tasks of Java's `LogManager`.
     fn new(initial: Duration, every: Duration) -> Self {
-        Self {
-            every,
-            due: Instant::now().checked_add(initial),
-        }
+        Self { every, due: Instant::now().checked_add(initial) }
     }
 
     fn is_due(&mut self, now: Instant) -> bool {
@@ -157,10 +152,7 @@ pub(super) fn spawn_follower_checks(shards: &Shards, lag_max: Duration) -> std::
     thread.spawn(move || {
         loop {
             std::thread::sleep(every);
-            let mut open = senders
-                .iter()
-                .filter_map(|sender| sender.upgrade())
-                .peekable();
+            let mut open = senders.iter().filter_map(|sender| sender.upgrade()).peekable();
             if open.peek().is_none() {
                 return;
             }
@@ -195,17 +187,11 @@ pub(super) fn run_control_loop(
     let mut retained = None;
     let mut written = Written::new();
     loop {
-        let timers = [
-            &retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim,
-        ];
-        let next = timers
-            .iter()
-            .filter_map(|t| t.due)
-            .chain(removals.next_deadline())
-            .min();
-        let wait = next.map_or(Duration::from_secs(60), |due| {
-            due.saturating_duration_since(Instant::now())
-        });
+        let timers =
+            [&retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim];
+        let next = timers.iter().filter_map(|t| t.due).chain(removals.next_deadline()).min();
+        let wait = next
+            .map_or(Duration::from_secs(60), |due| due.saturating_duration_since(Instant::now()));
         let event = inbox.recv_timeout(wait);
         let now = Instant::now();
         let mut names = Vec::new();
@@ -287,10 +273,7 @@ pub(super) fn run_control_loop(
             );
         }
         for (timer, due) in [
-            (
-                &mut recovery,
-                &[checkpoint::RECOVERY_POINT, checkpoint::CLEANED][..],
-            ),
+            (&mut recovery, &[checkpoint::RECOVERY_POINT, checkpoint::CLEANED][..]),
             (&mut starts, &[checkpoint::LOG_START]),
         ] {
             if timer.is_due(now) {

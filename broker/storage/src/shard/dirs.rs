@@ -32,11 +32,7 @@ pub enum StartError {
     #[error(
         "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process{by} is using this directory: {stop}give this broker log.dirs of its own."
     )]
-    Locked {
-        dir: String,
-        by: String,
-        stop: &'static str,
-    },
+    Locked { dir: String, by: String, stop: &'static str },
     #[error("{0}")]
     Meta(String),
     #[error(
@@ -115,17 +111,9 @@ impl MetaProperties {
 
     fn to_text(&self) -> String {
         let mut lines = vec!["version=0".to_owned()];
-        lines.extend(
-            self.cluster_id
-                .as_ref()
-                .map(|id| format!("cluster.id={id}")),
-        );
+        lines.extend(self.cluster_id.as_ref().map(|id| format!("cluster.id={id}")));
         lines.extend(self.broker_id.map(|id| format!("broker.id={id}")));
-        lines.extend(
-            self.other
-                .iter()
-                .map(|(key, value)| format!("{key}={value}")),
-        );
+        lines.extend(self.other.iter().map(|(key, value)| format!("{key}={value}")));
         lines.sort();
         format!("#\n{}\n", lines.join("\n"))
     }
@@ -147,12 +135,8 @@ impl LogDirs {
     /// Creates what is missing, locks all, and reads each `meta.properties`. One whose disk fails is left
     /// out, as long as there are others (Java: `LogManager.createAndValidateLogDirs`).
     pub fn open(paths: &[PathBuf]) -> Result<Self, StartError> {
-        let mut this = Self {
-            dirs: Vec::new(),
-            offline: Vec::new(),
-            names: Vec::new(),
-            locks: Vec::new(),
-        };
+        let mut this =
+            Self { dirs: Vec::new(), offline: Vec::new(), names: Vec::new(), locks: Vec::new() };
         let mut failures = Vec::new();
         for path in paths {
             let added = this.add(path);
@@ -163,8 +147,7 @@ impl LogDirs {
                 Ok(()) => {}
                 Err(StartError::Io(error)) => {
                     let dir = path.display().to_string();
-                    this.offline
-                        .push(path.canonicalize().unwrap_or_else(|_| path.clone()));
+                    this.offline.push(path.canonicalize().unwrap_or_else(|_| path.clone()));
                     failures.push(StartError::Unusable { dir, error });
                 }
                 Err(other) => return Err(other),
@@ -188,10 +171,7 @@ impl LogDirs {
                 path.display()
             )));
         }
-        if [RESTORE_COPYING, RESTORE_COPIED]
-            .iter()
-            .any(|name| path.join(name).is_dir())
-        {
+        if [RESTORE_COPYING, RESTORE_COPIED].iter().any(|name| path.join(name).is_dir()) {
             return Err(StartError::Load(format!(
                 "{} has an unfinished restore. Run kafka-backup.sh --restore-logs again to finish it",
                 path.display()
@@ -320,11 +300,8 @@ impl LogDirs {
             return Ok(());
         };
         let partitions = self.partition_count();
-        let since = self
-            .paths()
-            .filter_map(|p| modified_ms(&p.join(META)))
-            .min()
-            .unwrap_or(i64::MAX);
+        let since =
+            self.paths().filter_map(|p| modified_ms(&p.join(META))).min().unwrap_or(i64::MAX);
         let newer = if created_ms >= since {
             format!(
                 "The new side is ZooKeeper: its /cluster/id was made after this broker's meta.properties, which come with {partitions} partitions of data. Was ZooKeeper's data folder emptied, or does zookeeper.connect name another ensemble or chroot?"
@@ -342,9 +319,8 @@ impl LogDirs {
     /// Partitions that lie in these directories.
     pub fn partition_count(&self) -> usize {
         let count = |p: &Path| {
-            file::list(p, true).map_or(0, |names| {
-                names.iter().filter(|n| parse_dir(n).is_some()).count()
-            })
+            file::list(p, true)
+                .map_or(0, |names| names.iter().filter(|n| parse_dir(n).is_some()).count())
         };
         self.paths().map(count).sum()
     }
@@ -374,9 +350,7 @@ impl LogDirs {
             meta.cluster_id.as_deref() != Some(cluster_id) || meta.broker_id != Some(broker_id)
         };
         let due = self.dirs.iter().filter(|(_, meta)| differs(meta));
-        let is_new_broker = due
-            .clone()
-            .any(|(_, meta)| meta.broker_id != Some(broker_id));
+        let is_new_broker = due.clone().any(|(_, meta)| meta.broker_id != Some(broker_id));
         let notes = due.map(|(path, meta)| {
             let mut meta = meta.clone();
             meta.cluster_id = Some(cluster_id.to_owned());
@@ -384,10 +358,7 @@ impl LogDirs {
             meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
             (path.join(META), meta.to_text())
         });
-        IdNotes {
-            notes: notes.collect(),
-            is_new_broker,
-        }
+        IdNotes { notes: notes.collect(), is_new_broker }
     }
 }
 
@@ -414,12 +385,7 @@ fn has_partitions(dir: &Path) -> bool {
 
 fn modified_ms(path: &Path) -> Option<i64> {
     let modified = std::fs::metadata(path).ok()?.modified().ok()?;
-    Some(
-        modified
-            .duration_since(std::time::UNIX_EPOCH)
-            .ok()?
-            .as_millis() as i64,
-    )
+    Some(modified.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as i64)
 }
 
 /// Takes the lock that Java's `FileChannel.tryLock` takes, so that the two keep each other out.
@@ -447,11 +413,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
             let known = asked.is_ok() && holder.l_pid > 0;
             Err(StartError::Locked {
                 dir: dir.display().to_string(),
-                by: if known {
-                    format!(" (process {})", holder.l_pid)
-                } else {
-                    String::new()
-                },
+                by: if known { format!(" (process {})", holder.l_pid) } else { String::new() },
                 stop: match known && is_needed_by_container(holder.l_pid.unsigned_abs()) {
                     true => "it is this container's broker. Use it, or ",
                     false => "stop it, or ",
@@ -479,10 +441,7 @@ pub(super) fn parse_dir(name: &str) -> Option<DirKind> {
     if name.ends_with("-delete") {
         return Some(DirKind::Deleted);
     }
-    if let Some((partition, _)) = name
-        .strip_suffix("-future")
-        .and_then(|n| n.rsplit_once('.'))
-    {
+    if let Some((partition, _)) = name.strip_suffix("-future").and_then(|n| n.rsplit_once('.')) {
         return match parse_dir(partition) {
             Some(DirKind::Partition(partition)) => Some(DirKind::Future(partition)),
             _ => Some(DirKind::Other),
@@ -505,11 +464,7 @@ pub(super) fn parse_dir(name: &str) -> Option<DirKind> {
 
 /// The name under which a partition's directory waits for its removal; at most 255 bytes.
 pub(super) fn delete_name(partition: &TopicPartition) -> String {
-    let suffix = format!(
-        "-{}.{}-delete",
-        partition.partition,
-        uuid::Uuid::new_v4().simple()
-    );
+    let suffix = format!("-{}.{}-delete", partition.partition, uuid::Uuid::new_v4().simple());
     let keep = partition.topic.len().min(255 - suffix.len());
     format!("{}{suffix}", &partition.topic[..keep])
 }

@@ -123,10 +123,8 @@ impl Worker {
         let (mut cold, mut again) = (Vec::new(), Vec::new());
         for mut read in reads.drain(..) {
             let Some(partition) = self.partitions.get_mut(&read.item.partition) else {
-                let found = Found {
-                    result: Err(not_here_error(&read.item.partition)),
-                    is_idle: false,
-                };
+                let found =
+                    Found { result: Err(not_here_error(&read.item.partition)), is_idle: false };
                 read.deliver(found, &mut self.ready_fetches);
                 continue;
             };
@@ -149,11 +147,7 @@ impl Worker {
             let waker = pending.and_then(PendingShard::finish);
             return self.ready_fetches.extend(waker);
         }
-        let again = Command::Subscribe {
-            reads: again,
-            pending,
-            tries: tries.incremented(),
-        };
+        let again = Command::Subscribe { reads: again, pending, tries: tries.incremented() };
         self.load_first(cold, again);
     }
 
@@ -162,14 +156,12 @@ impl Worker {
         let mut reads = std::mem::take(&mut self.concerned_reads);
         while let Some(partition) = self.to_wake.pop() {
             if let Some(hosted) = self.partitions.get_mut(&partition) {
-                self.waiting_appends
-                    .resolve_committed(hosted, &mut self.finished_appends);
+                self.waiting_appends.resolve_committed(hosted, &mut self.finished_appends);
                 hosted.take_concerned_reads(&mut reads);
                 let has_copy = hosted.last_write.is_some();
                 self.repeat_reads(&mut reads);
-                if let Some(hosted) = has_copy
-                    .then(|| self.partitions.get_mut(&partition))
-                    .flatten()
+                if let Some(hosted) =
+                    has_copy.then(|| self.partitions.get_mut(&partition)).flatten()
                 {
                     hosted.last_write = None;
                 }

@@ -30,11 +30,8 @@ impl FlushTask {
     fn run(self) {
         let result = self.job.run();
         if let Some(shard) = self.shard.upgrade() {
-            let done = Command::Flushed {
-                partition: self.partition,
-                ticket: self.job.ticket(),
-                result,
-            };
+            let done =
+                Command::Flushed { partition: self.partition, ticket: self.job.ticket(), result };
             // A shard that has ended has flushed by itself.
             let _ = shard.blocking_send(done);
         }

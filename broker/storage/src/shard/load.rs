@@ -202,11 +202,7 @@ fn jobs_for_dir(
         checkpoint::RECOVERY_POINT,
         "all its logs are recovered from their start",
     )?;
-    let starts = read_checkpoint(
-        dir,
-        checkpoint::LOG_START,
-        "logs start at their first segment",
-    )?;
+    let starts = read_checkpoint(dir, checkpoint::LOG_START, "logs start at their first segment")?;
     let marks = read_checkpoint(
         dir,
         checkpoint::HIGH_WATERMARK,
@@ -225,9 +221,7 @@ fn jobs_for_dir(
                 let (log_start, recovery_point) = (of(&starts), of(&recovery));
                 let high_watermark = of(&marks);
                 let cleaned_to = cleaned.get(&partition).copied();
-                let sole_isr_epoch = alone
-                    .get(&partition)
-                    .map(|epoch| LeaderEpoch(*epoch as i32));
+                let sole_isr_epoch = alone.get(&partition).map(|epoch| LeaderEpoch(*epoch as i32));
                 let folder = dir.join(&name);
                 let to_check = match clean {
                     true => 0,
@@ -286,10 +280,7 @@ impl Progress {
     }
 
     fn should_log(&self, took: Duration, done: usize) -> bool {
-        let mut logged_at = self
-            .logged_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
         let tells = self.total <= Self::REPORTED_LOG_COUNT
             || took >= Self::REPORTED_LOAD_TIME
             || logged_at.elapsed() >= Self::REPORTED_LOAD_TIME
@@ -349,9 +340,7 @@ pub(super) fn load_all(
         }
     };
     // those of one directory are next to each other
-    let by_dir: Vec<&[Job]> = jobs
-        .chunk_by(|a, b| a.dir.parent() == b.dir.parent())
-        .collect();
+    let by_dir: Vec<&[Job]> = jobs.chunk_by(|a, b| a.dir.parent() == b.dir.parent()).collect();
     let nexts: Vec<AtomicUsize> = by_dir.iter().map(|_| AtomicUsize::new(0)).collect();
     std::thread::scope(|scope| {
         for (of_dir, next) in by_dir.iter().zip(&nexts) {

@@ -40,11 +40,7 @@ use crate::threads::{Purpose, Threads};
 const MAX_QUEUED_COMMANDS: usize = 1024;
 
 /// The threads that shards run on. Their blocking threads read what is not in memory, and are enough to fill a disk's queue.
-const THREADS: Purpose = Purpose {
-    name: "log-shard",
-    sockets: false,
-    blocking: 8,
-};
+const THREADS: Purpose = Purpose { name: "log-shard", sockets: false, blocking: 8 };
 
 /// A log directory and what lies in it, for operators.
 #[derive(Debug)]
@@ -305,15 +301,7 @@ impl LogManager {
         };
         let shard = self.shards.shard_index(&partition);
         self.shards
-            .send(
-                shard,
-                Command::Open {
-                    partition,
-                    dir,
-                    options: Box::new(options),
-                    reply,
-                },
-            )
+            .send(shard, Command::Open { partition, dir, options: Box::new(options), reply })
             .await?;
         answer.await.map_err(|_| ShardGone)
     }
@@ -370,15 +358,7 @@ impl LogManager {
         self.dirs.loaded().remove(&partition);
         let (reply, answer) = oneshot::channel();
         let shard = self.shards.shard_index(&partition);
-        self.shards
-            .send(
-                shard,
-                Command::Evict {
-                    partition: partition.clone(),
-                    reply,
-                },
-            )
-            .await?;
+        self.shards.send(shard, Command::Evict { partition: partition.clone(), reply }).await?;
         let log = answer.await.map_err(|_| ShardGone)?;
         // an earlier caller may have been cancelled after the log was closed, and before its folder was removed
         let left = || {
@@ -390,9 +370,7 @@ impl LogManager {
         let Some(dir) = log.map(|log| log.dir().to_owned()).or_else(left) else {
             // it may lie where the disk has failed, and would be back with it
             return Ok(match self.dirs.any_has_failed() {
-                true => Err(LogError::Offline {
-                    partition: partition.to_string(),
-                }),
+                true => Err(LogError::Offline { partition: partition.to_string() }),
                 false => Ok(false),
             });
         };
@@ -441,10 +419,7 @@ impl LogManager {
         }
         let alive = |dir: &&Path| !self.dirs.has_failed(dir);
         for dir in self.dirs.log_dirs.paths().filter(alive) {
-            let sound = logs
-                .iter()
-                .filter(|l| l.dir.parent() == Some(dir))
-                .all(|l| l.sound);
+            let sound = logs.iter().filter(|l| l.dir.parent() == Some(dir)).all(|l| l.sound);
             let written = write_checkpoints(
                 dir,
                 &logs,
@@ -458,11 +433,7 @@ impl LogManager {
                 &mut Written::new(),
             );
             let marked = written.and_then(|_| {
-                if sound {
-                    checkpoint::write_clean_shutdown(dir, broker_epoch)
-                } else {
-                    Ok(())
-                }
+                if sound { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
             });
             if let Err(e) = marked {
                 tracing::error!(
@@ -493,9 +464,7 @@ impl Dirs {
         events: &mpsc::Sender<Event>,
     ) -> Result<PathBuf, LogError> {
         let existing = self.dir_of(name);
-        let offline = || LogError::Offline {
-            partition: name.to_owned(),
-        };
+        let offline = || LogError::Offline { partition: name.to_owned() };
         let dir = match existing {
             Some(dir) if dir.parent().is_some_and(|p| self.has_failed(p)) => {
                 return Err(offline());

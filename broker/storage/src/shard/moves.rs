@@ -151,9 +151,7 @@ impl Moves {
         if state.copying < self.0.most_threads {
             let shared = self.0.clone();
             let thread = std::thread::Builder::new().name("log-move".into());
-            state
-                .threads
-                .push(thread.spawn(move || shared.run_moves())?);
+            state.threads.push(thread.spawn(move || shared.run_moves())?);
             state.copying += 1;
         }
         Ok(())
@@ -214,9 +212,7 @@ impl Shared {
 
     /// A start that finds the copy's folder would begin the move again.
     fn discard_copy(&self, entry: &Entry) {
-        let to = entry
-            .folder
-            .with_file_name(delete_name(&entry.moving.partition));
+        let to = entry.folder.with_file_name(delete_name(&entry.moving.partition));
         match file::rename_if_exists(&entry.folder, &to) {
             Ok(true) => drop(self.events.send(Event::RemoveCopy(to))),
             // the copy has become the log
@@ -393,16 +389,10 @@ impl Shared {
             min_one_batch: true,
         };
         let (reply, answer) = oneshot::channel();
-        let command = Command::Read {
-            items: vec![item],
-            reply,
-            tries: Tries::default(),
-        };
+        let command = Command::Read { items: vec![item], reply, tries: Tries::default() };
         self.shards.blocking_send(partition, command)?;
         let mut answers = answer.blocking_recv().unwrap_or_default();
-        answers
-            .pop()
-            .unwrap_or_else(|| Err(not_here_error(partition)))
+        answers.pop().unwrap_or_else(|| Err(not_here_error(partition)))
     }
 
     fn swap_in_copy(
@@ -413,9 +403,8 @@ impl Shared {
         to: &Path,
     ) -> Result<Replaced, MoveError> {
         copy.flush(now_ms())?;
-        let source = self
-            .shards
-            .blocking_run_on(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
+        let source =
+            self.shards.blocking_run_on(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
         let text = to.display().to_string();
         file::write_atomically(&source.join(REPLACED_BY), text.as_bytes())?;
         let place = to.to_owned();
@@ -490,13 +479,7 @@ fn swap_on_shard(
     let log = &mut hosted.log;
     log.check_usable()?;
     if copy.log_end() < log.log_end() {
-        match log.read(
-            copy.log_end(),
-            COPY_CHUNK_BYTES,
-            Isolation::LogEnd,
-            true,
-            Disk::Never,
-        ) {
+        match log.read(copy.log_end(), COPY_CHUNK_BYTES, Isolation::LogEnd, true, Disk::Never) {
             Ok(plan) => apply_to_copy(&mut copy, &plan)?,
             Err(_) => return Ok(Replaced::NotYet(copy)),
         };

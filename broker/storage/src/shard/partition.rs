@@ -159,18 +159,12 @@ impl Partition {
     pub(super) fn leader(&self) -> Result<&Leader, LogError> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
-            _ => Err(self
-                .log
-                .check_usable()
-                .err()
-                .unwrap_or(self.not_here_error())),
+            _ => Err(self.log.check_usable().err().unwrap_or(self.not_here_error())),
         }
     }
 
     fn not_here_error(&self) -> LogError {
-        LogError::NotHere {
-            partition: self.name.to_string(),
-        }
+        LogError::NotHere { partition: self.name.to_string() }
     }
 
     /// Applies a changed configuration. A lower min.insync.replicas may commit records.
@@ -248,8 +242,7 @@ impl Partition {
             }
             None => {
                 let records = &item.records;
-                self.log
-                    .stage_as_leader(records, origin, epoch, now_ms, scratch)
+                self.log.stage_as_leader(records, origin, epoch, now_ms, scratch)
             }
         }
     }
@@ -269,11 +262,7 @@ impl Partition {
         let Some(shortage) = self.isr_status().filter(|s| s.in_sync < s.least) else {
             return Ok(());
         };
-        let InSync {
-            replicas,
-            in_sync,
-            least,
-        } = shortage;
+        let InSync { replicas, in_sync, least } = shortage;
         let now_ms = self.context.now_ms();
         let logged = self.shortage_logged_ms;
         if logged.is_none_or(|logged| now_ms - logged >= SHORTAGE_LOGGED_MS) {
@@ -302,11 +291,7 @@ impl Partition {
     pub fn isr_status(&self) -> Option<InSync> {
         let leader = self.leader().ok()?;
         let replicas = leader.replica_count();
-        Some(InSync {
-            replicas,
-            in_sync: leader.isr().committed().len(),
-            least: self.min_isr(),
-        })
+        Some(InSync { replicas, in_sync: leader.isr().committed().len(), least: self.min_isr() })
     }
 
     /// min.insync.replicas of a partition that is led here, or all of its replicas.
@@ -383,8 +368,7 @@ impl Partition {
             self.log.set_high_watermark(high_watermark);
             self.newly_committed = true;
         }
-        self.log
-            .advance_log_start(log_start.min(self.log.high_watermark()))?;
+        self.log.advance_log_start(log_start.min(self.log.high_watermark()))?;
         Ok(end)
     }
 
@@ -392,16 +376,12 @@ impl Partition {
         let partition = || self.name.to_string();
         match epoch.cmp(&current) {
             std::cmp::Ordering::Equal => Ok(()),
-            std::cmp::Ordering::Less => Err(LogError::FencedEpoch {
-                partition: partition(),
-                epoch,
-                current,
-            }),
-            std::cmp::Ordering::Greater => Err(LogError::UnknownEpoch {
-                partition: partition(),
-                epoch,
-                current,
-            }),
+            std::cmp::Ordering::Less => {
+                Err(LogError::FencedEpoch { partition: partition(), epoch, current })
+            }
+            std::cmp::Ordering::Greater => {
+                Err(LogError::UnknownEpoch { partition: partition(), epoch, current })
+            }
         }
     }
 
@@ -434,10 +414,7 @@ impl Partition {
         if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
             let nearest = leader.preferred_read_replica(near, item.offset);
             if nearest.is_some() {
-                return Ok(ReadPlan {
-                    nearest,
-                    ..self.log.empty_plan(item.isolation)
-                });
+                return Ok(ReadPlan { nearest, ..self.log.empty_plan(item.isolation) });
             }
         }
         if mutants::is_active(Mutant::CountDiverging) && item.follower.is_some() {
@@ -448,10 +425,7 @@ impl Partition {
             let diverging = self.log.find_divergence(epoch, item.offset)?;
             if diverging.is_some() {
                 // this follower has other records than this log: its position is of no use
-                return Ok(ReadPlan {
-                    diverging,
-                    ..self.log.empty_plan(item.isolation)
-                });
+                return Ok(ReadPlan { diverging, ..self.log.empty_plan(item.isolation) });
             }
         }
         if let Some(fetch) = item.follower {
@@ -461,13 +435,8 @@ impl Partition {
                 return Ok(self.log.empty_plan(item.isolation));
             }
         }
-        let mut plan = self.log.read(
-            item.offset,
-            item.max_bytes,
-            item.isolation,
-            item.min_one_batch,
-            disk,
-        )?;
+        let mut plan =
+            self.log.read(item.offset, item.max_bytes, item.isolation, item.min_one_batch, disk)?;
         if let Some(last_write) = self.last_write.as_ref().filter(|_| !is_consumer) {
             plan.copy = last_write.bytes_of(&plan);
         }
@@ -623,18 +592,12 @@ impl Partition {
     fn check_settled(&self, isolation: Isolation) -> Result<(), LogError> {
         let is_behind = self.leader()?.epoch_start() > self.log.high_watermark();
         if is_behind && isolation != Isolation::LogEnd {
-            return Err(LogError::OffsetNotAvailable {
-                partition: self.name.to_string(),
-            });
+            return Err(LogError::OffsetNotAvailable { partition: self.name.to_string() });
         }
         Ok(())
     }
 }
 
 fn lag_inputs<'a>(context: &ShardContext, live: &'a [BrokerId]) -> LagInputs<'a> {
-    LagInputs {
-        now_ms: context.now_ms(),
-        max_lag_ms: context.max_lag_ms,
-        live,
-    }
+    LagInputs { now_ms: context.now_ms(), max_lag_ms: context.max_lag_ms, live }
 }

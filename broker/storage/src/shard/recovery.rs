@@ -59,10 +59,7 @@ impl Default for Recovery {
             logged_at: Instant::now(),
             is_over: false,
         };
-        Self {
-            state: Mutex::new(state),
-            left: watch::Sender::new(0),
-        }
+        Self { state: Mutex::new(state), left: watch::Sender::new(0) }
     }
 }
 
@@ -97,10 +94,7 @@ impl Recovery {
 
     /// Returns when this partition's log is ready, or gone.
     pub async fn wait_for(&self, partition: &TopicPartition) {
-        let _ = self
-            .watch_remaining()
-            .wait_for(|_| !self.is_pending(partition))
-            .await;
+        let _ = self.watch_remaining().wait_for(|_| !self.is_pending(partition)).await;
     }
 
     /// Returns when no log is left.
@@ -115,12 +109,7 @@ impl Recovery {
     }
 
     fn add(&self, known: LogCheckpoint, to_check: u64) {
-        let log = PendingLog {
-            known,
-            to_check,
-            is_begun: false,
-            is_unwanted: false,
-        };
+        let log = PendingLog { known, to_check, is_begun: false, is_unwanted: false };
         let partition = log.known.partition.clone();
         self.lock().logs.insert(partition, log);
         self.left.send_modify(|left| *left += 1);

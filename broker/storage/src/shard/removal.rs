@@ -41,11 +41,7 @@ impl Removals {
         let (due, removals) = mpsc::channel::<Removal>();
         let thread = std::thread::Builder::new().name("log-removal".into());
         thread.spawn(move || removals.iter().for_each(|removal| removal.delete()))?;
-        Ok(Self {
-            planned: BTreeMap::new(),
-            next_id: 0,
-            due,
-        })
+        Ok(Self { planned: BTreeMap::new(), next_id: 0, due })
     }
 
     pub(super) fn schedule(&mut self, at: Instant, removal: Removal) {

@@ -109,11 +109,7 @@ impl Partition {
                 if successors.is_empty() && !self.room.is_handing_over {
                     return None;
                 }
-                Withdrawal::Leader {
-                    epoch: leader.epoch(),
-                    successors,
-                    min_isr,
-                }
+                Withdrawal::Leader { epoch: leader.epoch(), successors, min_isr }
             }
             Role::Follower { epoch, .. } => {
                 let behind_at_ms = self.room.behind_at_ms.filter(|_| !has_room)?;

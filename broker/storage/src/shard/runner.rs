@@ -62,11 +62,7 @@ pub(super) fn start(
     worker.seat = Some(seat.clone());
     let worker = Arc::new(Mutex::new(Some(worker)));
     let access = InlineAccess(Arc::downgrade(&worker));
-    let runner = Runner {
-        worker,
-        inbox,
-        batch: Vec::with_capacity(DRAIN),
-    };
+    let runner = Runner { worker, inbox, batch: Vec::with_capacity(DRAIN) };
     runner.spawn(seat);
     access
 }
@@ -114,10 +110,7 @@ impl Runner {
     }
 
     async fn run(mut self) {
-        let mut expiry = Expiry {
-            timer: pin!(sleep(Duration::ZERO)),
-            due: None,
-        };
+        let mut expiry = Expiry { timer: pin!(sleep(Duration::ZERO)), due: None };
         if let Leave::MoveTo(seat) = poll_fn(|cx| self.poll(&mut expiry, cx)).await {
             self.spawn(seat);
         }

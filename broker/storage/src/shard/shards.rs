@@ -87,13 +87,7 @@ impl CoordinatorAppend {
         commit_within: Duration,
         done: WhenAppended,
     ) -> Self {
-        Self {
-            partition,
-            led_since,
-            records,
-            commit_within,
-            done,
-        }
+        Self { partition, led_since, records, commit_within, done }
     }
 
     fn into_command(self) -> Command {
@@ -297,10 +291,7 @@ impl Shards {
     }
 
     pub(super) async fn send(&self, shard: usize, command: Command) -> Result<(), ShardGone> {
-        self.senders[shard]
-            .send(command)
-            .await
-            .map_err(|_| ShardGone)
+        self.senders[shard].send(command).await.map_err(|_| ShardGone)
     }
 
     /// As [`Self::send`], but the caller's thread runs the command if the shard is idle and `is_allowed` agrees.
@@ -328,16 +319,11 @@ impl Shards {
         }
         let mut by_shard: BTreeMap<usize, (Vec<usize>, Vec<T>)> = BTreeMap::new();
         for (i, item) in items.into_iter().enumerate() {
-            let part = by_shard
-                .entry(self.shard_index(partition(&item)))
-                .or_default();
+            let part = by_shard.entry(self.shard_index(partition(&item))).or_default();
             part.0.push(i);
             part.1.push(item);
         }
-        by_shard
-            .into_iter()
-            .map(|(shard, (at, items))| (shard, at, items))
-            .collect()
+        by_shard.into_iter().map(|(shard, (at, items))| (shard, at, items)).collect()
     }
 
     /// Queues records to be appended as leader. Once they are queued, later requests of the caller
@@ -352,12 +338,8 @@ impl Shards {
         let mut commands = Vec::new();
         let mut submit = |shard: usize, items| {
             let (reply, answer) = oneshot::channel();
-            let command = Command::Append {
-                items,
-                origin,
-                commit_within,
-                reply: AppendReply::Task(reply),
-            };
+            let command =
+                Command::Append { items, origin, commit_within, reply: AppendReply::Task(reply) };
             match self.senders[shard].try_send(command) {
                 Ok(()) => {}
                 Err(TrySendError::Full(command)) => commands.push((shard, command)),
@@ -414,11 +396,7 @@ impl Shards {
         items: Vec<(Slot, ReadItem)>,
         wait: ReadWait,
     ) -> Result<Vec<(Slot, Found)>, ShardGone> {
-        let min_bytes = if wait.max_wait.is_zero() {
-            0
-        } else {
-            wait.min_bytes
-        };
+        let min_bytes = if wait.max_wait.is_zero() { 0 } else { wait.min_bytes };
         let reads = round.issue_reads(items, min_bytes, self.context.now_ms());
         for (shard, _, reads) in self.split_by_shard(reads, |read| &read.item.partition) {
             if !reads.is_empty() {
@@ -427,8 +405,7 @@ impl Shards {
                     pending: Some(round.pending_shard()),
                     tries: Tries::default(),
                 };
-                self.run_or_send(shard, subscribe, Worker::reads_only_ends)
-                    .await?;
+                self.run_or_send(shard, subscribe, Worker::reads_only_ends).await?;
             }
         }
         round.wait((min_bytes > 0).then_some(wait.max_wait)).await
@@ -444,11 +421,7 @@ impl Shards {
         for (shard, at, items) in self.split_by_shard(items, |i| &i.0) {
             let (reply, answer) = oneshot::channel();
             let tries = Tries::default();
-            let list = Command::ListOffsets {
-                items,
-                reply,
-                tries,
-            };
+            let list = Command::ListOffsets { items, reply, tries };
             self.send(shard, list).await?;
             parts.push((at, answer));
         }
@@ -502,10 +475,7 @@ impl Shards {
         let work = Box::new(move |hosted: Result<&mut Partition, LogError>| {
             let _ = reply.send(hosted.and_then(work));
         });
-        let command = Command::Run {
-            partition: partition.clone(),
-            work,
-        };
+        let command = Command::Run { partition: partition.clone(), work };
         self.blocking_send(partition, command)?;
         let answer = answer.blocking_recv();
         answer.unwrap_or_else(|_| Err(not_here_error(partition)))

@@ -88,10 +88,7 @@ impl SimShard {
     /// The log moves out.
     pub fn remove(&mut self, partition: &TopicPartition) {
         let (reply, _) = oneshot::channel();
-        self.handle(Command::Evict {
-            partition: partition.clone(),
-            reply,
-        });
+        self.handle(Command::Evict { partition: partition.clone(), reply });
     }
 
     /// Whether records count once they are on the disk.
@@ -179,13 +176,8 @@ impl SimShard {
         let work = Box::new(move |hosted: Result<&mut Partition, LogError>| {
             let _ = reply.send(hosted.and_then(work));
         });
-        self.handle(Command::Run {
-            partition: partition.clone(),
-            work,
-        });
-        answer
-            .try_recv()
-            .unwrap_or_else(|_| Err(not_here_error(partition)))
+        self.handle(Command::Run { partition: partition.clone(), work });
+        answer.try_recv().unwrap_or_else(|_| Err(not_here_error(partition)))
     }
 
     /// To be called each eighth of `max_lag`.
@@ -221,18 +213,13 @@ impl SimShard {
         ticket: FlushTicket,
         result: io::Result<()>,
     ) {
-        self.handle(Command::Flushed {
-            partition: partition.clone(),
-            ticket,
-            result,
-        });
+        self.handle(Command::Flushed { partition: partition.clone(), ticket, result });
     }
 
     /// Offsets for the checkpoints.
     pub fn offsets(&self) -> BTreeMap<TopicPartition, Offsets> {
         let all = self.worker.partitions.iter();
-        all.map(|(name, hosted)| (name.clone(), hosted.log.offsets()))
-            .collect()
+        all.map(|(name, hosted)| (name.clone(), hosted.log.offsets())).collect()
     }
 
     /// Flushes and closes all logs; whether that went well for all.

@@ -97,11 +97,7 @@ pub(super) struct SpaceWatch {
 
 impl SpaceWatch {
     pub(super) fn new(min_free: Option<u64>, full: Arc<FullDirs>) -> Self {
-        Self {
-            min_free,
-            full,
-            dirs: BTreeMap::new(),
-        }
+        Self { min_free, full, dirs: BTreeMap::new() }
     }
 
     /// Whether disks may be full without having failed.

@@ -203,10 +203,7 @@ impl Round {
         if let Some(round) = self.subscription.lock().round(self.number) {
             round.pending_shards += 1;
         }
-        PendingShard {
-            subscription: Arc::downgrade(&self.subscription),
-            round: self.number,
-        }
+        PendingShard { subscription: Arc::downgrade(&self.subscription), round: self.number }
     }
 
     /// Stops waiting for more records.
@@ -225,9 +222,7 @@ impl Round {
         let results = poll_fn(|cx| {
             let results = self.poll(cx);
             if results.is_pending()
-                && timer
-                    .as_mut()
-                    .is_some_and(|t| t.as_mut().poll(cx).is_ready())
+                && timer.as_mut().is_some_and(|t| t.as_mut().poll(cx).is_ready())
             {
                 self.expire();
                 return self.poll(cx);

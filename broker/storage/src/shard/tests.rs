@@ -54,12 +54,7 @@ fn assigned(leader: i32, leader_epoch: i32, replicas: &[i32]) -> Assignment {
 
 async fn lead(manager: &LogManager, partition: i32) {
     manager
-        .create(
-            tp(partition),
-            Some("AAAAAAAAAAAAAAAAAAAAAQ"),
-            true,
-            LogConfig::default(),
-        )
+        .create(tp(partition), Some("AAAAAAAAAAAAAAAAAAAAAQ"), true, LogConfig::default())
         .await
         .unwrap()
         .unwrap();
@@ -78,12 +73,7 @@ async fn append(shards: &Shards, partition: i32, value: &[u8]) -> i64 {
         checked: None,
         provided: AppendCondition::Nothing,
     };
-    let done = shards
-        .append(vec![item], Origin::Client)
-        .await
-        .unwrap()
-        .pop()
-        .unwrap();
+    let done = shards.append(vec![item], Origin::Client).await.unwrap().pop().unwrap();
     done.result.unwrap().first_offset
 }
 
@@ -117,11 +107,7 @@ fn read(partition: i32, offset: i64) -> ReadItem {
 }
 
 fn run<T>(work: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()
-        .unwrap()
-        .block_on(work)
+    tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(work)
 }
 
 /// Answers in order, each with the offset of its own records; a read between them sees those before it.
@@ -208,13 +194,7 @@ fn records_survive_a_restart_and_a_deletion_does_too() {
         }
         assert!(manager.delete(tp(3)).await.unwrap().unwrap());
         assert!(!manager.delete(tp(9)).await.unwrap().unwrap());
-        let gone = manager
-            .shards()
-            .read(vec![read(3, 0)], None)
-            .await
-            .unwrap()
-            .pop()
-            .unwrap();
+        let gone = manager.shards().read(vec![read(3, 0)], None).await.unwrap().pop().unwrap();
         assert!(matches!(gone, Err(LogError::NotHere { .. })));
     });
     manager.close(BrokerEpoch(7));
@@ -226,36 +206,16 @@ fn records_survive_a_restart_and_a_deletion_does_too() {
     let manager = start(dir.path());
     assert!(!dir.path().join(".kafka_cleanshutdown").exists());
     run(async {
-        let not_leader = manager
-            .shards()
-            .read(vec![read(0, 0)], None)
-            .await
-            .unwrap()
-            .pop()
-            .unwrap();
-        assert!(
-            matches!(not_leader, Err(LogError::NotHere { .. })),
-            "no leader is assigned yet"
-        );
+        let not_leader =
+            manager.shards().read(vec![read(0, 0)], None).await.unwrap().pop().unwrap();
+        assert!(matches!(not_leader, Err(LogError::NotHere { .. })), "no leader is assigned yet");
         lead(&manager, 0).await;
         assert_eq!(append(manager.shards(), 0, b"y").await, 10);
-        let plan = manager
-            .shards()
-            .read(vec![read(0, 0)], None)
-            .await
-            .unwrap()
-            .pop()
-            .unwrap()
-            .unwrap();
-        assert_eq!(
-            (plan.offsets.high_watermark, plan.offsets.log_end),
-            (11, 11)
-        );
+        let plan =
+            manager.shards().read(vec![read(0, 0)], None).await.unwrap().pop().unwrap().unwrap();
+        assert_eq!((plan.offsets.high_watermark, plan.offsets.log_end), (11, 11));
         assert!(plan.len > 600);
-        assert_eq!(
-            manager.stored_topic_id(&tp(0)).as_deref(),
-            Some("AAAAAAAAAAAAAAAAAAAAAQ")
-        );
+        assert_eq!(manager.stored_topic_id(&tp(0)).as_deref(), Some("AAAAAAAAAAAAAAAAAAAAAQ"));
     });
     manager.close(BrokerEpoch(8));
 }
@@ -268,21 +228,12 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
         for p in 0..4 {
             lead(&manager, p).await;
         }
-        let wait = Some(ReadWait {
-            min_bytes: 1,
-            max_wait: Duration::from_secs(60),
-        });
+        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_secs(60) });
         for partitions in [vec![0], vec![0, 1, 2, 3]] {
-            let start = manager
-                .shards()
-                .run_on(tp(0), |h| Ok(h.log.log_end()))
-                .await
-                .unwrap()
-                .unwrap();
-            let items: Vec<_> = partitions
-                .iter()
-                .map(|p| read(*p, if *p == 0 { start } else { 0 }))
-                .collect();
+            let start =
+                manager.shards().run_on(tp(0), |h| Ok(h.log.log_end())).await.unwrap().unwrap();
+            let items: Vec<_> =
+                partitions.iter().map(|p| read(*p, if *p == 0 { start } else { 0 })).collect();
             let mut waits = std::pin::pin!(manager.shards().read(items, wait));
             park(&manager, waits.as_mut()).await;
             append(manager.shards(), 0, b"new").await;
@@ -291,20 +242,14 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
             assert!(got[1..].iter().all(|r| r.as_ref().unwrap().len == 0));
         }
         // Time over: an empty answer.
-        let wait = Some(ReadWait {
-            min_bytes: 1,
-            max_wait: Duration::from_millis(20),
-        });
+        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_millis(20) });
         for partitions in [vec![1], vec![1, 2, 3]] {
             let items: Vec<_> = partitions.iter().map(|p| read(*p, 0)).collect();
             let got = manager.shards().read(items, wait).await.unwrap();
             assert!(got.iter().all(|r| r.as_ref().unwrap().file.is_none()));
         }
         // A leader that steps down sends its waiters away at once.
-        let wait = Some(ReadWait {
-            min_bytes: 1,
-            max_wait: Duration::from_secs(60),
-        });
+        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_secs(60) });
         let mut waits = std::pin::pin!(manager.shards().read(vec![read(1, 0)], wait));
         park(&manager, waits.as_mut()).await;
         let steps_down = manager.shards().run_on(tp(1), |h| {
@@ -312,10 +257,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
             Ok(())
         });
         steps_down.await.unwrap().unwrap();
-        assert!(matches!(
-            waits.await.unwrap()[0],
-            Err(LogError::NotHere { .. })
-        ));
+        assert!(matches!(waits.await.unwrap()[0], Err(LogError::NotHere { .. })));
     });
     manager.close(BrokerEpoch::NONE);
 }
@@ -346,10 +288,7 @@ fn dropped_requests_leave_the_waiters() {
             lead(&manager, p).await;
         }
         let shards = manager.shards();
-        let wait = Some(ReadWait {
-            min_bytes: 1,
-            max_wait: Duration::from_secs(1_000_000),
-        });
+        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_secs(1_000_000) });
         let stays = shards.read(vec![read(0, 0)], wait);
         let mut stays = std::pin::pin!(stays);
         assert!(polled(stays.as_mut()).await.is_pending());
@@ -366,10 +305,7 @@ fn dropped_requests_leave_the_waiters() {
         for p in 0..4 {
             let waiting = shards.run_on(tp(p), |h| Ok(h.reads.len())).await;
             let waiting = waiting.unwrap().unwrap();
-            assert!(
-                waiting < 2 * super::commit_wait::MIN_WAITERS_TO_SWEEP,
-                "{waiting} wait"
-            );
+            assert!(waiting < 2 * super::commit_wait::MIN_WAITERS_TO_SWEEP, "{waiting} wait");
         }
         append(shards, 0, b"x").await;
         assert!(stays.await.unwrap()[0].as_ref().unwrap().len > 0);
@@ -458,36 +394,14 @@ fn epochs_of_readers_are_checked() {
     run(async {
         lead(&manager, 0).await;
         for (epoch, want) in [(2, Some(74)), (3, None), (4, Some(75))] {
-            let item = ReadItem {
-                leader_epoch: Some(LeaderEpoch(epoch)),
-                ..read(0, 0)
-            };
-            let got = manager
-                .shards()
-                .read(vec![item], None)
-                .await
-                .unwrap()
-                .pop()
-                .unwrap();
+            let item = ReadItem { leader_epoch: Some(LeaderEpoch(epoch)), ..read(0, 0) };
+            let got = manager.shards().read(vec![item], None).await.unwrap().pop().unwrap();
             assert_eq!(got.err().map(|e| e.code().0), want);
         }
-        let far = manager
-            .shards()
-            .read(vec![read(0, 5)], None)
-            .await
-            .unwrap()
-            .pop()
-            .unwrap();
+        let far = manager.shards().read(vec![read(0, 5)], None).await.unwrap().pop().unwrap();
         assert_eq!(far.unwrap_err().code().0, 1);
         let queries = vec![(tp(0), OffsetQuery::Latest(Isolation::HighWatermark), None)];
-        let found = manager
-            .shards()
-            .list_offsets(queries)
-            .await
-            .unwrap()
-            .pop()
-            .unwrap()
-            .unwrap();
+        let found = manager.shards().list_offsets(queries).await.unwrap().pop().unwrap().unwrap();
         assert!(matches!(found, OffsetsFound::One(Some(t)) if t.offset == 0));
     });
     manager.close(BrokerEpoch::NONE);
@@ -512,34 +426,19 @@ fn ids_of_cluster_and_broker_must_fit() {
     assert!(dirs.has_partitions_of(5));
     assert_eq!(dirs.check_broker_id(6, 5).unwrap(), Some(6));
     let wrong = dirs.check_broker_id(6, -1).unwrap_err().to_string();
-    assert!(
-        wrong.contains("Configured broker.id 6 doesn't match stored broker.id 5"),
-        "{wrong}"
-    );
+    assert!(wrong.contains("Configured broker.id 6 doesn't match stored broker.id 5"), "{wrong}");
     dirs.check_cluster_id("c1", 0).unwrap();
-    let wrong = dirs
-        .check_cluster_id("c2", i64::MAX)
-        .unwrap_err()
-        .to_string();
-    assert!(
-        wrong.contains("The Cluster ID c2 doesn't match stored clusterId Some(c1)"),
-        "{wrong}"
-    );
+    let wrong = dirs.check_cluster_id("c2", i64::MAX).unwrap_err().to_string();
+    assert!(wrong.contains("The Cluster ID c2 doesn't match stored clusterId Some(c1)"), "{wrong}");
     assert!(wrong.contains("The new side is ZooKeeper"), "{wrong}");
     let wrong = dirs.check_cluster_id("c2", 0).unwrap_err().to_string();
-    assert!(
-        wrong.contains("The new side are the log directories"),
-        "{wrong}"
-    );
+    assert!(wrong.contains("The new side are the log directories"), "{wrong}");
 }
 
 #[test]
 fn names_of_directories() {
     use super::dirs::{DirKind, delete_name, parse_dir};
-    assert_eq!(
-        parse_dir("a-b-12"),
-        Some(DirKind::Partition(TopicPartition::new("a-b", 12)))
-    );
+    assert_eq!(parse_dir("a-b-12"), Some(DirKind::Partition(TopicPartition::new("a-b", 12))));
     assert_eq!(parse_dir("lost+found"), None);
     for other in ["t-00", "t-012", "t-+0", "t-0-stray"] {
         assert_eq!(parse_dir(other), Some(DirKind::Other), "{other}");
@@ -575,8 +474,7 @@ fn files_of_deleted_segments_go_in_the_background() {
             let work = |h: &mut Partition| {
                 let end = h.log.high_watermark();
                 h.log.advance_log_start(end)?;
-                h.log
-                    .delete_old_segments(proto_runtime::process::clock::now_ms())
+                h.log.delete_old_segments(proto_runtime::process::clock::now_ms())
             };
             assert_eq!(shards.run_on(tp(0), work).await.unwrap().unwrap(), 1);
         });
@@ -666,11 +564,7 @@ fn a_partition_that_is_there_twice_is_named_with_what_each_has() {
     let dirs = LogDirs::open(&[one, two]).unwrap();
     let started = LogManager::start(dirs, &Default::default(), |_| LogConfig::default());
     let message = started.err().unwrap().to_string();
-    for part in [
-        "one/t-0 (69 bytes of records)",
-        "two/t-0 (0 bytes of records)",
-        "1 more",
-    ] {
+    for part in ["one/t-0 (69 bytes of records)", "two/t-0 (0 bytes of records)", "1 more"] {
         assert!(message.contains(part), "{message}");
     }
 }

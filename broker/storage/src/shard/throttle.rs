@@ -25,10 +25,7 @@ pub struct Window {
 
 impl Default for Window {
     fn default() -> Self {
-        Self {
-            samples: 11,
-            length: Duration::from_secs(1),
-        }
+        Self { samples: 11, length: Duration::from_secs(1) }
     }
 }
 
@@ -123,10 +120,7 @@ impl Throttle {
             clock: Clock::start(),
             limit: AtomicI64::new(NONE),
             topics: ArcSwap::default(),
-            rate: Mutex::new(Rate {
-                window,
-                samples: VecDeque::new(),
-            }),
+            rate: Mutex::new(Rate { window, samples: VecDeque::new() }),
         }
     }
 
@@ -214,10 +208,7 @@ mod tests {
     #[test]
     fn a_rate_is_that_of_the_last_seconds() {
         let mut rate = Rate {
-            window: Window {
-                samples: 3,
-                length: Duration::from_secs(1),
-            },
+            window: Window { samples: 3, length: Duration::from_secs(1) },
             samples: VecDeque::new(),
         };
         assert_eq!(rate.rate_at(0), 0.0);

@@ -60,17 +60,11 @@ fn require_cached<T>(
 ) -> Result<Vec<Result<T, LogError>>, Vec<NotCached>> {
     let error = |result: &Result<T, LogError>| result.as_ref().err()?.not_cached().cloned();
     let cold: Vec<NotCached> = results.iter().filter_map(error).collect();
-    if cold.is_empty() {
-        Ok(results)
-    } else {
-        Err(cold)
-    }
+    if cold.is_empty() { Ok(results) } else { Err(cold) }
 }
 
 pub(super) fn not_here_error(partition: &TopicPartition) -> LogError {
-    LogError::NotHere {
-        partition: partition.to_string(),
-    }
+    LogError::NotHere { partition: partition.to_string() }
 }
 
 impl Worker {
@@ -104,39 +98,19 @@ impl Worker {
 
     pub(super) fn handle(&mut self, command: Command) {
         match command {
-            Command::Append {
-                items,
-                origin,
-                commit_within,
-                reply,
-            } => self.stage_appends(items, origin, commit_within, reply),
-            Command::Read {
-                items,
-                reply,
-                tries,
-            } => self.read(items, reply, tries),
-            Command::Subscribe {
-                mut reads,
-                pending,
-                tries,
-            } => self.read_standing(&mut reads, pending, tries),
-            Command::ListOffsets {
-                items,
-                reply,
-                tries,
-            } => self.list_offsets(items, reply, tries),
+            Command::Append { items, origin, commit_within, reply } => {
+                self.stage_appends(items, origin, commit_within, reply)
+            }
+            Command::Read { items, reply, tries } => self.read(items, reply, tries),
+            Command::Subscribe { mut reads, pending, tries } => {
+                self.read_standing(&mut reads, pending, tries)
+            }
+            Command::ListOffsets { items, reply, tries } => self.list_offsets(items, reply, tries),
             Command::Run { partition, work } => self.run_work(&partition, work),
-            Command::Host {
-                partition,
-                log,
-                high_watermark,
-            } => self.add_partition(partition, *log, high_watermark),
-            Command::Open {
-                partition,
-                dir,
-                options,
-                reply,
-            } => {
+            Command::Host { partition, log, high_watermark } => {
+                self.add_partition(partition, *log, high_watermark)
+            }
+            Command::Open { partition, dir, options, reply } => {
                 let _ = reply.send(self.open(partition, &dir, *options));
             }
             Command::Evict { partition, reply } => {
@@ -156,11 +130,7 @@ impl Worker {
                     self.partitions.shrink_to(self.partitions.len() * 2);
                 }
             }
-            Command::Flushed {
-                partition,
-                ticket,
-                result,
-            } => {
+            Command::Flushed { partition, ticket, result } => {
                 if let Some(h) = self.partitions.get_mut(&partition) {
                     let sole_isr_epoch = h.log.sole_isr_epoch();
                     // The log itself remembers a failure and reports it.
@@ -282,11 +252,7 @@ impl Worker {
             }
             Err(cold) => {
                 let tries = tries.incremented();
-                let again = Command::Read {
-                    items,
-                    reply,
-                    tries,
-                };
+                let again = Command::Read { items, reply, tries };
                 self.load_first(cold, again);
             }
         }
@@ -313,11 +279,7 @@ impl Worker {
             }
             Err(cold) => {
                 let tries = tries.incremented();
-                let again = Command::ListOffsets {
-                    items,
-                    reply,
-                    tries,
-                };
+                let again = Command::ListOffsets { items, reply, tries };
                 self.load_first(cold, again);
             }
         }
@@ -355,13 +317,7 @@ impl Worker {
         }
         hosted.mark_changed();
         send_files_to_delete(&mut hosted.log, &self.events);
-        finish_operation(
-            hosted,
-            &self.flusher,
-            &self.own,
-            &self.events,
-            &mut self.to_wake,
-        );
+        finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
     }
 
     pub(super) fn add_partition(
@@ -418,21 +374,12 @@ impl Worker {
                 hosted.mark_changed();
             }
             send_files_to_delete(&mut hosted.log, &self.events);
-            finish_operation(
-                hosted,
-                &self.flusher,
-                &self.own,
-                &self.events,
-                &mut self.to_wake,
-            );
+            finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
         }
     }
 
     fn collect_checkpoints(&self) -> Vec<LogCheckpoint> {
-        self.partitions
-            .values()
-            .map(|h| checkpoint_of(h, !h.log.is_poisoned()))
-            .collect()
+        self.partitions.values().map(|h| checkpoint_of(h, !h.log.is_poisoned())).collect()
     }
 
     pub(super) fn close(&mut self) -> Vec<LogCheckpoint> {
@@ -504,12 +451,7 @@ pub(super) fn finish_operation(
     let urgent = hosted.sync_due();
     let jobs = rolled.map(|job| (job, false));
     for (job, is_urgent) in jobs.chain(urgent.map(|job| (job, true))) {
-        let task = FlushTask {
-            partition: hosted.name.clone(),
-            job,
-            shard: own.clone(),
-            is_urgent,
-        };
+        let task = FlushTask { partition: hosted.name.clone(), job, shard: own.clone(), is_urgent };
         if flusher.send(DiskTask::Flush(task)).is_err() {
             tracing::error!(
                 "[{}] the flusher is gone; a rolled segment is flushed on close",

@@ -29,11 +29,7 @@ const DEPRECATED: &str = "Warning: support for ACL configuration directly throug
                           removed in a future release. Please use --bootstrap-server instead to set ACLs through the admin \
                           client.";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: Some(ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let options: Options = match parse(&TOOL, args) {
@@ -47,11 +43,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         return on_standard_error(&mistake);
     }
     // Java finds out later what is no principal, and reports it as a failure.
-    let names = [
-        &options.allow_principal,
-        &options.deny_principal,
-        &options.principal,
-    ];
+    let names = [&options.allow_principal, &options.deny_principal, &options.principal];
     if let Err(text) = Options::parse_principals(names.into_iter().flatten()) {
         return print_failure(&text);
     }
@@ -83,15 +75,10 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let connect = options.authorizer_properties.iter().rev();
     let mut connect = connect.filter_map(|property| property.split_once('='));
     let Some((_, hosts)) = connect.find(|(name, _)| name.trim() == "zookeeper.connect") else {
-        return Err(Failure::new(
-            "--authorizer-properties needs zookeeper.connect=host:port",
-        ));
+        return Err(Failure::new("--authorizer-properties needs zookeeper.connect=host:port"));
     };
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
-    let (tls_file, timeout) = (
-        options.zk_tls_config_file.as_deref(),
-        znodes::CONNECT_TIMEOUT,
-    );
+    let (tls_file, timeout) = (options.zk_tls_config_file.as_deref(), znodes::CONNECT_TIMEOUT);
     let (client, _events) = znodes::connect_with(tls_file, hosts.trim(), timeout, refusal).await?;
     let done = Store::ZooKeeper(client.clone()).execute(options).await;
     client.close().await;
@@ -125,18 +112,13 @@ impl Store {
             return Ok(());
         }
         if options.remove {
-            return self
-                .remove(options.requested_acls().map_err(Failure)?, options.force)
-                .await;
+            return self.remove(options.requested_acls().map_err(Failure)?, options.force).await;
         }
         let resources = options.resources().map_err(Failure)?;
         let mut filters: Vec<AclFilter> =
             resources.iter().map(|one| acl_filter(one, None)).collect();
         if filters.is_empty() {
-            filters.push(AclFilter {
-                name: None,
-                ..acl_filter(&any_resource(), None)
-            });
+            filters.push(AclFilter { name: None, ..acl_filter(&any_resource(), None) });
         }
         let mut found = Found::new();
         for filter in &filters {
@@ -169,10 +151,8 @@ impl Store {
             if !is_forced && !ask_confirmation(&question) {
                 continue;
             }
-            let mut filters: Vec<AclFilter> = entries
-                .iter()
-                .map(|entry| acl_filter(&resource, Some(entry)))
-                .collect();
+            let mut filters: Vec<AclFilter> =
+                entries.iter().map(|entry| acl_filter(&resource, Some(entry))).collect();
             if filters.is_empty() {
                 filters.push(acl_filter(&resource, None));
             }
@@ -200,10 +180,7 @@ impl Store {
         let answer = cluster
             .connect_any()
             .await?
-            .call(&CreateAclsRequest {
-                creations,
-                ..CreateAclsRequest::default()
-            })
+            .call(&CreateAclsRequest { creations, ..CreateAclsRequest::default() })
             .await?;
         let results = answer.results.iter();
         check(results.map(|result| (result.error_code, result.error_message.as_ref())))
@@ -229,17 +206,10 @@ impl Store {
         let answer = cluster
             .connect_any()
             .await?
-            .call(&DeleteAclsRequest {
-                filters,
-                ..DeleteAclsRequest::default()
-            })
+            .call(&DeleteAclsRequest { filters, ..DeleteAclsRequest::default() })
             .await?;
         let results = answer.filter_results.iter();
-        check(
-            results
-                .clone()
-                .map(|result| (result.error_code, result.error_message.as_ref())),
-        )?;
+        check(results.clone().map(|result| (result.error_code, result.error_message.as_ref())))?;
         let removed = results.flat_map(|result| &result.matching_acls);
         check(removed.map(|result| (result.error_code, result.error_message.as_ref())))
     }
@@ -248,9 +218,7 @@ impl Store {
         let cluster = match self {
             Self::ZooKeeper(client) => {
                 let all = zookeeper::read_all(client).await?.into_iter();
-                return Ok(all
-                    .filter(|(resource, _)| filter.matches_resource(resource))
-                    .collect());
+                return Ok(all.filter(|(resource, _)| filter.matches_resource(resource)).collect());
             }
             Self::Brokers(cluster) => cluster,
         };
@@ -268,10 +236,8 @@ impl Store {
         check([(answer.error_code, answer.error_message.as_ref())].into_iter())?;
         let mut found = Found::new();
         for one in &answer.resources {
-            let (resource_type, pattern_type) = (
-                ResourceType::by_code(one.resource_type),
-                PatternType::by_code(one.pattern_type),
-            );
+            let (resource_type, pattern_type) =
+                (ResourceType::by_code(one.resource_type), PatternType::by_code(one.pattern_type));
             let resource = Resource::new(resource_type, pattern_type, &one.resource_name);
             let entries = one.acls.iter().filter_map(|acl| {
                 Some(AclEntry {

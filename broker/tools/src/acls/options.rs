@@ -60,14 +60,7 @@ pub(super) type Wanted = BTreeMap<Resource, BTreeSet<AclEntry>>;
 const UNFIT: [(&str, &[&str]); 3] = [
     (
         "list",
-        &[
-            "producer",
-            "consumer",
-            "allow-host",
-            "allow-principal",
-            "deny-host",
-            "deny-principal",
-        ],
+        &["producer", "consumer", "allow-host", "allow-principal", "deny-host", "deny-principal"],
     ),
     ("producer", &["operation", "deny-principal", "deny-host"]),
     ("consumer", &["operation", "deny-principal", "deny-host"]),
@@ -94,20 +87,13 @@ impl Options {
                 "The --command-config option can only be used with --bootstrap-server option",
             );
         }
-        if [self.add, self.remove, self.list]
-            .iter()
-            .filter(|one| **one)
-            .count()
-            != 1
-        {
+        if [self.add, self.remove, self.list].iter().filter(|one| **one).count() != 1 {
             return problem("Command must include exactly one action: --list, --add, --remove. ");
         }
         for (used, unfit) in UNFIT {
             let unfit = unfit.iter().find(|unfit| self.is_given(unfit));
             if let Some(unfit) = unfit.filter(|_| self.is_given(used)) {
-                return Err(format!(
-                    "Option \"[{used}]\" can't be used with option \"[{unfit}]\""
-                ));
+                return Err(format!("Option \"[{used}]\" can't be used with option \"[{unfit}]\""));
             }
         }
         if !self.principal.is_empty() && !self.list {
@@ -134,9 +120,7 @@ impl Options {
         let named = self.resource_pattern_type.as_deref().unwrap_or("LITERAL");
         let pattern_type = PatternType::by_name(named);
         if pattern_type == PatternType::Unknown {
-            return Err(format!(
-                "Cannot parse argument '{named}' of option resource-pattern-type"
-            ));
+            return Err(format!("Cannot parse argument '{named}' of option resource-pattern-type"));
         }
         let all = [
             (ResourceType::Topic, &self.topic),
@@ -170,10 +154,7 @@ impl Options {
         }
         let mut wanted = Wanted::new();
         if !self.producer && !self.consumer {
-            let named = self
-                .operation
-                .iter()
-                .map(|name| Operation::by_name(name.trim()));
+            let named = self.operation.iter().map(|name| Operation::by_name(name.trim()));
             let mut operations: Vec<Operation> = named.collect();
             if operations.is_empty() {
                 operations.push(All);
@@ -183,24 +164,13 @@ impl Options {
             }
         }
         let roles: [(bool, ResourceType, &[Operation]); 4] = [
-            (
-                self.producer,
-                ResourceType::Topic,
-                &[Write, Describe, Create],
-            ),
-            (
-                self.producer,
-                ResourceType::TransactionalId,
-                &[Write, Describe],
-            ),
+            (self.producer, ResourceType::Topic, &[Write, Describe, Create]),
+            (self.producer, ResourceType::TransactionalId, &[Write, Describe]),
             (self.consumer, ResourceType::Topic, &[Read, Describe]),
             (self.consumer, ResourceType::Group, &[Read]),
         ];
         for (_, resource_type, operations) in roles.iter().filter(|(is_meant, ..)| *is_meant) {
-            for resource in resources
-                .iter()
-                .filter(|one| one.resource_type == *resource_type)
-            {
+            for resource in resources.iter().filter(|one| one.resource_type == *resource_type) {
                 let entries = self.entries(operations)?;
                 wanted.entry(resource.clone()).or_default().extend(entries);
             }
@@ -253,11 +223,7 @@ impl Options {
             (Permission::Deny, &self.deny_principal, &self.deny_host),
         ] {
             let everywhere = [AclEntry::WILDCARD_HOST.to_owned()];
-            let hosts = if hosts.is_empty() {
-                &everywhere[..]
-            } else {
-                hosts
-            };
+            let hosts = if hosts.is_empty() { &everywhere[..] } else { hosts };
             for principal in Self::parse_principals(principals)? {
                 for &operation in operations {
                     all.extend(hosts.iter().map(|host| AclEntry {
@@ -274,11 +240,7 @@ impl Options {
 }
 
 fn cluster_resource() -> Resource {
-    Resource::new(
-        ResourceType::Cluster,
-        PatternType::Literal,
-        Resource::CLUSTER,
-    )
+    Resource::new(ResourceType::Cluster, PatternType::Literal, Resource::CLUSTER)
 }
 
 fn check_operations(

@@ -36,11 +36,8 @@ pub(super) async fn add(
 
 pub(super) async fn remove(client: &ZkClient, filters: &[AclFilter]) -> Result<(), Failure> {
     for (resource, entries) in read_all(client).await? {
-        let is_meant = |entry: &AclEntry| {
-            filters
-                .iter()
-                .any(|filter| filter.matches(&resource, entry))
-        };
+        let is_meant =
+            |entry: &AclEntry| filters.iter().any(|filter| filter.matches(&resource, entry));
         if entries.iter().any(is_meant) {
             acls::update_acls(client, &resource, |entries| {
                 entries.retain(|entry| !is_meant(entry));

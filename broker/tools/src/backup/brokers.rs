@@ -58,10 +58,7 @@ impl From<CallError> for Setback {
 impl From<ErrorCode> for Setback {
     fn from(code: ErrorCode) -> Self {
         Self {
-            error: BackupError::Refused {
-                code,
-                message: None,
-            },
+            error: BackupError::Refused { code, message: None },
             is_retriable: code.is_retriable(),
         }
     }
@@ -85,11 +82,7 @@ pub(super) struct Brokers {
 
 impl Brokers {
     pub(super) fn new(cluster: Cluster, timeout: Duration) -> Self {
-        Self {
-            cluster,
-            timeout,
-            leaders: HashMap::new(),
-        }
+        Self { cluster, timeout, leaders: HashMap::new() }
     }
 
     async fn retry<T>(
@@ -117,12 +110,7 @@ impl Brokers {
     async fn connect_leader(&mut self, partition: &TopicPartition) -> Result<Connection, Setback> {
         if !self.leaders.contains_key(partition) {
             let name = &partition.0;
-            for topic in self
-                .cluster
-                .fetch_metadata(Some(&[name.as_str()]))
-                .await?
-                .topics
-            {
+            for topic in self.cluster.fetch_metadata(Some(&[name.as_str()])).await?.topics {
                 check(topic.error_code)?;
                 let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
                 let led = led.map(|one| ((name.clone(), one.partition_index), one.leader_id));
@@ -298,14 +286,11 @@ impl Brokers {
     ) -> Result<(), BackupError> {
         let mut topics: BTreeMap<&Str, Vec<alter::RequestPartition>> = BTreeMap::new();
         for ((topic, index), offset) in offsets {
-            topics
-                .entry(topic)
-                .or_default()
-                .push(alter::RequestPartition {
-                    partition_index: *index,
-                    start_offset: *offset,
-                    ..Default::default()
-                });
+            topics.entry(topic).or_default().push(alter::RequestPartition {
+                partition_index: *index,
+                start_offset: *offset,
+                ..Default::default()
+            });
         }
         let topic = |(name, partitions): (&Str, _)| alter::RequestTopic {
             topic_name: name.clone(),
@@ -318,16 +303,9 @@ impl Brokers {
             ..Default::default()
         };
         self.retry(async |this| {
-            let response = this
-                .connect_coordinator(group)
-                .await?
-                .call(&request)
-                .await?;
+            let response = this.connect_coordinator(group).await?.call(&request).await?;
             check(response.error_code)?;
-            let mut partitions = response
-                .responses
-                .iter()
-                .flat_map(|topic| &topic.partitions);
+            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
             partitions.try_for_each(|partition| check(partition.error_code))
         })
         .await
@@ -356,10 +334,8 @@ impl Brokers {
 
     /// Returns the id and epoch of an idempotent producer.
     pub(super) async fn producer_id(&mut self) -> Result<(i64, i16), BackupError> {
-        let request = InitProducerIdRequest {
-            transaction_timeout_ms: i32::MAX,
-            ..Default::default()
-        };
+        let request =
+            InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
         self.retry(async |this| {
             let response = this.cluster.connect_any().await?.call(&request).await?;
             check(response.error_code)?;
@@ -397,10 +373,7 @@ impl Brokers {
                 ErrorCode::NONE => Ok(Some(answer.base_offset)),
                 ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
                 code => Err(Setback {
-                    error: BackupError::Refused {
-                        code,
-                        message: answer.error_message.clone(),
-                    },
+                    error: BackupError::Refused { code, message: answer.error_message.clone() },
                     ..code.into()
                 }),
             }

@@ -66,12 +66,8 @@ impl Survey {
         partition: &Partition,
         start: i64,
     ) -> Result<Self, BackupError> {
-        let mut survey = Self {
-            dir: dir.clone(),
-            partition: partition.clone(),
-            start,
-            ..Self::default()
-        };
+        let mut survey =
+            Self { dir: dir.clone(), partition: partition.clone(), start, ..Self::default() };
         // first offset and number of records, by producer
         let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
         let mut scratch = Vec::new();

@@ -77,16 +77,9 @@ pub(super) async fn run(
         segments::reset(&dir, &topic.partitions[index], topic.id.as_deref())?;
     }
     for path in findings.wrong_files {
-        eprintln!(
-            "{} was damaged or missing, and is written again.",
-            path.display()
-        );
+        eprintln!("{} was damaged or missing, and is written again.", path.display());
     }
-    let known = backup
-        .manifest
-        .topics
-        .iter()
-        .map(|topic| topic.name.as_str());
+    let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
     let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
     let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
@@ -162,9 +155,7 @@ impl Run<'_> {
 
     /// Reports the failure of a part of the backup. The other parts continue.
     fn ok_or_report<T>(&mut self, part: &str, result: Result<T, BackupError>) -> Option<T> {
-        result
-            .map_err(|failure| self.report_failure(part, &failure))
-            .ok()
+        result.map_err(|failure| self.report_failure(part, &failure)).ok()
     }
 
     async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
@@ -213,10 +204,7 @@ impl Run<'_> {
         let known = self.backup.newest_generation(&source.name);
         let known = known.filter(|known| known.id == source.id);
         let count = |(index, range): (usize, &Option<Range<i64>>)| {
-            let (range, known) = (
-                range.as_ref()?,
-                known.and_then(|one| one.partitions.get(index)),
-            );
+            let (range, known) = (range.as_ref()?, known.and_then(|one| one.partitions.get(index)));
             let position = known.map_or(0, |partition| partition.end_offset);
             u64::try_from(range.end - range.start.max(position)).ok()
         };
@@ -225,9 +213,8 @@ impl Run<'_> {
 
     async fn read_groups(&mut self) {
         let groups = self.brokers.list_groups().await;
-        for (group, is_share_group) in self
-            .ok_or_report("The list of groups", groups)
-            .unwrap_or_default()
+        for (group, is_share_group) in
+            self.ok_or_report("The list of groups", groups).unwrap_or_default()
         {
             if is_share_group {
                 self.share_groups.insert(group.to_string());
@@ -434,13 +421,9 @@ impl Run<'_> {
 
     /// Copies records of a partition into `topic` until a save is due. Returns whether the partition is finished.
     async fn copy_piece(&mut self, source: &mut Source, topic: &mut Topic, index: usize) -> bool {
-        topic.partitions[index]
-            .replicas
-            .clone_from(&source.replicas[index]);
+        topic.partitions[index].replicas.clone_from(&source.replicas[index]);
         if let Some(range) = source.ranges[index].clone() {
-            let result = self
-                .copy_partition(source, topic, index, range.clone())
-                .await;
+            let result = self.copy_partition(source, topic, index, range.clone()).await;
             if let Some(mut copied) = self.ok_or_report(&format!("{}-{index}", source.name), result)
             {
                 let is_finished = copied.end_offset >= range.end;
@@ -547,10 +530,7 @@ fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, Backup
     let mut records = 0;
     for batch in Batches::new(bytes) {
         let position = writer.partition.end_offset;
-        let damaged = |damage| BackupError::BadBatch {
-            offset: position,
-            damage,
-        };
+        let damaged = |damage| BackupError::BadBatch { offset: position, damage };
         let batch = batch.map_err(|why| damaged(why.into()))?;
         batch.check_crc().map_err(|why| damaged(why.into()))?;
         let header = &batch.header;

@@ -17,15 +17,9 @@ pub(super) enum BackupError {
     #[error("Name one of --to, --list, --verify, --restore and --restore-logs")]
     NoAction,
     #[error("--{action} needs --{option}")]
-    MissingOption {
-        action: &'static str,
-        option: String,
-    },
+    MissingOption { action: &'static str, option: String },
     #[error("--{action} takes no --{option}")]
-    UnfitOption {
-        action: &'static str,
-        option: String,
-    },
+    UnfitOption { action: &'static str, option: String },
     #[error(transparent)]
     Folder(#[from] FolderError),
     #[error("Cannot listen for signals: {0}")]
@@ -38,10 +32,7 @@ pub(super) enum BackupError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("{}", errors::message(*.code, .message.as_ref()))]
-    Refused {
-        code: ErrorCode,
-        message: Option<Str>,
-    },
+    Refused { code: ErrorCode, message: Option<Str> },
     #[error("{}", Failure::from_code(*.0, None))]
     Code(ErrorCode),
     #[error("the leader sent no whole batch")]
@@ -69,10 +60,7 @@ pub(super) enum BackupError {
     #[error("{} or manifest.json is damaged: they have different topic ids", .0.display())]
     TopicIdsDiffer(PathBuf),
     #[error("{}\n{consequence}", join_lines(.errors))]
-    DamagedPartitions {
-        errors: Vec<Self>,
-        consequence: Consequence,
-    },
+    DamagedPartitions { errors: Vec<Self>, consequence: Consequence },
     #[error(
         "{} is damaged or missing ({count} such file(s)). The records are whole: --restore and --restore-logs do not need \
          that file, and the next backup writes it again.",
@@ -87,11 +75,7 @@ pub(super) enum BackupError {
         "{} is a backup of the cluster {known}, and this is the cluster {found}. Keep it, and name a new folder",
         .dir.display()
     )]
-    OtherCluster {
-        dir: PathBuf,
-        known: String,
-        found: String,
-    },
+    OtherCluster { dir: PathBuf, known: String, found: String },
     #[error("no topic matches {0}")]
     NoMatch(String),
     #[error("no topic matches it")]
@@ -114,39 +98,23 @@ pub(super) enum BackupError {
     #[error("Choose one of these with --generation:\n{}", join_lines(.0))]
     NoGeneration(Vec<String>),
     #[error("Cannot create {name}: {}", explain_creation(*.code, .message.as_ref()))]
-    NotCreated {
-        name: Str,
-        code: ErrorCode,
-        message: Option<Str>,
-    },
+    NotCreated { name: Str, code: ErrorCode, message: Option<Str> },
     #[error(
         "{name} is not an interrupted restore from this backup: it has {found} partition(s), not {expected}"
     )]
-    PartitionCountDiffers {
-        name: Str,
-        found: usize,
-        expected: usize,
-    },
+    PartitionCountDiffers { name: Str, found: usize, expected: usize },
     #[error(
         "{name}-{index} is not an interrupted restore from this backup: {difference}. Nothing was changed. Restore under \
          another name with --as."
     )]
-    NotResumable {
-        name: Str,
-        index: i32,
-        difference: Difference,
-    },
+    NotResumable { name: Str, index: i32, difference: Difference },
     #[error(
         "another client has written to the partition, so the topic stays incomplete. Stop its producers, and restore under \
          another name with --as"
     )]
     OtherWriter,
     #[error("{name}-{index}: {error}")]
-    InPartition {
-        name: Str,
-        index: usize,
-        error: Box<Self>,
-    },
+    InPartition { name: Str, index: usize, error: Box<Self> },
     /// Failure of a restore that can be continued.
     #[error("{error}\n{advice}")]
     Interrupted { error: Box<Self>, advice: String },

@@ -2,10 +2,7 @@
 //!
 //! The copy grows in a folder whose name is not that of a partition. Our broker and Apache's refuse to start next to it,
 //! so they never serve half of a restore.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "owns the folder that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "owns the folder that the user names")]
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -45,11 +42,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
     let chosen = choose_partitions(topics(), options.broker_id)?;
     let partitions = chosen.values().map(|(topic, at)| &topic.partitions[*at]);
     let bytes: u64 = partitions.map(|partition| partition.bytes).sum();
-    let summary = format!(
-        "{} partition(s) with {bytes} bytes to {}",
-        chosen.len(),
-        to.display()
-    );
+    let summary = format!("{} partition(s) with {bytes} bytes to {}", chosen.len(), to.display());
     if let Some(time_ms) = topics().map(|topic| topic.time_ms).max() {
         println!(
             "The topics were backed up at {}. The backup of the znodes must have been made after that: with older znodes \
@@ -116,9 +109,7 @@ fn print_deleted(backup: &Backup) {
 
 fn entry_names(dir: &Path) -> io::Result<Vec<String>> {
     let entries = fs::read_dir(dir)?;
-    entries
-        .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
-        .collect()
+    entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
 /// Refuses a folder that has anything but an interrupted restore.
@@ -135,10 +126,7 @@ fn check_target(to: &Path) -> Result<(), BackupError> {
     }
     names.retain(|name| name != COPYING && name != "lost+found");
     match names.iter().min() {
-        Some(name) => Err(BackupError::LogDirNotEmpty {
-            dir: to.to_owned(),
-            name: name.clone(),
-        }),
+        Some(name) => Err(BackupError::LogDirNotEmpty { dir: to.to_owned(), name: name.clone() }),
         None => Ok(()),
     }
 }
@@ -153,11 +141,7 @@ fn execute(
     if copied.exists() {
         // The interrupted restore may have been that of another backup.
         for (name, (topic, index)) in chosen {
-            let home = if copied.join(name).exists() {
-                &copied
-            } else {
-                to
-            };
+            let home = if copied.join(name).exists() { &copied } else { to };
             Reader::verify(&home.join(name), &topic.partitions[*index])?;
         }
     } else {
@@ -216,9 +200,7 @@ fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()
     }
     match checksum == partition.checksum {
         true => Ok(()),
-        false => Err(io::Error::other(
-            "the backup has changed since it was verified",
-        )),
+        false => Err(io::Error::other("the backup has changed since it was verified")),
     }
 }
 

@@ -2,10 +2,7 @@
 //!
 //! The manifest is replaced atomically after the records are synced. Bytes that it does not count are not part of the
 //! backup. It has a checksum of each partition and one of itself, unless an earlier version wrote it.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "owns the folder that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "owns the folder that the user names")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -167,10 +164,8 @@ impl Partition {
         let (header, size) = (&batch.header, batch.bytes.len() as u64);
         let same_segment = self.tail.filter(|tail| tail.segment == segment);
         self.bytes += size;
-        self.checksum = Some(proto::checksum::crc32c_append(
-            self.checksum.unwrap_or(0),
-            batch.bytes,
-        ));
+        self.checksum =
+            Some(proto::checksum::crc32c_append(self.checksum.unwrap_or(0), batch.bytes));
         self.end_offset = header.next_offset();
         self.tail = Some(Tail {
             segment,
@@ -203,17 +198,11 @@ pub(super) struct Tail {
 
 /// Names the file in an error.
 pub(super) fn error_at(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
-    move |error| BackupError::File {
-        path: path.to_owned(),
-        error,
-    }
+    move |error| BackupError::File { path: path.to_owned(), error }
 }
 
 pub(super) fn damaged(path: &Path, damage: impl Into<Damage>) -> BackupError {
-    BackupError::Damaged {
-        path: path.to_owned(),
-        damage: damage.into(),
-    }
+    BackupError::Damaged { path: path.to_owned(), damage: damage.into() }
 }
 
 #[derive(Debug)]
@@ -227,11 +216,7 @@ impl Backup {
     pub(super) fn open_to_read(dir: &Path) -> Result<Self, BackupError> {
         let lock = lock(dir, FlockArg::LockSharedNonblock)?;
         let manifest = read(dir)?.ok_or_else(|| BackupError::NotABackup(dir.to_owned()))?;
-        Ok(Self {
-            dir: dir.to_owned(),
-            manifest,
-            _lock: lock,
-        })
+        Ok(Self { dir: dir.to_owned(), manifest, _lock: lock })
     }
 
     /// Opens a backup, or an empty folder. Its files stay unchanged until [`Self::begin_run`].
@@ -339,10 +324,8 @@ impl Backup {
 
     fn finish_moves(&mut self) -> Result<(), BackupError> {
         let topics = self.manifest.topics.iter();
-        let moving: Vec<Topic> = topics
-            .filter(|topic| topic.state == State::Moving)
-            .cloned()
-            .collect();
+        let moving: Vec<Topic> =
+            topics.filter(|topic| topic.state == State::Moving).cloned().collect();
         for mut topic in moving {
             let home = self.replaced_dir(&topic);
             fs::create_dir_all(&home).map_err(error_at(&home))?;
@@ -425,10 +408,7 @@ fn read(dir: &Path) -> Result<Option<Manifest>, BackupError> {
     }
     let mut names = manifest.topics.iter().map(|topic| &topic.name);
     match names.find(|name| !TopicPartition::new(name, 0).is_valid_folder_name()) {
-        Some(name) => Err(BackupError::BadTopicName {
-            path,
-            name: name.clone(),
-        }),
+        Some(name) => Err(BackupError::BadTopicName { path, name: name.clone() }),
         None => Ok(Some(manifest)),
     }
 }

@@ -104,9 +104,7 @@ options! {
 }
 
 pub(super) fn command(name: &'static str) -> Command {
-    own_command::<Options>(name)
-        .about(ABOUT)
-        .override_usage(USAGE)
+    own_command::<Options>(name).about(ABOUT).override_usage(USAGE)
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {

@@ -1,8 +1,5 @@
 //! Reads the batches of a partition that the manifest counts, and fails at any difference from what was written.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the folder that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the folder that the user names")]
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Take};

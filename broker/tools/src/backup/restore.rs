@@ -128,10 +128,7 @@ fn choose_topic<'a>(
     let chosen = match (&named[..], generation) {
         ([], _) => {
             let dir = backup.dir().to_owned();
-            return Err(BackupError::UnknownTopic {
-                dir,
-                name: name.to_owned(),
-            });
+            return Err(BackupError::UnknownTopic { dir, name: name.to_owned() });
         }
         ([only], None) => Some(only),
         _ => named.iter().find(|one| Some(one.generation) == generation),
@@ -145,9 +142,7 @@ fn choose_topic<'a>(
 impl Plan<'_> {
     /// Returns the number of records that the partition has from an interrupted restore.
     fn restored_before(&self, index: usize) -> i64 {
-        self.begun
-            .as_ref()
-            .map_or(0, |begun| begun.end_offsets[index])
+        self.begun.as_ref().map_or(0, |begun| begun.end_offsets[index])
     }
 
     async fn create(
@@ -205,10 +200,7 @@ impl Plan<'_> {
     ) -> Result<(), BackupError> {
         // A request that names the topic makes old brokers create it.
         let topics = brokers.fetch_metadata(None).await?.topics;
-        let Some(found) = topics
-            .iter()
-            .find(|one| one.name.as_ref() == Some(&self.name))
-        else {
+        let Some(found) = topics.iter().find(|one| one.name.as_ref() == Some(&self.name)) else {
             return Ok(());
         };
         let (partitions, expected) = (found.partitions.len(), self.topic.partitions.len());
@@ -226,9 +218,7 @@ impl Plan<'_> {
             let is_set = is_set_for_topic(&config);
             let Some(value) = config.value else { continue };
             if is_set {
-                begun
-                    .configs
-                    .insert(config.name.to_string(), value.to_string());
+                begun.configs.insert(config.name.to_string(), value.to_string());
             }
             effective.insert(config.name.into(), value.into());
         }
@@ -287,16 +277,12 @@ impl Plan<'_> {
             let produced = self.produce(brokers, producer, index).await;
             translated.push(produced.map_err(|error| {
                 let is_resumable = !matches!(error, BackupError::OtherWriter);
-                let error = BackupError::InPartition {
-                    name: name.clone(),
-                    index,
-                    error: Box::new(error),
-                };
+                let error =
+                    BackupError::InPartition { name: name.clone(), index, error: Box::new(error) };
                 match is_resumable {
-                    true => BackupError::Interrupted {
-                        error: Box::new(error),
-                        advice: advice.clone(),
-                    },
+                    true => {
+                        BackupError::Interrupted { error: Box::new(error), advice: advice.clone() }
+                    }
                     false => error,
                 }
             })?);
@@ -339,9 +325,7 @@ impl Plan<'_> {
                 }
             }
         }
-        let own = keys
-            .into_iter()
-            .map(|key| (key, self.configs.get(key).cloned()));
+        let own = keys.into_iter().map(|key| (key, self.configs.get(key).cloned()));
         brokers.alter_configs(&self.name, own.collect()).await
     }
 
@@ -376,12 +360,7 @@ impl Plan<'_> {
         self.surveys[index].for_each_record(send).await?;
         sender.flush().await?;
         let end = sender.next_offset;
-        if sender
-            .brokers
-            .fetch_offset(&sender.partition, LATEST)
-            .await?
-            > end
-        {
+        if sender.brokers.fetch_offset(&sender.partition, LATEST).await? > end {
             return Err(BackupError::OtherWriter);
         }
         translated.extend(committed.into_iter().map(|offset| (offset, end)));
@@ -405,10 +384,7 @@ impl Plan<'_> {
                 }
             }
             let (result, advice) = match self.topic.share_groups.contains(group) {
-                true => (
-                    brokers.set_start_offsets(group, &offsets).await,
-                    SHARE_GROUP_ADVICE,
-                ),
+                true => (brokers.set_start_offsets(group, &offsets).await, SHARE_GROUP_ADVICE),
                 false => (brokers.commit(group, &offsets).await, GROUP_ADVICE),
             };
             match result {

@@ -3,10 +3,7 @@
 //!
 //! A closing segment may follow those that the manifest counts. It aborts the open transactions and sets the end
 //! offset for a broker. The next backup removes it.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "owns the folder that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "owns the folder that the user names")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
@@ -109,10 +106,7 @@ fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
     let Some(tail) = partition.tail else {
         return Ok(Vec::new());
     };
-    let abort = EndTxnMarker {
-        commit: false,
-        coordinator_epoch: 0,
-    };
+    let abort = EndTxnMarker { commit: false, coordinator_epoch: 0 };
     let mut markers = Vec::new();
     let offsets = partition.end_offset..i64::MAX;
     for ((id, epoch), offset) in partition.open_transactions.iter().zip(offsets) {
@@ -131,9 +125,7 @@ pub(super) fn reset(
     partition: &Partition,
     topic_id: Option<&str>,
 ) -> Result<(), BackupError> {
-    Writer::open(dir, partition.clone(), topic_id)?
-        .finish()
-        .map(drop)
+    Writer::open(dir, partition.clone(), topic_id)?.finish().map(drop)
 }
 
 pub(super) struct Writer<'a> {
@@ -151,13 +143,7 @@ impl<'a> Writer<'a> {
         partition: Partition,
         topic_id: Option<&'a str>,
     ) -> Result<Self, BackupError> {
-        let mut writer = Self {
-            dir,
-            partition,
-            topic_id,
-            file: None,
-            has_new_files: false,
-        };
+        let mut writer = Self { dir, partition, topic_id, file: None, has_new_files: false };
         writer.roll_back().map_err(error_at(dir))?;
         Ok(writer)
     }

@@ -28,10 +28,7 @@ const BATCH_OVERHEAD_BYTES: usize = 256;
 pub(super) fn keys() -> impl Iterator<Item = &'static str> {
     let timestamps = TIMESTAMP_KEYS.into_iter().map(|(key, _)| key);
     let sizes = SIZE_KEYS.into_iter().map(|(key, _)| key);
-    timestamps
-        .chain(sizes)
-        .chain(RETENTION_KEYS)
-        .chain([POLICY, MIN_ISR, FORMAT])
+    timestamps.chain(sizes).chain(RETENTION_KEYS).chain([POLICY, MIN_ISR, FORMAT])
 }
 
 /// Only the keys that are in the way are suspended: setting them back needs `AlterConfigs`, and brokers of 2.3.
@@ -60,21 +57,13 @@ impl Suspended {
             }
         }
         // These formats have neither headers nor idempotent producers.
-        let is_old = |set: &str| {
-            ["0.8", "0.9", "0.10"]
-                .iter()
-                .any(|old| set.starts_with(old))
-        };
+        let is_old = |set: &str| ["0.8", "0.9", "0.10"].iter().any(|old| set.starts_with(old));
         if text(FORMAT).is_some_and(is_old) {
             values.insert(FORMAT, "0.11.0".to_owned());
         }
 
         // Compression makes a record up to a sixth larger.
-        let largest = partitions
-            .iter()
-            .map(|one| one.max_record_bytes)
-            .max()
-            .unwrap_or(0);
+        let largest = partitions.iter().map(|one| one.max_record_bytes).max().unwrap_or(0);
         let needed = largest + largest / 5 + BATCH_OVERHEAD_BYTES;
         let mut max_batch_bytes = MAX_BATCH_BYTES;
         for (key, default) in SIZE_KEYS {
@@ -102,10 +91,7 @@ impl Suspended {
                 "compaction will delete the restored records that have no key. Add --config {POLICY}=delete to keep them."
             ));
         }
-        let oldest = partitions
-            .iter()
-            .filter_map(|one| one.oldest_timestamp)
-            .min();
+        let oldest = partitions.iter().filter_map(|one| one.oldest_timestamp).min();
         let stored = partitions.iter().map(|one| one.stored_bytes as i64).max();
         let reached = [oldest.map(|time| now_ms - time), stored];
         for (key, reached) in RETENTION_KEYS.into_iter().zip(reached) {
@@ -120,11 +106,7 @@ impl Suspended {
                 ));
             }
         }
-        Self {
-            values,
-            warnings,
-            max_batch_bytes,
-        }
+        Self { values, warnings, max_batch_bytes }
     }
 }
 

@@ -34,9 +34,7 @@ fn write_backup(dir: &Path) {
         builder.append(1_000, None, Some(b"value"), [].into_iter());
         let mut bytes = builder.build().unwrap();
         set_leader_epoch(&mut bytes, epoch);
-        writer
-            .append(&Batch::first(&bytes).unwrap().unwrap())
-            .unwrap();
+        writer.append(&Batch::first(&bytes).unwrap().unwrap()).unwrap();
     }
     writer.partition.deleted_below = 16;
     topic.partitions.push(writer.finish().unwrap());
@@ -46,9 +44,7 @@ fn write_backup(dir: &Path) {
 
 fn files(path: &Path) -> Vec<PathBuf> {
     match fs::read_dir(path) {
-        Ok(entries) => entries
-            .flat_map(|one| files(&one.unwrap().path()))
-            .collect(),
+        Ok(entries) => entries.flat_map(|one| files(&one.unwrap().path())).collect(),
         Err(_) => vec![path.to_owned()],
     }
 }
@@ -103,13 +99,7 @@ fn interrupted_run_leaves_previous_backup_complete() {
 #[test]
 fn interrupted_first_run_is_incomplete() {
     let dir = tempfile::tempdir().unwrap();
-    Backup::open_to_write(dir.path())
-        .unwrap()
-        .begin_run()
-        .unwrap();
+    Backup::open_to_write(dir.path()).unwrap().begin_run().unwrap();
     let refused = verify::run(&mut Backup::open_to_read(dir.path()).unwrap()).unwrap_err();
-    assert!(
-        matches!(refused, super::error::BackupError::Incomplete { .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, super::error::BackupError::Incomplete { .. }), "{refused}");
 }

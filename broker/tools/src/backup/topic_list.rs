@@ -45,10 +45,7 @@ fn split(list: &str) -> Vec<String> {
     }
     let unwrap = |part: String| {
         let bare = part.trim_start_matches('^').trim_end_matches('$');
-        match bare
-            .strip_prefix('(')
-            .and_then(|rest| rest.strip_suffix(')'))
-        {
+        match bare.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) {
             Some(inner) if !inner.contains('(') => split(inner),
             _ => vec![bare.to_owned()],
         }

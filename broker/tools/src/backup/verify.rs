@@ -24,10 +24,7 @@ impl Findings {
     pub(super) fn refuse_damage(self, consequence: Consequence) -> Result<Self, BackupError> {
         match self.damage.is_empty() {
             true => Ok(self),
-            false => Err(BackupError::DamagedPartitions {
-                errors: self.damage,
-                consequence,
-            }),
+            false => Err(BackupError::DamagedPartitions { errors: self.damage, consequence }),
         }
     }
 }
@@ -70,10 +67,7 @@ fn scan_partition(
     let checksum = Reader::verify(&dir, partition)?;
     let mut is_untidy = has_uncounted_bytes(&dir, partition).unwrap_or(true);
     let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
-    for (path, _) in files
-        .iter()
-        .filter(|(path, bytes)| !has_content(path, bytes))
-    {
+    for (path, _) in files.iter().filter(|(path, bytes)| !has_content(path, bytes)) {
         if !backup.manifest.has_checksums() && path.ends_with(PARTITION_METADATA) && path.exists() {
             return Err(BackupError::TopicIdsDiffer(path.clone()));
         }
@@ -98,10 +92,7 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
         });
     }
     if let Some(reason) = manifest.incomplete_reason() {
-        return Err(BackupError::Incomplete {
-            dir: backup.dir().to_owned(),
-            reason,
-        });
+        return Err(BackupError::Incomplete { dir: backup.dir().to_owned(), reason });
     }
     let mut lines = Vec::new();
     if manifest.is_running || !findings.untidy.is_empty() {
@@ -116,8 +107,6 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
     }
     let bytes: u64 = manifest.topics.iter().map(Topic::bytes).sum();
     let topics = manifest.topics.len();
-    lines.push(format!(
-        "Verified {bytes} bytes of {topics} topic(s): {dir} is complete."
-    ));
+    lines.push(format!("Verified {bytes} bytes of {topics} topic(s): {dir} is complete."));
     Ok(lines)
 }

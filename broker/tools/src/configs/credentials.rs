@@ -23,9 +23,7 @@ impl NewCredential {
             return Ok(None);
         };
         let refused = |why: String| End::Refused(why);
-        let given = value
-            .strip_prefix("iterations=")
-            .and_then(|rest| rest.split_once(','));
+        let given = value.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
         let (iterations, rest) = match given {
             Some((iterations, rest)) => (Some(iterations), rest),
             None => (None, value),
@@ -48,9 +46,7 @@ impl NewCredential {
         let iterations = match iterations {
             None | Some("-1") => DEFAULT_ITERATIONS,
             Some(text) => text.parse().map_err(|_| {
-                refused(format!(
-                    "Invalid credential property {key}: iterations is not a number"
-                ))
+                refused(format!("Invalid credential property {key}: iterations is not a number"))
             })?,
         };
         let min = Mechanism::MIN_ITERATIONS;
@@ -65,11 +61,7 @@ impl NewCredential {
                 "Iterations {iterations} is more than the maximum {max} that brokers take"
             )));
         }
-        Ok(Some(Self {
-            mechanism,
-            iterations,
-            password: password.to_owned(),
-        }))
+        Ok(Some(Self { mechanism, iterations, password: password.to_owned() }))
     }
 
     pub(super) fn salted_password(&self, salt: &[u8]) -> Vec<u8> {
@@ -81,12 +73,7 @@ impl NewCredential {
     pub(super) fn credential(&self) -> Result<ScramCredential, Failure> {
         let (mechanism, iterations) = (self.mechanism, self.iterations);
         let salt = new_salt()?;
-        Ok(ScramCredential::new(
-            mechanism,
-            &self.password,
-            salt,
-            iterations,
-        ))
+        Ok(ScramCredential::new(mechanism, &self.password, salt, iterations))
     }
 }
 
@@ -108,10 +95,7 @@ mod tests {
             Err(End::Failed(failure)) => Err(failure.0),
         };
         assert_eq!(read("password=a,b=c"), Ok((4096, "a,b=c".to_owned())));
-        assert_eq!(
-            read("iterations=8192,password=a"),
-            Ok((8192, "a".to_owned()))
-        );
+        assert_eq!(read("iterations=8192,password=a"), Ok((8192, "a".to_owned())));
         for wrong in [
             "password=",
             "hush",

@@ -1,9 +1,6 @@
 //! `kafka-configs`: shows and changes the configurations of topics, groups, brokers and their loggers, the quotas of users,
 //! clients and addresses, and the passwords of users (Java: `ConfigCommand` of 2.7 and 3.9).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the file that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
 
 mod credentials;
 pub(super) mod options;
@@ -31,11 +28,7 @@ use crate::shared::options::{AdminClient, Tool, on_standard_error, parse, split_
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: Some(ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -109,9 +102,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
             return quotas::describe(&mut cluster, entities).await;
         }
         Kind::ClientMetrics => {
-            return Err(End::Refused(
-                "client-metrics are there in KRaft mode only".into(),
-            ));
+            return Err(End::Refused("client-metrics are there in KRaft mode only".into()));
         }
     };
     if options.alter {
@@ -128,16 +119,10 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         let which = if options.all { "All" } else { "Dynamic" };
         match &*name {
             "" => println!("Default configs for {whose} in the cluster are:"),
-            name => println!(
-                "{which} configs for {} {name} are:",
-                whose.trim_end_matches('s')
-            ),
+            name => println!("{which} configs for {} {name} are:", whose.trim_end_matches('s')),
         }
         let configs = resource::describe(&mut cluster, resource, &name).await?;
-        for config in configs
-            .iter()
-            .filter(|c| options.all || is_own(c, resource, &name))
-        {
+        for config in configs.iter().filter(|c| options.all || is_own(c, resource, &name)) {
             println!("  {}", format_config(config));
         }
     }
@@ -148,10 +133,9 @@ fn print_completed(entities: &Entities) {
     let kind = entities.kind().to_string();
     match entities.names.first().map(String::as_str) {
         None | Some("") => println!("Completed updating default config for {kind} in the cluster."),
-        Some(name) => println!(
-            "Completed updating config for {} {name}.",
-            kind.trim_end_matches('s')
-        ),
+        Some(name) => {
+            println!("Completed updating config for {} {name}.", kind.trim_end_matches('s'))
+        }
     }
 }
 
@@ -167,10 +151,7 @@ async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>,
         let groups = admin.list_all(&[], &[]).await?.into_iter();
         return Ok(groups.map(|group| group.group_id.to_string()).collect());
     }
-    let ids = cluster
-        .brokers()
-        .iter()
-        .map(|broker| broker.node_id.to_string());
+    let ids = cluster.brokers().iter().map(|broker| broker.node_id.to_string());
     Ok(ids.chain([String::new()]).collect())
 }
 
@@ -240,10 +221,7 @@ async fn alter(
     };
     let unknown: Vec<&str> = concerned.into_iter().filter(is_unknown).collect();
     if !unknown.is_empty() {
-        return Err(End::Refused(format!(
-            "Invalid {what}(s): {}",
-            unknown.join(",")
-        )));
+        return Err(End::Refused(format!("Invalid {what}(s): {}", unknown.join(","))));
     }
     let added = added.into_iter().map(|(key, value)| (key, Some(value)));
     let deleted = deleted.into_iter().map(|key| (key, None));
@@ -261,10 +239,7 @@ fn parse_changes(options: &Options) -> Result<Changes, Failure> {
     if let Some(text) = &options.add_config {
         changes.added.extend(parse_pairs(text)?);
     }
-    let deleted = options
-        .delete_config
-        .iter()
-        .flat_map(|keys| split_list(keys));
+    let deleted = options.delete_config.iter().flat_map(|keys| split_list(keys));
     changes.deleted = deleted.map(str::to_owned).collect();
     Ok(changes)
 }

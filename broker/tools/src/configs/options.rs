@@ -115,13 +115,9 @@ impl Options {
             (Kind::Broker, self.broker_defaults),
             (Kind::Ip, self.ip_defaults),
         ];
-        let names = names
-            .into_iter()
-            .filter_map(|(kind, name)| Some((kind, name.clone()?)));
+        let names = names.into_iter().filter_map(|(kind, name)| Some((kind, name.clone()?)));
         let defaults = defaults.into_iter().filter(|(_, is_given)| *is_given);
-        names
-            .chain(defaults.map(|(kind, _)| (kind, String::new())))
-            .collect()
+        names.chain(defaults.map(|(kind, _)| (kind, String::new()))).collect()
     }
 
     fn entities(&self) -> Result<Entities, String> {
@@ -132,10 +128,7 @@ impl Options {
                 "--entity-{type,name,default} should not be used in conjunction with specific entity flags".into(),
             );
         }
-        let mut entities = Entities {
-            kinds: Vec::new(),
-            names: self.entity_name.clone(),
-        };
+        let mut entities = Entities { kinds: Vec::new(), names: self.entity_name.clone() };
         for text in &self.entity_type {
             let known = KINDS.iter().find(|(name, _)| name == text);
             let (_, kind) = known.ok_or_else(|| {
@@ -162,9 +155,7 @@ impl Options {
             return Err("Command must include exactly one action: --describe, --alter".into());
         };
         if let Some(unfit) = self.unfit_with(action) {
-            return Err(format!(
-                "Option \"[{action}]\" can't be used with option \"[{unfit}]\""
-            ));
+            return Err(format!("Option \"[{action}]\" can't be used with option \"[{unfit}]\""));
         }
         let entities = self.entities()?;
         let Entities { kinds, names } = &entities;
@@ -176,15 +167,11 @@ impl Options {
             [_] | [Kind::User, Kind::Client] | [Kind::Client, Kind::User] => {}
             _ => {
                 return Err(
-                    "Only 'users' and 'clients' entity types may be specified together".into(),
+                    "Only 'users' and 'clients' entity types may be specified together".into()
                 );
             }
         }
-        let servers = [
-            &self.bootstrap_server,
-            &self.bootstrap_controller,
-            &self.zookeeper,
-        ];
+        let servers = [&self.bootstrap_server, &self.bootstrap_controller, &self.zookeeper];
         match servers.iter().filter(|server| server.is_some()).count() {
             0 => {
                 return Err(
@@ -215,16 +202,14 @@ impl Options {
         let has_name = names.iter().any(|name| !name.is_empty());
         if !self.alter {
             return match kind {
-                Kind::BrokerLogger if !has_name => Err(format!(
-                    "an entity name must be specified with --describe of {kind}"
-                )),
+                Kind::BrokerLogger if !has_name => {
+                    Err(format!("an entity name must be specified with --describe of {kind}"))
+                }
                 _ => Ok(entities),
             };
         }
-        let has_defaults = !matches!(
-            kind,
-            Kind::Topic | Kind::Group | Kind::BrokerLogger | Kind::ClientMetrics
-        );
+        let has_defaults =
+            !matches!(kind, Kind::Topic | Kind::Group | Kind::BrokerLogger | Kind::ClientMetrics);
         if has_defaults && names.is_empty() {
             return Err(
                 "an entity-name or default entity must be specified with --alter of users, clients, brokers or ips"
@@ -232,9 +217,7 @@ impl Options {
             );
         }
         if !has_defaults && !has_name {
-            return Err(format!(
-                "an entity name must be specified with --alter of {kind}"
-            ));
+            return Err(format!("an entity name must be specified with --alter of {kind}"));
         }
         if kinds.len() != names.len() {
             return Err("An entity name must be specified for every entity type".into());
@@ -267,22 +250,13 @@ mod tests {
             "--describe --bootstrap-server a:1 --entity-type topics --entity-name t",
             "--describe --bootstrap-server a:1 --topic t",
         ] {
-            let expected = Entities {
-                kinds: vec![Kind::Topic],
-                names: vec!["t".into()],
-            };
+            let expected = Entities { kinds: vec![Kind::Topic], names: vec!["t".into()] };
             assert_eq!(check(line), Ok(expected), "{line}");
         }
         let line = "--alter --bootstrap-server a:1 --delete-config a --entity-type users --entity-default \
                     --entity-type clients";
-        assert_eq!(
-            check(&format!("{line} --entity-name app")).unwrap().names,
-            ["", "app"]
-        );
-        assert_eq!(
-            check(&format!("{line} --entity-default")).unwrap().names,
-            ["", ""]
-        );
+        assert_eq!(check(&format!("{line} --entity-name app")).unwrap().names, ["", "app"]);
+        assert_eq!(check(&format!("{line} --entity-default")).unwrap().names, ["", ""]);
         let line = "--alter --bootstrap-server a:1 --broker-defaults --delete-config a,b";
         assert_eq!(check(line).unwrap().names, [""]);
     }
@@ -291,43 +265,19 @@ mod tests {
     fn mistakes_have_the_messages_of_java() {
         for (line, begin) in [
             ("--topic t", "Command must include exactly one action"),
-            (
-                "--describe --alter",
-                "Command must include exactly one action",
-            ),
-            (
-                "--describe --add-config a=b",
-                "Option \"[describe]\" can't be used with option",
-            ),
+            ("--describe --alter", "Command must include exactly one action"),
+            ("--describe --add-config a=b", "Option \"[describe]\" can't be used with option"),
             ("--describe", "At least one entity type must be specified"),
-            (
-                "--describe --topic t",
-                "One of the required --bootstrap-server",
-            ),
-            (
-                "--describe --entity-type x",
-                "Invalid entity type x, the entity",
-            ),
-            (
-                "--describe --topic t --user u",
-                "Only 'users' and 'clients'",
-            ),
-            (
-                "--describe --topic t --entity-name t",
-                "--entity-{type,name,default}",
-            ),
-            (
-                "--describe --broker x --bootstrap-server a:1",
-                "The entity name for brokers must",
-            ),
+            ("--describe --topic t", "One of the required --bootstrap-server"),
+            ("--describe --entity-type x", "Invalid entity type x, the entity"),
+            ("--describe --topic t --user u", "Only 'users' and 'clients'"),
+            ("--describe --topic t --entity-name t", "--entity-{type,name,default}"),
+            ("--describe --broker x --bootstrap-server a:1", "The entity name for brokers must"),
             (
                 "--alter --entity-type topics --bootstrap-server a:1",
                 "an entity name must be specified",
             ),
-            (
-                "--alter --topic t --bootstrap-server a:1",
-                "At least one of --add-config",
-            ),
+            ("--alter --topic t --bootstrap-server a:1", "At least one of --add-config"),
         ] {
             let refused = check(line).unwrap_err();
             assert!(refused.starts_with(begin), "{line}: {refused}");

@@ -49,9 +49,7 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
                 Some("") => DEFAULT,
                 Some(_) => EXACT,
             },
-            r#match: name
-                .filter(|name| !name.is_empty())
-                .map(|name| name.as_str().into()),
+            r#match: name.filter(|name| !name.is_empty()).map(|name| name.as_str().into()),
             ..ComponentData::default()
         }
     });
@@ -71,14 +69,9 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
 pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Result<(), End> {
     for entry in find(cluster, entities).await? {
         let values = entry.values.iter();
-        let values: Vec<String> = values
-            .map(|v| format!("{}={}", v.key, format_double(v.value)))
-            .collect();
-        println!(
-            "Quota configs for {} are {}",
-            describe_entity(&entry.entity),
-            values.join(", ")
-        );
+        let values: Vec<String> =
+            values.map(|v| format!("{}={}", v.key, format_double(v.value))).collect();
+        println!("Quota configs for {} are {}", describe_entity(&entry.entity), values.join(", "));
     }
     let is_default = entities.names.iter().any(String::is_empty);
     if entities.kinds == [Kind::User] && !is_default {
@@ -95,20 +88,14 @@ fn describe_entity(entity: &[EntityData]) -> String {
             None => format!("the default {text}"),
         })
     };
-    let texts = [
-        ("user", "user-principal"),
-        ("client-id", "client-id"),
-        ("ip", "ip"),
-    ];
+    let texts = [("user", "user-principal"), ("client-id", "client-id"), ("ip", "ip")];
     let parts: Vec<String> = texts.into_iter().filter_map(part).collect();
     parts.join(", ")
 }
 
 async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Failure> {
-    let named = users.iter().map(|name| UserName {
-        name: name.as_str().into(),
-        ..UserName::default()
-    });
+    let named =
+        users.iter().map(|name| UserName { name: name.as_str().into(), ..UserName::default() });
     let request = DescribeUserScramCredentialsRequest {
         users: (!users.is_empty()).then(|| named.collect()),
         ..DescribeUserScramCredentialsRequest::default()
@@ -136,10 +123,7 @@ async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<()
             format!("{name}=iterations={}", info.iterations)
         });
         let infos: Vec<String> = infos.collect();
-        println!(
-            "SCRAM credential configs for user-principal '{user}' are {}",
-            infos.join(", ")
-        );
+        println!("SCRAM credential configs for user-principal '{user}' are {}", infos.join(", "));
     }
     Ok(())
 }
@@ -163,15 +147,10 @@ pub(super) async fn alter(
     }
     let known = find(cluster, entities).await?;
     let known = known.first().map_or(&[][..], |entry| &entry.values);
-    let unknown = deleted
-        .iter()
-        .filter(|key| known.iter().all(|value| *value.key != ***key));
+    let unknown = deleted.iter().filter(|key| known.iter().all(|value| *value.key != ***key));
     let unknown: Vec<&str> = unknown.map(String::as_str).collect();
     if !unknown.is_empty() {
-        return Err(End::Refused(format!(
-            "Invalid config(s): {}",
-            unknown.join(",")
-        )));
+        return Err(End::Refused(format!("Invalid config(s): {}", unknown.join(","))));
     }
     let mut ops = Vec::new();
     for (key, text) in &added {
@@ -181,26 +160,18 @@ pub(super) async fn alter(
                 shown_value(key, text)
             ))
         })?;
-        ops.push(OpData {
-            key: key.as_str().into(),
-            value,
-            ..OpData::default()
-        });
+        ops.push(OpData { key: key.as_str().into(), value, ..OpData::default() });
     }
     ops.extend(deleted.iter().map(|key| OpData {
         key: key.as_str().into(),
         remove: true,
         ..OpData::default()
     }));
-    let entity = entities
-        .kinds
-        .iter()
-        .zip(&entities.names)
-        .map(|(kind, name)| RequestEntityData {
-            entity_type: entity_type(*kind).into(),
-            entity_name: (!name.is_empty()).then(|| Str::from(name.as_str())),
-            ..RequestEntityData::default()
-        });
+    let entity = entities.kinds.iter().zip(&entities.names).map(|(kind, name)| RequestEntityData {
+        entity_type: entity_type(*kind).into(),
+        entity_name: (!name.is_empty()).then(|| Str::from(name.as_str())),
+        ..RequestEntityData::default()
+    });
     let request = AlterClientQuotasRequest {
         entries: vec![RequestEntryData {
             entity: entity.collect(),
@@ -277,9 +248,6 @@ mod tests {
             ..EntityData::default()
         };
         let both = [part("client-id", None), part("user", Some("u"))];
-        assert_eq!(
-            describe_entity(&both),
-            "user-principal 'u', the default client-id"
-        );
+        assert_eq!(describe_entity(&both), "user-principal 'u', the default client-id");
     }
 }

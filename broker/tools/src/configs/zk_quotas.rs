@@ -62,10 +62,7 @@ pub(super) async fn describe_or_alter(
         check_added(entities.kind(), &added)?;
         configs.extend(added);
         configs.retain(|key, _| !changes.deleted.contains(key));
-        access
-            .set_quotas(&path, &configs)
-            .await
-            .map_err(to_failure)?;
+        access.set_quotas(&path, &configs).await.map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())
@@ -87,19 +84,17 @@ fn take_credentials(added: &mut BTreeMap<String, String>) -> Result<BTreeMap<Str
 
 /// As Java calls it.
 fn describe_entity(path: &str) -> String {
-    let parts = quotas::split_entity_path(path)
-        .into_iter()
-        .map(|(kind, name)| {
-            let kind = match kind {
-                "users" => "user-principal",
-                "clients" => "client-id",
-                other => other,
-            };
-            match name {
-                DEFAULT_ENTITY => format!("default {kind}"),
-                name => format!("{kind} '{}'", text::decode(name)),
-            }
-        });
+    let parts = quotas::split_entity_path(path).into_iter().map(|(kind, name)| {
+        let kind = match kind {
+            "users" => "user-principal",
+            "clients" => "client-id",
+            other => other,
+        };
+        match name {
+            DEFAULT_ENTITY => format!("default {kind}"),
+            name => format!("{kind} '{}'", text::decode(name)),
+        }
+    });
     parts.collect::<Vec<_>>().join(", ")
 }
 
@@ -139,10 +134,7 @@ mod tests {
     fn entities_have_the_words_of_2_7() {
         for (path, words) in [
             ("users/a%20b", "user-principal 'a b'"),
-            (
-                "users/u/clients/<default>",
-                "user-principal 'u', default client-id",
-            ),
+            ("users/u/clients/<default>", "user-principal 'u', default client-id"),
             ("clients/c", "client-id 'c'"),
         ] {
             assert_eq!(describe_entity(path), words);

@@ -78,12 +78,10 @@ async fn describe_or_alter(
             let is_in_clear = |key: &str, value: &str| {
                 kind == Kind::Broker && is_secret(key) && !password_encoder::is_encoded(value)
             };
-            let pairs = configs
-                .iter()
-                .map(|(key, value)| match is_in_clear(key, value) {
-                    true => format!("{key}={HIDDEN}"),
-                    false => format!("{key}={value}"),
-                });
+            let pairs = configs.iter().map(|(key, value)| match is_in_clear(key, value) {
+                true => format!("{key}={HIDDEN}"),
+                false => format!("{key}={value}"),
+            });
             let pairs: Vec<String> = pairs.collect();
             println!("Configs for {whose} are {}", pairs.join(","));
             continue;
@@ -100,10 +98,7 @@ async fn describe_or_alter(
         if kind == Kind::Topic {
             TopicConfig::validate(&configs).map_err(|why| End::Refused(why.to_string()))?;
         }
-        access
-            .set_config(&path, &configs)
-            .await
-            .map_err(to_failure)?;
+        access.set_config(&path, &configs).await.map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())
@@ -114,9 +109,8 @@ fn to_stored(
     broker: &str,
     added: BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, String> {
-    let (encoder, mut configs): (BTreeMap<_, _>, BTreeMap<_, _>) = added
-        .into_iter()
-        .partition(|(key, _)| key.starts_with("password.encoder."));
+    let (encoder, mut configs): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        added.into_iter().partition(|(key, _)| key.starts_with("password.encoder."));
     for (key, value) in &mut configs {
         if stored::needs_listener(key) {
             return Err(format!(
@@ -150,10 +144,7 @@ pub(super) fn check_deleted(
     if unknown.is_empty() {
         return Ok(());
     }
-    Err(End::Refused(format!(
-        "Invalid config(s): {}",
-        unknown.join(",")
-    )))
+    Err(End::Refused(format!("Invalid config(s): {}", unknown.join(","))))
 }
 
 /// A broker that runs checks its values itself, and wants to be asked.

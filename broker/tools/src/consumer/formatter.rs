@@ -60,9 +60,7 @@ impl Deserializer {
             )));
         }
         let sign = if bytes[0] & 0x80 == 0 { 0 } else { -1_i64 };
-        let value = bytes
-            .iter()
-            .fold(sign, |value, byte| value << 8 | i64::from(*byte));
+        let value = bytes.iter().fold(sign, |value, byte| value << 8 | i64::from(*byte));
         match (self, value) {
             (Self::Boolean, 0) => out.extend_from_slice(b"false"),
             (Self::Boolean, 1) => out.extend_from_slice(b"true"),
@@ -169,9 +167,7 @@ impl Formatter {
             );
         }
         let flag = |key: &str, default: bool| {
-            properties
-                .get(key)
-                .map_or(default, |v| is_word(trim(v), "true"))
+            properties.get(key).map_or(default, |v| is_word(trim(v), "true"))
         };
         let text = |key: &str, default: &str| {
             let value = properties.get(key).map_or(default, String::as_str);
@@ -252,11 +248,7 @@ impl Formatter {
                 _ => self.write_field(self.value_deserializer, record.value, out)?,
             }
             let more = columns[at + 1..].contains(&true);
-            out.extend_from_slice(if more {
-                &self.key_separator
-            } else {
-                &self.line_separator
-            });
+            out.extend_from_slice(if more { &self.key_separator } else { &self.line_separator });
         }
         Ok(())
     }
@@ -299,8 +291,7 @@ fn checksum(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<u32, Failure> {
     let mut set = MessageSetBuilder::new(0, Compression::None, None);
     set.append(0, 0, key, value);
     let mut message = Vec::new();
-    set.finish_into(&mut message)
-        .map_err(|e| Failure::new(e.to_string()))?;
+    set.finish_into(&mut message).map_err(|e| Failure::new(e.to_string()))?;
     // behind offset and size
     let sum = message[12..].first_chunk().copied().unwrap_or_default();
     Ok(u32::from_be_bytes(sum))

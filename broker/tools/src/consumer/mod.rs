@@ -1,9 +1,6 @@
 //! `kafka-console-consumer`: shows the records of topics (Java: `ConsoleConsumer` of 3.9, and of
 //! 0.8.2 through ZooKeeper).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: measures how long no message has come"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: measures how long no message has come")]
 
 mod formatter;
 mod old_group;
@@ -31,11 +28,8 @@ use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{Tool, TopicFilter, on_standard_error, parse};
 use crate::shared::settings::Settings;
 
-const TOOL: Tool = Tool {
-    about: options::ABOUT,
-    alone: Some(options::ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool =
+    Tool { about: options::ABOUT, alone: Some(options::ABOUT), bad_value: on_standard_error };
 
 pub async fn run(args: Vec<String>) -> i32 {
     let options: Options = match parse(&TOOL, args) {
@@ -182,10 +176,7 @@ fn formatter_properties(
     deserializers: [&Option<String>; 2],
 ) -> Result<HashMap<String, String>, Failure> {
     let mut properties = HashMap::new();
-    for (key, class) in ["key.deserializer", "value.deserializer"]
-        .into_iter()
-        .zip(deserializers)
-    {
+    for (key, class) in ["key.deserializer", "value.deserializer"].into_iter().zip(deserializers) {
         if let Some(class) = class.as_ref().filter(|c| !c.is_empty()) {
             properties.insert(key.to_owned(), class.clone());
         }
@@ -206,9 +197,7 @@ fn formatter_properties(
 async fn build_consumer(options: &Options) -> Result<Consumer, Failure> {
     let file = options.consumer_config.as_deref();
     let in_file = match file {
-        Some(_) => Settings::load(file, "consumer.config", &[])?
-            .get("group.id")
-            .map(str::to_owned),
+        Some(_) => Settings::load(file, "consumer.config", &[])?.get("group.id").map(str::to_owned),
         None => None,
     };
     let group = options.group_id(in_file.as_deref())?;
@@ -220,14 +209,7 @@ async fn build_consumer(options: &Options) -> Result<Consumer, Failure> {
         _ => Some(group.unwrap_or_else(random_group)),
     };
     let servers = options.bootstrap_server.as_deref().unwrap_or_default();
-    connect(
-        set,
-        (servers, "console-consumer"),
-        group,
-        subscription,
-        consumer,
-    )
-    .await
+    connect(set, (servers, "console-consumer"), group, subscription, consumer).await
 }
 
 fn random_group() -> String {

@@ -85,10 +85,7 @@ fn range_assignment(partitions: &[i32], threads: &BTreeSet<String>, me: &str) ->
     let Some(rank) = threads.iter().position(|t| t == me) else {
         return Vec::new();
     };
-    let (each, more) = (
-        partitions.len() / threads.len(),
-        partitions.len() % threads.len(),
-    );
+    let (each, more) = (partitions.len() / threads.len(), partitions.len() % threads.len());
     let start = each * rank + rank.min(more);
     let count = each + usize::from(rank < more);
     partitions[start..start + count].to_vec()
@@ -104,13 +101,7 @@ pub(super) struct OldGroup {
 
 impl OldGroup {
     pub(super) fn new(zookeeper: ZkClient, group: &str, consumer: String, wanted: Wanted) -> Self {
-        Self {
-            zookeeper,
-            group: group.to_owned(),
-            consumer,
-            wanted,
-            owned: BTreeSet::new(),
-        }
+        Self { zookeeper, group: group.to_owned(), consumer, wanted, owned: BTreeSet::new() }
     }
 
     fn path(&self, rest: &str) -> String {
@@ -126,11 +117,7 @@ impl OldGroup {
     }
 
     pub(super) async fn has_offsets(&self) -> Result<bool, Failure> {
-        Ok(self
-            .zookeeper
-            .exists(&self.path("offsets"), false)
-            .await?
-            .is_some())
+        Ok(self.zookeeper.exists(&self.path("offsets"), false).await?.is_some())
     }
 
     /// Puts the znode and what is missing above it.
@@ -160,8 +147,7 @@ impl OldGroup {
     pub(super) async fn register(&self, now_ms: i64) -> Result<(), Failure> {
         let path = self.path(&format!("ids/{}", self.consumer));
         let data = self.wanted.registration(now_ms);
-        self.create_with_parents(&path, &data, CreateMode::Ephemeral)
-            .await?;
+        self.create_with_parents(&path, &data, CreateMode::Ephemeral).await?;
         Ok(())
     }
 
@@ -184,12 +170,8 @@ impl OldGroup {
         const REBALANCE_BACKOFF: Duration = Duration::from_millis(500);
         loop {
             let mine = self.own_assignment().await?;
-            let lost: Vec<TopicPartition> = self
-                .owned
-                .iter()
-                .filter(|p| !mine.contains(p))
-                .cloned()
-                .collect();
+            let lost: Vec<TopicPartition> =
+                self.owned.iter().filter(|p| !mine.contains(p)).cloned().collect();
             self.release(lost).await?;
             if self.claim(&mine).await? {
                 return Ok(mine);
@@ -201,10 +183,8 @@ impl OldGroup {
     async fn own_assignment(&self) -> Result<Vec<TopicPartition>, Failure> {
         let ids = self.path("ids");
         let all = self.children(paths::TOPICS, true).await?;
-        let topics: BTreeSet<String> = all
-            .into_iter()
-            .filter(|t| self.wanted.includes(t))
-            .collect();
+        let topics: BTreeSet<String> =
+            all.into_iter().filter(|t| self.wanted.includes(t)).collect();
         let mut by_topic: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for consumer in self.children(&ids, true).await? {
             let Some(data) = self.read(&format!("{ids}/{consumer}"), false).await? else {
@@ -225,9 +205,7 @@ impl OldGroup {
             let partitions: Vec<i32> = assignment.partitions.into_keys().collect();
             let name = Str::from(&topic);
             mine.extend(
-                range_assignment(&partitions, &threads, &me)
-                    .into_iter()
-                    .map(|p| (name.clone(), p)),
+                range_assignment(&partitions, &threads, &me).into_iter().map(|p| (name.clone(), p)),
             );
         }
         Ok(mine)
@@ -241,10 +219,7 @@ impl OldGroup {
                 continue;
             }
             let path = self.owner_path(partition);
-            match self
-                .create_with_parents(&path, me.as_bytes(), CreateMode::Ephemeral)
-                .await
-            {
+            match self.create_with_parents(&path, me.as_bytes(), CreateMode::Ephemeral).await {
                 Ok(()) => {
                     self.owned.insert(partition.clone());
                 }
@@ -257,11 +232,7 @@ impl OldGroup {
 
     async fn release(&mut self, partitions: Vec<TopicPartition>) -> Result<(), Failure> {
         for partition in partitions {
-            match self
-                .zookeeper
-                .delete(&self.owner_path(&partition), -1)
-                .await
-            {
+            match self.zookeeper.delete(&self.owner_path(&partition), -1).await {
                 Err(error) if !has_code(&error, ErrorCode::NoNode) => return Err(error.into()),
                 _ => {}
             }
@@ -287,9 +258,9 @@ impl OldGroup {
         let data = text.as_bytes();
         match self.zookeeper.set_data(&path, Some(data), -1).await {
             Ok(_) => Ok(()),
-            Err(error) if has_code(&error, ErrorCode::NoNode) => Ok(self
-                .create_with_parents(&path, data, CreateMode::Persistent)
-                .await?),
+            Err(error) if has_code(&error, ErrorCode::NoNode) => {
+                Ok(self.create_with_parents(&path, data, CreateMode::Persistent).await?)
+            }
             Err(error) => Err(error.into()),
         }
     }

@@ -90,9 +90,7 @@ impl Options {
             } else {
                 ""
             };
-            return err(format!(
-                "Exactly one of --include/--topic is required. {old}"
-            ));
+            return err(format!("Exactly one of --include/--topic is required. {old}"));
         }
         match self.partition {
             Some(_) if self.topic.is_none() => {
@@ -116,11 +114,7 @@ impl Options {
     pub(super) fn start(&self) -> Result<i64, Failure> {
         use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
         let Some(offset) = &self.offset else {
-            return Ok(if self.from_beginning {
-                EARLIEST
-            } else {
-                LATEST
-            });
+            return Ok(if self.from_beginning { EARLIEST } else { LATEST });
         };
         match offset.to_lowercase().as_str() {
             "earliest" => Ok(EARLIEST),
@@ -138,16 +132,10 @@ impl Options {
     /// The one group that flag, property and file may name; `in_file` is the file's.
     pub(super) fn group_id(&self, in_file: Option<&str>) -> Result<Option<String>, Failure> {
         let properties = parse_key_values(&self.consumer_property)?;
-        let in_property = properties
-            .iter()
-            .rev()
-            .find(|(k, _)| k == "group.id")
-            .map(|(_, v)| v.as_str());
+        let in_property =
+            properties.iter().rev().find(|(k, _)| k == "group.id").map(|(_, v)| v.as_str());
         let mut named: Vec<&str> = Vec::new();
-        for group in [self.group.as_deref(), in_file, in_property]
-            .into_iter()
-            .flatten()
-        {
+        for group in [self.group.as_deref(), in_file, in_property].into_iter().flatten() {
             if !named.contains(&group) {
                 named.push(group);
             }

@@ -60,9 +60,7 @@ async fn consume(options: Options) -> Result<i32, Failure> {
     };
     let outcome = match (options.reject, options.release) {
         (true, true) => {
-            return Err(Failure::new(
-                "At most one of --reject and --release may be specified.",
-            ));
+            return Err(Failure::new("At most one of --reject and --release may be specified."));
         }
         (true, false) => Acknowledgement::Reject,
         (false, true) => Acknowledgement::Release,
@@ -75,11 +73,8 @@ async fn consume(options: Options) -> Result<i32, Failure> {
         &pairs,
     )?;
     let class = options.formatter.as_deref();
-    let properties = formatter_properties(
-        set,
-        class,
-        [&options.key_deserializer, &options.value_deserializer],
-    )?;
+    let properties =
+        formatter_properties(set, class, [&options.key_deserializer, &options.value_deserializer])?;
     let formatter = Formatter::new(class, &properties, false)?;
     let mut consumer = build_consumer(&options, topic).await?;
     let mut interrupt = Interrupt::listen()?;
@@ -108,18 +103,11 @@ async fn build_consumer(options: &Options, topic: &str) -> Result<ShareConsumer,
             "Options --consumer-config and --command-config cannot be specified together.",
         ));
     }
-    let file = options
-        .command_config
-        .as_deref()
-        .or(options.consumer_config.as_deref());
+    let file = options.command_config.as_deref().or(options.consumer_config.as_deref());
     let pairs = [&options.consumer_property[..], &options.command_property].concat();
     let mut set = Settings::load(file, "command-property", &pairs)?;
     let mut in_file = Settings::load(file, "command-config", &[])?;
-    let named = [
-        options.group.as_deref(),
-        in_file.get("group.id"),
-        set.get("group.id"),
-    ];
+    let named = [options.group.as_deref(), in_file.get("group.id"), set.get("group.id")];
     let groups: BTreeSet<String> = named.into_iter().flatten().map(str::to_owned).collect();
     if groups.len() > 1 {
         let quoted: Vec<String> = groups.iter().map(|group| format!("'{group}'")).collect();
@@ -159,11 +147,8 @@ async fn print_messages(
         let drained = consumer.drain_records(|message| {
             *count += 1;
             left = left.map(|left| left - 1);
-            let flow = if left == Some(0) {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            };
+            let flow =
+                if left == Some(0) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
             let begin = out.len();
             let Err(failure) = formatter.write(&message, &mut out) else {
                 return (Some(outcome), flow);
@@ -178,9 +163,7 @@ async fn print_messages(
         });
         if !write_stdout(&mut out) {
             consumer.discard_acknowledgements();
-            return Err(Failure::new(
-                "the last records were not printed, and return to the group",
-            ));
+            return Err(Failure::new("the last records were not printed, and return to the group"));
         }
         unprintable.map_or(Ok(()), Err)?;
         if drained.map_err(failed)?.is_break() {

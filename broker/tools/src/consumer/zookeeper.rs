@@ -77,18 +77,13 @@ fn build_plan(options: &Options) -> Result<Plan, Failure> {
         commit_interval: commits.then(|| interval.unwrap_or(Duration::from_secs(60))),
         fetch: FetchOptions {
             max_wait_ms: set.parse_value("fetch.wait.max.ms")?.unwrap_or(100),
-            min_bytes: set
-                .parse_value("fetch.min.bytes")?
-                .unwrap_or(base.min_bytes),
+            min_bytes: set.parse_value("fetch.min.bytes")?.unwrap_or(base.min_bytes),
             max_partition_bytes: set
                 .parse_value("fetch.message.max.bytes")?
                 .unwrap_or(base.max_partition_bytes),
             ..base
         },
-        client_id: set
-            .get("client.id")
-            .unwrap_or("console-consumer")
-            .to_owned(),
+        client_id: set.get("client.id").unwrap_or("console-consumer").to_owned(),
     };
     plan.security = set.finish()?;
     Ok(plan)
@@ -99,9 +94,7 @@ fn topic_selection(options: &Options) -> Result<Wanted, Failure> {
     match (only.or(options.whitelist.as_ref()), &options.blacklist) {
         (Some(text), None) => Ok(Wanted::Only(TopicFilter::new(text)?, text.clone())),
         (None, Some(text)) => Ok(Wanted::AllBut(TopicFilter::new(text)?, text.clone())),
-        _ => Err(Failure::new(
-            "Exactly one of whitelist/blacklist/topic is required.",
-        )),
+        _ => Err(Failure::new("Exactly one of whitelist/blacklist/topic is required.")),
     }
 }
 
@@ -131,11 +124,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         group,
         events,
         fetcher: Fetcher::new(cluster, plan.fetch),
-        reset: if options.from_beginning {
-            EARLIEST
-        } else {
-            LATEST
-        },
+        reset: if options.from_beginning { EARLIEST } else { LATEST },
         commit_interval: plan.commit_interval,
         committed: BTreeMap::new(),
         reported: Reported::default(),
@@ -192,10 +181,7 @@ impl OldConsumer {
             } else if message_timeout.is_some_and(|p| last_message.elapsed() >= p) {
                 return Err(Failure::new("kafka.consumer.ConsumerTimeoutException"));
             }
-            if self
-                .commit_interval
-                .is_some_and(|i| last_commit.elapsed() >= i)
-            {
+            if self.commit_interval.is_some_and(|i| last_commit.elapsed() >= i) {
                 self.commit().await?;
                 last_commit = Instant::now();
             }
@@ -248,9 +234,9 @@ impl OldConsumer {
                 while self.events.try_recv().is_some() {}
                 self.rebalance().await
             }
-            None | Some(ZkEvent::State(SessionState::Expired)) => Err(Failure::new(
-                "the ZooKeeper session has expired: start the consumer again",
-            )),
+            None | Some(ZkEvent::State(SessionState::Expired)) => {
+                Err(Failure::new("the ZooKeeper session has expired: start the consumer again"))
+            }
             Some(ZkEvent::State(_)) => Ok(()),
         }
     }

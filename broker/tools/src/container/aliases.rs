@@ -22,9 +22,7 @@ impl Family {
         let id = variables.first_of(&["NODE_ID", "BROKER_ID"]);
         let has_data_of_debezium =
             id.is_some_and(|id| has_data(host, &format!("/kafka/data/{id}")));
-        if variables
-            .iter()
-            .any(|(name, _)| name.starts_with("KAFKA_CFG_"))
+        if variables.iter().any(|(name, _)| name.starts_with("KAFKA_CFG_"))
             || has_one("ALLOW_PLAINTEXT_LISTENER KAFKA_ENABLE_KRAFT BITNAMI_DEBUG")
             || host.is_on_volume("/bitnami/kafka/data")
         {
@@ -50,10 +48,7 @@ const OF_BITNAMI: [(&str, &str); 11] = [
     ("KAFKA_LOGS_DIRS", "KAFKA_LOG_DIRS"),
     ("KAFKA_SEGMENT_BYTES", "KAFKA_LOG_SEGMENT_BYTES"),
     ("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_MESSAGE_MAX_BYTES"),
-    (
-        "KAFKA_ZOOKEEPER_CONNECT_TIMEOUT_MS",
-        "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS",
-    ),
+    ("KAFKA_ZOOKEEPER_CONNECT_TIMEOUT_MS", "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS"),
     ("KAFKA_PORT_NUMBER", "KAFKA_PORT"),
     ("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS"),
     ("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS"),
@@ -98,17 +93,12 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
     for name in ["HOSTNAME_COMMAND", "PORT_COMMAND"] {
         let mark = format!("_{{{name}}}");
         let is_default_name = name == "HOSTNAME_COMMAND"
-            && ![
-                "KAFKA_ADVERTISED_HOST_NAME",
-                "KAFKA_LISTENERS",
-                "KAFKA_ADVERTISED_LISTENERS",
-            ]
-            .iter()
-            .any(|it| variables.has(it));
+            && !["KAFKA_ADVERTISED_HOST_NAME", "KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS"]
+                .iter()
+                .any(|it| variables.has(it));
         let users = variables.iter().filter(|(_, value)| value.contains(&mark));
-        let users: Vec<_> = users
-            .map(|(user, value)| (user.to_owned(), value.to_owned()))
-            .collect();
+        let users: Vec<_> =
+            users.map(|(user, value)| (user.to_owned(), value.to_owned())).collect();
         if !variables.has(name) || users.is_empty() && !is_default_name {
             continue;
         }
@@ -129,19 +119,14 @@ fn resolve_protocol_names(variables: &mut Variables) {
     let outer = variables.remove("KAFKA_ADVERTISED_PROTOCOL_NAME");
     let inner = variables.remove("KAFKA_PROTOCOL_NAME").or(outer.clone());
     let has_names = variables.has("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP")
-        && variables
-            .first_of(&["KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS"])
-            .is_none();
+        && variables.first_of(&["KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS"]).is_none();
     let Some(inner) = inner.filter(|_| has_names) else {
         return;
     };
     let mut take = |name: &str| variables.remove(name).filter(|value| !value.is_empty());
     let (host, port) = (take("KAFKA_HOST_NAME"), take("KAFKA_PORT"));
-    let mut bound = format!(
-        "{inner}://{}:{}",
-        host.unwrap_or_default(),
-        port.as_deref().unwrap_or("9092")
-    );
+    let mut bound =
+        format!("{inner}://{}:{}", host.unwrap_or_default(), port.as_deref().unwrap_or("9092"));
     let mut advertised = bound.clone();
     let host = take("KAFKA_ADVERTISED_HOST_NAME").unwrap_or_default();
     if let (Some(outer), Some(port)) = (outer, take("KAFKA_ADVERTISED_PORT")) {
@@ -181,20 +166,14 @@ fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
     variables.remove("KAFKA_BROKER_ID");
     variables.remove("KAFKA_LOG_DIRS");
     rename(variables, &OF_DEBEZIUM);
-    let linked = variables
-        .linked_address("ZOOKEEPER", 2181)
-        .map(str::to_owned);
+    let linked = variables.linked_address("ZOOKEEPER", 2181).map(str::to_owned);
     set_default(variables, "KAFKA_ZOOKEEPER_CONNECT", linked);
     set_default(variables, "KAFKA_BROKER_ID", Some("1".to_owned()));
     let id = variables.get("KAFKA_BROKER_ID").unwrap_or_default();
-    let folder = variables
-        .get("KAFKA_DATA")
-        .map(|data| format!("{data}/{id}"));
+    let folder = variables.get("KAFKA_DATA").map(|data| format!("{data}/{id}"));
     set_default(variables, "KAFKA_LOG_DIRS", folder);
     // That image advertises the container's address, which clients on the host reach without a name.
-    let own = variables
-        .get("KAFKA_HOST_NAME")
-        .filter(|name| *name != "0.0.0.0");
+    let own = variables.get("KAFKA_HOST_NAME").filter(|name| *name != "0.0.0.0");
     let own = own.map(str::to_owned).or_else(|| host.address());
     if !variables.has("KAFKA_ADVERTISED_LISTENERS") {
         set_default(variables, "KAFKA_ADVERTISED_HOST_NAME", own);

@@ -24,34 +24,20 @@ pub(super) fn choose(arguments: &[String], variables: &Variables) -> Result<Acti
     let linked = variables.linked_address("KAFKA", 9092);
     let server = variables.get("KAFKA_BROKER").or(linked);
     let tool = |script: &str, words: &[&str]| {
-        let begin = [
-            script,
-            "--bootstrap-server",
-            server.unwrap_or("localhost:9092"),
-        ];
-        Action::Run(
-            begin
-                .iter()
-                .chain(words)
-                .map(|word| (*word).to_owned())
-                .collect(),
-        )
+        let begin = [script, "--bootstrap-server", server.unwrap_or("localhost:9092")];
+        Action::Run(begin.iter().chain(words).map(|word| (*word).to_owned()).collect())
     };
     Ok(match (first.as_str(), rest) {
         ("start", []) => Action::Serve(Vec::new()),
-        (CREATE_TOPICS, [connect, topics @ ..]) => Action::CreateTopics {
-            connect: connect.clone(),
-            topics: topics.to_vec(),
-        },
+        (CREATE_TOPICS, [connect, topics @ ..]) => {
+            Action::CreateTopics { connect: connect.clone(), topics: topics.to_vec() }
+        }
         (option, _) if option.starts_with("--override") => Action::Serve(arguments.to_vec()),
         ("list-topics", _) => tool("kafka-topics.sh", &["--list"]),
         ("create-topic", _) => {
             let usage = "create-topic [-p PARTITIONS] [-r REPLICAS] [-c POLICY] TOPIC";
             let line = Line::parse(rest, "", "prc", usage)?;
-            let policy = format!(
-                "--config=cleanup.policy={}",
-                line.get('c').unwrap_or("delete")
-            );
+            let policy = format!("--config=cleanup.policy={}", line.get('c').unwrap_or("delete"));
             let (partitions, factor) = (line.get('p').unwrap_or("1"), line.get('r').unwrap_or("1"));
             let words = vec![
                 "--create",

@@ -55,11 +55,7 @@ impl Mounted {
 fn is_edited(host: &dyn Host, path: &str) -> bool {
     let entries = |path: &str| {
         let keys = Properties::parse(path, &host.read(path)?).ok()?;
-        Some(
-            keys.iter()
-                .map(|one| (one.key.clone(), one.value.clone()))
-                .collect::<Vec<_>>(),
-        )
+        Some(keys.iter().map(|one| (one.key.clone(), one.value.clone())).collect::<Vec<_>>())
     };
     host.exists(path) && entries(path) != entries(SAMPLE)
 }
@@ -71,11 +67,7 @@ pub(super) fn bitnami_mounted_dir(variables: &Variables) -> &str {
 
 /// Returns the folders in which Bitnami's image looks for files. An earlier one wins.
 pub(super) fn bitnami_dirs(variables: &Variables) -> [&str; 3] {
-    [
-        bitnami_mounted_dir(variables),
-        BITNAMI_CONFIG_DIR,
-        "/opt/bitnami/kafka/conf",
-    ]
+    [bitnami_mounted_dir(variables), BITNAMI_CONFIG_DIR, "/opt/bitnami/kafka/conf"]
 }
 
 impl Config {
@@ -86,17 +78,12 @@ impl Config {
         host: &dyn Host,
     ) -> Result<Self> {
         let file = |folder: &str| format!("{folder}/server.properties");
-        let mut own = ["/mnt/shared/config"]
-            .into_iter()
-            .chain(bitnami_dirs(variables));
+        let mut own = ["/mnt/shared/config"].into_iter().chain(bitnami_dirs(variables));
         let own = own.find(|folder| host.exists(&file(folder)));
         // The image has a sample in the first one, and a new named volume gets a copy of it.
         let mut edited = ["/opt/kafka/config", "/kafka/config"].into_iter();
         let edited = edited.find(|folder| is_edited(host, &file(folder)));
-        let mut mounted = own
-            .or(edited)
-            .map(|folder| Mounted::read(folder, host))
-            .transpose()?;
+        let mut mounted = own.or(edited).map(|folder| Mounted::read(folder, host)).transpose()?;
         if let (None, Some(file), Some(_)) = (own, &mut mounted, settings.get("zookeeper.connect"))
         {
             file.remove_overwritten_keys(family, host)?;
@@ -131,9 +118,7 @@ impl Config {
 pub(super) fn read_check_output(output: &str) -> Settings {
     let mut settings = Settings::default();
     for line in output.lines().filter(|line| line.ends_with(')')) {
-        let pair = line
-            .rsplit_once(" (")
-            .and_then(|(pair, _)| pair.split_once('='));
+        let pair = line.rsplit_once(" (").and_then(|(pair, _)| pair.split_once('='));
         if let Some((key, value)) = pair {
             settings.set(key, value);
         }

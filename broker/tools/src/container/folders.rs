@@ -47,14 +47,11 @@ pub(super) fn choose(
 /// Returns the folders with data that no running broker uses, among those of all images.
 fn all_with_data(host: &dyn Host) -> Vec<String> {
     let below = |parent: &'static str| {
-        host.list(parent)
-            .into_iter()
-            .map(move |name| format!("{parent}/{name}"))
+        host.list(parent).into_iter().map(move |name| format!("{parent}/{name}"))
     };
     let fixed = [CONFLUENT, BITNAMI].map(str::to_owned).into_iter();
     let all = fixed.chain(below("/kafka")).chain(below("/kafka/data"));
-    all.filter(|folder| has_data(host, folder) && !is_in_use(host, folder))
-        .collect()
+    all.filter(|folder| has_data(host, folder) && !is_in_use(host, folder)).collect()
 }
 
 pub(super) fn is_in_use(host: &dyn Host, folder: &str) -> bool {
@@ -68,10 +65,7 @@ fn choose_default(
     host: &dyn Host,
 ) -> Result<Option<String>> {
     // Confluent's and wurstmeister's images ignore KAFKA_LOG_DIR, and Apache's does not: existing data decides.
-    if let Some(used) = [CONFLUENT, BITNAMI]
-        .into_iter()
-        .find(|it| has_data(host, it))
-    {
+    if let Some(used) = [CONFLUENT, BITNAMI].into_iter().find(|it| has_data(host, it)) {
         return Ok(Some(used.to_owned()));
     }
     let id = config.get("broker.id").filter(|id| *id != "-1");

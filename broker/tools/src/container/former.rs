@@ -21,9 +21,7 @@ impl Cluster {
     /// Asks ZooKeeper, but only if there is a folder to choose.
     pub(super) async fn read(variables: &Variables, host: &dyn Host) -> Self {
         let is_needed = !has_data(host, &own_folder(host)) && !all_folders(host).is_empty();
-        let connect = variables
-            .get("KAFKA_ZOOKEEPER_CONNECT")
-            .filter(|_| is_needed);
+        let connect = variables.get("KAFKA_ZOOKEEPER_CONNECT").filter(|_| is_needed);
         let Some(connect) = connect.filter(|_| !variables.has("KAFKA_LOG_DIRS")) else {
             return Self::Unknown;
         };
@@ -57,21 +55,13 @@ fn own_folder(host: &dyn Host) -> String {
 fn all_folders(host: &dyn Host) -> Vec<String> {
     let names = host.list("/kafka").into_iter();
     let names = names.filter(|name| name.starts_with("kafka-logs-"));
-    names
-        .map(|name| format!("/kafka/{name}"))
-        .filter(|folder| has_data(host, folder))
-        .collect()
+    names.map(|name| format!("/kafka/{name}")).filter(|folder| has_data(host, folder)).collect()
 }
 
 /// Returns a value of a folder's `meta.properties`.
 fn stored(host: &dyn Host, folder: &str, key: &str) -> Option<String> {
     let text = host.read(&format!("{folder}/meta.properties"))?;
-    Some(
-        Properties::parse("", &text)
-            .ok()?
-            .trimmed_value(key)?
-            .to_owned(),
-    )
+    Some(Properties::parse("", &text).ok()?.trimmed_value(key)?.to_owned())
 }
 
 /// Returns the folder of this broker in this cluster, or else a new one.

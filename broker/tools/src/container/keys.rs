@@ -17,15 +17,11 @@ const PEM_KEYS: &str =
     "*ssl.keystore.key *ssl.keystore.certificate.chain *ssl.truststore.certificates";
 
 fn matches_one(patterns: &str, name: &str) -> bool {
-    patterns
-        .split_whitespace()
-        .any(|pattern| match pattern.split('*').collect::<Vec<_>>()[..] {
-            [begin, end] => name
-                .strip_prefix(begin)
-                .is_some_and(|rest| rest.ends_with(end)),
-            ["", middle, ""] => name.contains(middle),
-            _ => pattern == name,
-        })
+    patterns.split_whitespace().any(|pattern| match pattern.split('*').collect::<Vec<_>>()[..] {
+        [begin, end] => name.strip_prefix(begin).is_some_and(|rest| rest.ends_with(end)),
+        ["", middle, ""] => name.contains(middle),
+        _ => pattern == name,
+    })
 }
 
 pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Settings {
@@ -103,11 +99,7 @@ fn join_continued_lines(value: &str) -> String {
         let text = line.trim_end_matches(['\r', '\n']);
         let backslashes = text.len() - text.trim_end_matches('\\').len();
         is_continued = text != line && backslashes % 2 == 1;
-        joined += if is_continued {
-            &text[..text.len() - 1]
-        } else {
-            line
-        };
+        joined += if is_continued { &text[..text.len() - 1] } else { line };
     }
     joined
 }
@@ -115,10 +107,5 @@ fn join_continued_lines(value: &str) -> String {
 fn unescape(value: &str) -> Option<String> {
     let lines = natural_lines(value.as_bytes()).map(String::from_utf8_lossy);
     let text = format!("key={}", lines.collect::<Vec<_>>().join("\\n"));
-    Some(
-        Properties::parse_text("", &text)
-            .ok()?
-            .value("key")?
-            .to_owned(),
-    )
+    Some(Properties::parse_text("", &text).ok()?.value("key")?.to_owned())
 }

@@ -35,10 +35,7 @@ pub(super) fn parse(list: Option<&str>, protocol_map: Option<&str>) -> Vec<Liste
             name,
         })
     };
-    list.unwrap_or_default()
-        .split(',')
-        .filter_map(parse_one)
-        .collect()
+    list.unwrap_or_default().split(',').filter_map(parse_one).collect()
 }
 
 /// Returns listeners on all interfaces, with the names and ports of the advertised ones.
@@ -55,10 +52,7 @@ pub(super) fn on_all_interfaces(advertised: &str) -> String {
 /// Returns `PROTOCOL HOST PORT` for the health check: of the first listener without TLS, or else of the last one.
 pub(super) fn health_address(in_effect: &Settings) -> String {
     let value = |key| in_effect.get(key);
-    let (host, port) = (
-        value("host.name").unwrap_or(""),
-        value("port").unwrap_or("9092"),
-    );
+    let (host, port) = (value("host.name").unwrap_or(""), value("port").unwrap_or("9092"));
     let legacy = format!("PLAINTEXT://{host}:{port}");
     let list = value("listeners").or(Some(&legacy));
     let all = parse(list, value("listener.security.protocol.map"));

@@ -22,16 +22,9 @@ pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) 
     variables.read_secret_files(host)?;
     let family = Family::find(&variables, host);
     aliases::resolve(&mut variables, family, host)?;
-    let mut plan = Plan {
-        is_one_folder_enough: true,
-        ..Plan::default()
-    };
-    let mut config = Config::new(
-        keys::read(&variables, &mut plan.notes),
-        &variables,
-        family,
-        host,
-    )?;
+    let mut plan = Plan { is_one_folder_enough: true, ..Plan::default() };
+    let mut config =
+        Config::new(keys::read(&variables, &mut plan.notes), &variables, family, host)?;
     if config.get("process.roles").is_some()
         || variables.is_on("KAFKA_ENABLE_KRAFT")?
         || family == Family::Debezium && variables.has("CLUSTER_ID")
@@ -54,17 +47,10 @@ pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) 
     set_listeners(&mut config, has_default_port);
     if config.mounted.is_none() {
         // Bitnami's other variables also stand in files for Confluent's image.
-        let is_bitnami = variables
-            .iter()
-            .any(|(name, _)| name.starts_with("KAFKA_CFG_"));
+        let is_bitnami = variables.iter().any(|(name, _)| name.starts_with("KAFKA_CFG_"));
         set_internal_topics(&mut config, is_bitnami);
     }
-    let security = Security {
-        variables: &variables,
-        host,
-        config: &mut config,
-        plan: &mut plan,
-    };
+    let security = Security { variables: &variables, host, config: &mut config, plan: &mut plan };
     let (scram, java_options) = security.configure()?;
     plan.add_file("server.properties", config.to_bytes());
     let mounted = config.mounted.as_ref();
@@ -126,9 +112,7 @@ fn set_internal_topics(config: &mut Config, is_bitnami: bool) {
 fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<String>) {
     let mounted = config.mounted.iter();
     notes.extend(mounted.map(|file| format!("{}/server.properties is in effect.", file.folder)));
-    let has_port = ["advertised.port", "listeners"]
-        .iter()
-        .any(|key| config.get(key).is_some());
+    let has_port = ["advertised.port", "listeners"].iter().any(|key| config.get(key).is_some());
     if family == Family::Wurstmeister && !has_port && host.exists("/var/run/docker.sock") {
         let note = "Docker's socket is not used: if the published port is not 9092, set KAFKA_ADVERTISED_PORT.";
         notes.push(note.to_owned());

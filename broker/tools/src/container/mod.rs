@@ -37,10 +37,7 @@ const TOOLS: &str = "/opt/kafka/libs/kafka-tools";
 
 pub(crate) async fn run(arguments: Vec<String>) -> i32 {
     // Process 1 ignores a signal that has no handler.
-    let signals = (
-        signal(SignalKind::terminate()),
-        signal(SignalKind::interrupt()),
-    );
+    let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
     let (Ok(mut terminate), Ok(mut interrupt)) = signals else {
         driver::print_note("The entry point cannot handle signals.");
         return 1;
@@ -81,18 +78,10 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
 
     // A mistake ends the start here, with the broker's own sentence.
     let mut check = tokio::process::Command::from(command(&start, BROKER));
-    let checked = check
-        .args(["--check", CONFIG_FILE])
-        .args(&options)
-        .output()
-        .await;
+    let checked = check.args(["--check", CONFIG_FILE]).args(&options).output().await;
     let checked = checked.map_err(|error| Refusal(format!("{BROKER} cannot be run: {error}.")))?;
     if !checked.status.success() {
-        return refuse(
-            String::from_utf8_lossy(&checked.stderr)
-                .trim()
-                .replace('\n', " "),
-        );
+        return refuse(String::from_utf8_lossy(&checked.stderr).trim().replace('\n', " "));
     }
     for note in &start.plan.notes {
         driver::print_note(note);
@@ -102,9 +91,7 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
     driver::write_file(&format!("{CONFIG_DIR}/health"), health.as_bytes())?;
 
     let connect = in_effect.get("zookeeper.connect").unwrap_or_default();
-    let has_tls = in_effect
-        .get("zookeeper.ssl.client.enable")
-        .is_some_and(is_yes);
+    let has_tls = in_effect.get("zookeeper.ssl.client.enable").is_some_and(is_yes);
     store_scram_users(&start, connect, has_tls).await?;
     if !start.topics.is_empty() {
         let mut creator = command(&start, TOOLS);
@@ -112,9 +99,7 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
         let spawned = creator.args(&start.topics).stdin(Stdio::null()).spawn();
         spawned.map_err(|error| Refusal(format!("{TOOLS} cannot be run: {error}.")))?;
     }
-    Err(driver::exec(
-        command(&start, BROKER).arg(CONFIG_FILE).args(options),
-    ))
+    Err(driver::exec(command(&start, BROKER).arg(CONFIG_FILE).args(options)))
 }
 
 fn command(start: &Start, program: &str) -> Command {
@@ -126,11 +111,7 @@ fn command(start: &Start, program: &str) -> Command {
 /// Makes the files of Bitnami's mounted folder appear where that image copies them. A read-only root stays without them.
 fn link_mounted_files(variables: &Variables, host: &dyn Host) {
     let folder = config::bitnami_mounted_dir(variables);
-    for name in host
-        .list(folder)
-        .iter()
-        .filter(|_| folder != BITNAMI_CONFIG_DIR)
-    {
+    for name in host.list(folder).iter().filter(|_| folder != BITNAMI_CONFIG_DIR) {
         let link = format!("{BITNAMI_CONFIG_DIR}/{name}");
         // The user's own volume stays as it is.
         if host.mounts().covering(&link).is_some() {
@@ -157,20 +138,11 @@ async fn store_scram_users(start: &Start, connect: &str, has_tls: bool) -> Resul
         if has_tls {
             tool.args(["--zk-tls-config-file", CONFIG_FILE]);
         }
-        tool.args([
-            "--alter",
-            "--entity-type",
-            "users",
-            "--entity-name",
-            &login.user,
-        ]);
+        tool.args(["--alter", "--entity-type", "users", "--entity-name", &login.user]);
         let status = tool.args(["--add-config-file", &file]).status().await;
         let _ = std::fs::remove_file(&file);
         if !status.is_ok_and(|status| status.success()) {
-            return refuse(format!(
-                "The user {} could not be stored in ZooKeeper.",
-                login.user
-            ));
+            return refuse(format!("The user {} could not be stored in ZooKeeper.", login.user));
         }
     }
     Ok(())

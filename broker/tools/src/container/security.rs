@@ -35,9 +35,7 @@ impl Security<'_> {
         let map = self.config.get("listener.security.protocol.map");
         let all = listeners::parse(self.config.get("listeners"), map);
         let has_login = all.iter().any(Listener::has_login);
-        let mut stores_users = self
-            .variables
-            .is_on("KAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS")?;
+        let mut stores_users = self.variables.is_on("KAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS")?;
         // The user's own file describes its listeners completely.
         if self.config.settings.get("listeners").is_some() {
             stores_users |= has_login;
@@ -52,9 +50,7 @@ impl Security<'_> {
         }
         let mut scram = Scram::default();
         let mechanisms = self.mechanisms().into_iter();
-        scram
-            .mechanisms
-            .extend(mechanisms.filter(|name| name.starts_with("SCRAM-")));
+        scram.mechanisms.extend(mechanisms.filter(|name| name.starts_with("SCRAM-")));
         if stores_users && !scram.mechanisms.is_empty() {
             scram.logins = self.read_logins()?.0;
         }
@@ -66,10 +62,7 @@ impl Security<'_> {
         if protocol.ends_with("SSL") {
             self.add_zookeeper_tls()?;
         }
-        Ok((
-            scram,
-            self.java_options(has_login, protocol.starts_with("SASL"))?,
-        ))
+        Ok((scram, self.java_options(has_login, protocol.starts_with("SASL"))?))
     }
 
     /// Reads the files in `/etc/kafka/secrets` that the variables of Confluent and Apache name.
@@ -82,15 +75,11 @@ impl Security<'_> {
             };
             if let Some((name, path)) = file("FILENAME") {
                 self.host.read_for(&name, &path)?;
-                self.config
-                    .settings
-                    .set(format!("ssl.{store}.location"), path);
+                self.config.settings.set(format!("ssl.{store}.location"), path);
             }
             if let Some((name, path)) = file("CREDENTIALS") {
                 let password = self.host.read_secret(&name, &path)?;
-                self.config
-                    .settings
-                    .set(format!("ssl.{store}.password"), password);
+                self.config.settings.set(format!("ssl.{store}.password"), password);
             }
         }
         Ok(())
@@ -116,11 +105,7 @@ impl Security<'_> {
         joined: &'static str,
     ) -> Result<bool> {
         let type_name = format!("{names}_TYPE");
-        let kind = self
-            .variables
-            .get(&type_name)
-            .unwrap_or("JKS")
-            .to_ascii_uppercase();
+        let kind = self.variables.get(&type_name).unwrap_or("JKS").to_ascii_uppercase();
         let extension = kind.to_ascii_lowercase();
         let key_store = self.find_file(&format!("certs/{service}.keystore.{extension}"));
         let named = self.variables.get(&format!("{names}_TRUSTSTORE_FILE"));
@@ -131,18 +116,15 @@ impl Security<'_> {
             Some(chain) if kind == "PEM" => {
                 let key = format!("{}key", chain.trim_end_matches("pem"));
                 let read = |path: &str| self.host.read_for(&type_name, path);
-                self.plan
-                    .add_file(joined, [read(&key)?, read(&chain)?].join(&b'\n'));
+                self.plan.add_file(joined, [read(&key)?, read(&chain)?].join(&b'\n'));
                 Some(format!("{CONFIG_DIR}/{joined}"))
             }
             other => other,
         };
         for (store, path) in [("keystore", key_store), ("truststore", trust_store)] {
             if let Some(path) = path {
-                self.config
-                    .set_default(&format!("{keys}.{store}.location"), &path);
-                self.config
-                    .set_default(&format!("{keys}.{store}.type"), &kind);
+                self.config.set_default(&format!("{keys}.{store}.location"), &path);
+                self.config.set_default(&format!("{keys}.{store}.type"), &kind);
             }
         }
         Ok(has_key_store)
@@ -151,10 +133,7 @@ impl Security<'_> {
     fn add_tls(&mut self, listener: &Listener) -> Result<()> {
         // These two count wherever the key store is.
         self.copy_variable("KAFKA_TLS_CLIENT_AUTH", "ssl.client.auth");
-        let key = format!(
-            "listener.name.{}.ssl.client.auth",
-            listener.name.to_ascii_lowercase()
-        );
+        let key = format!("listener.name.{}.ssl.client.auth", listener.name.to_ascii_lowercase());
         self.copy_variable(&format!("KAFKA_TLS_{}_CLIENT_AUTH", listener.name), &key);
         if !self.add_stores("kafka", "KAFKA_TLS", "ssl", "keystore.pem")? {
             return Ok(());
@@ -169,10 +148,7 @@ impl Security<'_> {
         }
         for store in ["key", "keystore", "truststore"] {
             if self.config.get(&format!("ssl.{store}.type")) != Some("PEM") {
-                self.copy_variable(
-                    "KAFKA_CERTIFICATE_PASSWORD",
-                    &format!("ssl.{store}.password"),
-                );
+                self.copy_variable("KAFKA_CERTIFICATE_PASSWORD", &format!("ssl.{store}.password"));
             }
         }
         Ok(())
@@ -180,12 +156,9 @@ impl Security<'_> {
 
     fn add_zookeeper_tls(&mut self) -> Result<()> {
         let (names, keys) = ("KAFKA_ZOOKEEPER_TLS", "zookeeper.ssl");
-        self.config
-            .settings
-            .set("zookeeper.ssl.client.enable", "true");
+        self.config.settings.set("zookeeper.ssl.client.enable", "true");
         let socket = "org.apache.zookeeper.ClientCnxnSocketNetty";
-        self.config
-            .set_default("zookeeper.clientCnxnSocket", socket);
+        self.config.set_default("zookeeper.clientCnxnSocket", socket);
         self.add_stores("zookeeper", names, keys, "zookeeper-keystore.pem")?;
         for store in ["keystore", "truststore"] {
             let name = format!("{names}_{}_PASSWORD", store.to_ascii_uppercase());
@@ -193,8 +166,7 @@ impl Security<'_> {
         }
         let verify = "KAFKA_ZOOKEEPER_TLS_VERIFY_HOSTNAME";
         if self.variables.has(verify) && !self.variables.is_on(verify)? {
-            self.config
-                .set_default("zookeeper.ssl.endpoint.identification.algorithm", "");
+            self.config.set_default("zookeeper.ssl.endpoint.identification.algorithm", "");
         }
         Ok(())
     }
@@ -228,27 +200,20 @@ impl Security<'_> {
     fn add_logins(&mut self, listener: &Listener) -> Result<()> {
         let (all, own) = self.read_logins()?;
         if own.is_some() || self.find_file("kafka_jaas.conf").is_some() {
-            self.config
-                .set_default(MECHANISMS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
+            self.config.set_default(MECHANISMS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
         }
         let Some(own) = own.as_ref().map(Login::client_options) else {
             return Ok(());
         };
         for mechanism in self.mechanisms() {
             let entry = match mechanism.as_str() {
-                "PLAIN" => format!(
-                    "plain.PlainLoginModule required{own}{};",
-                    server_options(&all)
-                ),
+                "PLAIN" => format!("plain.PlainLoginModule required{own}{};", server_options(&all)),
                 name if name.starts_with("SCRAM-") => {
                     format!("scram.ScramLoginModule required{own};")
                 }
                 _ => continue,
             };
-            let key = format!(
-                "listener.name.{}.{mechanism}.sasl.jaas.config",
-                listener.name
-            );
+            let key = format!("listener.name.{}.{mechanism}.sasl.jaas.config", listener.name);
             let entry = format!("org.apache.kafka.common.security.{entry}");
             self.config.set_default(&key.to_ascii_lowercase(), &entry);
         }
@@ -267,16 +232,11 @@ impl Security<'_> {
                     && !self.host.exists(path)
             })
         };
-        let words: Vec<&str> = given
-            .split(' ')
-            .filter(|word| !is_not_written(word))
-            .collect();
+        let words: Vec<&str> = given.split(' ').filter(|word| !is_not_written(word)).collect();
         let given = words.join(" ");
         let mut file = self.find_file("kafka_jaas.conf");
         if logs_in_to_zookeeper {
-            let mounted = file
-                .as_ref()
-                .map(|path| self.host.read_for("The login", path));
+            let mounted = file.as_ref().map(|path| self.host.read_for("The login", path));
             let text = decode(&mounted.transpose()?.unwrap_or_default()).into_owned();
             let sections = JaasFile::parse("", &text, |_| Some(String::new()));
             // The broker reports a file that cannot be parsed.

@@ -39,9 +39,7 @@ fn file_of(start: &Start) -> Properties {
 fn assert_keys(lines: &str, host: &FakeHost, expected: &str) {
     let file = file_of(&start(lines, host));
     for wanted in expected.split_whitespace() {
-        let (key, value) = wanted
-            .split_once('=')
-            .map_or((wanted, None), |(k, v)| (k, Some(v)));
+        let (key, value) = wanted.split_once('=').map_or((wanted, None), |(k, v)| (k, Some(v)));
         assert_eq!(file.value(key), value, "{key} for {lines}");
     }
 }
@@ -94,15 +92,9 @@ fn each_image_has_its_variables() {
 
 #[test]
 fn service_of_kubernetes_does_not_override_the_mounted_file() {
-    let host = FakeHost::default().with_file(
-        "/mnt/shared/config/server.properties",
-        "zookeeper.connect=a\nbroker.id=5",
-    );
-    assert_keys(
-        "ZOOKEEPER_PORT_2181_TCP=tcp://z:2181",
-        &host,
-        "zookeeper.connect=a broker.id=5",
-    );
+    let host = FakeHost::default()
+        .with_file("/mnt/shared/config/server.properties", "zookeeper.connect=a\nbroker.id=5");
+    assert_keys("ZOOKEEPER_PORT_2181_TCP=tcp://z:2181", &host, "zookeeper.connect=a broker.id=5");
 }
 
 #[test]
@@ -113,22 +105,13 @@ fn single_broker_has_groups_and_cluster_keeps_its_replicas() {
     for (lines, expected) in [
         ("KAFKA_CFG_BROKER_ID=1", one),
         ("ALLOW_PLAINTEXT_LISTENER=yes", growing),
-        (
-            "ALLOW_PLAINTEXT_LISTENER=yes\nKAFKA_DEFAULT_REPLICATION_FACTOR=3",
-            three,
-        ),
+        ("ALLOW_PLAINTEXT_LISTENER=yes\nKAFKA_DEFAULT_REPLICATION_FACTOR=3", three),
         ("KAFKA_ADVERTISED_HOST_NAME=a", growing),
         ("ZOOKEEPER_CONNECT=z", growing),
-        (
-            "KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1",
-            growing,
-        ),
+        ("KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1", growing),
         ("KAFKA_DEFAULT_REPLICATION_FACTOR=3", three),
         ("KAFKA_CFG_MIN_INSYNC_REPLICAS=2", three),
-        (
-            "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3",
-            "internal.topics.start.small",
-        ),
+        ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", "internal.topics.start.small"),
     ] {
         assert_keys(lines, &FakeHost::default(), expected);
     }
@@ -149,23 +132,11 @@ fn escapes_are_read_where_they_can_mean_nothing_else() {
         (r#"M required p="c\\d\"";"#, "c\\d\""),
     ] {
         let entry = value_of("KAFKA_SASL_JAAS_CONFIG", "sasl.jaas.config", entry);
-        assert_eq!(
-            parse_value("key", &entry).unwrap().option("p"),
-            Some(password)
-        );
+        assert_eq!(parse_value("key", &entry).unwrap().option("p"), Some(password));
     }
-    assert_eq!(
-        value_of("KAFKA_SUPER_USERS", "super.users", "a;\\\n  b\\c"),
-        "a;b\\c"
-    );
-    assert_eq!(
-        value_of("KAFKA_SSL_KEYSTORE_KEY", "ssl.keystore.key", "a\\n\\\nb\nc"),
-        "a\nb\nc"
-    );
-    assert_eq!(
-        value_of("KAFKA_SSL_KEY_PASSWORD", "ssl.key.password", "a\\\nb"),
-        "a\\\nb"
-    );
+    assert_eq!(value_of("KAFKA_SUPER_USERS", "super.users", "a;\\\n  b\\c"), "a;b\\c");
+    assert_eq!(value_of("KAFKA_SSL_KEYSTORE_KEY", "ssl.keystore.key", "a\\n\\\nb\nc"), "a\nb\nc");
+    assert_eq!(value_of("KAFKA_SSL_KEY_PASSWORD", "ssl.key.password", "a\\\nb"), "a\\\nb");
 }
 
 #[test]
@@ -174,16 +145,8 @@ fn data_goes_to_the_volume_of_any_image() {
         ("", "/bitnami", "/bitnami/kafka/data"),
         ("", "/var/lib/kafka", "/var/lib/kafka/data"),
         ("", "/kafka", "/kafka/kafka-logs-box"),
-        (
-            "ZOOKEEPER_CONNECT=z\nNODE_ID=2",
-            "/kafka/data",
-            "/kafka/data/2",
-        ),
-        (
-            "KAFKA_LOG_DIR=/d",
-            "/var/lib/kafka/data",
-            "/var/lib/kafka/data",
-        ),
+        ("ZOOKEEPER_CONNECT=z\nNODE_ID=2", "/kafka/data", "/kafka/data/2"),
+        ("KAFKA_LOG_DIR=/d", "/var/lib/kafka/data", "/var/lib/kafka/data"),
         ("KAFKA_LOG_DIR=/d", "/d", "/d"),
     ] {
         let host = match volume.starts_with("/var/lib/kafka") {
@@ -212,11 +175,7 @@ fn new_container_finds_the_folder_of_the_former_one() {
     assert_keys("", &host, "log.dirs=/kafka/kafka-logs-box");
     let host = host.with_file("/kafka/kafka-logs-b/meta.properties", "broker.id=1");
     let refusal = map(variables("KAFKA_BROKER_ID=1"), &host).err().unwrap();
-    assert!(
-        refusal
-            .0
-            .contains("of /kafka/kafka-logs-a, /kafka/kafka-logs-b in")
-    );
+    assert!(refusal.0.contains("of /kafka/kafka-logs-a, /kafka/kafka-logs-b in"));
     let notes = start("KAFKA_BROKER_ID=2", &host).plan.notes;
     assert_eq!(
         notes,
@@ -227,22 +186,14 @@ fn new_container_finds_the_folder_of_the_former_one() {
 #[test]
 fn folder_of_another_cluster_is_not_continued() {
     let host = FakeHost::default().with_volume("/kafka");
-    let host = host.with_file(
-        "/kafka/kafka-logs-a/meta.properties",
-        "broker.id=1\ncluster.id=A",
-    );
-    let host = host.with_file(
-        "/kafka/kafka-logs-b/meta.properties",
-        "broker.id=1\ncluster.id=B",
-    );
+    let host = host.with_file("/kafka/kafka-logs-a/meta.properties", "broker.id=1\ncluster.id=A");
+    let host = host.with_file("/kafka/kafka-logs-b/meta.properties", "broker.id=1\ncluster.id=B");
     for (cluster, name) in [
         (Cluster::Id("B".into()), "b"),
         (Cluster::Id("C".into()), "box"),
         (Cluster::Missing, "box"),
     ] {
-        let plan = mapping::map(variables("KAFKA_BROKER_ID=1"), &cluster, &host)
-            .unwrap()
-            .plan;
+        let plan = mapping::map(variables("KAFKA_BROKER_ID=1"), &cluster, &host).unwrap().plan;
         assert_eq!(plan.data_folders, [format!("/kafka/kafka-logs-{name}")]);
     }
 }
@@ -250,10 +201,7 @@ fn folder_of_another_cluster_is_not_continued() {
 #[test]
 fn stale_folders_do_not_hide_the_live_one() {
     let stale = |host: FakeHost, name| {
-        host.with_file(
-            &format!("/kafka/kafka-logs-{name}/meta.properties"),
-            "broker.id=1",
-        )
+        host.with_file(&format!("/kafka/kafka-logs-{name}/meta.properties"), "broker.id=1")
     };
     let host = || ["a", "b"].into_iter().fold(FakeHost::default(), stale);
     let folder = |lines, host: &FakeHost| {
@@ -261,14 +209,9 @@ fn stale_folders_do_not_hide_the_live_one() {
         started.unwrap().plan.data_folders.concat()
     };
     for live in ["/kafka/kafka-logs-c", "/var/lib/kafka/data"] {
-        let host = host().with_file(
-            &format!("{live}/meta.properties"),
-            "broker.id=1\ncluster.id=C",
-        );
-        assert_eq!(
-            [folder("", &host), folder("KAFKA_BROKER_ID=1", &host)],
-            [live; 2]
-        );
+        let host =
+            host().with_file(&format!("{live}/meta.properties"), "broker.id=1\ncluster.id=C");
+        assert_eq!([folder("", &host), folder("KAFKA_BROKER_ID=1", &host)], [live; 2]);
     }
     let host = FakeHost::default().with_file("/kafka/data/2/meta.properties", "");
     let both = "ZOOKEEPER_CONNECT=z\nKAFKA_ZOOKEEPER_CONNECT=z\nBROKER_ID=2";
@@ -283,27 +226,15 @@ fn edited_sample_applies_and_hides_no_data() {
         let host = host.with_file("/var/lib/kafka/data/meta.properties", "");
         host.with_file(&format!("{path}/server.properties"), text)
     };
-    assert_keys(
-        "",
-        &with("/opt/kafka/config", &format!("# old\n{sample}")),
-        "listeners",
-    );
+    assert_keys("", &with("/opt/kafka/config", &format!("# old\n{sample}")), "listeners");
     let edited = format!("{sample}\nlog.retention.hours=-1");
     let kept = "log.retention.hours=-1 log.dirs=/var/lib/kafka/data";
     let host = with("/opt/kafka/config", &edited);
     assert_keys("", &host, &format!("{kept} broker.id listeners=A://:1"));
     let host = with("/kafka/config", &edited);
-    assert_keys(
-        "ZOOKEEPER_CONNECT=z",
-        &host,
-        &format!("{kept} broker.id=1 listeners"),
-    );
+    assert_keys("ZOOKEEPER_CONNECT=z", &host, &format!("{kept} broker.id=1 listeners"));
     // Without variables the file is the whole configuration.
-    assert_keys(
-        "KAFKA_ZOOKEEPER_CONNECT=",
-        &host,
-        "broker.id=0 log.dirs=/tmp/kafka-logs",
-    );
+    assert_keys("KAFKA_ZOOKEEPER_CONNECT=", &host, "broker.id=0 log.dirs=/tmp/kafka-logs");
 }
 
 #[test]
@@ -317,21 +248,12 @@ fn mounted_jaas_file_is_named_and_gets_the_login_to_zookeeper() {
     let path = "/bitnami/kafka/config/kafka_jaas.conf";
     let host = FakeHost::default().with_file(path, "KafkaServer { M required; };");
     assert_eq!(start("", &host).java_options, "");
-    let options = start(
-        "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1\nKAFKA_OPTS=-Da=b",
-        &host,
-    )
-    .java_options;
-    assert_eq!(
-        options,
-        format!("-Djava.security.auth.login.config={path} -Da=b")
-    );
+    let options =
+        start("KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1\nKAFKA_OPTS=-Da=b", &host).java_options;
+    assert_eq!(options, format!("-Djava.security.auth.login.config={path} -Da=b"));
     let lines = "KAFKA_ZOOKEEPER_PROTOCOL=SASL\nKAFKA_ZOOKEEPER_USER=a\nKAFKA_ZOOKEEPER_PASSWORD=b";
     let jaas = start(lines, &host).plan.text_of("jaas.conf").unwrap();
-    assert!(
-        jaas.starts_with("KafkaServer {") && jaas.contains("\nClient {"),
-        "{jaas}"
-    );
+    assert!(jaas.starts_with("KafkaServer {") && jaas.contains("\nClient {"), "{jaas}");
     let generated =
         "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf";
     assert_eq!(start(generated, &FakeHost::default()).java_options, "");
@@ -340,25 +262,12 @@ fn mounted_jaas_file_is_named_and_gets_the_login_to_zookeeper() {
 #[test]
 fn users_of_bitnami_get_entries_and_credentials() {
     let users = "KAFKA_CLIENT_USERS=a\nKAFKA_CLIENT_PASSWORDS=b";
-    let of_variables = start(
-        &format!("{users}\nKAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1"),
-        &FakeHost::default(),
-    );
+    let of_variables =
+        start(&format!("{users}\nKAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1"), &FakeHost::default());
     let file = file_of(&of_variables);
-    let entry = file
-        .value("listener.name.sasl_plaintext.plain.sasl.jaas.config")
-        .unwrap();
-    assert!(
-        entry.ends_with(r#" required username="a" password="b" user_a="b";"#),
-        "{entry}"
-    );
-    assert_eq!(
-        (
-            of_variables.scram.logins.len(),
-            of_variables.scram.mechanisms.len()
-        ),
-        (1, 2)
-    );
+    let entry = file.value("listener.name.sasl_plaintext.plain.sasl.jaas.config").unwrap();
+    assert!(entry.ends_with(r#" required username="a" password="b" user_a="b";"#), "{entry}");
+    assert_eq!((of_variables.scram.logins.len(), of_variables.scram.mechanisms.len()), (1, 2));
 
     // Bitnami's chart mounts the whole file.
     let text = "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=SCRAM-SHA-512";
@@ -366,11 +275,7 @@ fn users_of_bitnami_get_entries_and_credentials() {
     assert!(start(users, &host).scram.logins.is_empty());
     let lines = format!("{users}\nKAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS=true");
     assert_eq!(start(&lines, &host).scram.logins.len(), 1);
-    assert_keys(
-        &lines,
-        &host,
-        "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config",
-    );
+    assert_keys(&lines, &host, "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config");
 }
 
 #[test]
@@ -379,13 +284,7 @@ fn stores_of_bitnami_are_found() {
     let host = FakeHost::default().with_file(&store("kafka.keystore"), "");
     let lines =
         "KAFKA_CFG_LISTENERS=SSL://:1\nKAFKA_CERTIFICATE_PASSWORD=p\nKAFKA_ZOOKEEPER_PROTOCOL=SSL";
-    assert!(
-        map(variables(lines), &host)
-            .err()
-            .unwrap()
-            .0
-            .contains("needs a trust store")
-    );
+    assert!(map(variables(lines), &host).err().unwrap().0.contains("needs a trust store"));
     let host = host.with_file(&store("kafka.truststore"), "");
     let host = host.with_file(&store("zookeeper.truststore"), "");
     let expected = format!(
@@ -404,10 +303,7 @@ fn invalid_topics_get_a_note() {
     assert_eq!(started.topics, ["a:1:1", "b:2:1:compact"]);
     assert!(started.plan.notes[0].starts_with("The topic c is not created"));
     let lines = "KAFKA_CREATE_TOPICS=a:1:1:compact,delete b:1:1\nKAFKA_CREATE_TOPICS_SEPARATOR= ";
-    assert_eq!(
-        start(lines, &FakeHost::default()).topics,
-        ["a:1:1:compact,delete", "b:1:1"]
-    );
+    assert_eq!(start(lines, &FakeHost::default()).topics, ["a:1:1:compact,delete", "b:1:1"]);
 }
 
 #[test]

@@ -40,10 +40,7 @@ impl<'a> Topic<'a> {
             format!("--partitions={}", self.partitions),
             format!("--replication-factor={}", self.replicas),
         ];
-        arguments.extend(
-            self.policy
-                .map(|it| format!("--config=cleanup.policy={it}")),
-        );
+        arguments.extend(self.policy.map(|it| format!("--config=cleanup.policy={it}")));
         arguments
     }
 }
@@ -52,13 +49,9 @@ impl<'a> Topic<'a> {
 pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Vec<String> {
     let list = variables.first_of(&["KAFKA_CREATE_TOPICS", "CREATE_TOPICS"]);
     // The separator is a value of the shell's IFS, which users write as $'\n'.
-    let marks = variables
-        .get("KAFKA_CREATE_TOPICS_SEPARATOR")
-        .unwrap_or(",");
+    let marks = variables.get("KAFKA_CREATE_TOPICS_SEPARATOR").unwrap_or(",");
     let marks = if marks.contains("\\n") { "\n" } else { marks };
-    let entries = list
-        .unwrap_or_default()
-        .split(|c| marks.contains(c) || c == '\n');
+    let entries = list.unwrap_or_default().split(|c| marks.contains(c) || c == '\n');
     let entries = entries.map(|entry| entry.trim().trim_matches(['"', '\'']));
     let entries = entries.filter(|entry| !entry.is_empty()).map(str::to_owned);
     let (valid, invalid): (Vec<_>, Vec<_>) = entries.partition(|it| Topic::parse(it).is_some());
@@ -82,10 +75,7 @@ pub(super) async fn create(connect: &str, entries: &[String]) -> Result<()> {
     }
     match failed.is_empty() {
         true => Ok(()),
-        false => refuse(format!(
-            "These topics are not created: {}.",
-            failed.join(", ")
-        )),
+        false => refuse(format!("These topics are not created: {}.", failed.join(", "))),
     }
 }
 

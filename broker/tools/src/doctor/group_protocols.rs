@@ -9,11 +9,7 @@ use proto_status::findings::group_protocols::{finding, serves_new_protocols, use
 /// Asks the brokers that can be reached. Other checks report those that do not answer.
 pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka) {
     let mut serving = Vec::new();
-    for id in kafka
-        .brokers
-        .keys()
-        .filter(|id| !kafka.unreachable.contains(id))
-    {
+    for id in kafka.brokers.keys().filter(|id| !kafka.unreachable.contains(id)) {
         match cluster.connect_broker(*id).await {
             Ok(broker) if serves_new_protocols(&broker) => serving.push(broker),
             Ok(_) => kafka.classic_brokers.push(*id),
@@ -25,13 +21,8 @@ pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka
     }
     for broker in serving {
         let listed = broker.call(&ListGroupsRequest::default()).await;
-        let groups = listed
-            .into_iter()
-            .flat_map(|listed| listed.groups)
-            .filter(uses_new_protocol);
-        kafka
-            .new_protocol_groups
-            .extend(groups.map(|group| group.group_id.to_string()));
+        let groups = listed.into_iter().flat_map(|listed| listed.groups).filter(uses_new_protocol);
+        kafka.new_protocol_groups.extend(groups.map(|group| group.group_id.to_string()));
     }
     kafka.new_protocol_groups.sort();
 }

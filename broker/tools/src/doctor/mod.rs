@@ -31,10 +31,7 @@ const WAIT_INTERVAL: Duration = Duration::from_secs(2);
 const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let program = Program {
-        name: "kafka-doctor.sh",
-        print_version,
-    };
+    let program = Program { name: "kafka-doctor.sh", print_version };
     doctor::run(program, Some(&Brokers), &args).await
 }
 
@@ -82,9 +79,7 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
     loop {
         let may_change = match &facts.kafka {
             Some(Ok(kafka)) => {
-                let runs = facts
-                    .restart
-                    .is_some_and(|id| kafka.brokers.contains_key(&id));
+                let runs = facts.restart.is_some_and(|id| kafka.brokers.contains_key(&id));
                 runs && !kafka.is_cluster_forbidden && kafka.forbidden_topics.is_empty()
             }
             Some(Err(Unanswered::Silent(_) | Unanswered::Open(_))) => true,
@@ -116,9 +111,7 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let own = brokers.filter_map(|(machine, file)| {
         // what listens everywhere is asked by the name of its machine
         let address = servers::bootstrap_address(file)?;
-        let port = address
-            .strip_prefix("localhost:")
-            .filter(|_| options.ssh.is_some());
+        let port = address.strip_prefix("localhost:").filter(|_| options.ssh.is_some());
         Some(port.map_or(address.clone(), |port| format!("{}:{port}", machine.name)))
     });
     let own: Vec<String> = own.collect();
@@ -128,10 +121,7 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     };
     let is_own = options.bootstrap_server.is_none() && options.ssh.is_none();
     let installed = || {
-        facts
-            .files(Kind::Broker)
-            .filter(|_| is_own)
-            .find_map(|(_, file)| client_file_next_to(file))
+        facts.files(Kind::Broker).filter(|_| is_own).find_map(|(_, file)| client_file_next_to(file))
     };
     facts.command_config = options.command_config.clone().or_else(installed);
     let config = facts.command_config.as_deref();

@@ -67,21 +67,15 @@ pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
     let all = file.value("listeners").unwrap_or("PLAINTEXT://:9092");
     let plain = all.split(',').find(|listener| is_plain(file, listener));
     let listener = plain.or_else(|| all.split(',').next())?;
-    let address = listener
-        .rsplit_once("://")
-        .map_or(listener, |(_, address)| address);
+    let address = listener.rsplit_once("://").map_or(listener, |(_, address)| address);
     let (host, port) = address.rsplit_once(':')?;
     Some(format!("{}:{}", connectable_host(host), port.trim()))
 }
 
 /// Whether any of these addresses, separated by commas, takes a connection.
 pub(super) async fn is_any_open(servers: &str) -> bool {
-    let addresses = servers
-        .split(',')
-        .filter_map(|server| server.trim().rsplit("://").next());
-    join_bounded(addresses.map(is_open).collect())
-        .await
-        .contains(&true)
+    let addresses = servers.split(',').filter_map(|server| server.trim().rsplit("://").next());
+    join_bounded(addresses.map(is_open).collect()).await.contains(&true)
 }
 
 /// `config` is the file with the keys of a client.
@@ -179,10 +173,7 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
 
 /// Adds the numbers that the checks judge. Of the defaults only that for offsets counts: every group needs it.
 async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
-    let keys = settings::FACTORS
-        .iter()
-        .map(|(key, ..)| *key)
-        .chain([settings::RETENTION_MS]);
+    let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain([settings::RETENTION_MS]);
     let keys: Vec<Str> = keys.map(Str::from).collect();
     let ids = kafka.brokers.keys();
     for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
@@ -288,13 +279,7 @@ async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<()
         led.extend(asked.map(|one| (Str::from(topic.name.as_str()), one.index)));
     }
     // version 0 answers by the times of files
-    if led.is_empty()
-        || cluster
-            .connect_any()
-            .await?
-            .version_of::<ListOffsetsRequest>()?
-            == 0
-    {
+    if led.is_empty() || cluster.connect_any().await?.version_of::<ListOffsetsRequest>()? == 0 {
         return Ok(());
     }
     let now = now_ms();

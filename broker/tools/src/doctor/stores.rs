@@ -18,9 +18,8 @@ pub(super) fn broker_stores(file: &Properties) -> Vec<Stores> {
         Some(expanded.unwrap_or_else(|| value.to_owned()))
     };
     let keys = file.iter().map(|property| property.key.as_str());
-    let prefixes: BTreeSet<&str> = keys
-        .filter_map(|key| Some(&key[..key.rfind("ssl.")?]))
-        .collect();
+    let prefixes: BTreeSet<&str> =
+        keys.filter_map(|key| Some(&key[..key.rfind("ssl.")?])).collect();
     let for_brokers = inter_broker_prefix(file, &prefixes);
     let stores = prefixes.into_iter().filter_map(|prefix| {
         let inherits = prefix.starts_with("listener.name.");
@@ -44,10 +43,7 @@ fn inter_broker_prefix<'a>(file: &Properties, prefixes: &BTreeSet<&'a str>) -> O
     let name = file.trimmed_value("inter.broker.listener.name");
     let name = name.or(file.trimmed_value("security.inter.broker.protocol"))?;
     let map = file.trimmed_value("listener.security.protocol.map");
-    let mut pairs = map
-        .unwrap_or_default()
-        .split(',')
-        .filter_map(|pair| pair.split_once(':'));
+    let mut pairs = map.unwrap_or_default().split(',').filter_map(|pair| pair.split_once(':'));
     let mapped = pairs.find(|(listener, _)| is_word(listener.trim(), name));
     let protocol = mapped.map_or(name, |(_, protocol)| protocol.trim());
     let own = format!("listener.name.{}.", name.to_lowercase());

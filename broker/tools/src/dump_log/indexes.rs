@@ -29,9 +29,7 @@ pub(super) struct Indexes {
 
 /// Entries of `N` bytes: a number of `M`, and the offset that belongs to it.
 fn entries<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = &[u8; N]> {
-    bytes
-        .chunks_exact(N)
-        .filter_map(|entry| entry.first_chunk())
+    bytes.chunks_exact(N).filter_map(|entry| entry.first_chunk())
 }
 
 fn i32_at(entry: &[u8], at: usize) -> i32 {
@@ -100,9 +98,7 @@ impl Indexes {
         }
         let data = Batches::open(&sibling_path(path, "log"))?;
         for (offset, position) in entries {
-            let found = data
-                .batch_at(position)
-                .map_or(-1, |batch| batch.last_offset);
+            let found = data.batch_at(position).map_or(-1, |batch| batch.last_offset);
             if found != offset {
                 let all = self.offsets.entry(absolute(path)).or_default();
                 all.push((offset, found));
@@ -121,9 +117,7 @@ impl Indexes {
     ) -> Result<(), Stop> {
         let (base, bytes) = (base_offset_of(path)?, read(path)?);
         let decode = |entry: &[u8; 12]| {
-            let time = entry
-                .first_chunk()
-                .map_or(0, |time| i64::from_be_bytes(*time));
+            let time = entry.first_chunk().map_or(0, |time| i64::from_be_bytes(*time));
             (time, base + i64::from(i32_at(entry, 8)))
         };
         let all = entries(&bytes).map(decode).enumerate();
@@ -139,10 +133,7 @@ impl Indexes {
         let data = Batches::open(&sibling_path(path, "log"))?;
         let (name, mut before) = (absolute(path), -1);
         for (time, offset) in entries {
-            let near = positions
-                .iter()
-                .rev()
-                .find(|(indexed, _)| *indexed <= offset);
+            let near = positions.iter().rev().find(|(indexed, _)| *indexed <= offset);
             let position = near.map_or(0, |(_, position)| *position);
             match data.find_by_offset(offset, position) {
                 Some(batch) if batch.last_offset == offset => {
@@ -225,9 +216,7 @@ impl Batches {
     }
 
     fn batch_at(&self, position: u64) -> Option<IndexedBatch> {
-        let found = self
-            .0
-            .binary_search_by_key(&position, |batch| batch.position);
+        let found = self.0.binary_search_by_key(&position, |batch| batch.position);
         found.ok().map(|at| self.0[at])
     }
 
@@ -289,11 +278,7 @@ pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Resul
 pub(super) fn dump_leader_epochs(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
     let corrupt = |why| Stop::File(Failure(format!("{}: {why}", path.display())));
     for entry in EpochEntry::parse_all(&read(path)?).map_err(corrupt)? {
-        writeln!(
-            out,
-            "epoch: {} startOffset: {}",
-            entry.epoch, entry.start_offset
-        )?;
+        writeln!(out, "epoch: {} startOffset: {}", entry.epoch, entry.start_offset)?;
     }
     Ok(())
 }

@@ -1,8 +1,5 @@
 //! `kafka-dump-log`: what the files of a partition hold (Java: `DumpLogSegments` of 3.9). Works while the broker is running.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the files that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the files that the user names")]
 
 mod indexes;
 mod records;
@@ -160,10 +157,7 @@ fn decoder_is_named(options: &Options) -> bool {
 
 fn absolute(path: &Path) -> String {
     let absolute = std::path::absolute(path);
-    absolute
-        .unwrap_or_else(|_| path.into())
-        .display()
-        .to_string()
+    absolute.unwrap_or_else(|_| path.into()).display().to_string()
 }
 
 #[cfg(test)]
@@ -172,17 +166,10 @@ mod tests {
 
     #[test]
     fn file_without_an_offset_in_its_name_gets_an_example() {
-        let file = tempfile::Builder::new()
-            .prefix("backup")
-            .suffix(".log")
-            .tempfile()
-            .unwrap();
+        let file = tempfile::Builder::new().prefix("backup").suffix(".log").tempfile().unwrap();
         let Err(Stop::File(Failure(message))) = base_offset_of(file.path()) else {
             panic!("the name has no offset");
         };
-        assert!(
-            message.ends_with("such as 00000000000000000000.log"),
-            "{message}"
-        );
+        assert!(message.ends_with("such as 00000000000000000000.log"), "{message}");
     }
 }

@@ -191,11 +191,7 @@ pub(super) fn dump(
     }
     if file.left() > 0 && shown.max_bytes == u64::MAX {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        writeln!(
-            out,
-            "Found {} invalid bytes at the end of {name}",
-            file.left()
-        )?;
+        writeln!(out, "Found {} invalid bytes at the end of {name}", file.left())?;
     }
     Ok(gaps)
 }
@@ -275,11 +271,7 @@ fn print_record(
                 let keys = keys.map(|header| String::from_utf8_lossy(header.key).into_owned());
                 let keys: Vec<String> = keys.collect();
                 let sequence = record.sequence;
-                write!(
-                    out,
-                    " sequence: {sequence} headerKeys: [{}]",
-                    keys.join(",")
-                )?;
+                write!(out, " sequence: {sequence} headerKeys: [{}]", keys.join(","))?;
             }
         }
         if is_control {

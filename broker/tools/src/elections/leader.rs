@@ -13,11 +13,7 @@ use crate::shared::options::{AdminClient, BOOTSTRAP_SERVER, Tool, on_standard_er
 
 const ABOUT: &str = "This tool attempts to elect a new leader for a set of topic partitions.";
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: Some(ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 /// For connecting and for the answer; the controller has half of it.
 const API_TIMEOUT: Duration = Duration::from_secs(30);
@@ -157,16 +153,9 @@ mod tests {
             check("--all-topic-partitions"),
             Err("Missing required option(s): election-type".into())
         );
-        assert!(
-            check(preferred)
-                .unwrap_err()
-                .starts_with("One and only one")
-        );
+        assert!(check(preferred).unwrap_err().starts_with("One and only one"));
         let alone = format!("{preferred} --topic t");
-        assert_eq!(
-            check(&alone),
-            Err("Missing required option(s): partition".into())
-        );
+        assert_eq!(check(&alone), Err("Missing required option(s): partition".into()));
         let unclean = check("--election-type UNCLEAN --topic t --partition 0");
         assert_eq!(unclean, Ok(ElectionType::Unclean));
     }

@@ -1,9 +1,6 @@
 //! Common parts of `kafka-leader-election` and `kafka-preferred-replica-election`: the file with partitions, and the
 //! request to the controller.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the files that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the files that the user names")]
 
 pub(super) mod leader;
 pub(super) mod preferred;
@@ -73,13 +70,11 @@ async fn elect(
         for tp in partitions {
             topics.entry(&tp.topic).or_default().push(tp.partition);
         }
-        let topics = topics
-            .into_iter()
-            .map(|(topic, partitions)| TopicPartitions {
-                topic: topic.into(),
-                partitions,
-                ..TopicPartitions::default()
-            });
+        let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions {
+            topic: topic.into(),
+            partitions,
+            ..TopicPartitions::default()
+        });
         topics.collect()
     });
     let request = ElectLeadersRequest {
@@ -112,9 +107,7 @@ async fn elect(
             match partition.error_code {
                 ErrorCode::NONE => results.elected.push(tp),
                 ErrorCode::ELECTION_NOT_NEEDED => results.unneeded.push(tp),
-                code => results
-                    .failed
-                    .push((tp, errors::exception_with_reason(code, why))),
+                code => results.failed.push((tp, errors::exception_with_reason(code, why))),
             }
         }
     }

@@ -94,9 +94,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     }
     match results.failed.len() {
         0 => Ok(()),
-        count => Err(Failure(format!(
-            "{count} preferred replica(s) could not be elected"
-        ))),
+        count => Err(Failure(format!("{count} preferred replica(s) could not be elected"))),
     }
 }
 
@@ -126,10 +124,7 @@ async fn elect_via_zookeeper(
         done => drop(done?),
     }
     let names: Vec<String> = valid.iter().map(ToString::to_string).collect();
-    println!(
-        "Created preferred replica election path with {}",
-        names.join(",")
-    );
+    println!("Created preferred replica election path with {}", names.join(","));
     println!(
         "Successfully started preferred replica election for partitions Set({})",
         join_partitions(&valid)

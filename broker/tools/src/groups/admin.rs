@@ -129,10 +129,7 @@ impl Admin {
         if described.error_code.is_some() {
             return Err(to_failure(described.error_code));
         }
-        Ok(Description {
-            group: described,
-            coordinator: self.describe_broker(&coordinator).await?,
-        })
+        Ok(Description { group: described, coordinator: self.describe_broker(&coordinator).await? })
     }
 
     /// Returns `host:port  (id)`.
@@ -172,12 +169,7 @@ impl Admin {
         &mut self,
         group: &str,
     ) -> Result<Option<consumer_group_describe::DescribedGroup>, Failure> {
-        if self
-            .coordinator(group)
-            .await?
-            .version_of::<ConsumerGroupDescribeRequest>()
-            .is_err()
-        {
+        if self.coordinator(group).await?.version_of::<ConsumerGroupDescribeRequest>().is_err() {
             return Ok(None);
         }
         let request = ConsumerGroupDescribeRequest {
@@ -211,19 +203,11 @@ impl Admin {
             topics: None,
             ..OffsetFetchRequest::default()
         };
-        let response = self
-            .coordinator(group)
-            .await?
-            .call_with_version(VERSION, &request)
-            .await?;
+        let response = self.coordinator(group).await?.call_with_version(VERSION, &request).await?;
         let epochs = response.topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
-            partitions.map(|one| {
-                (
-                    (topic.name.clone(), one.partition_index),
-                    one.committed_leader_epoch,
-                )
-            })
+            partitions
+                .map(|one| ((topic.name.clone(), one.partition_index), one.committed_leader_epoch))
         });
         Ok(epochs.collect())
     }
@@ -233,9 +217,7 @@ impl Admin {
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let coordinator = self.coordinator(group).await?;
-        fetch_committed(&coordinator, group, None, false)
-            .await?
-            .map_err(to_failure)
+        fetch_committed(&coordinator, group, None, false).await?.map_err(to_failure)
     }
 
     pub(super) async fn commit(
@@ -296,11 +278,8 @@ impl Admin {
         if found.error_code.is_some() {
             return Ok(Err(found.error_code));
         }
-        let mut all: Vec<TopicPartition> = found
-            .partitions
-            .iter()
-            .map(|p| (Str::from(topic), p.partition_index))
-            .collect();
+        let mut all: Vec<TopicPartition> =
+            found.partitions.iter().map(|p| (Str::from(topic), p.partition_index)).collect();
         all.sort();
         Ok(Ok(all))
     }

@@ -35,12 +35,8 @@ pub(super) async fn describe(
 
 fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
     let topics = assignment.topic_partitions.iter();
-    let all = topics.flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(|index| (topic.topic_name.clone(), *index))
-    });
+    let all = topics
+        .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_name.clone(), *index)));
     all.collect()
 }
 
@@ -63,10 +59,7 @@ async fn format_offsets(
         false => Default::default(),
     };
     let rows = rows.into_iter().map(|row| {
-        let lag = row
-            .current
-            .zip(row.end)
-            .map(|(at, end)| (end - at).to_string());
+        let lag = row.current.zip(row.end).map(|(at, end)| (end - at).to_string());
         [
             id.to_string(),
             row.partition.0.to_string(),
@@ -102,11 +95,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
     let columns = [
         ("GROUP", 15, true),
         ("CONSUMER-ID", 15, true),
-        (
-            "GROUP-INSTANCE-ID",
-            17,
-            members.iter().any(|member| member.instance_id.is_some()),
-        ),
+        ("GROUP-INSTANCE-ID", 17, members.iter().any(|member| member.instance_id.is_some())),
         ("HOST", 15, true),
         ("CLIENT-ID", 15, true),
         ("#PARTITIONS", 15, true),
@@ -114,11 +103,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
         ("CURRENT-ASSIGNMENT", 20, verbose),
         ("TARGET-EPOCH", 15, verbose),
         ("TARGET-ASSIGNMENT", 20, verbose),
-        (
-            "UPGRADED",
-            0,
-            verbose && has_type(CLASSIC) && has_type(UPGRADED),
-        ),
+        ("UPGRADED", 0, verbose && has_type(CLASSIC) && has_type(UPGRADED)),
     ];
     let rows = members.iter().map(|member| {
         let assigned = partitions_of(&member.assignment);

@@ -76,10 +76,7 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
     };
     if let Err(failure) = old::run(hosts, action).await {
         // Java's tool ends with 0 here too.
-        println!(
-            "Error: Executing consumer group command failed due to {}",
-            failure.0
-        );
+        println!("Error: Executing consumer group command failed due to {}", failure.0);
     }
     0
 }
@@ -99,9 +96,7 @@ async fn execute(options: &Options, action: Action, filters: &Filters) -> Result
 }
 
 fn print_failure(why: &str) {
-    print_error(&format!(
-        "Executing consumer group command failed due to {why}"
-    ));
+    print_error(&format!("Executing consumer group command failed due to {why}"));
 }
 
 fn print_error(message: &str) {
@@ -149,10 +144,7 @@ impl Filters {
             read(&options.state, &STATES, "state")
                 .map_err(|e| e.replacen("states list", "state list", 1))?
         };
-        Ok(Self {
-            states,
-            types: read(&options.group_type, &TYPES, "type")?,
-        })
+        Ok(Self { states, types: read(&options.group_type, &TYPES, "type")? })
     }
 }
 
@@ -287,20 +279,13 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
         );
     }
     if !deleted.is_empty() {
-        println!(
-            "\nThese consumer groups were deleted successfully: '{}', '",
-            deleted.join("'")
-        );
+        println!("\nThese consumer groups were deleted successfully: '{}', '", deleted.join("'"));
     }
     Ok(())
 }
 
 async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    let group = options
-        .group
-        .first()
-        .map(String::as_str)
-        .unwrap_or_default();
+    let group = options.group.first().map(String::as_str).unwrap_or_default();
     let mut results: BTreeMap<TopicPartition, ErrorCode> = BTreeMap::new();
     let mut partitions = BTreeSet::new();
     for argument in &options.topic {

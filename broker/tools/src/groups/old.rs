@@ -122,10 +122,12 @@ impl ZkGroups {
                 ..OffsetRow::unknown(partition)
             });
         }
-        rows.extend(idle.into_iter().map(|consumer_id| OffsetRow {
-            consumer_id,
-            ..OffsetRow::unknown(("-".into(), -1))
-        }));
+        rows.extend(
+            idle.into_iter().map(|consumer_id| OffsetRow {
+                consumer_id,
+                ..OffsetRow::unknown(("-".into(), -1))
+            }),
+        );
         Ok(rows)
     }
 
@@ -134,10 +136,7 @@ impl ZkGroups {
         let at = path(group, &format!("/owners/{}/{}", p.0, p.1));
         let data = read(&self.client, &at, false).await?;
         let thread = data.map(|d| String::from_utf8_lossy(&d).into_owned());
-        Ok(thread.map(|t| {
-            t.rsplit_once('-')
-                .map_or(t.clone(), |(id, _)| id.to_owned())
-        }))
+        Ok(thread.map(|t| t.rsplit_once('-').map_or(t.clone(), |(id, _)| id.to_owned())))
     }
 
     async fn offset(&self, group: &str, p: &TopicPartition) -> Result<Option<i64>, Failure> {

@@ -133,13 +133,13 @@ impl Options {
             (false, false, true) if self.group.is_empty() && self.topic.is_empty() => {
                 Err("Option [delete] either takes [group], [topic], or both".to_owned())
             }
-            (false, false, true) => Ok(OldAction::Delete(
-                &self.group,
-                self.topic.first().map(String::as_str),
-            )),
-            _ => Err(
-                "Command must include exactly one action: --list, --describe, --delete".to_owned(),
-            ),
+            (false, false, true) => {
+                Ok(OldAction::Delete(&self.group, self.topic.first().map(String::as_str)))
+            }
+            _ => {
+                Err("Command must include exactly one action: --list, --describe, --delete"
+                    .to_owned())
+            }
         }
     }
 
@@ -149,11 +149,9 @@ impl Options {
             return Err("Missing required argument \"[bootstrap-server]\"".to_owned());
         }
         let Some((_, action)) = self.action(&ACTIONS) else {
-            return Err(
-                "Command must include exactly one action: --list, --describe, --delete, \
+            return Err("Command must include exactly one action: --list, --describe, --delete, \
                  --reset-offsets, --delete-offsets"
-                    .to_owned(),
-            );
+                .to_owned());
         };
         self.check_availability(action)?;
         let no_group = self.group.is_empty() && !self.all_groups;
@@ -163,9 +161,7 @@ impl Options {
                 return Err("Option \"[group]\" can't be used with option \"[list]\"".to_owned());
             }
             Action::Describe if no_group => {
-                return Err(format!(
-                    "Option [describe] takes one of these options: {scope}"
-                ));
+                return Err(format!("Option [describe] takes one of these options: {scope}"));
             }
             Action::Describe
                 if [self.members, self.offsets, self.state.is_some()]
@@ -184,9 +180,7 @@ impl Options {
                 return Err("Option [describe] does not take a value for [state]".to_owned());
             }
             Action::Delete if no_group => {
-                return Err(format!(
-                    "Option [delete] takes one of these options: {scope}"
-                ));
+                return Err(format!("Option [delete] takes one of these options: {scope}"));
             }
             Action::Delete if !self.topic.is_empty() => {
                 return Err(
@@ -213,7 +207,7 @@ impl Options {
             }
             Action::Describe if !self.topic.is_empty() => {
                 return Err(
-                    "Option \"[topic]\" can't be used with option \"[describe]\"".to_owned(),
+                    "Option \"[topic]\" can't be used with option \"[describe]\"".to_owned()
                 );
             }
             _ => {}
@@ -230,11 +224,7 @@ impl Options {
             (self.members, "members", describing),
             (self.verbose, "verbose", describing),
             (self.offsets, "offsets", describing),
-            (
-                self.state.is_some(),
-                "state",
-                describing || action == Action::List,
-            ),
+            (self.state.is_some(), "state", describing || action == Action::List),
             (self.group_type.is_some(), "type", action == Action::List),
         ] {
             if given && !fits {
@@ -249,17 +239,15 @@ impl Options {
     fn check_reset(&self, no_group: bool) -> Result<(), String> {
         if self.dry_run && self.execute {
             return Err(
-                "Option [reset-offsets] only accepts one of [execute] and [dry-run]".to_owned(),
+                "Option [reset-offsets] only accepts one of [execute] and [dry-run]".to_owned()
             );
         }
         if !self.dry_run && !self.execute {
             eprintln!("{DRY_RUN}");
         }
         if no_group {
-            return Err(
-                "Option [reset-offsets] takes one of these options: [all-groups], [group]"
-                    .to_owned(),
-            );
+            return Err("Option [reset-offsets] takes one of these options: [all-groups], [group]"
+                .to_owned());
         }
         let given = SCENARIOS.into_iter().filter(|name| self.is_given(name));
         let given: Vec<&str> = given.collect();
@@ -270,9 +258,9 @@ impl Options {
                  [to-latest], [shift-by]]"
                     .to_owned(),
             ),
-            [one, other, ..] => Err(format!(
-                "Option \"[{one}]\" can't be used with option \"[{other}]\""
-            )),
+            [one, other, ..] => {
+                Err(format!("Option \"[{one}]\" can't be used with option \"[{other}]\""))
+            }
             ["from-file"] => Ok(()),
             _ if self.topic.is_empty() && !self.all_topics => {
                 Err("One of the reset scopes should be defined: --all-topics, --topic.".to_owned())
@@ -294,14 +282,10 @@ pub(super) fn parse_topic_argument(argument: &str) -> Result<(String, Option<Vec
     }
     let number = |text: &str| {
         text.parse().map_err(|_| {
-            Failure::new(format!(
-                "Invalid partition '{text}' specified in topic arg '{argument}''"
-            ))
+            Failure::new(format!("Invalid partition '{text}' specified in topic arg '{argument}''"))
         })
     };
-    let numbers = split_list(partitions)
-        .map(number)
-        .collect::<Result<_, _>>()?;
+    let numbers = split_list(partitions).map(number).collect::<Result<_, _>>()?;
     Ok((topic.to_owned(), Some(numbers)))
 }
 
@@ -318,44 +302,15 @@ mod tests {
     #[test]
     fn flags_and_their_company() {
         assert_eq!(check("--list --state"), Ok(Action::List));
-        assert_eq!(
-            check("--list --state stable,empty --type"),
-            Ok(Action::List)
-        );
-        assert_eq!(
-            check("--describe --all-groups --members --verbose"),
-            Ok(Action::Describe)
-        );
+        assert_eq!(check("--list --state stable,empty --type"), Ok(Action::List));
+        assert_eq!(check("--describe --all-groups --members --verbose"), Ok(Action::Describe));
         let reset = "--reset-offsets --dry-run --group g";
-        assert_eq!(
-            check(&format!("{reset} --all-topics --shift-by -2")),
-            Ok(Action::ResetOffsets)
-        );
-        assert!(
-            check("--list --describe")
-                .unwrap_err()
-                .starts_with("Command must")
-        );
-        assert!(
-            check("--list --members")
-                .unwrap_err()
-                .starts_with("Option(s) [members]")
-        );
-        assert!(
-            check("--describe")
-                .unwrap_err()
-                .ends_with("[all-groups], [group]")
-        );
-        assert!(
-            check(&format!("{reset} --to-latest"))
-                .unwrap_err()
-                .starts_with("One of the")
-        );
-        assert!(
-            check(&format!("{reset} --topic t"))
-                .unwrap_err()
-                .contains("scenarios")
-        );
+        assert_eq!(check(&format!("{reset} --all-topics --shift-by -2")), Ok(Action::ResetOffsets));
+        assert!(check("--list --describe").unwrap_err().starts_with("Command must"));
+        assert!(check("--list --members").unwrap_err().starts_with("Option(s) [members]"));
+        assert!(check("--describe").unwrap_err().ends_with("[all-groups], [group]"));
+        assert!(check(&format!("{reset} --to-latest")).unwrap_err().starts_with("One of the"));
+        assert!(check(&format!("{reset} --topic t")).unwrap_err().contains("scenarios"));
         assert!(
             check(&format!("{reset} --topic t --to-latest --to-current"))
                 .unwrap_err()
@@ -363,15 +318,10 @@ mod tests {
         );
         assert!(check("--delete --group g --topic t").is_err());
         assert!(
-            check("--describe --group g --topic t")
-                .unwrap_err()
-                .ends_with("option \"[describe]\"")
+            check("--describe --group g --topic t").unwrap_err().ends_with("option \"[describe]\"")
         );
         let reset = format!("{reset} --by-duration -PT1H");
-        assert_eq!(
-            check(&format!("{reset} --topic t:0")),
-            Ok(Action::ResetOffsets)
-        );
+        assert_eq!(check(&format!("{reset} --topic t:0")), Ok(Action::ResetOffsets));
         assert!(check(&format!("{reset} --topic t:x")).is_err());
     }
 
@@ -385,15 +335,8 @@ mod tests {
         assert_eq!(check("--list").unwrap(), "List");
         assert_eq!(check("--describe --group g").unwrap(), "Describe(\"g\")");
         assert!(check("--describe").unwrap_err().starts_with("Missing"));
-        assert!(
-            check("--delete")
-                .unwrap_err()
-                .starts_with("Option [delete]")
-        );
-        assert_eq!(
-            check("--delete --topic t").unwrap(),
-            "Delete([], Some(\"t\"))"
-        );
+        assert!(check("--delete").unwrap_err().starts_with("Option [delete]"));
+        assert_eq!(check("--delete --topic t").unwrap(), "Delete([], Some(\"t\"))");
         let both = check("--list --bootstrap-server b:1").unwrap_err();
         assert!(both.contains("is not valid with"), "{both}");
         assert!(check("--list --delete").unwrap_err().contains("one action"));
@@ -402,10 +345,7 @@ mod tests {
 
     #[test]
     fn topics_with_partitions() {
-        assert_eq!(
-            parse_topic_argument("t:0,2").unwrap(),
-            ("t".to_owned(), Some(vec![0, 2]))
-        );
+        assert_eq!(parse_topic_argument("t:0,2").unwrap(), ("t".to_owned(), Some(vec![0, 2])));
         assert_eq!(parse_topic_argument("t").unwrap(), ("t".to_owned(), None));
         let trailing = parse_topic_argument("t:0,").unwrap();
         assert_eq!(trailing, ("t".to_owned(), Some(vec![0])));

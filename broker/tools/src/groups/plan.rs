@@ -1,9 +1,6 @@
 //! Offsets of groups as lines of CSV: what `--export` prints, and what `--from-file` reads, also after a spreadsheet has
 //! saved it (Java: `CsvUtils`, `ConsumerGroupService.parseResetPlan`).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the plan that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the plan that the user names")]
 
 use std::collections::BTreeMap;
 
@@ -71,9 +68,7 @@ fn parse(text: &str, groups: &[String]) -> Result<Plan, (usize, String)> {
     // a carriage return alone ends the lines of old spreadsheets
     for (at, row) in text.split(['\n', '\r']).enumerate() {
         // Excel's own first line, and rows of empty cells
-        let is_empty = row
-            .chars()
-            .all(|c| c <= ' ' || SEPARATORS.contains(&c) || c == '"');
+        let is_empty = row.chars().all(|c| c <= ' ' || SEPARATORS.contains(&c) || c == '"');
         if is_empty || at == 0 && row.starts_with("sep=") {
             continue;
         }
@@ -108,9 +103,7 @@ fn parse_header(row: &str) -> Option<(char, Vec<Option<Column>>)> {
         let letters = title.chars().filter(char::is_ascii_alphabetic);
         let title: String = letters.collect::<String>().to_ascii_lowercase();
         let mut known = TITLES.iter();
-        known
-            .find(|(_, titles)| titles.contains(&&*title))
-            .map(|(column, _)| *column)
+        known.find(|(_, titles)| titles.contains(&&*title)).map(|(column, _)| *column)
     };
     SEPARATORS.into_iter().find_map(|separator| {
         let columns: Vec<Option<Column>> =
@@ -142,11 +135,7 @@ fn parse_row_by_header(
         (None, _) => return Err(format!("'{row}' has no group")),
     };
     let value = |column| cell(column).ok_or_else(|| bad_row_message(row));
-    let rest = [
-        value(Column::Topic)?,
-        value(Column::Partition)?,
-        value(Column::Offset)?,
-    ];
+    let rest = [value(Column::Topic)?, value(Column::Partition)?, value(Column::Offset)?];
     offset_of(group, rest)
 }
 
@@ -258,17 +247,9 @@ mod tests {
     fn invalid_row_is_named_with_its_line() {
         let group = ["g".to_owned()];
         for (text, line, part) in [
-            (
-                "t,0,1\nt,0",
-                2,
-                "'t,0' is not [group,]topic,partition,offset",
-            ),
+            ("t,0,1\nt,0", 2, "'t,0' is not [group,]topic,partition,offset"),
             ("t,0,1,,", 1, "the offset '' is not"),
-            (
-                "Thema,Partition,Offset\nt,0,1",
-                1,
-                "'Partition' is not a whole number",
-            ),
+            ("Thema,Partition,Offset\nt,0,1", 1, "'Partition' is not a whole number"),
             ("t;0;1,5", 1, "the offset '1,5' is not a whole number"),
             ("t,0,1.2E+09", 1, "a spreadsheet has rounded it"),
             ("t,0,\u{a0}5", 1, "a no-break space (U+00A0)"),

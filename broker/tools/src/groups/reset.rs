@@ -168,11 +168,8 @@ pub(super) async fn offsets_at_time(
 ) -> Result<Offsets, Failure> {
     // Below 0 the request means something else.
     let mut offsets = admin.offsets_at(scope, time.max(0)).await?;
-    let none: Vec<TopicPartition> = offsets
-        .iter()
-        .filter(|(_, offset)| **offset < 0)
-        .map(|(p, _)| p.clone())
-        .collect();
+    let none: Vec<TopicPartition> =
+        offsets.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
     for (topic, partition) in &none {
         println!(
             "\nWarn: Partition {partition} from topic {topic} is empty. Falling back to latest \

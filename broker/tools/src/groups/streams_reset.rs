@@ -105,10 +105,7 @@ fn names(lists: &[String]) -> Vec<&str> {
 }
 
 async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
-    let servers = options
-        .bootstrap_server
-        .as_deref()
-        .unwrap_or("localhost:9092");
+    let servers = options.bootstrap_server.as_deref().unwrap_or("localhost:9092");
     let client = AdminClient::new(Some(servers), options.config_file.as_deref(), API_TIMEOUT)?;
     let timeout = client.api_timeout;
     let mut cluster = client.connect().await?;
@@ -122,10 +119,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     reset.remove_members().await?;
     for topic in cluster.fetch_metadata(None).await?.topics {
         let name = topic.name.unwrap_or_default();
-        let partitions = topic
-            .partitions
-            .iter()
-            .map(|one| (name.clone(), one.partition_index));
+        let partitions = topic.partitions.iter().map(|one| (name.clone(), one.partition_index));
         reset.topics.insert(name.to_string(), partitions.collect());
     }
     if options.dry_run {
@@ -160,12 +154,7 @@ impl Reset<'_> {
         };
         let mut waited = Duration::ZERO;
         loop {
-            let response = self
-                .admin
-                .coordinator(self.id)
-                .await?
-                .call(&request)
-                .await?;
+            let response = self.admin.coordinator(self.id).await?.call(&request).await?;
             let group = response.groups.into_iter().next().unwrap_or_default();
             match group.error_code {
                 ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => return Ok(group.members),
@@ -230,20 +219,14 @@ impl Reset<'_> {
             println!("Reset-offsets for input topics [{}]", inputs.join(", "));
         }
         if !intermediates.is_empty() {
-            println!(
-                "Seek-to-end for intermediate topics [{}]",
-                intermediates.join(", ")
-            );
+            println!("Seek-to-end for intermediate topics [{}]", intermediates.join(", "));
         }
         let mut has_all_topics = true;
-        for (kind, label, topics) in [
-            ("input", "Topic: ", &inputs),
-            ("intermediate", "Topic:", &intermediates),
-        ] {
-            let mut missing = topics
-                .iter()
-                .filter(|topic| !self.topics.contains_key(**topic))
-                .peekable();
+        for (kind, label, topics) in
+            [("input", "Topic: ", &inputs), ("intermediate", "Topic:", &intermediates)]
+        {
+            let mut missing =
+                topics.iter().filter(|topic| !self.topics.contains_key(**topic)).peekable();
             if missing.peek().is_some() {
                 println!("Following {kind} topics are not found, skipping them");
                 has_all_topics = false;
@@ -251,12 +234,7 @@ impl Reset<'_> {
             missing.for_each(|topic| println!("{label}{topic}"));
         }
         let partitions = |topics: &[&str]| -> BTreeSet<TopicPartition> {
-            topics
-                .iter()
-                .filter_map(|topic| self.topics.get(*topic))
-                .flatten()
-                .cloned()
-                .collect()
+            topics.iter().filter_map(|topic| self.topics.get(*topic)).flatten().cloned().collect()
         };
         let inputs = partitions(&inputs);
         let intermediates = &partitions(&intermediates) - &inputs;
@@ -272,9 +250,7 @@ impl Reset<'_> {
             println!(
                 "Following intermediate topics offsets will be reset to end (for consumer group {id})"
             );
-            intermediates
-                .iter()
-                .for_each(|(topic, _)| println!("Topic: {topic}"));
+            intermediates.iter().for_each(|(topic, _)| println!("Topic: {topic}"));
             offsets.extend(self.admin.offsets_at(&intermediates, LATEST).await?);
         }
         if !offsets.is_empty() {
@@ -311,10 +287,7 @@ impl Reset<'_> {
         }
         let starts = self.admin.offsets_at(partitions, EARLIEST).await?;
         let mut offsets: Offsets = if let Some(offset) = options.to_offset {
-            partitions
-                .iter()
-                .map(|name| (name.clone(), offset))
-                .collect()
+            partitions.iter().map(|name| (name.clone(), offset)).collect()
         } else if let Some(shift) = options.shift_by {
             // A consumer without a committed offset is at the end.
             let committed = self.admin.committed_offsets(self.id).await?;
@@ -345,15 +318,10 @@ impl Reset<'_> {
     /// Returns the topics to delete, and prints them.
     fn internal_topics(&self) -> Result<Vec<&str>, Failure> {
         let options = self.options;
-        let of_user = [
-            names(&options.input_topics),
-            names(&options.intermediate_topics),
-        ]
-        .concat();
+        let of_user = [names(&options.input_topics), names(&options.intermediate_topics)].concat();
         let all = self.topics.keys().map(String::as_str);
-        let mut topics: Vec<&str> = all
-            .filter(|name| is_internal_of(self.id, name) && !of_user.contains(name))
-            .collect();
+        let mut topics: Vec<&str> =
+            all.filter(|name| is_internal_of(self.id, name) && !of_user.contains(name)).collect();
         let mut kind = "inferred";
         // An empty value must not stand for all topics.
         if !options.internal_topics.is_empty() {
@@ -380,16 +348,14 @@ fn read_offsets(
     id: &str,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<Offsets, Failure> {
-    let offsets = read_plan(path, &[id.to_owned()])?
-        .remove(id)
-        .unwrap_or_default();
+    let offsets = read_plan(path, &[id.to_owned()])?.remove(id).unwrap_or_default();
     if let Some((topic, index)) = partitions.iter().find(|name| !offsets.contains_key(name)) {
         return Err(Failure(format!("{path} has no offset for {topic}-{index}")));
     }
     match offsets.keys().find(|name| !partitions.contains(name)) {
-        Some((topic, index)) => Err(Failure(format!(
-            "{path} has {topic}-{index}, which is not in --input-topics"
-        ))),
+        Some((topic, index)) => {
+            Err(Failure(format!("{path} has {topic}-{index}, which is not in --input-topics")))
+        }
         None => Ok(offsets),
     }
 }
@@ -397,9 +363,8 @@ fn read_offsets(
 /// Java: `MemberDescription.toString`.
 fn format_member(member: &DescribedGroupMember) -> String {
     let partitions = partitions_of(&member.member_assignment).into_iter();
-    let partitions: Vec<String> = partitions
-        .map(|(topic, index)| format!("{topic}-{index}"))
-        .collect();
+    let partitions: Vec<String> =
+        partitions.map(|(topic, index)| format!("{topic}-{index}")).collect();
     format!(
         "(memberId={}, groupInstanceId={}, clientId={}, host={}, assignment=(topicPartitions={}), \
          targetAssignment=Optional.empty)",
@@ -419,13 +384,9 @@ fn is_internal_of(id: &str, topic: &str) -> bool {
         "-subscription-registration-topic",
         "-subscription-response-topic",
     ];
-    const JOINS: [&str; 2] = [
-        "-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION",
-        "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE",
-    ];
-    let numbered = topic
-        .strip_suffix("-topic")
-        .and_then(|rest| rest.rsplit_once('-'));
+    const JOINS: [&str; 2] =
+        ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE"];
+    let numbered = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once('-'));
     let is_join = numbered.is_some_and(|(start, number)| {
         let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
         is_number && JOINS.iter().any(|join| start.ends_with(join))
@@ -435,21 +396,11 @@ fn is_internal_of(id: &str, topic: &str) -> bool {
 }
 
 async fn delete_topics(cluster: &mut Cluster, topics: &[&str]) -> Result<(), Failure> {
-    let mut request = DeleteTopicsRequest {
-        timeout_ms: DELETION_TIMEOUT_MS,
-        ..DeleteTopicsRequest::default()
-    };
+    let mut request =
+        DeleteTopicsRequest { timeout_ms: DELETION_TIMEOUT_MS, ..DeleteTopicsRequest::default() };
     let names = topics.iter().map(|name| Str::from(*name));
-    if cluster
-        .connect_controller()
-        .await?
-        .version_of::<DeleteTopicsRequest>()?
-        >= 6
-    {
-        let state = |name| DeleteTopicState {
-            name: Some(name),
-            ..DeleteTopicState::default()
-        };
+    if cluster.connect_controller().await?.version_of::<DeleteTopicsRequest>()? >= 6 {
+        let state = |name| DeleteTopicState { name: Some(name), ..DeleteTopicState::default() };
         request.topics = names.map(state).collect();
     } else {
         request.topic_names = names.collect();
@@ -461,14 +412,8 @@ async fn delete_topics(cluster: &mut Cluster, topics: &[&str]) -> Result<(), Fai
     let mut failed = response.await?.responses;
     failed.retain(|one| one.error_code.is_some());
     for one in &failed {
-        eprintln!(
-            "ERROR: deleting topic {}",
-            one.name.as_deref().unwrap_or_default()
-        );
-        eprintln!(
-            "{}",
-            exception_with_reason(one.error_code, one.error_message.as_ref())
-        );
+        eprintln!("ERROR: deleting topic {}", one.name.as_deref().unwrap_or_default());
+        eprintln!("{}", exception_with_reason(one.error_code, one.error_message.as_ref()));
     }
     match failed.is_empty() {
         true => Ok(()),

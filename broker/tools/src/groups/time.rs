@@ -12,9 +12,7 @@ use crate::errors::Failure;
 pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
     const EXAMPLE: &str = "(write 2026-12-20T10:00:00.000)";
     let unparseable = || {
-        Failure::new(format!(
-            "java.text.ParseException: Unparseable date: \"{text}\" {EXAMPLE}"
-        ))
+        Failure::new(format!("java.text.ParseException: Unparseable date: \"{text}\" {EXAMPLE}"))
     };
     let Some((date, time)) = text.split_once(['T', ' ']) else {
         return Err(Failure::new(format!(
@@ -114,11 +112,7 @@ mod tests {
         assert_eq!(at("2026-11-21T14:00:00.500-0130"), Some(1_795_275_000_500));
         assert_eq!(at("2024-02-29T00:00:00.000+01"), Some(1_709_161_200_000));
         assert_eq!(at("10000-01-01T00:00"), Some(253_402_300_800_000));
-        for shorter in [
-            "2026-11-21T14:00:00Z",
-            "2026-11-21T14:00",
-            "2026-11-21 14:00:00",
-        ] {
+        for shorter in ["2026-11-21T14:00:00Z", "2026-11-21T14:00", "2026-11-21 14:00:00"] {
             assert_eq!(at(shorter), Some(1_795_269_600_000), "{shorter}");
         }
         for bad in [
@@ -143,21 +137,10 @@ mod tests {
         assert_eq!(ms("P1DT2H3M4.5S"), Some(93_784_500));
         assert_eq!(ms("-PT1M"), Some(-60_000));
         assert_eq!(ms("PT-1.5S"), Some(-1500));
-        assert_eq!(
-            (ms("7d"), ms("12 h"), ms("90s")),
-            (ms("P7D"), ms("PT12H"), ms("PT90S"))
-        );
+        assert_eq!((ms("7d"), ms("12 h"), ms("90s")), (ms("P7D"), ms("PT12H"), ms("PT90S")));
         let why = duration_ms("soon").unwrap_err().0;
         assert!(why.contains("write P7D") && why.contains("soon"), "{why}");
-        for bad in [
-            "P",
-            "PT",
-            "7",
-            "P1H",
-            "PT1D",
-            "PT1.1234567890S",
-            "P99999999999999999D",
-        ] {
+        for bad in ["P", "PT", "7", "P1H", "PT1D", "PT1.1234567890S", "P99999999999999999D"] {
             assert_eq!(ms(bad), None, "{bad}");
         }
     }

@@ -42,11 +42,7 @@ fn format_number(value: Option<i64>) -> String {
 
 /// The width of a column: what it holds, and no less than `least`.
 fn column_width<'a>(least: usize, values: impl Iterator<Item = &'a str>) -> usize {
-    values
-        .map(|v| v.chars().count())
-        .max()
-        .unwrap_or(0)
-        .max(least)
+    values.map(|v| v.chars().count()).max().unwrap_or(0).max(least)
 }
 
 pub(super) fn format_offsets(group: &str, rows: &[OffsetRow]) -> String {
@@ -56,17 +52,7 @@ pub(super) fn format_offsets(group: &str, rows: &[OffsetRow]) -> String {
     let h = column_width(15, rows.iter().map(|r| r.host.as_str()));
     let mut out = String::new();
     let mut line = |cells: [&str; 9]| {
-        let [
-            group,
-            topic,
-            partition,
-            current,
-            end,
-            lag,
-            consumer,
-            host,
-            client,
-        ] = cells;
+        let [group, topic, partition, current, end, lag, consumer, host, client] = cells;
         // Writing into a String cannot fail.
         let _ = write!(
             out,
@@ -115,27 +101,13 @@ pub(super) fn format_old_offsets(rows: &[OffsetRow]) -> String {
             "{topic:<t$} {partition:<10} {current:<15} {end:<15} {lag:<15} {consumer:<c$} "
         );
     };
-    line([
-        "TOPIC",
-        "PARTITION",
-        "CURRENT-OFFSET",
-        "LOG-END-OFFSET",
-        "LAG",
-        "CONSUMER-ID",
-    ]);
+    line(["TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID"]);
     for row in rows {
         let lag = row.current.zip(row.end).map(|(at, end)| end - at);
         let (topic, partition) = &row.partition;
         let partition = format_number((*partition >= 0).then_some(i64::from(*partition)));
         let (current, end) = (format_number(row.current), format_number(row.end));
-        line([
-            topic,
-            &partition,
-            &current,
-            &end,
-            &format_number(lag),
-            &row.consumer_id,
-        ]);
+        line([topic, &partition, &current, &end, &format_number(lag), &row.consumer_id]);
     }
     out
 }
@@ -166,23 +138,12 @@ pub(super) fn format_members(
         let _ = writeln!(out, "{host:<h$} {client:<n$} {count:<15} {last}");
     };
     line(
-        [
-            "GROUP",
-            "CONSUMER-ID",
-            "GROUP-INSTANCE-ID",
-            "HOST",
-            "CLIENT-ID",
-            "#PARTITIONS",
-        ],
+        ["GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"],
         if verbose { "ASSIGNMENT" } else { "" },
     );
     for (member, instance) in members.iter().zip(&instances) {
         let assigned = partitions_of(&member.member_assignment);
-        let shown = if verbose {
-            format_assignment(&assigned)
-        } else {
-            String::new()
-        };
+        let shown = if verbose { format_assignment(&assigned) } else { String::new() };
         line(
             [
                 group,
@@ -229,19 +190,10 @@ pub(super) fn format_state(
     let w = coordinator.chars().count().max(25);
     let mut out = String::new();
     for [group, coordinator, assignor, state, count] in [
-        [
-            "GROUP",
-            "COORDINATOR (ID)",
-            "ASSIGNMENT-STRATEGY",
-            "STATE",
-            "#MEMBERS",
-        ],
+        ["GROUP", "COORDINATOR (ID)", "ASSIGNMENT-STRATEGY", "STATE", "#MEMBERS"],
         [group, coordinator, assignor, state, &count.to_string()],
     ] {
-        let _ = write!(
-            out,
-            "\n{group:<w$} {coordinator:<25} {assignor:<20} {state:<15} {count}"
-        );
+        let _ = write!(out, "\n{group:<w$} {coordinator:<25} {assignor:<20} {state:<15} {count}");
     }
     out.push('\n');
     out
@@ -262,11 +214,7 @@ pub(super) fn format_list(groups: &[ListedGroup], with_type: bool, with_state: b
     };
     line("GROUP", "TYPE", "STATE");
     for group in groups {
-        line(
-            &group.group_id,
-            &format_group_type(group),
-            or_unknown(&group.group_state),
-        );
+        line(&group.group_id, &format_group_type(group), or_unknown(&group.group_state));
     }
     out
 }

@@ -83,9 +83,9 @@ pub(super) fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
             MemberField::Subscription => from_versioned(bytes)
                 .ok()
                 .map(|read| subscription_json(version_or_none(bytes), &read, has_states)),
-            MemberField::Assignment => from_versioned(bytes)
-                .ok()
-                .map(|read| assignment_json(&read)),
+            MemberField::Assignment => {
+                from_versioned(bytes).ok().map(|read| assignment_json(&read))
+            }
         };
         read.unwrap_or_else(|| json_base64(bytes))
     })
@@ -97,9 +97,7 @@ fn subscription_json(
     has_state: bool,
 ) -> String {
     let user_data = stored.user_data.as_ref();
-    let state = user_data
-        .filter(|_| has_state)
-        .and_then(|bytes| from_versioned(bytes).ok());
+    let state = user_data.filter(|_| has_state).and_then(|bytes| from_versioned(bytes).ok());
     let mut fields = vec![
         ("topics", json_array(stored.topics.iter().map(json_string))),
         match state {
@@ -140,10 +138,7 @@ fn member_state_json(state: &MemberState) -> String {
         ("namedTopics", state.named_topics.to_string()),
         ("pattern", json_string_or_null(state.pattern.as_ref())),
         ("assignor", json_string_or_null(state.assignor.as_ref())),
-        (
-            "classicProtocols",
-            protocols.unwrap_or_else(|| "null".to_owned()),
-        ),
+        ("classicProtocols", protocols.unwrap_or_else(|| "null".to_owned())),
         ("assigned", topics(&state.assigned)),
         ("revoking", topics(&state.revoking)),
         ("target", topics(&state.target)),
@@ -152,10 +147,7 @@ fn member_state_json(state: &MemberState) -> String {
 
 fn assignment_json(stored: &ConsumerProtocolAssignment) -> String {
     json_object(&[
-        (
-            "assignedPartitions",
-            partitions_json(&stored.assigned_partitions),
-        ),
+        ("assignedPartitions", partitions_json(&stored.assigned_partitions)),
         ("userData", user_data_json(stored.user_data.as_ref())),
     ])
 }
@@ -167,10 +159,7 @@ fn user_data_json(bytes: Option<&Bytes>) -> String {
 fn partitions_json(topics: &[TopicPartition]) -> String {
     json_array(topics.iter().map(|topic| {
         let partitions = json_array(topic.partitions.iter().map(i32::to_string));
-        json_object(&[
-            ("topic", json_string(&topic.topic)),
-            ("partitions", partitions),
-        ])
+        json_object(&[("topic", json_string(&topic.topic)), ("partitions", partitions)])
     }))
 }
 

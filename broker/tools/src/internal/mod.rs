@@ -85,10 +85,7 @@ impl InternalFormatter {
         let (name, value) = match (self.kind, decode_key(self.kind, key)?) {
             (Kind::Offsets, Key::Offset(of)) => {
                 let name = format!("[{},{},{}]", of.group, of.topic, of.partition);
-                (
-                    name,
-                    value.map(from_versioned).transpose()?.map(format_offset),
-                )
+                (name, value.map(from_versioned).transpose()?.map(format_offset))
             }
             (Kind::Groups, Key::Group(id)) => {
                 let value = value.map(from_versioned).transpose()?;
@@ -222,11 +219,7 @@ fn format_group(id: &Str, stored: &GroupMetadataValue) -> String {
             "" if members.is_empty() => "None".to_owned(),
             kind => format!("Some({kind})"),
         },
-        if members.is_empty() {
-            "Empty"
-        } else {
-            "Stable"
-        },
+        if members.is_empty() { "Empty" } else { "Stable" },
         members.join(", ")
     )
 }
@@ -312,10 +305,8 @@ fn share_state_json(stored: &StoredShareState) -> String {
     let runs = stored.state.runs.iter().map(|run| {
         let first = next;
         next += run.len;
-        let mut fields = vec![
-            ("firstOffset", first.to_string()),
-            ("lastOffset", (next - 1).to_string()),
-        ];
+        let mut fields =
+            vec![("firstOffset", first.to_string()), ("lastOffset", (next - 1).to_string())];
         match run.delivery_count {
             Some(count) => fields.extend([
                 ("state", "\"available\"".to_owned()),
@@ -374,14 +365,8 @@ fn group_json_with(
             fields.push(("rebalanceTimeout", member.rebalance_timeout.to_string()));
         }
         fields.push(("sessionTimeout", member.session_timeout.to_string()));
-        fields.push((
-            "subscription",
-            show(MemberField::Subscription, &member.subscription),
-        ));
-        fields.push((
-            "assignment",
-            show(MemberField::Assignment, &member.assignment),
-        ));
+        fields.push(("subscription", show(MemberField::Subscription, &member.subscription)));
+        fields.push(("assignment", show(MemberField::Assignment, &member.assignment)));
         json_object(&fields)
     });
     fields.push(("members", json_array(members)));
@@ -393,10 +378,7 @@ fn transaction_json(_version: i16, stored: &TransactionLogValue) -> String {
         json_array(topics.iter().map(|topic| {
             let partitions = topic.partition_ids.iter().map(i32::to_string);
             let partitions = json_array(partitions);
-            json_object(&[
-                ("topic", json_string(&topic.topic)),
-                ("partitionIds", partitions),
-            ])
+            json_object(&[("topic", json_string(&topic.topic)), ("partitionIds", partitions)])
         }))
     });
     let updated = stored.transaction_last_update_timestamp_ms;
@@ -404,15 +386,9 @@ fn transaction_json(_version: i16, stored: &TransactionLogValue) -> String {
     json_object(&[
         ("producerId", stored.producer_id.to_string()),
         ("producerEpoch", stored.producer_epoch.to_string()),
-        (
-            "transactionTimeoutMs",
-            stored.transaction_timeout_ms.to_string(),
-        ),
+        ("transactionTimeoutMs", stored.transaction_timeout_ms.to_string()),
         ("transactionStatus", stored.transaction_status.to_string()),
-        (
-            "transactionPartitions",
-            partitions.unwrap_or_else(|| "null".to_owned()),
-        ),
+        ("transactionPartitions", partitions.unwrap_or_else(|| "null".to_owned())),
         ("transactionLastUpdateTimestampMs", updated.to_string()),
         ("transactionStartTimestampMs", started.to_string()),
     ])
@@ -425,9 +401,7 @@ fn versioned_json(bytes: &Bytes, data: String) -> String {
 
 /// Values are JSON already, and stay in this order.
 fn json_object(fields: &[(&str, String)]) -> String {
-    let fields = fields
-        .iter()
-        .map(|(name, value)| format!("\"{name}\":{value}"));
+    let fields = fields.iter().map(|(name, value)| format!("\"{name}\":{value}"));
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }
 

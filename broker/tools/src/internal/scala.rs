@@ -4,9 +4,8 @@
 /// Texts with their keys' hashes, bucket by bucket. A table begins with 16 buckets and doubles before it is filled
 /// to three quarters.
 pub(super) fn in_table_order(items: impl Iterator<Item = (i32, String)>) -> Vec<String> {
-    let mut items: Vec<(i32, String)> = items
-        .map(|(hash, text)| (hash ^ (hash as u32 >> 16) as i32, text))
-        .collect();
+    let mut items: Vec<(i32, String)> =
+        items.map(|(hash, text)| (hash ^ (hash as u32 >> 16) as i32, text)).collect();
     let mut buckets = 16;
     while items.len() >= buckets / 4 * 3 {
         buckets *= 2;
@@ -24,9 +23,7 @@ mod tests {
     #[test]
     fn buckets_follow_the_hash_of_java() {
         let order = |names: &[&str]| {
-            let items = names
-                .iter()
-                .map(|name| (hash_code(name), (*name).to_owned()));
+            let items = names.iter().map(|name| (hash_code(name), (*name).to_owned()));
             in_table_order(items).concat()
         };
         // 'a' is 97, the second of 16 buckets; 'p' is 112, the first

@@ -45,13 +45,7 @@ pub async fn run(args: Vec<String>) -> i32 {
 
 /// Produces the records, and returns the number of lost ones.
 async fn produce(options: &Options) -> Result<usize, Failure> {
-    let RunOptions {
-        servers,
-        client_id,
-        topic,
-        producer,
-        security,
-    } = options.check()?;
+    let RunOptions { servers, client_id, topic, producer, security } = options.check()?;
     let mut reader = LineReader::new(&reader_properties(options)?)?;
     let mut producer = connect(&servers, &client_id, &topic, producer, security).await?;
     let mut lines = stdin_lines();
@@ -114,10 +108,7 @@ fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failu
 /// Gives how many records were lost.
 async fn flush(topic: &str, producer: &mut Producer) -> usize {
     let undelivered = producer.flush().await;
-    undelivered
-        .iter()
-        .map(|lost| report_lost(topic, lost))
-        .sum()
+    undelivered.iter().map(|lost| report_lost(topic, lost)).sum()
 }
 
 /// Advice for an error that concerns the topic: an addition to the messages of Java's tool.

@@ -84,10 +84,9 @@ fn check_serializer(flag: &str, class: Option<&str>) -> Result<(), Failure> {
 
 impl Options {
     pub(super) fn check(&self) -> Result<RunOptions, Failure> {
-        for (flag, class) in [
-            ("key-serializer", &self.key_serializer),
-            ("value-serializer", &self.value_serializer),
-        ] {
+        for (flag, class) in
+            [("key-serializer", &self.key_serializer), ("value-serializer", &self.value_serializer)]
+        {
             check_serializer(flag, class.as_deref())?;
         }
         let missing = |what: &str| Failure::new(format!("Missing required {what}"));
@@ -100,20 +99,11 @@ impl Options {
         let mut set = Settings::load(file, "producer-property", &self.producer_property)?;
         self.set_flags(&mut set);
         let producer = producer_options(&mut set)?;
-        let client_id = set
-            .get("client.id")
-            .unwrap_or("console-producer")
-            .to_owned();
+        let client_id = set.get("client.id").unwrap_or("console-producer").to_owned();
         // servers come from the flag
         set.get("bootstrap.servers");
         let security = set.finish()?;
-        Ok(RunOptions {
-            security,
-            topic,
-            servers,
-            client_id,
-            producer,
-        })
+        Ok(RunOptions { security, topic, servers, client_id, producer })
     }
 
     /// Flags stand over the file, and this tool's own defaults under it.
@@ -125,28 +115,12 @@ impl Options {
         let acks = self.request_required_acks.as_ref();
         set.override_with_flag("acks", "request-required-acks", acks);
         for (key, flag, value) in [
-            (
-                "retries",
-                "message-send-max-retries",
-                self.message_send_max_retries.map(u64::from),
-            ),
-            (
-                "retry.backoff.ms",
-                "retry-backoff-ms",
-                self.retry_backoff_ms,
-            ),
-            (
-                "request.timeout.ms",
-                "request-timeout-ms",
-                self.request_timeout_ms,
-            ),
+            ("retries", "message-send-max-retries", self.message_send_max_retries.map(u64::from)),
+            ("retry.backoff.ms", "retry-backoff-ms", self.retry_backoff_ms),
+            ("request.timeout.ms", "request-timeout-ms", self.request_timeout_ms),
             ("max.block.ms", "max-block-ms", self.max_block_ms),
             ("batch.size", "batch-size", self.batch_size),
-            (
-                "batch.size",
-                "max-partition-memory-bytes",
-                self.max_partition_memory_bytes,
-            ),
+            ("batch.size", "max-partition-memory-bytes", self.max_partition_memory_bytes),
             ("buffer.memory", "max-memory-bytes", self.max_memory_bytes),
         ] {
             set.override_with_flag(key, flag, value);
@@ -162,23 +136,13 @@ mod tests {
     #[test]
     fn serializers_that_would_change_the_bytes_are_refused() {
         let check = |class: &str| {
-            let args = [
-                "--broker-list",
-                "a:1",
-                "--topic",
-                "t",
-                "--key-serializer",
-                class,
-            ];
+            let args = ["--broker-list", "a:1", "--topic", "t", "--key-serializer", class];
             let options = Options::parse(args.map(str::to_owned)).unwrap();
             options.check().map(|_| ())
         };
         assert!(check("kafka.serializer.StringEncoder").is_ok());
         assert!(check("kafka.serializer.DefaultEncoder").is_ok());
         let refused = check("org.example.Avro").unwrap_err().0;
-        assert!(
-            refused.starts_with("--key-serializer org.example.Avro is not here"),
-            "{refused}"
-        );
+        assert!(refused.starts_with("--key-serializer org.example.Avro is not here"), "{refused}");
     }
 }

@@ -26,49 +26,22 @@ pub(super) struct LineReader {
 impl LineReader {
     pub(super) fn new(properties: &HashMap<String, String>) -> Result<Self, Failure> {
         let text = |key: &str, default: &str| {
-            properties
-                .get(key)
-                .map_or(default, String::as_str)
-                .to_owned()
+            properties.get(key).map_or(default, String::as_str).to_owned()
         };
-        let flag = |key: &str| {
-            properties
-                .get(key)
-                .is_some_and(|v| is_word(trim(v), "true"))
-        };
+        let flag = |key: &str| properties.get(key).is_some_and(|v| is_word(trim(v), "true"));
         let null_marker = properties.get("null.marker").cloned();
         let (key, delimiter) = (text("key.separator", "\t"), text("headers.delimiter", "\t"));
-        let (separator, pair) = (
-            text("headers.separator", ","),
-            text("headers.key.separator", ":"),
-        );
+        let (separator, pair) =
+            (text("headers.separator", ","), text("headers.key.separator", ":"));
         let marker = null_marker.as_deref();
         for (equal, names) in [
-            (
-                delimiter == separator,
-                "headers.delimiter and headers.separator",
-            ),
-            (
-                delimiter == pair,
-                "headers.delimiter and headers.key.separator",
-            ),
-            (
-                separator == pair,
-                "headers.separator and headers.key.separator",
-            ),
+            (delimiter == separator, "headers.delimiter and headers.separator"),
+            (delimiter == pair, "headers.delimiter and headers.key.separator"),
+            (separator == pair, "headers.separator and headers.key.separator"),
             (marker == Some(&key), "null.marker and key.separator"),
-            (
-                marker == Some(&separator),
-                "null.marker and headers.separator",
-            ),
-            (
-                marker == Some(&delimiter),
-                "null.marker and headers.delimiter",
-            ),
-            (
-                marker == Some(&pair),
-                "null.marker and headers.key.separator",
-            ),
+            (marker == Some(&separator), "null.marker and headers.separator"),
+            (marker == Some(&delimiter), "null.marker and headers.delimiter"),
+            (marker == Some(&pair), "null.marker and headers.key.separator"),
         ] {
             if equal {
                 return Err(kafka_exception(format!("{names} may not be equal")));
@@ -99,13 +72,8 @@ impl LineReader {
             &self.headers_delimiter,
             "headers delimiter",
         )?;
-        let (key, rest) = self.split_field(
-            self.parse_key,
-            line,
-            rest,
-            &self.key_separator,
-            "key separator",
-        )?;
+        let (key, rest) =
+            self.split_field(self.parse_key, line, rest, &self.key_separator, "key separator")?;
         let value = line.slice(rest..);
         let headers = match headers.filter(|h| !self.is_null(h)) {
             Some(headers) => self.parse_headers(&headers)?,
@@ -120,9 +88,7 @@ impl LineReader {
     }
 
     fn is_null(&self, text: &[u8]) -> bool {
-        self.null_marker
-            .as_deref()
-            .is_some_and(|m| m.as_bytes() == text)
+        self.null_marker.as_deref().is_some_and(|m| m.as_bytes() == text)
     }
 
     /// Returns the text before the separator, and the start of the rest.
@@ -203,9 +169,7 @@ mod tests {
     }
 
     fn read(reader: &mut LineReader, line: &'static str) -> Result<ProducerRecord, String> {
-        reader
-            .read(&Bytes::from_static(line.as_bytes()), 7)
-            .map_err(|e| e.0)
+        reader.read(&Bytes::from_static(line.as_bytes()), 7).map_err(|e| e.0)
     }
 
     #[test]
@@ -224,10 +188,7 @@ mod tests {
             ("null.marker", "NULL"),
         ]);
         let record = read(&mut reader, "a:1,b:NULL,\tk::NULL").unwrap();
-        assert_eq!(
-            (record.key.unwrap(), record.value),
-            (Bytes::from("k"), None)
-        );
+        assert_eq!((record.key.unwrap(), record.value), (Bytes::from("k"), None));
         let one = (Bytes::from("a"), Some(Bytes::from("1")));
         assert_eq!(record.headers, [one, (Bytes::from("b"), None)]);
         assert_eq!(
@@ -235,11 +196,7 @@ mod tests {
             "org.apache.kafka.common.KafkaException: No key separator found on line number 2: \
              'a:1\tx'"
         );
-        assert!(
-            read(&mut reader, "a\tk::v")
-                .unwrap_err()
-                .contains("pair 'a' on line number 3")
-        );
+        assert!(read(&mut reader, "a\tk::v").unwrap_err().contains("pair 'a' on line number 3"));
     }
 
     #[test]
@@ -252,11 +209,6 @@ mod tests {
     #[test]
     fn equal_marks_are_refused() {
         let both = HashMap::from([("headers.separator".to_owned(), "\t".to_owned())]);
-        assert!(
-            LineReader::new(&both)
-                .unwrap_err()
-                .0
-                .ends_with("may not be equal")
-        );
+        assert!(LineReader::new(&both).unwrap_err().0.ends_with("may not be equal"));
     }
 }

@@ -84,22 +84,18 @@ impl Admin {
             };
             topics.entry(&tp.topic).or_default().push(partition);
         }
-        let topics = topics
-            .into_iter()
-            .map(|(name, partitions)| ReassignableTopic {
-                name: name.into(),
-                partitions,
-                ..ReassignableTopic::default()
-            });
+        let topics = topics.into_iter().map(|(name, partitions)| ReassignableTopic {
+            name: name.into(),
+            partitions,
+            ..ReassignableTopic::default()
+        });
         let request = AlterPartitionReassignmentsRequest {
             timeout_ms: TIMEOUT_MS,
             topics: topics.collect(),
             ..AlterPartitionReassignmentsRequest::default()
         };
         let moved = |code| code == ErrorCode::NOT_CONTROLLER;
-        let called = self
-            .cluster
-            .call_controller(&request, |r| moved(r.error_code));
+        let called = self.cluster.call_controller(&request, |r| moved(r.error_code));
         let response = called.await?;
         check_code(response.error_code, response.error_message)?;
         let mut refused = Vec::new();
@@ -123,9 +119,7 @@ impl Admin {
             ..ListPartitionReassignmentsRequest::default()
         };
         let moved = |code| code == ErrorCode::NOT_CONTROLLER;
-        let called = self
-            .cluster
-            .call_controller(&request, |r| moved(r.error_code));
+        let called = self.cluster.call_controller(&request, |r| moved(r.error_code));
         let response = called.await?;
         check_code(response.error_code, response.error_message)?;
         let mut under_way = BTreeMap::new();
@@ -200,9 +194,7 @@ impl Cluster for Admin {
             return Ok(());
         }
         let refused = refused.join("\n");
-        Err(End::Refused(format!(
-            "Error reassigning partition(s):\n{refused}"
-        )))
+        Err(End::Refused(format!("Error reassigning partition(s):\n{refused}")))
     }
 
     async fn change(

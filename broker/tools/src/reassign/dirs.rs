@@ -1,9 +1,6 @@
 //! Moves between the log directories of a broker, as `log_dirs` of a reassignment wants them: how far they are, and their
 //! begin. Mirrors verifyReplicaMoves and executeMoves of Kafka's ReassignPartitionsCommand.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: waits for replicas to come"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: waits for replicas to come")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -58,20 +55,18 @@ impl Place {
         // A broker accepts `/a/` and `/a//b` for the directories that it reports as `/a` and `/a/b`.
         let is_wanted = |dir: &str| std::path::Path::new(dir) == std::path::Path::new(wanted);
         match &self.future {
-            Some(future) if is_wanted(future) => (
-                format!("Reassignment of replica {replica} is still in progress."),
-                false,
-            ),
+            Some(future) if is_wanted(future) => {
+                (format!("Reassignment of replica {replica} is still in progress."), false)
+            }
             Some(future) => (
                 format!(
                     "Partition {partition} on broker {broker} is being moved to log dir {future} instead of {wanted}."
                 ),
                 false,
             ),
-            None if is_wanted(current) => (
-                format!("Reassignment of replica {replica} completed successfully."),
-                true,
-            ),
+            None if is_wanted(current) => {
+                (format!("Reassignment of replica {replica} completed successfully."), true)
+            }
             None => (
                 format!(
                     "Partition {partition} on broker {broker} is not being moved from log dir {current} to {wanted}."
@@ -128,9 +123,7 @@ pub(super) async fn moves_in_progress(cluster: &mut Cluster, dirs: &Dirs) -> Res
     let places = locate_replicas(cluster, dirs).await?.into_iter();
     let moving =
         places.filter(|(replica, place)| dirs.contains_key(replica) && place.future.is_some());
-    Ok(moving
-        .filter_map(|(replica, place)| Some((replica, place.current?)))
-        .collect())
+    Ok(moving.filter_map(|(replica, place)| Some((replica, place.current?))).collect())
 }
 
 /// Begins all moves. A replica that is only on its way to its broker is asked for again until `timeout` ends.
@@ -209,31 +202,15 @@ mod tests {
 
     #[test]
     fn each_place_has_the_line_of_java() {
-        let replica = Replica {
-            broker: 7,
-            partition: TopicPartition::new("t", 3),
-        };
+        let replica = Replica { broker: 7, partition: TopicPartition::new("t", 3) };
         let line = |current: &str, future: &str| {
             let dir = |dir: &str| (!dir.is_empty()).then(|| dir.to_owned());
-            let place = Place {
-                current: dir(current),
-                future: dir(future),
-            };
+            let place = Place { current: dir(current), future: dir(future) };
             place.verify_line(&replica, "/b")
         };
         for (current, future, begin, is_done) in [
-            (
-                "",
-                "",
-                "Partition t-3 is not found in any live log dir",
-                false,
-            ),
-            (
-                "/a",
-                "/b",
-                "Reassignment of replica t-3-7 is still in",
-                false,
-            ),
+            ("", "", "Partition t-3 is not found in any live log dir", false),
+            ("/a", "/b", "Reassignment of replica t-3-7 is still in", false),
             (
                 "/a",
                 "/c",
@@ -241,18 +218,8 @@ mod tests {
                 false,
             ),
             ("/b/", "", "Reassignment of replica t-3-7 completed", true),
-            (
-                "/b",
-                "",
-                "Reassignment of replica t-3-7 completed successfully.",
-                true,
-            ),
-            (
-                "/a",
-                "",
-                "Partition t-3 on broker 7 is not being moved from log dir /a to /b.",
-                true,
-            ),
+            ("/b", "", "Reassignment of replica t-3-7 completed successfully.", true),
+            ("/a", "", "Partition t-3 on broker 7 is not being moved from log dir /a to /b.", true),
         ] {
             let (text, done) = line(current, future);
             assert!(text.starts_with(begin) && done == is_done, "{text}");

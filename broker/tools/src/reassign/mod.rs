@@ -1,9 +1,6 @@
 //! `kafka-reassign-partitions`: moves partitions between brokers, through these or through ZooKeeper (Java:
 //! `ReassignPartitionsCommand` of 3.9 and of 2.7).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the files that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the files that the user names")]
 
 mod admin;
 mod dirs;
@@ -40,15 +37,11 @@ const TOOL: Tool = Tool {
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Throttles of a broker and of a topic: leaders', followers'.
-const RATES: [&str; 2] = [
-    "leader.replication.throttled.rate",
-    "follower.replication.throttled.rate",
-];
+const RATES: [&str; 2] =
+    ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const ALTER_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-const REPLICAS: [&str; 2] = [
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-];
+const REPLICAS: [&str; 2] =
+    ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
 const IN_PROGRESS: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to override \
      this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to \
@@ -168,17 +161,10 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
 }
 
 fn placement(options: &Options) -> Result<Placement, Failure> {
-    let goal = match options
-        .drain
-        .as_deref()
-        .map(plan::parse_brokers)
-        .transpose()?
-    {
+    let goal = match options.drain.as_deref().map(plan::parse_brokers).transpose()? {
         None => Goal::Balance,
         Some(ids) if ids.is_empty() || ids.iter().any(|id| *id < 0) => {
-            return Err(Failure::new(
-                "--drain needs the ids of brokers, such as 3 or 3,4",
-            ));
+            return Err(Failure::new("--drain needs the ids of brokers, such as 3 or 3,4"));
         }
         Some(ids) => Goal::Drain(ids.into_iter().collect()),
     };
@@ -245,9 +231,7 @@ async fn clear_throttles(
         return Ok(());
     }
     let live = cluster.brokers().await?;
-    let targets = partitions
-        .iter()
-        .flat_map(|(_, replicas)| replicas.iter().copied());
+    let targets = partitions.iter().flat_map(|(_, replicas)| replicas.iter().copied());
     let brokers: BTreeSet<i32> = live.iter().map(|broker| broker.id).chain(targets).collect();
     println!(
         "Clearing broker-level throttles on broker{} {}",
@@ -264,9 +248,7 @@ async fn clear_throttles(
         plural_suffix(topics.len()),
         join_commas(&topics)
     );
-    let changes = topics
-        .iter()
-        .map(|topic| ((*topic).to_owned(), none(&REPLICAS)));
+    let changes = topics.iter().map(|topic| ((*topic).to_owned(), none(&REPLICAS)));
     cluster.change(Entity::Topic, changes.collect()).await?;
     Ok(())
 }
@@ -275,9 +257,8 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
     let wanted = plan::parse_brokers(options.broker_list.as_deref().unwrap_or_default())?;
     let topics = plan::parse_topics(&read(options.topics_to_move_json_file.as_ref())?)?;
     let current = cluster.replicas(&topics.iter().cloned().collect()).await?;
-    if let Some(missing) = topics
-        .iter()
-        .find(|topic| !current.keys().any(|tp| *tp.topic == ***topic))
+    if let Some(missing) =
+        topics.iter().find(|topic| !current.keys().any(|tp| *tp.topic == ***topic))
     {
         return Err(Failure::new(format!("Topic {missing} not found.")).into());
     }
@@ -294,10 +275,8 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
             .map(|(_, replicas)| replicas)
             .collect();
         let factor = partitions.first().map_or(0, |replicas| replicas.len());
-        let start = Start {
-            index: random_below(brokers.len())?,
-            shift: random_below(brokers.len())?,
-        };
+        let start =
+            Start { index: random_below(brokers.len())?, shift: random_below(brokers.len())? };
         let made = assign_replicas(&brokers, partitions.len(), factor, 0, start).map_err(|error| {
             Failure::new(match error {
                 AssignError::Racks => "Not all brokers have rack information. Add --disable-rack-aware in command line \
@@ -310,14 +289,8 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
         proposed
             .extend(made.map(|(index, replicas)| (TopicPartition::new(topic, index), replicas)));
     }
-    println!(
-        "Current partition replica assignment\n{}\n",
-        plan::to_json(&current)
-    );
-    println!(
-        "Proposed partition reassignment configuration\n{}",
-        plan::to_json(&proposed)
-    );
+    println!("Current partition replica assignment\n{}\n", plan::to_json(&current));
+    println!("Proposed partition reassignment configuration\n{}", plan::to_json(&proposed));
     Ok(())
 }
 
@@ -341,10 +314,8 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
     let topics = proposed.keys().map(|tp| tp.topic.to_string());
     let mut current = cluster.replicas(&topics.collect()).await?;
     current.retain(|tp, _| proposed.contains_key(tp));
-    let missing: Vec<&TopicPartition> = proposed
-        .keys()
-        .filter(|tp| !current.contains_key(tp))
-        .collect();
+    let missing: Vec<&TopicPartition> =
+        proposed.keys().filter(|tp| !current.contains_key(tp)).collect();
     if !missing.is_empty() {
         let text = format!("Unable to find partition: {}", join_commas(missing));
         return Err(Failure::new(text).into());
@@ -355,9 +326,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
         plan::to_json(&current)
     );
     let throttle = options.throttle.filter(|rate| *rate >= 0);
-    let between_dirs = options
-        .replica_alter_log_dirs_throttle
-        .filter(|rate| *rate >= 0);
+    let between_dirs = options.replica_alter_log_dirs_throttle.filter(|rate| *rate >= 0);
     if throttle.is_some() || between_dirs.is_some() {
         println!(
             "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is \
@@ -402,10 +371,8 @@ async fn cancel(admin: &mut Admin, options: &Options) -> Result<(), End> {
     // (3.9 leaves out those that only get more replicas)
     let under_way = admin.under_way().await?;
     let named = partitions.iter().map(|(tp, _)| tp);
-    let active: BTreeSet<TopicPartition> = named
-        .filter(|tp| under_way.contains_key(tp))
-        .cloned()
-        .collect();
+    let active: BTreeSet<TopicPartition> =
+        named.filter(|tp| under_way.contains_key(tp)).cloned().collect();
     if active.is_empty() {
         println!("None of the specified partition reassignments are active.");
     } else {

@@ -105,15 +105,13 @@ impl Options {
             return Err(format!("Missing required argument \"[{missing}]\""));
         }
         if let Some(unfit) = self.unfit_with(name) {
-            return Err(format!(
-                "Option \"[{unfit}]\" can't be used with action \"[{name}]\""
-            ));
+            return Err(format!("Option \"[{unfit}]\" can't be used with action \"[{name}]\""));
         }
         let mut by_brokers = BY_BROKERS.into_iter().filter(|name| self.is_given(name));
         match by_brokers.next() {
-            Some(flag) if self.bootstrap_server.is_none() => Err(format!(
-                "You must specify --bootstrap-server when using \"[{flag}]\""
-            )),
+            Some(flag) if self.bootstrap_server.is_none() => {
+                Err(format!("You must specify --bootstrap-server when using \"[{flag}]\""))
+            }
             _ => Ok(action),
         }
     }
@@ -131,31 +129,20 @@ mod tests {
         };
         let brokers = "--bootstrap-server a:1";
         assert_eq!(check(&format!("{brokers} --list")), Ok(Action::List));
-        assert_eq!(
-            check("--list"),
-            Err("Please specify --bootstrap-server".into())
-        );
+        assert_eq!(check("--list"), Err("Please specify --bootstrap-server".into()));
         assert_eq!(
             check(&format!("{brokers} --execute")),
             Err("Missing required argument \"[reassignment-json-file]\"".into())
         );
         assert_eq!(
-            check(&format!(
-                "{brokers} --verify --reassignment-json-file f --throttle 5"
-            )),
+            check(&format!("{brokers} --verify --reassignment-json-file f --throttle 5")),
             Err("Option \"[throttle]\" can't be used with action \"[verify]\"".into())
         );
         for (flags, result) in [
             ("--balance", Ok(Action::Place)),
             ("--drain 3 --execute --throttle 5", Ok(Action::Place)),
-            (
-                "--balance --drain 3",
-                Err("Command must include exactly one action"),
-            ),
-            (
-                "--balance --verify",
-                Err("Command must include exactly one action"),
-            ),
+            ("--balance --drain 3", Err("Command must include exactly one action")),
+            ("--balance --verify", Err("Command must include exactly one action")),
             (
                 "--balance --execute --reassignment-json-file f",
                 Err("Option \"[reassignment-json-file]\" can't be"),

@@ -29,9 +29,7 @@ pub(super) struct Reassignment {
 /// The topics of `--topics-to-move-json-file`.
 pub(super) fn parse_topics(file: &str) -> Result<Vec<String>, Failure> {
     let json = parse(file)?;
-    let names = list(&json, "topics")?
-        .iter()
-        .map(|one| string_field(one, "topic"));
+    let names = list(&json, "topics")?.iter().map(|one| string_field(one, "topic"));
     let names = names.map(|name| name.map(str::to_owned));
     let names: Vec<String> = names.collect::<Result<_, _>>()?;
     match describe_duplicates(&names) {
@@ -50,9 +48,9 @@ pub(super) fn parse_brokers(list: &str) -> Result<Vec<i32>, Failure> {
     });
     let ids: Vec<i32> = ids.collect::<Result<_, _>>()?;
     match describe_duplicates(&ids) {
-        Some(twice) => Err(Failure::new(format!(
-            "Broker list contains duplicate entries: [{twice}]"
-        ))),
+        Some(twice) => {
+            Err(Failure::new(format!("Broker list contains duplicate entries: [{twice}]")))
+        }
         None => Ok(ids),
     }
 }
@@ -75,10 +73,7 @@ pub(super) fn parse_reassignment(file: &str) -> Result<Reassignment, Failure> {
             let text = || Failure::new(format!("Expected `String` value, received {dir}"));
             let dir = dir.as_str().ok_or_else(text)?;
             if dir != "any" {
-                let replica = Replica {
-                    broker: *broker,
-                    partition: tp.clone(),
-                };
+                let replica = Replica { broker: *broker, partition: tp.clone() };
                 read.dirs.insert(replica, dir.to_owned());
             }
         }
@@ -177,10 +172,8 @@ pub(super) fn planned_moves(
     let begun = under_way.iter().map(|(tp, assignment)| {
         let adding: BTreeSet<i32> = assignment.adding.iter().copied().collect();
         let all: BTreeSet<i32> = assignment.replicas.iter().copied().collect();
-        let moves = Move {
-            sources: all.difference(&adding).copied().collect(),
-            destinations: adding,
-        };
+        let moves =
+            Move { sources: all.difference(&adding).copied().collect(), destinations: adding };
         (tp.clone(), moves)
     });
     let mut moves: BTreeMap<TopicPartition, Move> = begun.collect();
@@ -191,10 +184,7 @@ pub(super) fn planned_moves(
         };
         let new = replicas.iter().copied().filter(|id| !sources.contains(id));
         let destinations = new.collect();
-        let one = Move {
-            sources,
-            destinations,
-        };
+        let one = Move { sources, destinations };
         moves.insert(tp.clone(), one);
     }
     moves
@@ -212,15 +202,11 @@ pub(super) fn throttled_replicas(
         followers.extend(one.destinations.iter().map(replica));
     }
     let topics = topics.into_iter();
-    topics
-        .map(|(topic, replicas)| (topic, replicas.map(join_commas)))
-        .collect()
+    topics.map(|(topic, replicas)| (topic, replicas.map(join_commas))).collect()
 }
 
 pub(super) fn brokers_of(moves: &BTreeMap<TopicPartition, Move>) -> BTreeSet<i32> {
-    let ends = moves
-        .values()
-        .flat_map(|one| [&one.sources, &one.destinations]);
+    let ends = moves.values().flat_map(|one| [&one.sources, &one.destinations]);
     ends.flatten().copied().collect()
 }
 
@@ -242,10 +228,7 @@ mod tests {
         assert_eq!(parse_and_check(&text).unwrap(), (replicas, Dirs::new()));
         let named = text.replacen("[\"any\",\"any\"]", "[\"any\",\"/data/2\"]", 1);
         let (_, dirs) = parse_and_check(&named).unwrap();
-        let replica = Replica {
-            broker: 2,
-            partition: tp(0),
-        };
+        let replica = Replica { broker: 2, partition: tp(0) };
         assert_eq!(dirs, Dirs::from([(replica, "/data/2".to_owned())]));
     }
 
@@ -262,10 +245,7 @@ mod tests {
                 &format!("{foo},{foo}"),
                 "Partition reassignment contains duplicate topic partitions: foo-0",
             ),
-            (
-                &foo.replace("1,2", ""),
-                "Partition replica list cannot be empty",
-            ),
+            (&foo.replace("1,2", ""), "Partition replica list cannot be empty"),
             (
                 &foo.replace("1,2", "1,1"),
                 "Partition replica lists may not contain duplicate entries: foo-0 contains multiple entries for 1",
@@ -287,20 +267,13 @@ mod tests {
 
     #[test]
     fn throttles_are_for_what_moves() {
-        let begun = Assignment {
-            replicas: vec![3, 1],
-            adding: vec![3],
-            removing: vec![1],
-        };
+        let begun = Assignment { replicas: vec![3, 1], adding: vec![3], removing: vec![1] };
         let under_way = BTreeMap::from([(tp(0), begun)]);
         let current = Replicas::from([(tp(1), vec![1, 2])]);
         let proposed = Replicas::from([(tp(1), vec![2, 4])]);
         let moves = planned_moves(&under_way, &proposed, &current);
         let throttles = throttled_replicas(&moves);
-        assert_eq!(
-            throttles["foo"],
-            ["0:1,1:1,1:2".to_owned(), "0:3,1:4".to_owned()]
-        );
+        assert_eq!(throttles["foo"], ["0:1,1:1,1:2".to_owned(), "0:3,1:4".to_owned()]);
         assert_eq!(brokers_of(&moves), [1, 2, 3, 4].into());
     }
 }

@@ -51,10 +51,7 @@ impl Cluster for ZooKeeper {
                 continue;
             };
             let info = self.read(&paths::broker_id(id), BrokerInfo::decode).await?;
-            brokers.extend(info.map(|info| Candidate {
-                id,
-                rack: info.rack,
-            }));
+            brokers.extend(info.map(|info| Candidate { id, rack: info.rack }));
         }
         brokers.sort_by_key(|broker| broker.id);
         Ok(brokers)
@@ -63,9 +60,7 @@ impl Cluster for ZooKeeper {
     async fn replicas(&mut self, topics: &BTreeSet<String>) -> Result<Replicas, Failure> {
         let mut replicas = Replicas::new();
         for topic in topics {
-            let known = self
-                .read(&paths::topic(topic), TopicAssignment::decode)
-                .await?;
+            let known = self.read(&paths::topic(topic), TopicAssignment::decode).await?;
             for (index, assignment) in known.into_iter().flat_map(|topic| topic.partitions) {
                 replicas.insert(TopicPartition::new(topic, index), assignment.replicas);
             }
@@ -75,17 +70,10 @@ impl Cluster for ZooKeeper {
 
     /// Returns the reassignments that were started through ZooKeeper.
     async fn under_way(&mut self) -> Result<BTreeMap<TopicPartition, Assignment>, Failure> {
-        let wanted = self
-            .read(paths::REASSIGN_PARTITIONS, decode_reassignment)
-            .await?;
+        let wanted = self.read(paths::REASSIGN_PARTITIONS, decode_reassignment).await?;
         let wanted = wanted.unwrap_or_default().into_iter();
-        let assignment = |replicas| Assignment {
-            replicas,
-            ..Assignment::default()
-        };
-        Ok(wanted
-            .map(|(tp, replicas)| (tp, assignment(replicas)))
-            .collect())
+        let assignment = |replicas| Assignment { replicas, ..Assignment::default() };
+        Ok(wanted.map(|(tp, replicas)| (tp, assignment(replicas))).collect())
     }
 
     async fn begin(&mut self, proposed: &Replicas) -> Result<(), End> {

@@ -40,15 +40,9 @@ fn fetch_options(set: &mut Settings) -> Result<FetchOptions, Failure> {
     };
     let partition_bytes = set.parse_value("max.partition.fetch.bytes")?;
     Ok(FetchOptions {
-        max_wait_ms: set
-            .parse_value("fetch.max.wait.ms")?
-            .unwrap_or(base.max_wait_ms),
-        min_bytes: set
-            .parse_value("fetch.min.bytes")?
-            .unwrap_or(base.min_bytes),
-        max_bytes: set
-            .parse_value("fetch.max.bytes")?
-            .unwrap_or(base.max_bytes),
+        max_wait_ms: set.parse_value("fetch.max.wait.ms")?.unwrap_or(base.max_wait_ms),
+        min_bytes: set.parse_value("fetch.min.bytes")?.unwrap_or(base.min_bytes),
+        max_bytes: set.parse_value("fetch.max.bytes")?.unwrap_or(base.max_bytes),
         max_partition_bytes: partition_bytes.unwrap_or(base.max_partition_bytes),
         read_committed,
         check_crcs: set.parse_value("check.crcs")?.unwrap_or(true),
@@ -131,9 +125,7 @@ pub(crate) async fn connect(
     options: ConsumerOptions,
 ) -> Result<Consumer, Failure> {
     let mut client = client_options(&mut set, client_id)?;
-    let group = group
-        .map(|group| group_options(&mut set, group))
-        .transpose()?;
+    let group = group.map(|group| group_options(&mut set, group)).transpose()?;
     for given_by_flags in ["bootstrap.servers", "group.id"] {
         set.get(given_by_flags);
     }
@@ -171,9 +163,5 @@ pub(crate) async fn connect_to_share_group(
     let addresses = parse_addresses(servers)?;
     let mut cluster = Cluster::new(addresses.clone(), client.clone());
     cluster.check().await?;
-    Ok(ShareConsumer::new(
-        cluster,
-        Cluster::new(addresses, client),
-        options,
-    ))
+    Ok(ShareConsumer::new(cluster, Cluster::new(addresses, client), options))
 }

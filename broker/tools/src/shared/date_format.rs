@@ -132,17 +132,11 @@ mod tests {
 
     #[test]
     fn patterns_are_those_of_java() {
-        let shown = |pattern: &str| {
-            DateFormat::new(pattern)
-                .unwrap()
-                .format_millis(1_797_884_779_083)
-        };
+        let shown =
+            |pattern: &str| DateFormat::new(pattern).unwrap().format_millis(1_797_884_779_083);
         let time = LocalTime::from_millis(1_797_884_779_083);
-        let (date, _) = time
-            .to_string()
-            .split_once(',')
-            .map(|(d, m)| (d.to_owned(), m.to_owned()))
-            .unwrap();
+        let (date, _) =
+            time.to_string().split_once(',').map(|(d, m)| (d.to_owned(), m.to_owned())).unwrap();
         assert_eq!(shown("yyyy-MM-dd HH:mm:ss:SSS"), format!("{date}:083"));
         assert_eq!(shown("yy MMM ''d'T'"), format!("26 Dec '{}T", time.day));
         // what Java shows for them in the locale of the USA
@@ -152,13 +146,7 @@ mod tests {
             (2027, 1, 1, 5, "2027 1 1 1 1 5"),
             (2024, 3, 1, 5, "2024 9 1 61 1 5"),
         ] {
-            let time = LocalTime {
-                year,
-                month,
-                day,
-                weekday,
-                ..time.clone()
-            };
+            let time = LocalTime { year, month, day, weekday, ..time.clone() };
             let format = DateFormat::new("YYYY w W D F u").unwrap();
             assert_eq!(format.format_time(&time), expected);
         }
@@ -167,19 +155,12 @@ mod tests {
             (-5400, "Z XX", "-0130 -0130"),
             (0, "Z X", "+0000 Z"),
         ] {
-            let time = LocalTime {
-                offset_s: seconds,
-                ..time.clone()
-            };
-            assert_eq!(
-                DateFormat::new(pattern).unwrap().format_time(&time),
-                expected
-            );
+            let time = LocalTime { offset_s: seconds, ..time.clone() };
+            assert_eq!(DateFormat::new(pattern).unwrap().format_time(&time), expected);
         }
-        for (pattern, why) in [
-            ("yyyy-MM-dd'T", "Unterminated quote"),
-            ("b", "Illegal pattern character 'b'"),
-        ] {
+        for (pattern, why) in
+            [("yyyy-MM-dd'T", "Unterminated quote"), ("b", "Illegal pattern character 'b'")]
+        {
             assert_eq!(DateFormat::new(pattern).unwrap_err().0, why);
         }
     }

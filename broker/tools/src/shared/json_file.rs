@@ -21,9 +21,7 @@ pub(crate) fn parse(text: &str) -> Result<Value, Failure> {
         Some(version) if as_integer(version) == Some(1) || version.as_str() == Some("1") => {
             Ok(json)
         }
-        Some(other) => Err(Failure::new(format!(
-            "Not supported version field value {other}"
-        ))),
+        Some(other) => Err(Failure::new(format!("Not supported version field value {other}"))),
     }
 }
 
@@ -59,9 +57,9 @@ pub(crate) fn list<'a>(json: &'a Value, key: &str) -> Result<&'a [Value], Failur
 pub(crate) fn list_if_any<'a>(json: &'a Value, key: &str) -> Result<Option<&'a [Value]>, Failure> {
     match (json.get(key), find_misspelt_key(json, key)) {
         (Some(_), _) => list(json, key).map(Some),
-        (None, Some(written)) => Err(Failure(format!(
-            "No such field exists: `{written}`: write `{key}`"
-        ))),
+        (None, Some(written)) => {
+            Err(Failure(format!("No such field exists: `{written}`: write `{key}`")))
+        }
         (None, None) => Ok(None),
     }
 }
@@ -76,11 +74,7 @@ fn find_misspelt_key<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
 fn field<'a>(json: &'a Value, key: &str) -> Result<&'a Value, Failure> {
     let missing = || {
         let keys = json.as_object().map(|fields| fields.keys());
-        let keys: Vec<String> = keys
-            .into_iter()
-            .flatten()
-            .map(|key| format!("`{key}`"))
-            .collect();
+        let keys: Vec<String> = keys.into_iter().flatten().map(|key| format!("`{key}`")).collect();
         let there = match keys.is_empty() {
             true => format!(", in {json}"),
             false => format!(", there is {}", keys.join(", ")),

@@ -17,10 +17,8 @@ use super::settings::Settings;
 use crate::errors::Failure;
 
 /// Rows that most tools have.
-pub(crate) const BOOTSTRAP_SERVER: Flag = takes_value(
-    "SERVERS",
-    "Brokers to connect to: host:port, separated by commas",
-);
+pub(crate) const BOOTSTRAP_SERVER: Flag =
+    takes_value("SERVERS", "Brokers to connect to: host:port, separated by commas");
 pub(crate) const COMMAND_CONFIG: Flag = takes_value("FILE", "Property file for the connection");
 pub(crate) const ZOOKEEPER: Flag = takes_value(
     "SERVERS",
@@ -82,9 +80,7 @@ fn parse_strictly<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
     let (options, words) = parse_with_words(tool, args)?;
     match words.first() {
         None => Ok(options),
-        Some(word) => Err(on_standard_error(&format!(
-            "unrecognized arguments: '{word}'"
-        ))),
+        Some(word) => Err(on_standard_error(&format!("unrecognized arguments: '{word}'"))),
     }
 }
 
@@ -184,9 +180,6 @@ mod tests {
         let filter = TopicFilter::new("a.*,b").unwrap();
         assert!(filter.allows("abc") && filter.allows("b"));
         assert!(!filter.allows("bb") && !filter.allows("xa"));
-        assert_eq!(
-            TopicFilter::new("(").unwrap_err().0,
-            "( is an invalid regex."
-        );
+        assert_eq!(TopicFilter::new("(").unwrap_err().0, "( is an invalid regex.");
     }
 }

@@ -60,9 +60,7 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         max_block: time("max.block.ms", base.max_block)?,
         delivery_timeout: time("delivery.timeout.ms", base.delivery_timeout)?,
         batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
-        buffer_memory: set
-            .parse_value("buffer.memory")?
-            .unwrap_or(base.buffer_memory),
+        buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
         idempotence: set.parse_value("enable.idempotence")?.unwrap_or(acks == -1),
         keep_acked: false,
@@ -143,8 +141,7 @@ impl Pace {
             return Duration::ZERO;
         }
         let due = Duration::try_from_secs_f64(number as f64 / self.per_second);
-        due.unwrap_or(Duration::MAX)
-            .saturating_sub(self.begun.elapsed())
+        due.unwrap_or(Duration::MAX).saturating_sub(self.begun.elapsed())
     }
 }
 
@@ -232,10 +229,6 @@ async fn send(producer: &mut Producer, record: ProducerRecord, tell: &mut impl F
 
 pub(crate) async fn flush(producer: &mut Producer, tell: &mut impl FnMut(Sent)) {
     let lost = producer.flush().await;
-    producer
-        .take_acked()
-        .into_iter()
-        .map(Sent::Acked)
-        .for_each(&mut *tell);
+    producer.take_acked().into_iter().map(Sent::Acked).for_each(&mut *tell);
     lost.into_iter().map(Sent::Lost).for_each(tell);
 }

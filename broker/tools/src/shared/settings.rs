@@ -1,9 +1,6 @@
 //! Client settings of a tool: a property file, `key=value` flags over it, and typed reading. A key that the tool does
 //! not use gives a warning, it is never silently dropped.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the property files that the user names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the property files that the user names")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -84,9 +81,7 @@ impl Settings {
                 } else if !secrets::is_secret(&property.key) {
                     let found = lint_value(property, Shape::One).into_iter();
                     let found = found.map(|what| secrets::hide_embedded(&what, [&*property.value]));
-                    settings
-                        .warnings
-                        .extend(found.map(|what| format!("{place}: {what}")));
+                    settings.warnings.extend(found.map(|what| format!("{place}: {what}")));
                 }
                 let value = property.value.clone();
                 settings.values.insert(property.key.clone(), (value, place));
@@ -137,9 +132,7 @@ impl Settings {
         };
         let text = trim(value);
         // `parse` knows them in small letters alone
-        let word = ["true", "false"]
-            .into_iter()
-            .find(|word| is_word(text, word));
+        let word = ["true", "false"].into_iter().find(|word| is_word(text, word));
         word.unwrap_or(text).parse().map(Some).map_err(|_| {
             let place_of_file = format!("{place}: ");
             let mut known = self.warnings.iter();
@@ -150,9 +143,7 @@ impl Settings {
                 (None, None) => String::new(),
             };
             let value = secrets::shown_value(key, value);
-            Failure(format!(
-                "Invalid value {value} for configuration {key} ({place}){why}"
-            ))
+            Failure(format!("Invalid value {value} for configuration {key} ({place}){why}"))
         })
     }
 
@@ -189,11 +180,7 @@ impl Settings {
         }
         for (key, (_, place)) in &self.values {
             if !self.used.contains(key) && !WITHOUT_MEANING.contains(&key.as_str()) {
-                let key = if self.unnamed.contains(key) {
-                    secrets::HIDDEN
-                } else {
-                    key
-                };
+                let key = if self.unnamed.contains(key) { secrets::HIDDEN } else { key };
                 tracing::warn!("The configuration '{key}' ({place}) is not used by this tool.");
             }
         }
@@ -258,9 +245,7 @@ let key = why.key();
             ));
         }
         let connector = Connector::new("security.protocol=SSL", settings);
-        connector
-            .map(Arc::new)
-            .map_err(|error| Failure(error.to_string()))
+        connector.map(Arc::new).map_err(|error| Failure(error.to_string()))
     }
 }
 
@@ -269,9 +254,7 @@ pub fn parse_key_values(pairs: &[String]) -> Result<Vec<(String, String)>, Failu
     let split = |pair: &String| {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         if key.is_empty() {
-            return Err(Failure::new(format!(
-                "Invalid command line properties: {pair}"
-            )));
+            return Err(Failure::new(format!("Invalid command line properties: {pair}")));
         }
         Ok((key.to_owned(), value.to_owned()))
     };
@@ -296,17 +279,10 @@ mod tests {
         settings.finish().unwrap();
         let pairs = ["enable.idempotence=TRUE", "security.protocol=plaintext"];
         let mut settings = Settings::load(None, "property", &pairs.map(str::to_owned)).unwrap();
-        assert_eq!(
-            settings.parse_value::<bool>("enable.idempotence").unwrap(),
-            Some(true)
-        );
+        assert_eq!(settings.parse_value::<bool>("enable.idempotence").unwrap(), Some(true));
         settings.finish().unwrap();
-        let tls = Settings::load(
-            None,
-            "producer-property",
-            &["security.protocol=SSL".to_owned()],
-        )
-        .unwrap();
+        let tls = Settings::load(None, "producer-property", &["security.protocol=SSL".to_owned()])
+            .unwrap();
         assert!(tls.finish().is_err());
     }
 
@@ -314,11 +290,7 @@ mod tests {
     fn a_clients_values_have_no_blanks_around_them_and_separators_keep_theirs() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("client.properties");
-        std::fs::write(
-            &path,
-            "group.id=team  \nclient.id=\"me\"\nkey.separator=\\ : \n",
-        )
-        .unwrap();
+        std::fs::write(&path, "group.id=team  \nclient.id=\"me\"\nkey.separator=\\ : \n").unwrap();
         let mut settings = Settings::load(path.to_str(), "consumer-property", &[]).unwrap();
         assert_eq!(settings.get("group.id"), Some("team"));
         assert_eq!(settings.warnings.len(), 1, "{:?}", settings.warnings);

@@ -63,10 +63,7 @@ pub async fn connect_with(
     }
     match waited {
         Ok(()) => Ok((client, events)),
-        Err(_) => Err(Failure::new(format!(
-            "{refusal} ({})",
-            client.reach().describe_failures()
-        ))),
+        Err(_) => Err(Failure::new(format!("{refusal} ({})", client.reach().describe_failures()))),
     }
 }
 

@@ -50,11 +50,7 @@ impl Bootstrap {
         options: &Options,
     ) -> Result<Vec<String>, Failure> {
         let all = self.cluster.fetch_metadata(None).await?;
-        let names = all
-            .topics
-            .into_iter()
-            .filter_map(|t| t.name)
-            .map(|n| n.to_string());
+        let names = all.topics.into_iter().filter_map(|t| t.name).map(|n| n.to_string());
         select_topics(options, names.collect())
     }
 
@@ -76,9 +72,7 @@ impl Bootstrap {
         let response = self
             .cluster
             .call_controller(&request, |r| {
-                r.topics
-                    .iter()
-                    .any(|t| t.error_code == ErrorCode::NOT_CONTROLLER)
+                r.topics.iter().any(|t| t.error_code == ErrorCode::NOT_CONTROLLER)
             })
             .await?;
         for topic in &response.topics {
@@ -123,16 +117,10 @@ impl Bootstrap {
         let response = self
             .cluster
             .call_controller(&request, |r| {
-                r.results
-                    .iter()
-                    .any(|t| t.error_code == ErrorCode::NOT_CONTROLLER)
+                r.results.iter().any(|t| t.error_code == ErrorCode::NOT_CONTROLLER)
             })
             .await?;
-        match response
-            .results
-            .iter()
-            .find(|r| r.error_code != ErrorCode::NONE)
-        {
+        match response.results.iter().find(|r| r.error_code != ErrorCode::NONE) {
             Some(r) => Err(Failure::from_code(r.error_code, r.error_message.as_ref())),
             None => Ok(()),
         }
@@ -165,10 +153,7 @@ impl Bootstrap {
     ) -> Result<HashMap<String, usize>, Failure> {
         let topics = self.fetch_metadata(names).await?;
         let count = |t: MetadataResponseTopic| {
-            (
-                t.name.map(|n| n.to_string()).unwrap_or_default(),
-                t.partitions.len(),
-            )
+            (t.name.map(|n| n.to_string()).unwrap_or_default(), t.partitions.len())
         };
         Ok(topics.into_iter().map(count).collect())
     }
@@ -181,10 +166,7 @@ impl Bootstrap {
         let response = self.cluster.fetch_metadata(Some(&named)).await?;
         let partial = |t: &MetadataResponseTopic| {
             // A partition without a leader is part of a good answer.
-            !matches!(
-                t.error_code,
-                ErrorCode::NONE | ErrorCode::LEADER_NOT_AVAILABLE
-            )
+            !matches!(t.error_code, ErrorCode::NONE | ErrorCode::LEADER_NOT_AVAILABLE)
         };
         match response.topics.iter().find(|t| partial(t)) {
             Some(topic) => Err(Failure::from_code(topic.error_code, None)),
@@ -200,10 +182,8 @@ impl Bootstrap {
         }
         let controller = self.cluster.connect_controller().await?;
         let version = controller.version_of::<DeleteTopicsRequest>()?;
-        let mut request = DeleteTopicsRequest {
-            timeout_ms: TIMEOUT_MS,
-            ..DeleteTopicsRequest::default()
-        };
+        let mut request =
+            DeleteTopicsRequest { timeout_ms: TIMEOUT_MS, ..DeleteTopicsRequest::default() };
         if version >= 6 {
             let named = |name: &String| proto::kafka::messages::delete_topics::DeleteTopicState {
                 name: Some(name.as_str().into()),
@@ -219,11 +199,7 @@ impl Bootstrap {
         for remark in done.filter_map(|topic| topic.error_message.as_ref()) {
             println!("{remark}");
         }
-        match response
-            .responses
-            .iter()
-            .find(|r| r.error_code != ErrorCode::NONE)
-        {
+        match response.responses.iter().find(|r| r.error_code != ErrorCode::NONE) {
             Some(r) => Err(Failure::from_code(r.error_code, r.error_message.as_ref())),
             None => Ok(()),
         }
@@ -284,12 +260,7 @@ impl Bootstrap {
             validate_only: true,
             ..CreateTopicsRequest::default()
         };
-        let response = self
-            .cluster
-            .connect_controller()
-            .await?
-            .call(&request)
-            .await?;
+        let response = self.cluster.connect_controller().await?.call(&request).await?;
         let topic = response.topics.into_iter().next();
         let topic = topic.filter(|t| t.error_code == ErrorCode::TOPIC_ALREADY_EXISTS);
         let message = topic.and_then(|topic| topic.error_message);
@@ -305,9 +276,7 @@ impl Bootstrap {
             .filter_map(|t| t.name.map(|n| n.to_string()))
             .collect();
         if found.is_empty() && !options.if_exists {
-            return Err(Failure::new(format!(
-                "TopicId '{id}' does not exist as expected"
-            )));
+            return Err(Failure::new(format!("TopicId '{id}' does not exist as expected")));
         }
         Ok(found)
     }
@@ -329,10 +298,7 @@ impl Bootstrap {
         let mut configs = HashMap::new();
         for result in response.results {
             if result.error_code != ErrorCode::NONE {
-                return Err(Failure::from_code(
-                    result.error_code,
-                    result.error_message.as_ref(),
-                ));
+                return Err(Failure::from_code(result.error_code, result.error_message.as_ref()));
             }
             configs.insert(result.resource_name.to_string(), result);
         }
@@ -354,13 +320,7 @@ impl Bootstrap {
             topics: Some(topics.iter().map(one).collect()),
             ..ListPartitionReassignmentsRequest::default()
         };
-        let response = match self
-            .cluster
-            .connect_controller()
-            .await?
-            .call(&request)
-            .await
-        {
+        let response = match self.cluster.connect_controller().await?.call(&request).await {
             Ok(response) => response,
             Err(CallError::Unsupported { .. }) => return Ok(Reassignments::new()),
             Err(error) => return Err(error.into()),
@@ -380,29 +340,20 @@ type Reassignments = HashMap<(String, i32), (Vec<i32>, Vec<i32>)>;
 
 fn check_factor(factor: i32) -> Result<usize, Failure> {
     let most = i16::MAX;
-    let valid = usize::try_from(factor)
-        .ok()
-        .filter(|_| (1..=i32::from(most)).contains(&factor));
+    let valid = usize::try_from(factor).ok().filter(|_| (1..=i32::from(most)).contains(&factor));
     valid.ok_or_else(|| {
-        Failure(format!(
-            "The replication factor must be between 1 and {most} inclusive"
-        ))
+        Failure(format!("The replication factor must be between 1 and {most} inclusive"))
     })
 }
 
 fn new_topic(name: Str, options: &Options) -> Result<CreatableTopic, Failure> {
     let assignment = options.assignment()?;
-    let configs = options
-        .configs()?
-        .into_iter()
-        .map(|(name, value)| CreatableTopicConfig {
-            name: name.into(),
-            value: Some(value.into()),
-            ..CreatableTopicConfig::default()
-        });
-    let factor = options
-        .replication_factor
-        .and_then(|f| i16::try_from(f).ok());
+    let configs = options.configs()?.into_iter().map(|(name, value)| CreatableTopicConfig {
+        name: name.into(),
+        value: Some(value.into()),
+        ..CreatableTopicConfig::default()
+    });
+    let factor = options.replication_factor.and_then(|f| i16::try_from(f).ok());
     let assigned = assignment.is_some();
     let assignments = assignment.unwrap_or_default().into_iter().zip(0..);
     Ok(CreatableTopic {
@@ -427,23 +378,14 @@ fn topic_view(
     configs: &HashMap<String, DescribeConfigsResult>,
     reassignments: &Reassignments,
 ) -> TopicView {
-    let name = topic
-        .name
-        .as_ref()
-        .map(|n| n.to_string())
-        .unwrap_or_default();
-    let entries = configs
-        .get(&name)
-        .map(|c| c.configs.as_slice())
-        .unwrap_or_default();
+    let name = topic.name.as_ref().map(|n| n.to_string()).unwrap_or_default();
+    let entries = configs.get(&name).map(|c| c.configs.as_slice()).unwrap_or_default();
     let value = |wanted: &str| {
         let entry = entries.iter().find(|e| e.name.as_str() == wanted)?;
         entry.value.as_ref()?.parse().ok()
     };
     let partitions = topic.partitions.iter().map(|p| {
-        let moving = reassignments
-            .get(&(name.clone(), p.partition_index))
-            .cloned();
+        let moving = reassignments.get(&(name.clone(), p.partition_index)).cloned();
         let (adding, removing) = moving.unwrap_or_default();
         PartitionView {
             index: p.partition_index,
@@ -455,17 +397,12 @@ fn topic_view(
         }
     });
     TopicView {
-        id: Some(topic.topic_id)
-            .filter(|id| !id.is_zero())
-            .map(|id| id.to_string()),
+        id: Some(topic.topic_id).filter(|id| !id.is_zero()).map(|id| id.to_string()),
         configs: entries
             .iter()
             .filter(|e| e.config_source != DEFAULT_CONFIG && !e.is_default)
             .map(|e| {
-                let value = e
-                    .value
-                    .as_ref()
-                    .map_or("null".to_owned(), |v| v.to_string());
+                let value = e.value.as_ref().map_or("null".to_owned(), |v| v.to_string());
                 (e.name.to_string(), value)
             })
             .collect(),

@@ -98,17 +98,15 @@ impl Options {
     /// Returns the action, or the flags that are missing or contradict each other.
     pub(super) fn check(&self) -> Result<Action, String> {
         let Some((name, action)) = self.action(&ACTIONS) else {
-            return Err(
-                "Command must include exactly one action: --list, --describe, --create, \
+            return Err("Command must include exactly one action: --list, --describe, --create, \
                         --alter or --delete"
-                    .to_owned(),
-            );
+                .to_owned());
         };
         match (&self.bootstrap_server, &self.zookeeper) {
             (None, None) => return Err("--bootstrap-server must be specified".to_owned()),
             (Some(_), Some(_)) => {
                 return Err(
-                    "Only one of --bootstrap-server or --zookeeper must be specified".to_owned(),
+                    "Only one of --bootstrap-server or --zookeeper must be specified".to_owned()
                 );
             }
             _ => {}
@@ -138,12 +136,10 @@ impl Options {
             }
             Action::Alter if self.zookeeper.is_none() => {
                 if !self.config.is_empty() {
-                    return Err(
-                        "Option combination \"[[bootstrap-server], [config]]\" can't be \
+                    return Err("Option combination \"[[bootstrap-server], [config]]\" can't be \
                                 used with option \"[alter]\" (the kafka-configs CLI supports \
                                 altering topic configs with a --bootstrap-server option)"
-                            .to_owned(),
-                    );
+                        .to_owned());
                 }
                 if self.partitions.is_none() && self.replication_factor.is_none() {
                     return missing("partitions");
@@ -155,11 +151,8 @@ impl Options {
     }
 
     fn check_combinations(&self, name: &str, action: Action) -> Result<(), String> {
-        let clash = |a: &str, b: &str| {
-            Err(format!(
-                "Option \"[{a}]\" can't be used with option \"[{b}]\""
-            ))
-        };
+        let clash =
+            |a: &str, b: &str| Err(format!("Option \"[{a}]\" can't be used with option \"[{b}]\""));
         if let Some(unfit) = self.unfit_with(name) {
             return clash(&unfit, name);
         }
@@ -210,16 +203,12 @@ impl Options {
             let (name, value) = (name.trim(), value.trim());
             (!name.is_empty() && !value.is_empty()).then(|| (name.to_owned(), value.to_owned()))
         };
-        self.config
-            .iter()
-            .map(pair)
-            .collect::<Option<_>>()
-            .ok_or_else(|| {
-                Failure::new(
-                    "requirement failed: Invalid topic config: all configs to be added must be in \
+        self.config.iter().map(pair).collect::<Option<_>>().ok_or_else(|| {
+            Failure::new(
+                "requirement failed: Invalid topic config: all configs to be added must be in \
                  the format \"key=val\".",
-                )
-            })
+            )
+        })
     }
 
     /// `--replica-assignment`: the brokers of each partition.
@@ -243,10 +232,7 @@ impl Options {
                 }
                 seen.push(*broker);
             }
-            if partitions
-                .first()
-                .is_some_and(|first| first.len() != brokers.len())
-            {
+            if partitions.first().is_some_and(|first| first.len() != brokers.len()) {
                 return Err(Failure::new(format!(
                     "Partition {index} has different replication factor: {brokers:?}"
                 )));
@@ -269,10 +255,7 @@ mod tests {
     #[test]
     fn flags_that_do_not_go_together_are_refused() {
         assert_eq!(check("--list --bootstrap-server a:1"), Ok(Action::List));
-        assert_eq!(
-            check("--create --bootstrap a:1 --topic t"),
-            Ok(Action::Create)
-        );
+        assert_eq!(check("--create --bootstrap a:1 --topic t"), Ok(Action::Create));
         for bad in [
             "--list",
             "--list --create --bootstrap-server a:1",
@@ -301,10 +284,6 @@ mod tests {
         assert_eq!(read("1,1,"), Ok(Some(vec![vec![1], vec![1]])));
         assert_eq!(read("0:1, 1:2"), Ok(Some(vec![vec![0, 1], vec![1, 2]])));
         assert!(read("0:0").unwrap_err().contains("duplicate entries: 0"));
-        assert!(
-            read("0,0:1")
-                .unwrap_err()
-                .starts_with("Partition 1 has different")
-        );
+        assert!(read("0,0:1").unwrap_err().starts_with("Partition 1 has different"));
     }
 }

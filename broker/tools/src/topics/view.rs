@@ -43,12 +43,7 @@ fn list(ids: &[i32]) -> String {
 
 impl PartitionView {
     fn replication_factor(&self) -> usize {
-        self.replicas.len()
-            - self
-                .adding
-                .iter()
-                .filter(|a| self.replicas.contains(a))
-                .count()
+        self.replicas.len() - self.adding.iter().filter(|a| self.replicas.contains(a)).count()
     }
 
     fn is_asked_for(&self, options: &Options, live: &[i32], min_isr: Option<usize>) -> bool {
@@ -76,10 +71,7 @@ impl PartitionView {
         );
         if !self.adding.is_empty() || !self.removing.is_empty() {
             let (adding, removing) = (list(&self.adding), list(&self.removing));
-            let _ = write!(
-                line,
-                "\tAdding Replicas: {adding}\tRemoving Replicas: {removing}"
-            );
+            let _ = write!(line, "\tAdding Replicas: {adding}\tRemoving Replicas: {removing}");
         }
         if style == Style::Broker {
             // Eligible leader replicas are a matter of KRaft.
@@ -92,31 +84,18 @@ impl PartitionView {
 
 impl TopicView {
     fn deletion_mark(&self) -> &'static str {
-        if self.marked_for_deletion {
-            "\tMarkedForDeletion: true"
-        } else {
-            ""
-        }
+        if self.marked_for_deletion { "\tMarkedForDeletion: true" } else { "" }
     }
 
     fn format_header(&self) -> String {
-        let configs: Vec<String> = self
-            .configs
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        let id = self
-            .id
-            .as_ref()
-            .map(|id| format!("\tTopicId: {id}"))
-            .unwrap_or_default();
+        let configs: Vec<String> =
+            self.configs.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let id = self.id.as_ref().map(|id| format!("\tTopicId: {id}")).unwrap_or_default();
         format!(
             "Topic: {}{id}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}{}",
             self.name,
             self.partitions.len(),
-            self.partitions
-                .first()
-                .map_or(0, PartitionView::replication_factor),
+            self.partitions.first().map_or(0, PartitionView::replication_factor),
             configs.join(","),
             self.deletion_mark()
         )
@@ -170,11 +149,7 @@ mod tests {
                     isr: vec![0],
                     ..PartitionView::default()
                 },
-                PartitionView {
-                    index: 1,
-                    replicas: vec![1, 0],
-                    ..PartitionView::default()
-                },
+                PartitionView { index: 1, replicas: vec![1, 0], ..PartitionView::default() },
             ],
             marked_for_deletion: false,
         }
@@ -200,18 +175,8 @@ mod tests {
             shown(&["--unavailable-partitions"], Style::ZooKeeper),
             "\tTopic: test\tPartition: 1\tLeader: none\tReplicas: 1,0\tIsr: "
         );
-        assert_eq!(
-            shown(&["--at-min-isr-partitions"], Style::ZooKeeper)
-                .lines()
-                .count(),
-            1
-        );
-        assert_eq!(
-            shown(&["--under-replicated-partitions"], Style::Broker)
-                .lines()
-                .count(),
-            2
-        );
+        assert_eq!(shown(&["--at-min-isr-partitions"], Style::ZooKeeper).lines().count(), 1);
+        assert_eq!(shown(&["--under-replicated-partitions"], Style::Broker).lines().count(), 2);
         assert!(shown(&["--topics-with-overrides"], Style::Broker).starts_with("Topic: test\t"));
     }
 }

@@ -65,11 +65,7 @@ impl ZooKeeper {
     }
 
     async fn is_marked_for_deletion(&self, topic: &str) -> Result<bool, Failure> {
-        Ok(self
-            .client
-            .exists(&paths::delete_topic(topic), false)
-            .await?
-            .is_some())
+        Ok(self.client.exists(&paths::delete_topic(topic), false).await?.is_some())
     }
 
     async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Failure> {
@@ -111,10 +107,7 @@ impl ZooKeeper {
         let aware = !options.disable_rack_aware;
         Ok(brokers
             .into_iter()
-            .map(|(id, info)| Candidate {
-                id,
-                rack: info.rack.filter(|_| aware),
-            })
+            .map(|(id, info)| Candidate { id, rack: info.rack.filter(|_| aware) })
             .collect())
     }
 
@@ -159,11 +152,8 @@ impl ZooKeeper {
         if all.iter().any(|name| name == topic) {
             return Err(Failed::Exists);
         }
-        let colliding: Vec<&str> = all
-            .iter()
-            .map(String::as_str)
-            .filter(|name| names_collide(name, topic))
-            .collect();
+        let colliding: Vec<&str> =
+            all.iter().map(String::as_str).filter(|name| names_collide(name, topic)).collect();
         if !colliding.is_empty() {
             let others = colliding.join(", ");
             let text = format!("Topic '{topic}' collides with existing topics: {others}");
@@ -176,22 +166,11 @@ impl ZooKeeper {
             id: None,
             partitions: partitions
                 .into_iter()
-                .map(|(index, replicas)| {
-                    (
-                        index,
-                        Assignment {
-                            replicas,
-                            ..Assignment::default()
-                        },
-                    )
-                })
+                .map(|(index, replicas)| (index, Assignment { replicas, ..Assignment::default() }))
                 .collect(),
         };
         let assignment = assignment.encode();
-        match self
-            .create_with_parents(&paths::topic(topic), &assignment)
-            .await
-        {
+        match self.create_with_parents(&paths::topic(topic), &assignment).await {
             Ok(()) => Ok(()),
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => Err(Failed::Exists),
             Err(error) => Err(write_failure(error, &assignment).into()),
@@ -203,10 +182,7 @@ impl ZooKeeper {
         let create = |path: String, data: Vec<u8>| async move {
             let acl = [OwnedAcl::OPEN];
             let mode = CreateMode::Persistent;
-            self.client
-                .create(&path, Some(&data), &acl, mode)
-                .await
-                .map(drop)
+            self.client.create(&path, Some(&data), &acl, mode).await.map(drop)
         };
         match create(path.to_owned(), data.to_vec()).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {}
@@ -248,20 +224,13 @@ impl ZooKeeper {
         let Some(data) = self.read(&paths::topic(topic)).await? else {
             return Ok(None);
         };
-        TopicAssignment::decode(&data)
-            .map(Some)
-            .map_err(|e| Failure::new(e.to_string()))
+        TopicAssignment::decode(&data).map(Some).map_err(|e| Failure::new(e.to_string()))
     }
 
     pub(super) async fn describe(&self, options: &Options) -> Result<(), Failure> {
         let names = self.selected_topics(options).await?;
         ensure_found(options, &names)?;
-        let live: Vec<i32> = self
-            .brokers()
-            .await?
-            .into_iter()
-            .map(|(id, _)| id)
-            .collect();
+        let live: Vec<i32> = self.brokers().await?.into_iter().map(|(id, _)| id).collect();
         for name in names {
             let Some(assignment) = self.read_assignment(&name).await? else {
                 println!("Topic {name} doesn't exist!");
@@ -309,8 +278,7 @@ impl ZooKeeper {
         ensure_found(options, &names)?;
         for name in names {
             if !added.is_empty() || !options.delete_config.is_empty() {
-                self.alter_config(&name, &added, &options.delete_config)
-                    .await?;
+                self.alter_config(&name, &added, &options.delete_config).await?;
             }
             if let Some(count) = options.partitions {
                 self.add_partitions(&name, count, options).await?;
@@ -340,9 +308,7 @@ impl ZooKeeper {
         let change = encode_config_change(&format!("topics/{topic}"));
         let path = format!("{}/config_change_", paths::CONFIG_CHANGES);
         let mode = CreateMode::PersistentSequential;
-        self.client
-            .create(&path, Some(&change), &[OwnedAcl::OPEN], mode)
-            .await?;
+        self.client.create(&path, Some(&change), &[OwnedAcl::OPEN], mode).await?;
         println!("Updated config for topic {topic}.");
         Ok(())
     }
@@ -383,34 +349,17 @@ impl ZooKeeper {
             }
             Some(all) => (0..).zip(all).skip(have).collect(),
             None => {
-                let first = known
-                    .partitions
-                    .values()
-                    .next()
-                    .cloned()
-                    .unwrap_or_default();
+                let first = known.partitions.values().next().cloned().unwrap_or_default();
                 let brokers = self.assignable_brokers(options).await?;
                 let leader = first.replicas.first();
-                let index = brokers
-                    .iter()
-                    .position(|b| Some(&b.id) == leader)
-                    .unwrap_or(0);
-                let start = Start {
-                    index,
-                    shift: index,
-                };
+                let index = brokers.iter().position(|b| Some(&b.id) == leader).unwrap_or(0);
+                let start = Start { index, shift: index };
                 assign_replicas(&brokers, wanted - have, first.replicas.len(), have, start)
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
         for (index, replicas) in fresh {
-            known.partitions.insert(
-                index,
-                Assignment {
-                    replicas,
-                    ..Assignment::default()
-                },
-            );
+            known.partitions.insert(index, Assignment { replicas, ..Assignment::default() });
         }
         let (path, known) = (paths::topic(topic), known.encode());
         let set = self.client.set_data(&path, Some(&known), -1).await;
@@ -429,10 +378,7 @@ impl ZooKeeper {
                      deletion."
                 )));
             }
-            match self
-                .create_with_parents(&paths::delete_topic(&name), &[])
-                .await
-            {
+            match self.create_with_parents(&paths::delete_topic(&name), &[]).await {
                 Ok(()) => {
                     println!("Topic {name} is marked for deletion.");
                     println!(
@@ -475,10 +421,7 @@ fn write_failure(error: Error, assignment: &[u8]) -> Failure {
 }
 
 fn validate(configs: &BTreeMap<String, String>) -> Result<(), Failure> {
-    let overrides = configs
-        .iter()
-        .map(|(k, v)| (k.clone(), v.clone()))
-        .collect();
+    let overrides = configs.iter().map(|(k, v)| (k.clone(), v.clone())).collect();
     TopicConfig::validate(&overrides).map_err(|why| Failure::new(why.to_string()))
 }
 
@@ -515,10 +458,7 @@ fn random_start(brokers: usize) -> Start {
         let random = RandomState::new().build_hasher().finish();
         usize::try_from(random % (brokers.max(1) as u64)).unwrap_or(0)
     };
-    Start {
-        index: pick(),
-        shift: pick(),
-    }
+    Start { index: pick(), shift: pick() }
 }
 
 #[cfg(test)]

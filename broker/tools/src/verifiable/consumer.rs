@@ -54,25 +54,20 @@ options! {
 
 pub(crate) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        consume(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| consume(&options).await).await
 }
 
 /// Refuses what this member could not do.
 fn check(options: &Options) -> Result<(), Failure> {
     let protocol = options.group_protocol.as_deref().unwrap_or("classic");
     if !protocol.eq_ignore_ascii_case("classic") {
-        return Err(Failure(format!(
-            "--group-protocol {protocol}: this tool has only classic"
-        )));
+        return Err(Failure(format!("--group-protocol {protocol}: this tool has only classic")));
     }
     match options.assignment_strategy.as_deref() {
         None | Some(RANGE) => Ok(()),
-        Some(other) => Err(Failure(format!(
-            "--assignment-strategy {other}: this tool has only {RANGE}"
-        ))),
+        Some(other) => {
+            Err(Failure(format!("--assignment-strategy {other}: this tool has only {RANGE}")))
+        }
     }
 }
 
@@ -102,9 +97,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let mut reader = Reader {
         consumer,
         options,
-        left: options
-            .max_messages
-            .and_then(|most| u64::try_from(most).ok()),
+        left: options.max_messages.and_then(|most| u64::try_from(most).ok()),
         assigned: Vec::new(),
     };
     let ended = match interrupt.run_until_signal(reader.run()).await {
@@ -130,10 +123,7 @@ fn print_partitions(event: &str, partitions: &[TopicPartition]) {
         format!("{{\"topic\":{topic},\"partition\":{partition}}}")
     };
     let partitions: Vec<String> = partitions.iter().map(partition).collect();
-    print_event(
-        event,
-        &[("partitions", format!("[{}]", partitions.join(",")))],
-    );
+    print_event(event, &[("partitions", format!("[{}]", partitions.join(",")))]);
 }
 
 /// Records of one partition in one answer.
@@ -183,11 +173,7 @@ impl Reader<'_> {
         let _ = self.consumer.drain_records(|message| {
             let (topic, partition, record) = (message.topic, message.partition, &message.record);
             let offset = record.offset;
-            let new = Summary {
-                count: 0,
-                least: offset,
-                most: offset,
-            };
+            let new = Summary { count: 0, least: offset, most: offset };
             let summary = read.entry((topic.clone(), partition)).or_insert(new);
             summary.count += 1;
             summary.most = offset;
@@ -204,11 +190,7 @@ impl Reader<'_> {
             match left {
                 Some(left) => {
                     *left -= 1;
-                    if *left == 0 {
-                        ControlFlow::Break(())
-                    } else {
-                        ControlFlow::Continue(())
-                    }
+                    if *left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
                 }
                 None => ControlFlow::Continue(()),
             }
@@ -239,11 +221,7 @@ impl Reader<'_> {
         });
         let offsets: Vec<String> = offsets.collect();
         let mut fields = vec![("offsets", format!("[{}]", offsets.join(",")))];
-        fields.extend(
-            error
-                .as_ref()
-                .map(|error| ("error", json!(error).to_string())),
-        );
+        fields.extend(error.as_ref().map(|error| ("error", json!(error).to_string())));
         fields.push(("success", error.is_none().to_string()));
         print_event("offsets_committed", &fields);
     }

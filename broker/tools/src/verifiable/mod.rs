@@ -8,9 +8,7 @@ use proto_runtime::process::clock::now_ms;
 
 /// Prints an event. `fields`, which are JSON already, follow time and name in their order.
 fn print_event(name: &str, fields: &[(&str, String)]) {
-    let fields = fields
-        .iter()
-        .map(|(key, value)| format!(",\"{key}\":{value}"));
+    let fields = fields.iter().map(|(key, value)| format!(",\"{key}\":{value}"));
     let fields: String = fields.collect();
     println!("{{\"timestamp\":{},\"name\":\"{name}\"{fields}}}", now_ms());
 }

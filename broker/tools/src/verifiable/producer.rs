@@ -41,10 +41,7 @@ options! {
 
 pub(crate) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        produce(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| produce(&options).await).await
 }
 
 /// The record of a number.
@@ -125,9 +122,7 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
             }
         }
     };
-    let sent = interrupt
-        .run_until_signal(send_all(&mut producer, &mut records, &mut tell))
-        .await;
+    let sent = interrupt.run_until_signal(send_all(&mut producer, &mut records, &mut tell)).await;
     let ended = sent.err();
     Interrupt::close(ended, flush(&mut producer, &mut tell)).await;
     print_event("shutdown_complete", &[]);

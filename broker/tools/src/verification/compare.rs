@@ -45,9 +45,8 @@ pub(super) fn compare(
         let Some(offset) = offsets.get_mut(partition) else {
             continue;
         };
-        let batches = replicas
-            .iter()
-            .map(|(broker, data)| committed_batches(*broker, data, *offset));
+        let batches =
+            replicas.iter().map(|(broker, data)| committed_batches(*broker, data, *offset));
         let batches: Vec<Vec<Seen>> = batches.collect();
         let all_have = batches.iter().map(Vec::len).min().unwrap_or(0);
         for number in 0..all_have {
@@ -59,16 +58,8 @@ pub(super) fn compare(
         }
         let highest = replicas.iter().map(|(_, data)| data.high_watermark).max();
         let lag = highest.unwrap_or(-1) - *offset;
-        if comparison
-            .progress
-            .as_ref()
-            .is_none_or(|most| lag > most.lag)
-        {
-            comparison.progress = Some(Progress {
-                partition: partition.clone(),
-                lag,
-                at: *offset,
-            });
+        if comparison.progress.as_ref().is_none_or(|most| lag > most.lag) {
+            comparison.progress = Some(Progress { partition: partition.clone(), lag, at: *offset });
         }
     }
     comparison
@@ -109,11 +100,7 @@ fn committed_batches(broker: i32, data: &PartitionData, offset: i64) -> Vec<Seen
     };
     let headers = Batches::new(bytes).map_while(|batch| batch.ok().map(|batch| batch.header));
     headers
-        .map(|header| Seen {
-            broker,
-            last_offset: header.last_offset(),
-            crc: header.crc,
-        })
+        .map(|header| Seen { broker, last_offset: header.last_offset(), crc: header.crc })
         .skip_while(|seen| seen.last_offset < offset)
         .take_while(|seen| seen.last_offset < data.high_watermark)
         .collect()

@@ -52,10 +52,7 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+    run_tool(parser, args, async |options: Options| execute(&options).await).await
 }
 
 /// Replicas to compare.
@@ -85,11 +82,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let mut reported = Instant::now();
     loop {
         let fetched = fetch_all(&mut cluster, &replicas, options).await;
-        let Comparison {
-            progress,
-            lines,
-            have_parted,
-        } = compare(&mut replicas.offsets, &fetched);
+        let Comparison { progress, lines, have_parted } = compare(&mut replicas.offsets, &fetched);
         for line in lines {
             println!("{}: {line}", now());
         }
@@ -114,11 +107,8 @@ fn now() -> LocalTime {
 
 async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, Failure> {
     let metadata = cluster.fetch_metadata(None).await?;
-    let mut replicas = Replicas {
-        of_brokers: BTreeMap::new(),
-        ids: HashMap::new(),
-        offsets: BTreeMap::new(),
-    };
+    let mut replicas =
+        Replicas { of_brokers: BTreeMap::new(), ids: HashMap::new(), offsets: BTreeMap::new() };
     for topic in metadata.topics {
         let Some(name) = topic.name.filter(|name| filter.allows(name)) else {
             continue;
@@ -141,9 +131,7 @@ async fn start_offsets(
     time: i64,
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let all: BTreeSet<&TopicPartition> = replicas.of_brokers.values().flatten().collect();
-    let times = all
-        .iter()
-        .map(|tp| ((Str::from(&*tp.topic), tp.partition), time));
+    let times = all.iter().map(|tp| ((Str::from(&*tp.topic), tp.partition), time));
     let found = list_offsets(cluster, &times.collect(), 0).await?;
     let mut offsets = BTreeMap::new();
     for ((topic, partition), offset) in found {
@@ -201,25 +189,23 @@ async fn fetch(
         let offset = replicas.offsets.get(tp).copied().unwrap_or(0);
         ((Str::from(&*tp.topic), tp.partition), offset)
     });
-    let topics = group_by_topic(wanted)
-        .into_iter()
-        .map(|(topic, partitions)| {
-            let partition = |(partition, fetch_offset)| FetchPartition {
-                partition,
-                fetch_offset,
-                partition_max_bytes: options.fetch_size.unwrap_or(1 << 20),
-                ..FetchPartition::default()
-            };
-            FetchTopic {
-                topic_id: match version {
-                    BY_ID.. => replicas.ids.get(&topic).copied().unwrap_or(Uuid::ZERO),
-                    _ => Uuid::ZERO,
-                },
-                topic,
-                partitions: partitions.into_iter().map(partition).collect(),
-                ..FetchTopic::default()
-            }
-        });
+    let topics = group_by_topic(wanted).into_iter().map(|(topic, partitions)| {
+        let partition = |(partition, fetch_offset)| FetchPartition {
+            partition,
+            fetch_offset,
+            partition_max_bytes: options.fetch_size.unwrap_or(1 << 20),
+            ..FetchPartition::default()
+        };
+        FetchTopic {
+            topic_id: match version {
+                BY_ID.. => replicas.ids.get(&topic).copied().unwrap_or(Uuid::ZERO),
+                _ => Uuid::ZERO,
+            },
+            topic,
+            partitions: partitions.into_iter().map(partition).collect(),
+            ..FetchTopic::default()
+        }
+    });
     let mut request = FetchRequest {
         max_wait_ms: options.max_wait_ms.unwrap_or(1000),
         min_bytes: 1,
@@ -228,10 +214,8 @@ async fn fetch(
         ..FetchRequest::default()
     };
     if version >= WITH_STATE {
-        request.replica_state = ReplicaState {
-            replica_id: DEBUGGING_CONSUMER_ID,
-            ..ReplicaState::default()
-        };
+        request.replica_state =
+            ReplicaState { replica_id: DEBUGGING_CONSUMER_ID, ..ReplicaState::default() };
     } else {
         request.replica_id = DEBUGGING_CONSUMER_ID;
     }

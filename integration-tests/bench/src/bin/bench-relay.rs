@@ -32,16 +32,9 @@ enum Args {
 
 fn main() -> Result<()> {
     match Args::parse() {
-        Args::Zookeeper {
-            number,
-            clients,
-            quorum,
-            file,
-        } => relay::serve(number, clients, quorum, &file),
-        Args::Broker {
-            listener,
-            dir,
-            followers,
-        } => bare_broker::serve(listener, &dir, &followers),
+        Args::Zookeeper { number, clients, quorum, file } => {
+            relay::serve(number, clients, quorum, &file)
+        }
+        Args::Broker { listener, dir, followers } => bare_broker::serve(listener, &dir, &followers),
     }
 }

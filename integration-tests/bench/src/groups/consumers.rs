@@ -1,10 +1,7 @@
 //! The members of a large consumer group. They behave as Java's do: each sends a heartbeat after the interval that the broker
 //! names, and confirms a new assignment at once.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a load generator reads the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -75,11 +72,7 @@ impl Consumers {
         load.create(&kafka_load::topic(TOPIC, PARTITIONS as i32, 1, &[]))?;
         await_coordinator(&mut load, GROUP)?;
         let members = (0..MEMBERS).map(Member::new).collect();
-        let mut consumers = Self {
-            load,
-            members,
-            revoked: 0,
-        };
+        let mut consumers = Self { load, members, revoked: 0 };
         consumers.stabilize()?;
         Ok(consumers)
     }
@@ -119,39 +112,26 @@ impl Consumers {
             | ErrorCode::NOT_COORDINATOR
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
                 if is_first => {}
-            code => bail!(
-                "a heartbeat fails with {code}: {:?}",
-                response.error_message
-            ),
+            code => bail!("a heartbeat fails with {code}: {:?}", response.error_message),
         }
         member.epoch = response.member_epoch;
         member.has_news = false;
         if let Some(assignment) = response.assignment {
             let before = member.partitions().to_vec();
             let topics =
-                assignment
-                    .topic_partitions
-                    .into_iter()
-                    .map(|topic| RequestTopicPartitions {
-                        topic_id: topic.topic_id,
-                        partitions: topic.partitions,
-                        ..RequestTopicPartitions::default()
-                    });
+                assignment.topic_partitions.into_iter().map(|topic| RequestTopicPartitions {
+                    topic_id: topic.topic_id,
+                    partitions: topic.partitions,
+                    ..RequestTopicPartitions::default()
+                });
             member.owned = topics.collect();
-            let revoked = before
-                .iter()
-                .filter(|one| !member.partitions().contains(one))
-                .count();
+            let revoked = before.iter().filter(|one| !member.partitions().contains(one)).count();
             member.has_news = revoked > 0 || before.len() != member.partitions().len();
             self.revoked += revoked;
         }
         member.interval = Duration::from_millis(u64::try_from(response.heartbeat_interval_ms)?);
-        member.due = Instant::now()
-            + if member.has_news {
-                Duration::ZERO
-            } else {
-                member.interval
-            };
+        member.due =
+            Instant::now() + if member.has_news { Duration::ZERO } else { member.interval };
         Ok(())
     }
 
@@ -163,10 +143,7 @@ impl Consumers {
             round.operations += 1;
         }
         round.elapsed = start.elapsed();
-        ensure!(
-            self.members.iter().all(|one| one.epoch == epoch),
-            "the group has changed"
-        );
+        ensure!(self.members.iter().all(|one| one.epoch == epoch), "the group has changed");
         Ok(round)
     }
 
@@ -181,23 +158,13 @@ impl Consumers {
         self.members.push(Member::new(MEMBERS));
         self.revoked = 0;
         while self.members[MEMBERS].partitions().len() < PARTITIONS / (MEMBERS + 1) {
-            ensure!(
-                start.elapsed() < JOIN_TIMEOUT,
-                "the new member does not get its share"
-            );
-            let next = self
-                .members
-                .iter()
-                .enumerate()
-                .min_by_key(|(_, one)| one.due);
+            ensure!(start.elapsed() < JOIN_TIMEOUT, "the new member does not get its share");
+            let next = self.members.iter().enumerate().min_by_key(|(_, one)| one.due);
             let (at, member) = next.context("no members")?;
             std::thread::sleep(member.due.saturating_duration_since(Instant::now()));
             self.send_heartbeat(at)?;
         }
-        let join = Join {
-            time: start.elapsed(),
-            revoked: self.revoked,
-        };
+        let join = Join { time: start.elapsed(), revoked: self.revoked };
         self.members[MEMBERS].epoch = -1;
         self.send_heartbeat(MEMBERS)?;
         self.members.truncate(MEMBERS);

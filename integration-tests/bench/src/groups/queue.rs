@@ -72,10 +72,7 @@ impl Queue {
         };
         wait_for("the group's start offset", || {
             let response = producer.call(0, &from_start)?;
-            let mut partitions = response
-                .responses
-                .iter()
-                .flat_map(|topic| &topic.partitions);
+            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
             Ok(response.error_code.is_none() && partitions.all(|one| one.error_code.is_none()))
         })?;
         let worker = |number| {
@@ -88,62 +85,37 @@ impl Queue {
             })
         };
         let workers = (1..=CONSUMERS).map(worker).collect::<Result<_>>()?;
-        Ok(Self {
-            producer,
-            workers,
-            waiting: 1,
-        })
+        Ok(Self { producer, workers, waiting: 1 })
     }
 
     pub(super) fn fill(&mut self) -> Result<()> {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         for _ in 0..BATCH_RECORDS {
-            batch.append(
-                kafka_load::now_ms()?,
-                None,
-                Some(&[b'x'; 1_000]),
-                std::iter::empty(),
-            );
+            batch.append(kafka_load::now_ms()?, None, Some(&[b'x'; 1_000]), std::iter::empty());
         }
         let frame = self.producer.produce_frame(batch.build()?)?;
         let batches = Until::Count(ROUND_RECORDS / BATCH_RECORDS);
-        self.producer
-            .send(16, batches, |out| out.extend_from_slice(&frame))?;
+        self.producer.send(16, batches, |out| out.extend_from_slice(&frame))?;
         self.waiting += ROUND_RECORDS;
-        self.workers
-            .iter_mut()
-            .try_for_each(Worker::await_assignment)
+        self.workers.iter_mut().try_for_each(Worker::await_assignment)
     }
 
     /// Delivers and accepts all records that wait.
     pub(super) fn drain(&mut self) -> Result<Round> {
-        let (total, delivered, start) = (
-            std::mem::take(&mut self.waiting),
-            AtomicU64::new(0),
-            Instant::now(),
-        );
+        let (total, delivered, start) =
+            (std::mem::take(&mut self.waiting), AtomicU64::new(0), Instant::now());
         std::thread::scope(|scope| {
             let workers = self.workers.iter_mut();
-            let threads: Vec<_> = workers
-                .map(|one| scope.spawn(|| one.work(&delivered, total)))
-                .collect();
+            let threads: Vec<_> =
+                workers.map(|one| scope.spawn(|| one.work(&delivered, total))).collect();
             let mut threads = threads.into_iter();
             threads.try_for_each(|thread| {
-                thread
-                    .join()
-                    .map_err(|_| anyhow!("a consumer has panicked"))?
+                thread.join().map_err(|_| anyhow!("a consumer has panicked"))?
             })
         })?;
         let operations = delivered.into_inner();
-        ensure!(
-            operations == total,
-            "{operations} deliveries of {total} records"
-        );
-        Ok(Round {
-            operations,
-            elapsed: start.elapsed(),
-            ..Round::default()
-        })
+        ensure!(operations == total, "{operations} deliveries of {total} records");
+        Ok(Round { operations, elapsed: start.elapsed(), ..Round::default() })
     }
 }
 
@@ -160,9 +132,8 @@ impl Worker {
             // After an error the epoch is 0, and the member joins again.
             let response = self.load.call(1, &request)?;
             self.member_epoch = response.member_epoch;
-            let topic = response
-                .assignment
-                .and_then(|mut assignment| assignment.topic_partitions.pop());
+            let topic =
+                response.assignment.and_then(|mut assignment| assignment.topic_partitions.pop());
             Ok(topic.map(|topic| self.topic_id = topic.topic_id).is_some())
         })
     }
@@ -172,9 +143,8 @@ impl Worker {
         while !accepted.is_empty() || delivered.load(Ordering::Relaxed) < total {
             ensure!(start.elapsed() < DRAIN_TIMEOUT, "records are not delivered");
             accepted = self.fetch(accepted)?;
-            let counts = accepted
-                .iter()
-                .map(|range| (range.last_offset - range.first_offset + 1) as u64);
+            let counts =
+                accepted.iter().map(|range| (range.last_offset - range.first_offset + 1) as u64);
             delivered.fetch_add(counts.sum(), Ordering::Relaxed);
         }
         Ok(())
@@ -185,10 +155,7 @@ impl Worker {
         &mut self,
         acknowledgement_batches: Vec<AcknowledgementBatch>,
     ) -> Result<Vec<AcknowledgementBatch>> {
-        let partition = FetchPartition {
-            acknowledgement_batches,
-            ..FetchPartition::default()
-        };
+        let partition = FetchPartition { acknowledgement_batches, ..FetchPartition::default() };
         let request = ShareFetchRequest {
             group_id: Some(Str::from_static(GROUP)),
             member_id: Some(self.id.clone()),
@@ -207,39 +174,23 @@ impl Worker {
             ..ShareFetchRequest::default()
         };
         let response = self.load.call(2, &request)?;
-        ensure!(
-            response.error_code.is_none(),
-            "a fetch fails with {}",
-            response.error_code
-        );
+        ensure!(response.error_code.is_none(), "a fetch fails with {}", response.error_code);
         self.session_epoch += 1;
         let mut accepted = Vec::new();
-        for partition in response
-            .responses
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-        {
+        for partition in response.responses.iter().flat_map(|topic| &topic.partitions) {
             let (error, acknowledge_error) =
                 (partition.error_code, partition.acknowledge_error_code);
             ensure!(
                 acknowledge_error == ErrorCode::NONE,
                 "an acknowledgement fails with {acknowledge_error}"
             );
-            ensure!(
-                error.is_none() || error.is_retriable(),
-                "a fetch fails with {error}"
-            );
-            accepted.extend(
-                partition
-                    .acquired_records
-                    .iter()
-                    .map(|range| AcknowledgementBatch {
-                        first_offset: range.first_offset,
-                        last_offset: range.last_offset,
-                        acknowledge_types: vec![ACCEPT],
-                        ..AcknowledgementBatch::default()
-                    }),
-            );
+            ensure!(error.is_none() || error.is_retriable(), "a fetch fails with {error}");
+            accepted.extend(partition.acquired_records.iter().map(|range| AcknowledgementBatch {
+                first_offset: range.first_offset,
+                last_offset: range.last_offset,
+                acknowledge_types: vec![ACCEPT],
+                ..AcknowledgementBatch::default()
+            }));
         }
         Ok(accepted)
     }

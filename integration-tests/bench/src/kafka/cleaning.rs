@@ -1,9 +1,6 @@
 //! Compaction: what a GB costs.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the clock and looks at segments"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the clock and looks at segments")]
 
 use std::fs;
 use std::net::SocketAddr;
@@ -45,11 +42,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result<()> {
     let mut sides = brokers.try_map(|program, single| {
-        let load = Compacting {
-            addr: single.broker.addr,
-            logs: single.files.logs(),
-            filled: 0,
-        };
+        let load = Compacting { addr: single.broker.addr, logs: single.files.logs(), filled: 0 };
         let mut side = Measured::new([&single.broker], load);
         if program.is_java() {
             until_warm(&side.pids.clone(), || compact(&mut side))?;
@@ -68,11 +61,7 @@ fn compact(side: &mut Measured<Compacting>) -> Result<Round> {
         let begun = Instant::now();
         load.allow(&log)?;
         while !log.is_compacted() {
-            ensure!(
-                begun.elapsed() < LOAD_TIMEOUT,
-                "{} is not compacted",
-                log.topic
-            );
+            ensure!(begun.elapsed() < LOAD_TIMEOUT, "{} is not compacted", log.topic);
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(Round {
@@ -116,9 +105,7 @@ impl Compacting {
         load.await_in_sync(1)?;
         // An append without a key could not be compacted.
         crate::measure::wait_for("the first append", || {
-            Ok(load
-                .append_to(&topic, [(0, batch(&mut Rng::new(1))?)])
-                .is_ok())
+            Ok(load.append_to(&topic, [(0, batch(&mut Rng::new(1))?)]).is_ok())
         })?;
         let mut keys = Rng::new(1);
         for _ in 0..BATCHES / BATCHES_PER_SEND {
@@ -139,10 +126,7 @@ impl Compacting {
         segments.sort();
         segments.pop();
         ensure!(!segments.is_empty(), "{topic} has one segment only");
-        Ok(Dirty {
-            topic,
-            sealed: segments,
-        })
+        Ok(Dirty { topic, sealed: segments })
     }
 
     /// From now on the log may be compacted.

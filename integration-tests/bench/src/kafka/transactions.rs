@@ -1,9 +1,6 @@
 //! Transactions, one after the other, with the requests that a transactional producer of Java's sends.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a load generator reads the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -83,10 +80,7 @@ impl Producer {
                 });
             }
             let code = given.error_code;
-            ensure!(
-                begun.elapsed() < FIRST_ANSWER_TIMEOUT,
-                "no producer id: {code:?}"
-            );
+            ensure!(begun.elapsed() < FIRST_ANSWER_TIMEOUT, "no producer id: {code:?}");
             std::thread::sleep(Duration::from_millis(100));
         }
     }

@@ -71,10 +71,8 @@ pub(super) fn create(
     load: &mut KafkaLoad,
     acls: impl IntoIterator<Item = AclCreation>,
 ) -> Result<()> {
-    let request = CreateAclsRequest {
-        creations: acls.into_iter().collect(),
-        ..CreateAclsRequest::default()
-    };
+    let request =
+        CreateAclsRequest { creations: acls.into_iter().collect(), ..CreateAclsRequest::default() };
     for result in load.call(2, &request)?.results {
         let code = result.error_code;
         ensure!(code == ErrorCode::NONE, "an ACL is refused: {code:?}");

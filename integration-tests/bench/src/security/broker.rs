@@ -28,10 +28,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         return Ok(());
     }
     let tls = Tls::new(dir)?;
-    let lines = format!(
-        "ssl.keystore.type=PEM\nssl.keystore.location={}",
-        tls.key_store.display()
-    );
+    let lines = format!("ssl.keystore.type=PEM\nssl.keystore.location={}", tls.key_store.display());
     let brokers = Each::try_new(&plan.programs(&BROKERS), |program| {
         let (mut files, coordinator) = Installation::alone(plan, program, dir, &lines)?;
         let addr = free_addr()?;
@@ -47,9 +44,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     })?;
     type Load = fn(&mut KafkaLoad, Until) -> Result<Round>;
     let loads: [(&str, Kind, Load); 2] = [
-        (PRODUCE, Kind::Counted, |load, until| {
-            load.produce(64_000, 4, until)
-        }),
+        (PRODUCE, Kind::Counted, |load, until| load.produce(64_000, 4, until)),
         (FETCH, Kind::Timed, |load, until| load.fetch(2, until)),
     ];
     for (name, kind, run) in loads {

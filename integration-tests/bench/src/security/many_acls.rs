@@ -68,10 +68,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
                 create(client, [numbered(*next)])?;
                 *next += 1;
             }
-            Ok(Round {
-                operations: CHANGES_PER_ROUND as u64,
-                ..Round::default()
-            })
+            Ok(Round { operations: CHANGES_PER_ROUND as u64, ..Round::default() })
         })?;
         report.add(CHANGE, &format!("CPU us with {count}"), &rounds, cpu);
         let starts = brokers.rounds(plan.rounds, |_, single| {
@@ -79,12 +76,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
             single.broker = single.files.start_until(refuses)?;
             Ok(single.broker.ready.as_secs_f64())
         })?;
-        report.add_values(
-            START,
-            &format!("s to the first refusal with {count}"),
-            &starts,
-            |&s| s,
-        );
+        report.add_values(START, &format!("s to the first refusal with {count}"), &starts, |&s| s);
     }
     Ok(())
 }
@@ -105,14 +97,11 @@ fn numbered(number: usize) -> AclCreation {
 
 fn describe_closed_groups(client: &mut KafkaLoad, count: usize) -> Result<()> {
     let groups = (0..count).map(|number| format!("{CLOSED}{number}").as_str().into());
-    let request = DescribeGroupsRequest {
-        groups: groups.collect(),
-        ..DescribeGroupsRequest::default()
-    };
+    let request =
+        DescribeGroupsRequest { groups: groups.collect(), ..DescribeGroupsRequest::default() };
     let groups = client.call(0, &request)?.groups;
-    let refused = groups
-        .iter()
-        .filter(|group| group.error_code == ErrorCode::GROUP_AUTHORIZATION_FAILED);
+    let refused =
+        groups.iter().filter(|group| group.error_code == ErrorCode::GROUP_AUTHORIZATION_FAILED);
     ensure!(refused.count() == count, "a group is not refused");
     Ok(())
 }

@@ -55,11 +55,7 @@ impl Tls {
                 PrivateKeyDer::from_pem_file(&client)?,
             )?;
         config.resumption = Resumption::disabled();
-        Ok(Self {
-            key_store,
-            trust_store,
-            client: Arc::new(config),
-        })
+        Ok(Self { key_store, trust_store, client: Arc::new(config) })
     }
 
     pub(super) fn connect(&self, addr: SocketAddr) -> Result<Wire> {
@@ -78,12 +74,7 @@ impl Tls {
         let run = |addr: &mut SocketAddr, until| self.handshake_round(*addr, until, ask);
         let rounds = compare(plan, &mut sides, Kind::Timed, &run)?;
         report.add(load, "handshakes/s", &rounds, Round::operations_per_second);
-        report.add(
-            load,
-            "CPU us/handshake",
-            &rounds,
-            Round::cpu_us_per_operation,
-        );
+        report.add(load, "CPU us/handshake", &rounds, Round::cpu_us_per_operation);
         Ok(())
     }
 
@@ -104,11 +95,7 @@ impl Tls {
             }
             Ok(count)
         })?;
-        Ok(Round {
-            operations: counts.iter().sum(),
-            elapsed: start.elapsed(),
-            ..Round::default()
-        })
+        Ok(Round { operations: counts.iter().sum(), elapsed: start.elapsed(), ..Round::default() })
     }
 }
 
@@ -117,9 +104,7 @@ pub(super) fn on_threads<T: Send>(work: &(dyn Fn() -> Result<T> + Sync)) -> Resu
     std::thread::scope(|scope| {
         let threads = [(); THREADS].map(|()| scope.spawn(work));
         let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .map(|result| result.map_err(|_| anyhow!("a client panicked"))?)
-            .collect()
+        results.map(|result| result.map_err(|_| anyhow!("a client panicked"))?).collect()
     })
 }
 

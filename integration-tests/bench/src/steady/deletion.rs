@@ -40,9 +40,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         Ok(memory)
     })?;
     for (at, when) in ["before", "with them", "afterwards"].iter().enumerate() {
-        report.add_values(DELETED, &format!("resident MiB {when}"), &rounds, |mib| {
-            mib[at]
-        });
+        report.add_values(DELETED, &format!("resident MiB {when}"), &rounds, |mib| mib[at]);
     }
     report.add_values(DELETED, MEMORY_KEPT, &rounds, |mib| mib[2] / mib[0]);
     Ok(())
@@ -71,12 +69,7 @@ fn measure(single: &Single) -> Result<[f64; 3]> {
     }
     wait_for("the removal of the partitions' folders", || {
         let mut entries = fs::read_dir(single.files.logs())?.flatten();
-        Ok(!entries.any(|entry| {
-            entry
-                .file_name()
-                .to_string_lossy()
-                .starts_with(many::PREFIX)
-        }))
+        Ok(!entries.any(|entry| entry.file_name().to_string_lossy().starts_with(many::PREFIX)))
     })?;
     std::thread::sleep(RELEASE_TIME);
     Ok([before, full, memory()?])

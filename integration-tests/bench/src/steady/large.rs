@@ -39,10 +39,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         }
         Ok(Measured::new(&servers[..1], vec![load]))
     })?;
-    let plan = Plan {
-        time: plan.time * ROUND_FACTOR,
-        ..plan.clone()
-    };
+    let plan = Plan { time: plan.time * ROUND_FACTOR, ..plan.clone() };
     let produce = |to: &mut Producers, until| paced(to, RECORDS_PER_REQUEST, INTERVAL, until);
     let rounds = compare(&plan, &mut sides, Kind::Timed, &produce)?;
     report.add(LOAD, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);

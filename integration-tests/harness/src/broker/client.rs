@@ -32,12 +32,7 @@ pub struct Client {
 
 impl Client {
     pub fn new(brokers: &BTreeMap<i32, SocketAddr>) -> Self {
-        Self {
-            brokers: brokers.clone(),
-            open: HashMap::new(),
-            turn: 0,
-            leaders: HashMap::new(),
-        }
+        Self { brokers: brokers.clone(), open: HashMap::new(), turn: 0, leaders: HashMap::new() }
     }
 
     /// Asks that broker. After a failure the next request has a connection of its own.
@@ -82,10 +77,7 @@ impl Client {
         let now = partitions.find(|one| one.partition_index == partition);
         let now = now.filter(|one| one.leader_id >= 0);
         let now = now.ok_or_else(|| io::Error::other("the partition has no leader"))?;
-        let now = Leader {
-            id: now.leader_id,
-            epoch: now.leader_epoch,
-        };
+        let now = Leader { id: now.leader_id, epoch: now.leader_epoch };
         let latest = self.leaders.entry((topic.to_owned(), partition));
         let latest = latest.or_insert(now);
         if now.epoch > latest.epoch {
@@ -95,10 +87,7 @@ impl Client {
     }
 
     pub fn coordinator(&mut self, group: &str) -> io::Result<i32> {
-        let request = FindCoordinatorRequest {
-            key: group.into(),
-            ..Default::default()
-        };
+        let request = FindCoordinatorRequest { key: group.into(), ..Default::default() };
         let found = self.ask(2, &request)?;
         match found.error_code {
             ErrorCode::NONE => Ok(found.node_id),

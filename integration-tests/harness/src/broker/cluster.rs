@@ -1,10 +1,7 @@
 //! Three brokers, each ours or one of Apache's, with three zk-servers of ours, on loopback ports or on hosts of a
 //! network. Any of them can be killed, stopped, paused, cut off, or replaced by another kind on the same folder and the
 //! same `server.properties`.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "writes configuration, starts real processes"
-)]
+#![allow(clippy::disallowed_methods, reason = "writes configuration, starts real processes")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -98,11 +95,7 @@ impl Cluster {
                     (port.addr(), Some(port))
                 }
             };
-            let member = Member {
-                addr,
-                _held: held,
-                process: None,
-            };
+            let member = Member { addr, _held: held, process: None };
             (id, member)
         };
         let members: BTreeMap<i32, Member> = (1..=COUNT as i32).map(member).collect();
@@ -122,13 +115,7 @@ impl Cluster {
             std::fs::create_dir_all(&folder).expect("the broker's folder can be made");
             std::fs::write(folder.join("server.properties"), text).expect("server.properties");
         }
-        Self {
-            dir: dir.to_owned(),
-            java: None,
-            options: String::new(),
-            members,
-            zookeeper,
-        }
+        Self { dir: dir.to_owned(), java: None, options: String::new(), members, zookeeper }
     }
 
     /// Sets the options of Apache's brokers.
@@ -239,11 +226,7 @@ impl Cluster {
 
     /// Has a broker stand still, or go on.
     pub fn pause(&self, id: i32, pause: bool) {
-        let signal = if pause {
-            Signal::SIGSTOP
-        } else {
-            Signal::SIGCONT
-        };
+        let signal = if pause { Signal::SIGSTOP } else { Signal::SIGCONT };
         self.process(id).signal(signal);
     }
 
@@ -279,21 +262,18 @@ impl Cluster {
     pub fn wait_in_sync(&mut self) -> i32 {
         let ids: BTreeSet<i32> = self.running().into_keys().collect();
         let mut controller = -1;
-        self.wait(
-            "all brokers to be known and all replicas in sync",
-            |known| {
-                controller = known[0].controller_id;
-                known.iter().all(|one| {
-                    let brokers = one.brokers.iter().map(|broker| broker.node_id);
-                    let mut partitions = one.topics.iter().flat_map(|topic| &topic.partitions);
-                    brokers.collect::<BTreeSet<_>>() == ids
-                        && one.controller_id == controller
-                        && ids.contains(&controller)
-                        && partitions
-                            .all(|p| p.leader_id >= 0 && p.isr_nodes.len() == p.replica_nodes.len())
-                })
-            },
-        );
+        self.wait("all brokers to be known and all replicas in sync", |known| {
+            controller = known[0].controller_id;
+            known.iter().all(|one| {
+                let brokers = one.brokers.iter().map(|broker| broker.node_id);
+                let mut partitions = one.topics.iter().flat_map(|topic| &topic.partitions);
+                brokers.collect::<BTreeSet<_>>() == ids
+                    && one.controller_id == controller
+                    && ids.contains(&controller)
+                    && partitions
+                        .all(|p| p.leader_id >= 0 && p.isr_nodes.len() == p.replica_nodes.len())
+            })
+        });
         controller
     }
 
@@ -310,10 +290,7 @@ impl Cluster {
                 return;
             }
             let took = begun.elapsed();
-            assert!(
-                took < TEST_TIMEOUT,
-                "after {took:?} still waiting for {what}: {known:#?}"
-            );
+            assert!(took < TEST_TIMEOUT, "after {took:?} still waiting for {what}: {known:#?}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -382,14 +359,11 @@ impl Cluster {
         });
         for id in self.ids() {
             let logs = self.folder(id).join("logs");
-            wait_until(
-                &format!("broker {id} to remove the files of {topic}"),
-                || {
-                    let files = std::fs::read_dir(&logs).expect("the broker's logs");
-                    let mut names = files.flatten().map(|entry| entry.file_name());
-                    !names.any(|name| name.to_string_lossy().starts_with(topic))
-                },
-            );
+            wait_until(&format!("broker {id} to remove the files of {topic}"), || {
+                let files = std::fs::read_dir(&logs).expect("the broker's logs");
+                let mut names = files.flatten().map(|entry| entry.file_name());
+                !names.any(|name| name.to_string_lossy().starts_with(topic))
+            });
         }
     }
 

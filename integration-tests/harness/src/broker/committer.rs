@@ -35,11 +35,7 @@ pub(super) fn commit(
     let offsets = offsets.into_iter();
     let partitions = offsets.map(|(partition_index, committed_offset)| {
         // the rest as a client has it that knows no leader epochs
-        OffsetCommitRequestPartition {
-            partition_index,
-            committed_offset,
-            ..Default::default()
-        }
+        OffsetCommitRequestPartition { partition_index, committed_offset, ..Default::default() }
     });
     OffsetCommitRequest {
         group_id: group.into(),
@@ -64,13 +60,7 @@ pub(super) struct Committer {
 
 impl Committer {
     pub(super) fn new(client: Client, topic: &str) -> Self {
-        Self {
-            client,
-            topic: topic.to_owned(),
-            coordinator: None,
-            acknowledged: -1,
-            attempted: -1,
-        }
+        Self { client, topic: topic.to_owned(), coordinator: None, acknowledged: -1, attempted: -1 }
     }
 
     pub(super) fn run(mut self, stop: &AtomicBool, progress: &Progress) {
@@ -88,18 +78,13 @@ impl Committer {
     fn turn(&mut self) -> Option<()> {
         let coordinator = match self.coordinator {
             Some(coordinator) => coordinator,
-            None => *self
-                .coordinator
-                .insert(self.client.coordinator(GROUP).ok()?),
+            None => *self.coordinator.insert(self.client.coordinator(GROUP).ok()?),
         };
         let request = committed_of(GROUP, &self.topic, &[0]);
         let answer = self.client.call(coordinator, 5, &request, TIMEOUT).ok()?;
         let codes = [
             answer.error_code,
-            answer
-                .topics
-                .first()
-                .map_or(ErrorCode::NONE, |topic| topic.partitions[0].error_code),
+            answer.topics.first().map_or(ErrorCode::NONE, |topic| topic.partitions[0].error_code),
         ];
         if !codes.iter().all(|code| is_done(*code)) {
             return None;
@@ -122,9 +107,6 @@ impl Committer {
 /// Not yet, where it may be tried again.
 #[track_caller]
 fn is_done(code: ErrorCode) -> bool {
-    assert!(
-        code == ErrorCode::NONE || code.is_retriable(),
-        "a commit is answered with {code}"
-    );
+    assert!(code == ErrorCode::NONE || code.is_retriable(), "a commit is answered with {code}");
     code == ErrorCode::NONE
 }

@@ -113,9 +113,8 @@ impl Load {
         self.check_running();
         self.stop_writers.store(true, Ordering::Relaxed);
         let writers = self.writers.into_iter();
-        let written: Vec<Written> = writers
-            .map(|writer| writer.join().expect("a writer"))
-            .collect();
+        let written: Vec<Written> =
+            writers.map(|writer| writer.join().expect("a writer")).collect();
         let of_group = written.iter().filter(|one| one.topic == self.topic);
         let ends: Vec<u64> = of_group.map(|one| one.count).collect();
         wait_until("the group to have read everything", || {
@@ -140,9 +139,7 @@ impl Written {
     #[track_caller]
     fn check(&self, client: &mut Client, brokers: &BTreeMap<i32, SocketAddr>) {
         let name = format!("{}-{}", self.topic, self.partition);
-        let leader = client
-            .leader(&self.topic, self.partition)
-            .expect("a leader");
+        let leader = client.leader(&self.topic, self.partition).expect("a leader");
         let mut leader = RawKafka::connect(brokers[&leader]).expect("a broker that serves");
         let there = leader.read_partition(&self.topic, self.partition, 0);
         let there: Vec<u64> = there.iter().map(|(_, value)| number(value)).collect();

@@ -74,10 +74,7 @@ impl Seen {
 
     /// The number of records read from each partition.
     pub(super) fn counts(&self) -> Vec<u64> {
-        self.lock()
-            .iter()
-            .map(|one| one.numbers.len() as u64)
-            .collect()
+        self.lock().iter().map(|one| one.numbers.len() as u64).collect()
     }
 }
 
@@ -202,11 +199,7 @@ impl Member {
         };
         let synced = self.ask_coordinator(3, &sync, JOIN_TIMEOUT)?;
         self.check(synced.error_code)?;
-        let mine: Vec<i32> = synced
-            .assignment
-            .iter()
-            .map(|one| i32::from(*one))
-            .collect();
+        let mine: Vec<i32> = synced.assignment.iter().map(|one| i32::from(*one)).collect();
         self.positions = Some(self.committed(&mine)?);
         Ok(())
     }
@@ -277,10 +270,7 @@ impl Member {
                 leader
             }
         };
-        let mut request = FetchRequest {
-            max_wait_ms: 20,
-            ..fetch(&self.topic, position)
-        };
+        let mut request = FetchRequest { max_wait_ms: 20, ..fetch(&self.topic, position) };
         request.topics[0].partitions[0].partition = partition;
         let answer = self.client.call(leader, 11, &request, TIMEOUT).ok()?;
         let answer = &answer.responses.first()?.partitions[0];

@@ -71,9 +71,7 @@ impl Writer {
             let batch = self.batch(numbers.clone());
             let offset = self.repeat(|writer| writer.send(&batch));
             if self.written.idempotent {
-                let Written {
-                    topic, partition, ..
-                } = &self.written;
+                let Written { topic, partition, .. } = &self.written;
                 assert_eq!(
                     offset, first as i64,
                     "offset of record {first} of {topic}-{partition}: some were lost or written twice"
@@ -94,9 +92,7 @@ impl Writer {
             match request(self) {
                 Ok(done) => return done,
                 Err(why) => {
-                    let Written {
-                        topic, partition, ..
-                    } = &self.written;
+                    let Written { topic, partition, .. } = &self.written;
                     let took = begun.elapsed();
                     assert!(
                         took < TEST_TIMEOUT,

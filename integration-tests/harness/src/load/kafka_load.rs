@@ -1,9 +1,6 @@
 //! Kafka load: raw produce and fetch requests on one connection, a window of them in flight.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a load generator reads the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -80,13 +77,7 @@ impl KafkaLoad {
     }
 
     pub fn over(stream: Wire, topic: &str, acks: i16) -> Self {
-        Self {
-            stream,
-            inbox: Inbox::default(),
-            topic: topic.to_owned(),
-            partition: 0,
-            acks,
-        }
+        Self { stream, inbox: Inbox::default(), topic: topic.to_owned(), partition: 0, acks }
     }
 
     /// A Java broker answers before it is in its own metadata, and has no brokers for a replica then. Where many
@@ -117,10 +108,7 @@ impl KafkaLoad {
                 _ => std::thread::sleep(Duration::from_millis(50)),
             }
         }
-        bail!(
-            "{} has not {replicas} in sync after 2 min: {last:?}",
-            self.topic
-        )
+        bail!("{} has not {replicas} in sync after 2 min: {last:?}", self.topic)
     }
 
     /// The partition as this broker knows it.
@@ -148,10 +136,8 @@ impl KafkaLoad {
     /// The id of the broker that creates topics, once there is one.
     pub fn await_controller(&mut self) -> Result<i32> {
         for _ in 0..600 {
-            let request = MetadataRequest {
-                topics: Some(Vec::new()),
-                ..MetadataRequest::default()
-            };
+            let request =
+                MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
             let id = self.call(4, &request)?.controller_id;
             if id >= 0 {
                 return Ok(id);
@@ -202,11 +188,7 @@ impl KafkaLoad {
 
     /// The request that appends a batch to the load's partition.
     pub fn produce_frame(&self, batch: Vec<u8>) -> Result<Vec<u8>> {
-        encode(
-            PRODUCE,
-            0,
-            &append(&self.topic, self.acks, [(self.partition, batch)]),
-        )
+        encode(PRODUCE, 0, &append(&self.topic, self.acks, [(self.partition, batch)]))
     }
 
     /// Sends what `next` appends: one such request each time.
@@ -340,10 +322,7 @@ pub fn topic(
 
 fn encode<R: Request>(version: i16, id: i32, request: &R) -> Result<Vec<u8>> {
     let frame = frame::encode_request(version, id, Some(Str::from_static("bench")), request)?;
-    Ok(frame
-        .into_bytes()
-        .context("requests lie in memory")?
-        .to_vec())
+    Ok(frame.into_bytes().context("requests lie in memory")?.to_vec())
 }
 
 /// The request that appends a batch to each of these partitions, outside of transactions.
@@ -371,10 +350,7 @@ pub fn append(
 
 /// Whether each partition has taken its batch.
 pub fn all_taken(response: &ProduceResponse) -> Result<()> {
-    let partitions = response
-        .responses
-        .iter()
-        .flat_map(|t| &t.partition_responses);
+    let partitions = response.responses.iter().flat_map(|t| &t.partition_responses);
     let mut codes = partitions.map(|p| p.error_code).peekable();
     ensure!(codes.peek().is_some(), "an answer without partitions");
     let refused = codes.find(|&code| code != ErrorCode::NONE);

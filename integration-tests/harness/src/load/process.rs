@@ -21,9 +21,7 @@ pub fn thread_time(pid: u32, thread: u32) -> Result<Duration> {
     // The name may hold spaces and parentheses: fields count from the last parenthesis.
     let (_, fields) = stat.rsplit_once(')').context("no name in stat")?;
     let user_and_system = fields.split_whitespace().skip(11).take(2);
-    let ticks = user_and_system
-        .map(str::parse::<u64>)
-        .sum::<Result<u64, _>>()?;
+    let ticks = user_and_system.map(str::parse::<u64>).sum::<Result<u64, _>>()?;
     let per_second = nix::unistd::sysconf(nix::unistd::SysconfVar::CLK_TCK)?.unwrap_or(100) as u64;
     Ok(Duration::from_millis(ticks * 1000 / per_second))
 }
@@ -38,13 +36,6 @@ pub fn written_bytes(pid: u32) -> Result<u64> {
 /// Resident memory in KiB.
 pub fn resident_kib(pid: u32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status
-        .lines()
-        .find(|l| l.starts_with("VmRSS:"))
-        .context("no VmRSS")?;
-    Ok(line
-        .split_whitespace()
-        .nth(1)
-        .context("VmRSS without a value")?
-        .parse()?)
+    let line = status.lines().find(|l| l.starts_with("VmRSS:")).context("no VmRSS")?;
+    Ok(line.split_whitespace().nth(1).context("VmRSS without a value")?.parse()?)
 }

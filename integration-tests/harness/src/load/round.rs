@@ -1,9 +1,6 @@
 //! One round of load: how much was done, how long each request took, what the server paid.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a load generator reads the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -103,12 +100,8 @@ pub fn pipelined(
         let now = Instant::now();
         while let Some(frame) = inbox.next() {
             round.bytes += reply(frame)?;
-            let Some(at) = sent.pop_front() else {
-                bail!("a reply that nobody asked for")
-            };
-            round
-                .latencies
-                .push(now.duration_since(at).as_micros().min(u32::MAX as u128) as u32);
+            let Some(at) = sent.pop_front() else { bail!("a reply that nobody asked for") };
+            round.latencies.push(now.duration_since(at).as_micros().min(u32::MAX as u128) as u32);
             round.operations += 1;
         }
     }

@@ -1,8 +1,5 @@
 //! An installation of Apache's ZooKeeper as its release lays it out: `bin`, `conf`, `lib`.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "unpacks and links files, starts jar"
-)]
+#![allow(clippy::disallowed_methods, reason = "unpacks and links files, starts jar")]
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;

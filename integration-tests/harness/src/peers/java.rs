@@ -1,8 +1,5 @@
 //! The Java machine: runs classes of a peer, compiles and runs small Java programs against it.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts real processes, compiles into target/"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts real processes, compiles into target/")]
 
 use std::fs::File;
 use std::io::Read;
@@ -23,9 +20,7 @@ pub fn java() -> Result<Java, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     for program in ["java", "javac", "mvn"] {
         if !std::env::split_paths(&path).any(|dir| dir.join(program).is_file()) {
-            return Err(format!(
-                "no {program} here (apt-get install default-jdk-headless maven)"
-            ));
+            return Err(format!("no {program} here (apt-get install default-jdk-headless maven)"));
         }
     }
     Ok(Java(()))
@@ -64,11 +59,7 @@ fn shared_classes(archive: &Path, class_path: &str) -> String {
     // It is written last.
     let whole = File::open(archive).and_then(|mut file| file.read_exact(&mut head));
     let whole = whole.is_ok() && head != [0; 4];
-    if whole
-        && class_path
-            .split(':')
-            .all(|jar| modified(Path::new(jar)) <= age)
-    {
+    if whole && class_path.split(':').all(|jar| modified(Path::new(jar)) <= age) {
         format!("-XX:SharedArchiveFile={}", archive.display())
     } else {
         format!("{KEEP_CLASSES}{}", archive.display())
@@ -119,10 +110,7 @@ impl Java {
         if !options.contains(&MEASURED) {
             brief.extend(BRIEF.map(str::to_owned));
             // An agent changes classes.
-            if !options
-                .iter()
-                .any(|option| option.starts_with("-javaagent"))
-            {
+            if !options.iter().any(|option| option.starts_with("-javaagent")) {
                 let archive = cache(peer).join(format!("{main}.jsa"));
                 brief.push(shared_classes(&archive, class_path));
                 // that some cannot be kept
@@ -166,17 +154,11 @@ impl Java {
     #[track_caller]
     pub fn program_with(self, peer: &str, options: &[&str], source: &Path) -> Command {
         let class_path = self.class_path(peer);
-        let main = source
-            .file_stem()
-            .and_then(|stem| stem.to_str())
-            .expect("a .java file");
+        let main = source.file_stem().and_then(|stem| stem.to_str()).expect("a .java file");
         let classes = cache(peer).join("classes").join(main);
         let text = std::fs::read_to_string(source).expect("a .java file");
         let wanted = format!("{class_path}\n{text}");
-        let (compiled, jar) = (
-            classes.with_extension("compiled"),
-            classes.with_extension("jar"),
-        );
+        let (compiled, jar) = (classes.with_extension("compiled"), classes.with_extension("jar"));
         {
             let _held = lock(peer);
             // Once: another test's Java machine may be reading the classes.

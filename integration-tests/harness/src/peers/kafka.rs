@@ -1,8 +1,5 @@
 //! Apache's broker, of any version (Java: `kafka.Kafka`).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "writes configuration, starts real processes"
-)]
+#![allow(clippy::disallowed_methods, reason = "writes configuration, starts real processes")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -74,12 +71,7 @@ impl JavaBroker {
         let file = dir.join("server.properties");
         std::fs::write(&file, all.join("\n")).expect("server.properties can be written");
 
-        Self::serve(
-            broker_command(java, version, dir, &file, options),
-            version,
-            dir,
-            port,
-        )
+        Self::serve(broker_command(java, version, dir, &file, options), version, dir, port)
     }
 
     /// Starts Apache's 4.4 in KRaft mode as broker 0 and its own controller, with `lines` in server.properties.
@@ -104,20 +96,10 @@ impl JavaBroker {
         let file = dir.join("server.properties");
         std::fs::write(&file, text).expect("server.properties can be written");
         let mut format = java.command("kafka-4.4.0", &[], "kafka.tools.StorageTool");
-        format.args([
-            "format",
-            "--cluster-id",
-            "dGVzdHMtaW4ta3JhZnQhIQ",
-            "--config",
-        ]);
+        format.args(["format", "--cluster-id", "dGVzdHMtaW4ta3JhZnQhIQ", "--config"]);
         format.arg(&file);
         run(format, b"").success();
-        Self::serve(
-            broker_command(java, "4.4.0", dir, &file, &[]),
-            "4.4.0",
-            dir,
-            port,
-        )
+        Self::serve(broker_command(java, "4.4.0", dir, &file, &[]), "4.4.0", dir, port)
     }
 
     #[track_caller]

@@ -1,8 +1,5 @@
 //! Class paths by Maven, resolved once for all test processes.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "keeps class paths in files under target/"
-)]
+#![allow(clippy::disallowed_methods, reason = "keeps class paths in files under target/")]
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -31,10 +28,7 @@ pub(super) fn lock(name: &str) -> Flock<File> {
 
 /// The class path of `peers/NAME/pom.xml`.
 pub(super) fn class_path(name: &str) -> Result<String, String> {
-    let pom = repo_root()
-        .join("integration-tests/peers")
-        .join(name)
-        .join("pom.xml");
+    let pom = repo_root().join("integration-tests/peers").join(name).join("pom.xml");
     let wanted = std::fs::read(&pom).map_err(|e| format!("{}: {e}", pom.display()))?;
     let dir = cache(name);
     let _held = lock(name);

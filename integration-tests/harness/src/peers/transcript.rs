@@ -27,10 +27,7 @@ impl<'a, T> Apache<'a, T> {
 
     /// Starts a further program, unless the recording answers.
     pub fn start<U>(&self, start: impl FnOnce(&T) -> U) -> Apache<'a, U> {
-        Apache {
-            transcript: self.transcript,
-            live: self.live().map(start),
-        }
+        Apache { transcript: self.transcript, live: self.live().map(start) }
     }
 
     /// Returns the result of `ask`, or its recording. The question and the answer must be the same in each run.
@@ -59,10 +56,7 @@ impl<'a, T> Apache<'a, T> {
 #[track_caller]
 pub fn with_apache(name: &str, test: impl Fn(&Apache<'_>)) {
     let run = |transcript: Transcript, live| {
-        test(&Apache {
-            transcript: &transcript,
-            live,
-        });
+        test(&Apache { transcript: &transcript, live });
         transcript
     };
     // The transcript has each question next to its answers.

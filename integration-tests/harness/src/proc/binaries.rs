@@ -123,10 +123,7 @@ mod tests {
             message("bin", false, r#""/t/debug/zk-server""#),
             r#"{"reason":"build-finished","success":true}"#.to_owned(),
         ];
-        assert_eq!(
-            folder_of_programs(&messages.join("\n")),
-            Some(PathBuf::from("/t/debug"))
-        );
+        assert_eq!(folder_of_programs(&messages.join("\n")), Some(PathBuf::from("/t/debug")));
         assert_eq!(folder_of_programs(&messages[..3].join("\n")), None);
     }
 }

@@ -181,10 +181,8 @@ pub fn with_open_files(limit: u32, command: &Command) -> Command {
 pub fn with_small_disk(folder: &Path, kb: u32, command: &Command) -> Command {
     std::fs::create_dir_all(folder).expect("a folder to mount on");
     let mut unshare = Command::new("unshare");
-    let script = format!(
-        "mount -t tmpfs -o size={kb}k small '{}' && exec \"$@\"",
-        folder.display()
-    );
+    let script =
+        format!("mount -t tmpfs -o size={kb}k small '{}' && exec \"$@\"", folder.display());
     unshare.args(["--mount", "sh", "-c", &script, "sh"]);
     behind(unshare, command)
 }
@@ -263,9 +261,5 @@ pub fn run(mut command: Command, stdin: &[u8]) -> Finished {
         std::thread::sleep(Duration::from_millis(5));
     };
     let _ = writer.join();
-    Finished {
-        status,
-        stdout: read(&out),
-        stderr: read(&err),
-    }
+    Finished { status, stdout: read(&out), stderr: read(&err) }
 }

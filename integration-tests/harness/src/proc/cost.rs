@@ -34,18 +34,12 @@ impl CostMeter {
     pub fn new(dir: &Path) -> Self {
         let counter = dir.join("allocations");
         std::fs::write(&counter, [0; 8]).expect("a file for the counter");
-        Self {
-            library: shim("allocations", dir),
-            counter,
-        }
+        Self { library: shim("allocations", dir), counter }
     }
 
     /// The variables of a server whose allocations count.
     pub fn variables(&self) -> [(&str, &Path); 2] {
-        [
-            ("LD_PRELOAD", &self.library),
-            ("ALLOCATIONS", &self.counter),
-        ]
+        [("LD_PRELOAD", &self.library), ("ALLOCATIONS", &self.counter)]
     }
 
     /// Asserts that `request`, sent one at a time, costs the servers `pids` at most `budget`.
@@ -63,19 +57,13 @@ impl CostMeter {
         assert!(self.allocations() > 0, "nothing is counted");
         let allocations = per_request(allocations);
         println!("{what}: {allocations} allocations");
-        assert!(
-            allocations <= budget.allocations,
-            "{what}: above {budget:?}"
-        );
+        assert!(allocations <= budget.allocations, "{what}: above {budget:?}");
         let calls = (0..BATCHES).filter_map(|_| count_system_calls(pids, &mut batch));
         let Some(calls) = calls.min().map(per_request) else {
             return skipped("no strace here (apt-get install strace), or it may not attach");
         };
         println!("{what}: {calls} system calls");
-        assert!(
-            calls >= 2.0,
-            "{what}: a request is at least read and answered"
-        );
+        assert!(calls >= 2.0, "{what}: a request is at least read and answered");
         assert!(calls <= budget.system_calls, "{what}: above {budget:?}");
     }
 
@@ -88,16 +76,10 @@ impl CostMeter {
 /// Returns `None` where `strace` is missing or cannot attach.
 fn count_system_calls(pids: &[u32], run: impl FnOnce()) -> Option<u64> {
     let mut strace = Command::new("strace");
-    strace.args([
-        "--follow-forks",
-        "--summary-only",
-        "--summary-columns=calls,name",
-    ]);
+    strace.args(["--follow-forks", "--summary-only", "--summary-columns=calls,name"]);
     strace.args(pids.iter().map(|pid| format!("--attach={pid}")));
     let mut strace = strace.stderr(Stdio::piped()).spawn().ok()?;
-    let mut lines = BufReader::new(strace.stderr.take()?)
-        .lines()
-        .map_while(Result::ok);
+    let mut lines = BufReader::new(strace.stderr.take()?).lines().map_while(Result::ok);
     let mut first = lines.by_ref().take(pids.len());
     let is_attached = first.all(|line| line.contains(" attached"));
     if is_attached {

@@ -26,10 +26,7 @@ struct Forwarded {
 impl Firewall {
     #[allow(clippy::new_without_default, reason = "it reserves a port")]
     pub fn new() -> Self {
-        Self {
-            port: Port::reserve(),
-            open: None,
-        }
+        Self { port: Port::reserve(), open: None }
     }
 
     /// Where others connect to.
@@ -85,8 +82,7 @@ impl Forwarded {
     fn forward(&self, client: TcpStream, to: SocketAddr) -> io::Result<()> {
         client.set_nonblocking(false)?;
         let server = TcpStream::connect(to)?;
-        self.lock()
-            .extend([client.try_clone()?, server.try_clone()?]);
+        self.lock().extend([client.try_clone()?, server.try_clone()?]);
         for (mut from, mut to) in [(client.try_clone()?, server.try_clone()?), (server, client)] {
             std::thread::spawn(move || {
                 let _ = io::copy(&mut from, &mut to);

@@ -14,9 +14,7 @@ const OPEN: usize = 50;
 #[track_caller]
 pub fn exchange(addr: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(addr).expect("a server that listens");
-    socket
-        .set_read_timeout(Some(TEST_TIMEOUT))
-        .expect("a time limit");
+    socket.set_read_timeout(Some(TEST_TIMEOUT)).expect("a time limit");
     let _ = socket.write_all(bytes);
     let mut answer = Vec::new();
     match socket.read_to_end(&mut answer) {
@@ -34,10 +32,7 @@ pub struct Strangers {
 
 impl Strangers {
     pub fn new(addr: SocketAddr) -> Self {
-        Self {
-            addr,
-            open: Vec::new(),
-        }
+        Self { addr, open: Vec::new() }
     }
 
     /// One more sends this.

@@ -47,10 +47,7 @@ impl Port {
         socket.set_reuseaddr(false)?;
         socket.bind(addr)?;
         socket.set_reuseaddr(true)?;
-        Ok(Self {
-            addr: socket.local_addr()?,
-            _held: socket,
-        })
+        Ok(Self { addr: socket.local_addr()?, _held: socket })
     }
 
     pub fn number(&self) -> u16 {

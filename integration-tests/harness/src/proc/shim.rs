@@ -30,10 +30,7 @@ impl BadDisk {
     /// Everything of it lies in `dir`. It works until it has rules.
     #[track_caller]
     pub fn new(dir: &Path) -> Self {
-        Self {
-            library: shim("bad_disk", dir),
-            rules: dir.join("rules"),
-        }
+        Self { library: shim("bad_disk", dir), rules: dir.join("rules") }
     }
 
     /// The variables of a program whose disk it is.

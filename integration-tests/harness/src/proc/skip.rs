@@ -10,10 +10,7 @@ use std::io::Write;
 /// Reports that a test does not run on this machine. `scripts/test.sh` counts the lines of the
 /// file that `TEST_SKIP_FILE` names.
 pub fn skipped(reason: &str) {
-    let test = std::thread::current()
-        .name()
-        .unwrap_or("unnamed")
-        .to_owned();
+    let test = std::thread::current().name().unwrap_or("unnamed").to_owned();
     assert!(
         std::env::var("CI").as_deref() != Ok("true"),
         "{test} cannot run: {reason}; in CI a skip is a failure"

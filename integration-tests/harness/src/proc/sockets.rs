@@ -36,11 +36,7 @@ impl Process {
             if let (Ok(own), Ok(peer), Ok(nodelay)) =
                 (stream.local_addr(), stream.peer_addr(), stream.nodelay())
             {
-                sockets.push(Socket {
-                    port: own.port(),
-                    peer_port: peer.port(),
-                    nodelay,
-                });
+                sockets.push(Socket { port: own.port(), peer_port: peer.port(), nodelay });
             }
         }
         Ok(sockets)

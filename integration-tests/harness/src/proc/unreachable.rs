@@ -22,10 +22,7 @@ impl Dark {
         let addr = listener.local_addr().expect("it is bound");
         let taken = || TcpStream::connect_timeout(&addr, Duration::from_millis(300)).ok();
         let queue = std::iter::from_fn(taken).collect();
-        Self {
-            listener,
-            _queue: queue,
-        }
+        Self { listener, _queue: queue }
     }
 
     pub fn addr(&self) -> SocketAddr {

@@ -15,10 +15,7 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(
-            start.elapsed() < TEST_TIMEOUT,
-            "after {TEST_TIMEOUT:?} still waiting for: {what}"
-        );
+        assert!(start.elapsed() < TEST_TIMEOUT, "after {TEST_TIMEOUT:?} still waiting for: {what}");
         std::thread::sleep((start.elapsed() / 20).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
     }
 }

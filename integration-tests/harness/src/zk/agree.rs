@@ -8,8 +8,7 @@ use crate::proc::wait_until;
 
 /// Everything of a dump but what each server writes there by itself.
 fn shared(dump: &str) -> impl Iterator<Item = &str> {
-    dump.lines()
-        .filter(|line| !line.starts_with("/zookeeper/config "))
+    dump.lines().filter(|line| !line.starts_with("/zookeeper/config "))
 }
 
 /// All members agree, and have what was acknowledged.
@@ -29,14 +28,10 @@ pub fn check(ensemble: &mut Ensemble, load: Load) {
         });
     }
     let anyone = ensemble.addr(ensemble.running()[0]);
-    reports
-        .iter()
-        .for_each(|report| report.close_session(anyone));
+    reports.iter().for_each(|report| report.close_session(anyone));
     ensemble.wait_level();
     let running = ensemble.running().into_iter();
-    let dumps: Vec<_> = running
-        .map(|id| (id, ensemble.through(id, ZkClient::try_dump)))
-        .collect();
+    let dumps: Vec<_> = running.map(|id| (id, ensemble.through(id, ZkClient::try_dump))).collect();
     let (first, expected) = &dumps[0];
     for (id, dump) in &dumps {
         let other = shared(expected).zip(shared(dump)).find(|(a, b)| a != b);
@@ -85,10 +80,7 @@ fn same_digests(ensemble: &Ensemble) {
         for (zxid, digest) in noted {
             let (before, by) = known.entry(zxid).or_insert((digest.clone(), id));
             compared += usize::from(*by != id);
-            assert_eq!(
-                *before, digest,
-                "digest at 0x{zxid:x} of members {by} and {id}"
-            );
+            assert_eq!(*before, digest, "digest at 0x{zxid:x} of members {by} and {id}");
         }
     }
     println!("{compared} digests compared");

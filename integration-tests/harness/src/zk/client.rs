@@ -130,11 +130,7 @@ impl ZkClient {
     }
 
     pub fn ticket(&self) -> Ticket {
-        Ticket {
-            session: self.session,
-            password: self.password,
-            zxid: self.zxid,
-        }
+        Ticket { session: self.session, password: self.password, zxid: self.zxid }
     }
 
     /// Sends a request without waiting for its reply.
@@ -176,8 +172,7 @@ impl ZkClient {
                 Ok(event)
             }
             Received::Silence => {
-                self.conn
-                    .send(&frame(proto::zk::op::xid::PING, OpCode::Ping.code(), &[]));
+                self.conn.send(&frame(proto::zk::op::xid::PING, OpCode::Ping.code(), &[]));
                 Ok(false)
             }
             Received::Closed => Err(Gone),
@@ -206,22 +201,13 @@ impl ZkClient {
     /// Adds an identity, which the server must accept.
     #[track_caller]
     pub fn authenticate(&mut self, scheme: &str, auth: &[u8]) {
-        let packet = AuthPacket {
-            auth_type: 0,
-            scheme,
-            auth: Some(auth),
-        };
+        let packet = AuthPacket { auth_type: 0, scheme, auth: Some(auth) };
         self.must(OpCode::Auth, &packet);
     }
 
     /// Creates an open znode and gives the error code.
     pub fn create(&mut self, path: &str, flags: i32) -> Result<i32, Gone> {
-        let request = CreateRequest {
-            path,
-            data: Some(b"x"),
-            acl: vec![Acl::OPEN],
-            flags,
-        };
+        let request = CreateRequest { path, data: Some(b"x"), acl: vec![Acl::OPEN], flags };
         Ok(self.call(OpCode::Create, &request.to_vec())?.0)
     }
 
@@ -273,10 +259,7 @@ impl ZkClient {
             let data = GetDataResponse::from_bytes(&data).expect("a reply to getData");
             let acl = self.read(OpCode::GetAcl, &PathRequest { path: &path })?;
             let acl = GetAclResponse::from_bytes(&acl).expect("a reply to getACL");
-            let kids = self.read(
-                OpCode::GetChildren2,
-                &PathWatchRequest { path: &path, watch },
-            )?;
+            let kids = self.read(OpCode::GetChildren2, &PathWatchRequest { path: &path, watch })?;
             let kids = GetChildren2Response::from_bytes(&kids).expect("a reply to getChildren2");
             let slash = if path == "/" { "" } else { "/" };
             let mut children = kids.children;

@@ -1,10 +1,7 @@
 //! Servers of one ensemble, each ours or one of Apache's, on loopback ports or on hosts of a
 //! [`Net`]; any of them can be killed, stopped, paused, cut off, or replaced by the other kind in
 //! its own folder.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "writes configuration, starts real processes"
-)]
+#![allow(clippy::disallowed_methods, reason = "writes configuration, starts real processes")]
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -93,11 +90,7 @@ impl Ensemble {
                 process: None,
             }
         };
-        Self::with(
-            dir,
-            (0..voters + observers).map(|i| member(i >= voters)),
-            None,
-        )
+        Self::with(dir, (0..voters + observers).map(|i| member(i >= voters)), None)
     }
 
     /// Each member on a loopback address of its own, so that all can have one port. Gives the port.
@@ -203,8 +196,7 @@ impl Ensemble {
     /// Sets variables of one member's environment, from its next start on.
     pub fn variables(&mut self, id: usize, variables: &[(&str, &Path)]) {
         let own = |&(name, value): &(&str, &Path)| (name.to_owned(), value.to_owned());
-        self.variables
-            .insert(id, variables.iter().map(own).collect());
+        self.variables.insert(id, variables.iter().map(own).collect());
     }
 
     pub fn ids(&self) -> impl Iterator<Item = usize> + use<> {
@@ -245,9 +237,7 @@ impl Ensemble {
 
     #[track_caller]
     pub fn wait_log(&self, id: usize, text: &str) {
-        wait_until(&format!("member {id} to say: {text}"), || {
-            self.log(id).contains(text)
-        });
+        wait_until(&format!("member {id} to say: {text}"), || self.log(id).contains(text));
     }
 
     /// Writes the member's zoo.cfg and myid.
@@ -328,11 +318,7 @@ impl Ensemble {
             Kind::Ours => our_command(&self.properties),
             Kind::Java(version) => {
                 let java = self.java.expect("a Java machine for a Java member");
-                java_command(
-                    java,
-                    version,
-                    self.java_options.iter().chain(&self.properties),
-                )
+                java_command(java, version, self.java_options.iter().chain(&self.properties))
             }
         };
         command.arg(config).current_dir(&dir);
@@ -438,9 +424,7 @@ impl Ensemble {
     pub fn four_letter(&self, id: usize, word: &str) -> String {
         let ask = |_| ask(self.addr(id), word, Duration::from_secs(2));
         let mut answers = (0..5).map(ask);
-        answers
-            .find(|answer| !answer.is_empty())
-            .unwrap_or_default()
+        answers.find(|answer| !answer.is_empty()).unwrap_or_default()
     }
 
     /// `leader`, `follower`, `observer` or `read-only`, when it serves.
@@ -450,10 +434,7 @@ impl Ensemble {
 
     /// Mode of a member, for a wait that began at `begun`.
     fn mode_since(&self, id: usize, begun: Instant) -> Option<String> {
-        field(
-            &ask(self.addr(id), "srvr", attempt_timeout(begun)),
-            "Mode: ",
-        )
+        field(&ask(self.addr(id), "srvr", attempt_timeout(begun)), "Mode: ")
     }
 
     /// Waits until the member has the wanted mode. `None` means that it serves no clients.
@@ -490,17 +471,11 @@ impl Ensemble {
                     process.assert_running();
                 }
             }
-            let modes: Vec<(usize, Option<String>)> = self
-                .running()
-                .into_iter()
-                .map(|id| (id, self.mode_since(id, begun)))
-                .collect();
+            let modes: Vec<(usize, Option<String>)> =
+                self.running().into_iter().map(|id| (id, self.mode_since(id, begun))).collect();
             let is = |mode: &Option<String>, what| mode.as_deref() == Some(what);
-            let leaders: Vec<usize> = modes
-                .iter()
-                .filter(|(_, mode)| is(mode, "leader"))
-                .map(|&(id, _)| id)
-                .collect();
+            let leaders: Vec<usize> =
+                modes.iter().filter(|(_, mode)| is(mode, "leader")).map(|&(id, _)| id).collect();
             leader = leaders.first().copied().unwrap_or_default();
             let serving = |mode| is(mode, "leader") || is(mode, "follower") || is(mode, "observer");
             leaders.len() == 1 && modes.iter().all(|(_, mode)| serving(mode))

@@ -1,10 +1,6 @@
 //! A learner of the test's (Java: `Learner`, `Observer`): one that registers with a leader and then only
 //! reads.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a peer of tests"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a peer of tests")]
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -26,15 +22,9 @@ impl Learner {
     pub fn observes(port: u16, id: i64, last_zxid: i64) -> Self {
         let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-        let mut learner = Self {
-            socket,
-            read: BytesMut::new(),
-        };
-        let info = LearnerInfo {
-            server: Some(id),
-            protocol: PROTOCOL_VERSION,
-            config_version: Some(0),
-        };
+        let mut learner = Self { socket, read: BytesMut::new() };
+        let info =
+            LearnerInfo { server: Some(id), protocol: PROTOCOL_VERSION, config_version: Some(0) };
         learner.send(&info.packet(PacketType::ObserverInfo, 0));
         let leader = learner.receive().expect("the leader's epoch");
         assert_eq!(leader.kind, PacketType::LeaderInfo);

@@ -1,10 +1,7 @@
 //! Clients that write to an ensemble while it is troubled, and know exactly what was acknowledged:
 //! each keeps one session alive across servers, with an ephemeral znode and a watch on it. Others take
 //! turns with a lock.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "drives real servers with threads and clocks"
-)]
+#![allow(clippy::disallowed_methods, reason = "drives real servers with threads and clocks")]
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -275,10 +272,7 @@ impl Report {
             let (err, reply) = client.call(OpCode::GetData, &wanted)?;
             assert_eq!(err, 0, "{server}: {path} is gone though its session lives");
             let owner = GetDataResponse::from_bytes(&reply).expect("data").stat;
-            assert_eq!(
-                owner.ephemeral_owner, self.ticket.session,
-                "{server}: {path}"
-            );
+            assert_eq!(owner.ephemeral_owner, self.ticket.session, "{server}: {path}");
         }
         Ok(())
     }

@@ -1,10 +1,7 @@
 //! Clients that take turns with a lock (ZooKeeper's recipe: the ephemeral with the lowest number has it,
 //! each waits for the one before it), across servers and reconnects. Two that have it at once are found
 //! out at once, for they share this process.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "drives real servers with threads and clocks"
-)]
+#![allow(clippy::disallowed_methods, reason = "drives real servers with threads and clocks")]
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -58,11 +55,7 @@ impl Lockers {
             };
             std::thread::spawn(move || locker.run())
         };
-        Self {
-            threads: (1..).zip(&turns).map(start).collect(),
-            stop,
-            turns,
-        }
+        Self { threads: (1..).zip(&turns).map(start).collect(), stop, turns }
     }
 
     /// Whether one has ended, which none does by itself.
@@ -132,10 +125,7 @@ impl Locker {
 
     fn take_turns(&mut self, client: &mut ZkClient) -> Result<(), Gone> {
         while !self.stopped() {
-            let wanted = PathWatchRequest {
-                path: LOCK,
-                watch: false,
-            };
+            let wanted = PathWatchRequest { path: LOCK, watch: false };
             let (err, reply) = client.call(OpCode::GetChildren, &wanted.to_vec())?;
             let children = GetChildrenResponse::from_bytes(&reply).map_err(|_| Gone)?;
             let mut queue = children.children;

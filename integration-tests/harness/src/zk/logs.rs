@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 pub fn logs(dir: &Path) -> impl Iterator<Item = PathBuf> {
     let files = std::fs::read_dir(dir).expect("the folder of a server's logs");
     files.flatten().map(|entry| entry.path()).filter(|path| {
-        path.file_name()
-            .is_some_and(|name| name.to_string_lossy().starts_with("log."))
+        path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log."))
     })
 }
 

@@ -29,10 +29,7 @@ pub fn masked(text: &str) -> String {
 /// Keys and kinds of values.
 pub fn shape(value: &Value) -> Value {
     match value {
-        Value::Object(map) => map
-            .iter()
-            .map(|(key, value)| (masked(key), shape(value)))
-            .collect(),
+        Value::Object(map) => map.iter().map(|(key, value)| (masked(key), shape(value))).collect(),
         Value::Array(items) => items.iter().map(shape).collect(),
         Value::Number(n) if n.is_f64() => "real".into(),
         Value::Number(_) => "number".into(),

@@ -57,12 +57,7 @@ impl RawConn {
         });
         match read {
             Ok(frame) => Received::Frame(frame),
-            Err(e)
-                if matches!(
-                    e.kind(),
-                    io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut
-                ) =>
-            {
+            Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
                 Received::Silence
             }
             Err(_) => Received::Closed,

@@ -1,8 +1,5 @@
 //! One `zoo.cfg`, two kinds of server that serve it (Java: `QuorumPeerMain`).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "writes configuration, starts real processes"
-)]
+#![allow(clippy::disallowed_methods, reason = "writes configuration, starts real processes")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -135,9 +132,7 @@ impl ZkConfig {
 /// Our server with these `-D` flags.
 pub(super) fn our_command(properties: &[String]) -> Command {
     let mut command = Command::new(binary("zk-server"));
-    command
-        .env_remove("JVMFLAGS")
-        .env("SERVER_JVMFLAGS", properties.join(" "));
+    command.env_remove("JVMFLAGS").env("SERVER_JVMFLAGS", properties.join(" "));
     command
 }
 

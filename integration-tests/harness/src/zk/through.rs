@@ -73,11 +73,6 @@ impl Ensemble {
 
     /// Gives up an answer that does not come, as from a server of Java's that took the request too early.
     fn session(&self, id: usize) -> Result<ZkClient, Gone> {
-        ZkClient::resume(
-            self.addr(id),
-            &Ticket::default(),
-            SESSION_MS,
-            ANSWER_TIMEOUT,
-        )
+        ZkClient::resume(self.addr(id), &Ticket::default(), SESSION_MS, ANSWER_TIMEOUT)
     }
 }

@@ -1,9 +1,6 @@
 //! Clients that see every change of one znode through watches alone, across servers and
 //! reconnects (Java: `ClientCnxn.primeConnection` sets them again).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "drives real servers with threads and clocks"
-)]
+#![allow(clippy::disallowed_methods, reason = "drives real servers with threads and clocks")]
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -100,11 +97,7 @@ impl State {
                 exist_watches: Vec::new(),
                 child_watches: Vec::new(),
             };
-            client.send_special(
-                proto::zk::op::xid::SET_WATCHES,
-                OpCode::SetWatches,
-                &request,
-            );
+            client.send_special(proto::zk::op::xid::SET_WATCHES, OpCode::SetWatches, &request);
         }
         while !stop.load(Ordering::Relaxed) {
             if !self.armed {

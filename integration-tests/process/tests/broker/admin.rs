@@ -62,9 +62,6 @@ fn replicas_of_many_partitions_delete_records_at_the_same_time() {
     };
     let answer = leader.call(2, &request).unwrap();
     for deleted in &answer.topics[0].partitions {
-        assert_eq!(
-            (deleted.error_code, deleted.low_watermark),
-            (ErrorCode::NONE, 1)
-        );
+        assert_eq!((deleted.error_code, deleted.low_watermark), (ErrorCode::NONE, 1));
     }
 }

@@ -34,11 +34,7 @@ fn alerts_fire_for_written_series() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("alerts.yml"), shipped("alerts.yml")).unwrap();
     let series = dir.path().join("series.yml");
-    std::fs::copy(
-        repo_root().join("integration-tests/scenarios/alerts.yml"),
-        &series,
-    )
-    .unwrap();
+    std::fs::copy(repo_root().join("integration-tests/scenarios/alerts.yml"), &series).unwrap();
     let mut promtool = Command::new("promtool");
     promtool.args(["test", "rules"]).arg(&series);
     run(promtool, b"").success();
@@ -53,9 +49,7 @@ struct Prometheus {
 impl Prometheus {
     fn start(dir: &Path, zookeeper: &[SocketAddr], kafka: &[SocketAddr]) -> Self {
         let alerts = shipped("alerts.yml");
-        let at_once = alerts
-            .lines()
-            .filter(|line| !line.trim_start().starts_with("for:"));
+        let at_once = alerts.lines().filter(|line| !line.trim_start().starts_with("for:"));
         let at_once: Vec<&str> = at_once.collect();
         std::fs::write(dir.join("alerts.yml"), at_once.join("\n")).unwrap();
         let quoted = |addrs: &[SocketAddr]| {
@@ -65,20 +59,14 @@ impl Prometheus {
         let config = shipped("prometheus.yml")
             .replace("\"localhost:7000\"", &quoted(zookeeper))
             .replace("\"localhost:7071\"", &quoted(kafka))
-            .replace(
-                "scrape_interval: 15s",
-                "scrape_interval: 1s\n  evaluation_interval: 1s",
-            );
+            .replace("scrape_interval: 15s", "scrape_interval: 1s\n  evaluation_interval: 1s");
         let file = dir.join("prometheus.yml");
         std::fs::write(&file, config).unwrap();
         let web = Port::reserve();
         let mut command = Command::new("prometheus");
         command
             .arg(format!("--config.file={}", file.display()))
-            .arg(format!(
-                "--storage.tsdb.path={}",
-                dir.join("tsdb").display()
-            ))
+            .arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()))
             .arg(format!("--web.listen-address={}", web.addr()));
         let process = Process::spawn("prometheus", command, &dir.join("prometheus.log"));
         Self { web, process }
@@ -97,10 +85,7 @@ impl Prometheus {
     }
 
     fn has(&mut self, expression: &str) -> bool {
-        let escaped: String = expression
-            .bytes()
-            .map(|byte| format!("%{byte:02x}"))
-            .collect();
+        let escaped: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let answer = self.get(&format!("/api/v1/query?query={escaped}"));
         let found = answer["data"]["result"].as_array();
         found.is_some_and(|found| !found.is_empty())
@@ -147,10 +132,7 @@ fn commit(broker: SocketAddr, topic: &str) {
     wait_until("a group of broker 1", || {
         at += 1;
         group = format!("slow{at}");
-        let find = FindCoordinatorRequest {
-            key: group.as_str().into(),
-            ..Default::default()
-        };
+        let find = FindCoordinatorRequest { key: group.as_str().into(), ..Default::default() };
         client.call(0, &find).unwrap().node_id == 1
     });
     let request = OffsetCommitRequest {
@@ -200,8 +182,7 @@ fn broken_cluster_fires_alerts_and_a_sound_one_fills_the_dashboard() {
     RawKafka::connect(addrs[0]).unwrap().await_leaders("load");
     let mut load = KafkaLoad::connect(addrs[0], "load", 1).unwrap();
     let mut produce = || {
-        load.produce(100, 64, Until::Time(Duration::from_millis(50)))
-            .unwrap();
+        load.produce(100, 64, Until::Time(Duration::from_millis(50))).unwrap();
     };
     produce();
     commit(addrs[0], "load");
@@ -212,10 +193,7 @@ fn broken_cluster_fires_alerts_and_a_sound_one_fills_the_dashboard() {
     let mut prometheus = Prometheus::start(dir.path(), &zk, &kafka);
     let dashboard: Value = serde_json::from_str(&shipped("grafana.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
-    let targets = panels
-        .iter()
-        .filter_map(|panel| panel["targets"].as_array())
-        .flatten();
+    let targets = panels.iter().filter_map(|panel| panel["targets"].as_array()).flatten();
     for target in targets {
         let expression = target["expr"].as_str().unwrap();
         wait_until(expression, || {

@@ -19,10 +19,8 @@ use proto::zk::OpCode;
 use proto::zk::request::SetDataRequest;
 
 /// Sessions may be short, and groups do not wait for further members.
-const GROUPS: &[&str] = &[
-    "group.min.session.timeout.ms=1000",
-    "group.initial.rebalance.delay.ms=0",
-];
+const GROUPS: &[&str] =
+    &["group.min.session.timeout.ms=1000", "group.initial.rebalance.delay.ms=0"];
 
 fn create(broker: &mut RawKafka, topic: &str, partitions: i32) {
     let request = CreateTopicsRequest {
@@ -37,14 +35,9 @@ fn create(broker: &mut RawKafka, topic: &str, partitions: i32) {
     };
     let made = broker.call(5, &request).unwrap();
     assert_eq!(made.topics[0].error_code, ErrorCode::NONE);
-    let topics = Some(vec![MetadataRequestTopic {
-        name: Some(topic.into()),
-        ..Default::default()
-    }]);
-    let ask = MetadataRequest {
-        topics,
-        ..Default::default()
-    };
+    let topics =
+        Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
+    let ask = MetadataRequest { topics, ..Default::default() };
     wait_until("the topic to have leaders", || {
         let known = broker.call(4, &ask).unwrap();
         let topic = &known.topics[0];
@@ -93,15 +86,7 @@ fn old_offsets(addr: SocketAddr, zookeeper: SocketAddr, chroot: &str) -> Vec<Str
     create(&mut broker, "t", 3);
     let mut answers = Vec::new();
     for (group, offsets) in [
-        (
-            "g",
-            &[
-                ("t", 0, 5, 0),
-                ("t", 1, 7, 10),
-                ("none", 0, 1, 0),
-                ("t", 9, 1, 0),
-            ][..],
-        ),
+        ("g", &[("t", 0, 5, 0), ("t", 1, 7, 10), ("none", 0, 1, 0), ("t", 9, 1, 0)][..]),
         ("g", &[("t", 0, 6, 0), ("t", 1, 3, 0)]),
         ("g", &[("t", 2, 1, 4096), ("t", 0, 8, 4097)]),
         ("other", &[("t", 0, -1, 0)]),
@@ -140,10 +125,7 @@ fn old_offsets(addr: SocketAddr, zookeeper: SocketAddr, chroot: &str) -> Vec<Str
             for p in &topic.partitions {
                 let at = format!("{} {}", topic.name.as_str(), p.partition_index);
                 let (offset, metadata) = (p.committed_offset, &p.metadata);
-                lines.push(format!(
-                    "fetch {group} {at} {offset} {metadata:?} {:?}",
-                    p.error_code
-                ));
+                lines.push(format!("fetch {group} {at} {offset} {metadata:?} {:?}", p.error_code));
             }
         }
         lines.sort_unstable();
@@ -188,11 +170,7 @@ fn offsets_of_version_0_and_members_of_groups_are_treated_as_by_java() {
         let offsets = old_offsets(theirs.addr(), config.addr(), "/theirs");
         (offsets, members(java, theirs.addr()))
     });
-    assert!(
-        wanted
-            .iter()
-            .any(|line| line.contains("/consumers/g/offsets/t/0 Some(\"6\")"))
-    );
+    assert!(wanted.iter().any(|line| line.contains("/consumers/g/offsets/t/0 Some(\"6\")")));
     assert_eq!(actual, wanted, "{actual:#?}\n{wanted:#?}");
     assert_eq!(members(java, ours.addr()), of_members, "ours, and Java's");
 }

@@ -41,12 +41,7 @@ impl Broker {
         let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
         let config = BrokerConfig::new(dir.path(), 0, &zookeeper.connect_string(), lines);
         let process = config.start();
-        Self {
-            process,
-            config,
-            _zookeeper: zookeeper,
-            _dir: dir,
-        }
+        Self { process, config, _zookeeper: zookeeper, _dir: dir }
     }
 
     fn addr(&self) -> SocketAddr {
@@ -96,10 +91,7 @@ fn strangers_are_closed_and_named() {
         (&b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"[..], "an HTTP request"),
         (&[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0], "a TLS hello"),
         (&[0xff, 0xff, 0xff, 0xff], "a request of -1 bytes"),
-        (
-            &100_001i32.to_be_bytes(),
-            "more than socket.request.max.bytes=100000",
-        ),
+        (&100_001i32.to_be_bytes(), "more than socket.request.max.bytes=100000"),
     ] {
         wait_until(part, || {
             assert!(exchange(broker.addr(), bytes).is_empty());
@@ -117,19 +109,13 @@ fn unknown_apis_and_versions_are_closed_or_answered() {
     }
     for version in [-1, 99, i16::MAX] {
         assert!(
-            exchange(
-                broker.addr(),
-                &request(ApiKey::Fetch as i16, version, false, b"")
-            )
-            .is_empty()
+            exchange(broker.addr(), &request(ApiKey::Fetch as i16, version, false, b"")).is_empty()
         );
     }
     // a client of the future asks with its own version, and learns what is served
     let mut socket = TcpStream::connect(broker.addr()).unwrap();
     socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-    socket
-        .write_all(&request(ApiKey::ApiVersions as i16, 99, true, b""))
-        .unwrap();
+    socket.write_all(&request(ApiKey::ApiVersions as i16, 99, true, b"")).unwrap();
     let mut head = [0; 10];
     socket.read_exact(&mut head).unwrap();
     assert_eq!(head[4..], [0, 0, 0, 7, 0, 35]);
@@ -227,13 +213,9 @@ fn names_that_are_none_reach_no_folder() {
     client.await_leaders("sound");
     let other = broker.config.log_dir().with_file_name("other-0");
     std::fs::create_dir(&other).unwrap();
-    for (topic, partition_index) in [
-        ("../other", 0),
-        ("a/b", 0),
-        ("", 0),
-        ("negative", -1),
-        (&*"x".repeat(249), 1_000_000),
-    ] {
+    for (topic, partition_index) in
+        [("../other", 0), ("a/b", 0), ("", 0), ("negative", -1), (&*"x".repeat(249), 1_000_000)]
+    {
         let assign = LeaderAndIsrRequest {
             controller_epoch: 1,
             ungrouped_partition_states: vec![LeaderAndIsrPartitionState {
@@ -421,10 +403,7 @@ fn old_clients_that_do_not_read_hold_little_memory() {
         ..Default::default()
     };
     let ask = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic {
-            name: Some("old".into()),
-            ..Default::default()
-        }]),
+        topics: Some(vec![MetadataRequestTopic { name: Some("old".into()), ..Default::default() }]),
         allow_auto_topic_creation: true,
         ..Default::default()
     };
@@ -493,11 +472,7 @@ fn answers_behind_one_that_waits_have_a_limit() {
     let mut broker = Broker::start(&["num.network.threads=1"]);
     let mut writer = RawKafka::connect(broker.addr()).unwrap();
     writer.await_leaders("quiet");
-    let wait = FetchRequest {
-        max_wait_ms: i32::MAX,
-        min_bytes: 1,
-        ..fetch("quiet", 0)
-    };
+    let wait = FetchRequest { max_wait_ms: i32::MAX, min_bytes: 1, ..fetch("quiet", 0) };
     let ask = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
             resource_type: 4,
@@ -539,10 +514,7 @@ fn a_batch_that_takes_long_waits_alone() {
     let [mut slow, mut quick] = [(); 2].map(|()| RawKafka::connect(broker.addr()).unwrap());
     quick.await_leaders("shared");
     let batch = |compression, count| {
-        let mut batch = BatchBuilder::new(BatchOptions {
-            compression,
-            ..Default::default()
-        });
+        let mut batch = BatchBuilder::new(BatchOptions { compression, ..Default::default() });
         for _ in 0..count {
             batch.append(1_700_000_000_000, None, Some(&[0; 50]), std::iter::empty());
         }

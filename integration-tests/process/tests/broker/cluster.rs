@@ -84,10 +84,7 @@ fn index(id: i32) -> usize {
 }
 
 fn metadata(addr: SocketAddr, topic: &str) -> MetadataResponse {
-    let topics = vec![MetadataRequestTopic {
-        name: Some(topic.into()),
-        ..Default::default()
-    }];
+    let topics = vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }];
     let request = MetadataRequest {
         topics: Some(topics),
         allow_auto_topic_creation: false,
@@ -103,15 +100,11 @@ fn agree(cluster: &Cluster, controller: i32) {
     for (id, addr) in &live {
         wait_until(&format!("broker {id} to know all brokers"), || {
             let known = metadata(*addr, "none");
-            let mut brokers: Vec<_> = known
-                .brokers
-                .iter()
-                .map(|b| (b.node_id, b.host.to_string(), b.port))
-                .collect();
+            let mut brokers: Vec<_> =
+                known.brokers.iter().map(|b| (b.node_id, b.host.to_string(), b.port)).collect();
             brokers.sort_unstable();
-            let real = live
-                .iter()
-                .map(|(id, addr)| (*id, addr.ip().to_string(), i32::from(addr.port())));
+            let real =
+                live.iter().map(|(id, addr)| (*id, addr.ip().to_string(), i32::from(addr.port())));
             brokers == real.collect::<Vec<_>>() && known.controller_id == controller
         });
     }
@@ -132,23 +125,17 @@ fn must_create(controller: &mut RawKafka, request: &CreateTopicsRequest) {
 fn led_by_all(cluster: &Cluster, topic: &str) {
     let live = cluster.live();
     for (id, addr) in &live {
-        wait_until(
-            &format!("broker {id} to know the leaders of {topic}"),
-            || {
-                let known = metadata(*addr, topic);
-                let mut leaders: Vec<_> = known.topics[0]
-                    .partitions
-                    .iter()
-                    .map(|p| (p.partition_index, p.leader_id, p.isr_nodes.clone()))
-                    .collect();
-                leaders.sort_unstable();
-                let wanted = live
-                    .iter()
-                    .zip(0..)
-                    .map(|((id, _), at)| (at, *id, vec![*id]));
-                leaders == wanted.collect::<Vec<_>>()
-            },
-        );
+        wait_until(&format!("broker {id} to know the leaders of {topic}"), || {
+            let known = metadata(*addr, topic);
+            let mut leaders: Vec<_> = known.topics[0]
+                .partitions
+                .iter()
+                .map(|p| (p.partition_index, p.leader_id, p.isr_nodes.clone()))
+                .collect();
+            leaders.sort_unstable();
+            let wanted = live.iter().zip(0..).map(|((id, _), at)| (at, *id, vec![*id]));
+            leaders == wanted.collect::<Vec<_>>()
+        });
     }
 }
 
@@ -157,12 +144,7 @@ fn serve(cluster: &Cluster, topic: &str) {
     for ((id, _), partition) in cluster.live().into_iter().zip(0..) {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         let value = format!("{topic} {partition}");
-        builder.append(
-            1_700_000_000_000,
-            None,
-            Some(value.as_bytes()),
-            std::iter::empty(),
-        );
+        builder.append(1_700_000_000_000, None, Some(value.as_bytes()), std::iter::empty());
         let produce = ProduceRequest {
             acks: -1,
             timeout_ms: 30_000,
@@ -203,11 +185,7 @@ fn serve(cluster: &Cluster, topic: &str) {
         let bytes = read.records.bytes().cloned().unwrap_or_default();
         let mut scratch = Vec::new();
         let batch = Batches::new(&bytes).next().unwrap().unwrap();
-        let record = batch
-            .records(&mut scratch, 1 << 20)
-            .unwrap()
-            .next()
-            .unwrap();
+        let record = batch.records(&mut scratch, 1 << 20).unwrap().next().unwrap();
         let found = record.unwrap().value == Some(value.as_bytes());
         assert!(found, "broker {id} lost {value}");
     }
@@ -223,12 +201,7 @@ fn console(cluster: &Cluster, topic: &str) {
         let send = ["--bootstrap-server", bootstrap, "--topic", topic];
         cluster
             .java
-            .tool(
-                &format!("kafka-{producer}"),
-                "kafka.tools.ConsoleProducer",
-                &send,
-                &sent,
-            )
+            .tool(&format!("kafka-{producer}"), "kafka.tools.ConsoleProducer", &send, &sent)
             .success();
         let wanted = (at + 4).to_string();
         let main = match consumer {
@@ -314,9 +287,7 @@ fn led_by_ours(
     topic: &str,
 ) {
     must_create(&mut controller, &create_on(topic, [vec![OURS, 1, 2]]));
-    wait_until("both of Apache's to be in sync", || {
-        in_sync(ours, topic) == 3
-    });
+    wait_until("both of Apache's to be in sync", || in_sync(ours, topic) == 3);
     let mut leader = RawKafka::connect(ours.addr()).unwrap();
     let mut sent = Vec::new();
     let mut send = |count: i64| {
@@ -407,13 +378,7 @@ fn check(cluster: &Cluster, controller: i32) {
     // a controller that hangs changes no ISR
     let hangs = usize::from(controller == 1);
     let led = format!("led-{controller}");
-    led_by_ours(
-        cluster.connect(controller),
-        &cluster.config,
-        followers,
-        hangs,
-        &led,
-    );
+    led_by_ours(cluster.connect(controller), &cluster.config, followers, hangs, &led);
 }
 
 /// Apache's newest brokers ask the controller for more: AlterPartition by topic ids, and producer ids.
@@ -423,10 +388,7 @@ fn our_controller_serves_brokers_of_3_9() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = zookeeper.connect_string();
-    let lines = [
-        "zookeeper.session.timeout.ms=6000",
-        "replica.lag.time.max.ms=2000",
-    ];
+    let lines = ["zookeeper.session.timeout.ms=6000", "replica.lag.time.max.ms=2000"];
     let config = BrokerConfig::new(&dir.path().join("ours"), OURS, &connect, &lines);
     let _ours = config.start();
     let theirs = [1, 2].map(|id: i32| {
@@ -435,9 +397,7 @@ fn our_controller_serves_brokers_of_3_9() {
     });
     let brokers = [theirs[0].addr(), theirs[1].addr()];
     for addr in brokers {
-        wait_until("all brokers to be known", || {
-            metadata(addr, "none").brokers.len() == 3
-        });
+        wait_until("all brokers to be known", || metadata(addr, "none").brokers.len() == 3);
     }
     let controller = || RawKafka::connect(config.addr()).unwrap();
     replicated(java, controller(), &brokers, "both");
@@ -486,17 +446,9 @@ fn our_broker_and_javas_of_2_7_and_3_9_are_one_cluster() {
     cluster.start(1);
     agree(&cluster, OURS);
     let (_, addr) = cluster.live()[1];
-    wait_until(
-        "the killed broker's partition to be without a leader",
-        || {
-            let known = metadata(addr, "of-0");
-            let of = |at| {
-                known.topics[0]
-                    .partitions
-                    .iter()
-                    .find(|p| p.partition_index == at)
-            };
-            of(2).is_some_and(|p| p.leader_id < 0) && of(1).is_some_and(|p| p.leader_id == 1)
-        },
-    );
+    wait_until("the killed broker's partition to be without a leader", || {
+        let known = metadata(addr, "of-0");
+        let of = |at| known.topics[0].partitions.iter().find(|p| p.partition_index == at);
+        of(2).is_some_and(|p| p.leader_id < 0) && of(1).is_some_and(|p| p.leader_id == 1)
+    });
 }

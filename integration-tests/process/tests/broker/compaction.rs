@@ -64,10 +64,8 @@ type Values = BTreeMap<String, String>;
 fn write(broker: &mut RawKafka, topic: &str, by: &str, batches: u32, values: &mut Values) {
     for n in 0..batches {
         let codec = Compression::from_id((n % 5) as u8).unwrap();
-        let mut builder = BatchBuilder::new(BatchOptions {
-            compression: codec,
-            ..Default::default()
-        });
+        let mut builder =
+            BatchBuilder::new(BatchOptions { compression: codec, ..Default::default() });
         for i in n * 10..n * 10 + 10 {
             let key = format!("key-{}", i * 7 % KEYS);
             let value = (i % 7 != 0).then(|| format!("{by} {i} {}", "x".repeat(100)));
@@ -128,9 +126,7 @@ fn size(logs: &Path, topic: &str) -> u64 {
         let path = file.path();
         path.extension().is_some_and(|extension| extension == "log")
     });
-    files
-        .filter_map(|file| Some(file.metadata().ok()?.len()))
-        .sum()
+    files.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
 }
 
 /// The offset below which everything was compacted once, by the file that both brokers read.
@@ -160,27 +156,17 @@ fn a_compacted_topic_shrinks_under_load_and_readers_get_the_last_values() {
 
     let mut values = Values::new();
     for round in 0..20 {
-        write(
-            &mut broker,
-            TOPIC,
-            &format!("round-{round}"),
-            100,
-            &mut values,
-        );
+        write(&mut broker, TOPIC, &format!("round-{round}"), 100, &mut values);
         assert_eq!(read(&mut broker, TOPIC).0, values, "round {round}");
     }
     // 20,000 records of 100 bytes and more
-    wait_until("the topic to shrink", || {
-        size(&config.log_dir(), TOPIC) < 150_000
-    });
+    wait_until("the topic to shrink", || size(&config.log_dir(), TOPIC) < 150_000);
     let (found, count) = read(&mut broker, TOPIC);
     assert_eq!(found, values);
     assert!(count < 5000, "{count} of 20,000 records are left");
 
     // what was compacted is known at the next start, after a kill too
-    wait_until("the cleaner's offset on the disk", || {
-        cleaned_to(&config.log_dir()) > 15_000
-    });
+    wait_until("the cleaner's offset on the disk", || cleaned_to(&config.log_dir()) > 15_000);
     process.kill();
     let _process = config.start();
     let mut broker = RawKafka::connect(config.addr()).unwrap();
@@ -202,14 +188,7 @@ fn records_wait_for_their_time() {
     let all: [(&str, &[(&str, &str)]); 3] = [
         ("young", &[("min.compaction.lag.ms", "3600000")]),
         ("clean", &[never]),
-        (
-            "old",
-            &[
-                never,
-                ("max.compaction.lag.ms", "100"),
-                ("delete.retention.ms", "0"),
-            ],
-        ),
+        ("old", &[never, ("max.compaction.lag.ms", "100"), ("delete.retention.ms", "0")]),
     ];
     let mut values = Values::new();
     for (topic, settings) in all {
@@ -256,9 +235,7 @@ fn uncompacted_log_shrinks_after_cleaner_is_enabled() {
     broker.await_leaders(TOPIC);
     // the newest segments of the start before are followed by another one
     write(&mut broker, TOPIC, "new", 50, &mut values);
-    wait_until("the topic to shrink", || {
-        size(&config.log_dir(), TOPIC) < 150_000
-    });
+    wait_until("the topic to shrink", || size(&config.log_dir(), TOPIC) < 150_000);
     assert_eq!(read(&mut broker, TOPIC).0, values);
 }
 
@@ -272,9 +249,7 @@ fn allow_cleaner(dir: &Path) {
 fn cleaners(process: &Process) -> usize {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", process.pid())).unwrap();
     let names = tasks.filter_map(|t| std::fs::read_to_string(t.ok()?.path().join("comm")).ok());
-    names
-        .filter(|name| name.starts_with("log-cleaner-"))
-        .count()
+    names.filter(|name| name.starts_with("log-cleaner-")).count()
 }
 
 /// A damaged log is named and left alone, and the others are compacted.
@@ -305,9 +280,7 @@ fn a_log_that_cannot_be_compacted_is_set_aside() {
     let process = config.start();
     let mut broker = RawKafka::connect(config.addr()).unwrap();
     broker.await_leaders(TOPIC);
-    wait_until("the sound topic to shrink", || {
-        size(&config.log_dir(), TOPIC) < 100_000
-    });
+    wait_until("the sound topic to shrink", || size(&config.log_dir(), TOPIC) < 100_000);
     assert_eq!(read(&mut broker, TOPIC).0, values);
     wait_until("the damaged one to be named", || {
         let log = process.log();
@@ -340,9 +313,7 @@ fn apaches_brokers_and_ours_compact_what_the_other_has_left() {
         assert_eq!(read(broker, TOPIC).0, values, "before {by}");
         write(broker, TOPIC, by, 300, &mut values);
         end += 3000;
-        wait_until("the new records to be compacted", || {
-            cleaned_to(&logs) > end - 1500
-        });
+        wait_until("the new records to be compacted", || cleaned_to(&logs) > end - 1500);
         let (found, count) = read(broker, TOPIC);
         assert_eq!(found, values, "after {by}");
         assert!(count < 2000, "{count} records are left by {by}");
@@ -357,9 +328,7 @@ fn apaches_brokers_and_ours_compact_what_the_other_has_left() {
         let list = segments(&logs);
         let args = ["--deep-iteration", "--print-data-log", "--files", &list];
         for peer in first_or_all(["kafka-3.9.2", "kafka-2.7.0"]) {
-            let dump = java
-                .tool(peer, "kafka.tools.DumpLogSegments", &args, "")
-                .success();
+            let dump = java.tool(peer, "kafka.tools.DumpLogSegments", &args, "").success();
             for word in ["isvalid: false", "isValid: false", "Found invalid"] {
                 assert!(!dump.contains(word), "{peer}: {dump}");
             }
@@ -378,9 +347,7 @@ fn apaches_brokers_and_ours_compact_what_the_other_has_left() {
 /// The paths of the topic's data files, with commas between them.
 fn segments(logs: &Path) -> String {
     let files = std::fs::read_dir(logs.join(format!("{TOPIC}-0"))).unwrap();
-    let paths = files
-        .flatten()
-        .map(|file| file.path().display().to_string());
+    let paths = files.flatten().map(|file| file.path().display().to_string());
     let mut paths: Vec<String> = paths.filter(|path| path.ends_with(".log")).collect();
     paths.sort();
     paths.join(",")

@@ -212,10 +212,7 @@ fn no_broker_takes_the_place_of_a_living_one() {
         let mut refused = copy.spawn();
         assert!(!refused.wait().success());
         let log = refused.log();
-        assert!(
-            log.contains("log.dirs are a copy of what broker 0 had"),
-            "{log}"
-        );
+        assert!(log.contains("log.dirs are a copy of what broker 0 had"), "{log}");
     };
     refused();
     assert!(process.stop().success());
@@ -292,12 +289,7 @@ fn a_deletion_that_waits_for_a_broker_names_it() {
     client.await_leaders("t");
     assert!(brokers[1].1.stop().success());
     wait_until("the other to be gone", || {
-        client
-            .call(12, &metadata("t", false))
-            .unwrap()
-            .brokers
-            .len()
-            == 1
+        client.call(12, &metadata("t", false)).unwrap().brokers.len() == 1
     });
     let bootstrap = brokers[0].0.bootstrap();
     let topics = |action: &str| {
@@ -332,26 +324,15 @@ async fn second_successor_leaves_the_new_controller_in_place() {
         (client, events)
     };
     let ((former, _events), (slower, _more_events)) = (connect().await, connect().await);
-    let elected = try_become_controller(&former, BrokerId(1), 0, None)
-        .await
-        .unwrap();
-    assert!(matches!(
-        elected,
-        ElectionResult::Here {
-            epoch: ControllerEpoch(1),
-            ..
-        }
-    ));
+    let elected = try_become_controller(&former, BrokerId(1), 0, None).await.unwrap();
+    assert!(matches!(elected, ElectionResult::Here { epoch: ControllerEpoch(1), .. }));
     let dead = DeadController {
         session: former.session().id,
         id: BrokerId(1),
         broker_epoch: BrokerEpoch(0),
     };
     let takeover = [
-        Op::Delete {
-            path: "/controller".into(),
-            version: 0,
-        },
+        Op::Delete { path: "/controller".into(), version: 0 },
         Op::Create {
             path: "/controller".into(),
             data: None,
@@ -359,11 +340,7 @@ async fn second_successor_leaves_the_new_controller_in_place() {
             mode: CreateMode::Persistent,
             ttl: -1,
         },
-        Op::SetData {
-            path: "/controller_epoch".into(),
-            data: Some("2".into()),
-            version: 1,
-        },
+        Op::SetData { path: "/controller_epoch".into(), data: Some("2".into()), version: 1 },
     ];
     // One session orders the takeover right behind the first request of the election.
     let (election, taken) = tokio::join!(

@@ -23,20 +23,12 @@ struct Counted {
 
 impl Counted {
     fn start(dir: &Path, count: i32) -> Self {
-        let (meter, zookeeper) = (
-            CostMeter::new(dir),
-            ZkConfig::new(&dir.join("zk")).start_ours(),
-        );
-        let lines = [
-            "log.retention.ms=-1",
-            &format!("min.insync.replicas={count}"),
-        ];
+        let (meter, zookeeper) = (CostMeter::new(dir), ZkConfig::new(&dir.join("zk")).start_ours());
+        let lines = ["log.retention.ms=-1", &format!("min.insync.replicas={count}")];
         let connect = zookeeper.connect_string();
         let config = |id: i32| BrokerConfig::new(&dir.join(id.to_string()), id, &connect, &lines);
         let configs: Vec<_> = (1..=count).map(config).collect();
-        let brokers = configs
-            .iter()
-            .map(|config| config.start_with(&meter.variables()));
+        let brokers = configs.iter().map(|config| config.start_with(&meter.variables()));
         let brokers = brokers.collect();
         let create = create_on(TOPIC, [(1..=count).collect()]);
         wait_until("a controller to create the topic", || {
@@ -47,31 +39,20 @@ impl Counted {
         });
         let mut leader = RawKafka::connect(configs[0].addr()).unwrap();
         wait_until("a first record", || append(&mut leader) == ErrorCode::NONE);
-        Self {
-            meter,
-            leader,
-            brokers,
-            _zookeeper: zookeeper,
-        }
+        Self { meter, leader, brokers, _zookeeper: zookeeper }
     }
 
     #[track_caller]
     fn check(&mut self, what: &str, budget: Budget, request: impl Fn(&mut RawKafka)) {
         let pids: Vec<u32> = self.brokers.iter().map(Process::pid).collect();
-        self.meter
-            .check(what, &pids, budget, || request(&mut self.leader));
+        self.meter.check(what, &pids, budget, || request(&mut self.leader));
     }
 }
 
 /// Appends a record of 1 KB with acks=all.
 fn append(leader: &mut RawKafka) -> ErrorCode {
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    builder.append(
-        1_700_000_000_000,
-        None,
-        Some(&[7; 1000]),
-        std::iter::empty(),
-    );
+    builder.append(1_700_000_000_000, None, Some(&[7; 1000]), std::iter::empty());
     let request = produce(TOPIC, -1, Bytes::from(builder.build().unwrap()));
     leader.call(9, &request).unwrap().responses[0].partition_responses[0].error_code
 }
@@ -80,23 +61,15 @@ fn append(leader: &mut RawKafka) -> ErrorCode {
 fn produce_and_fetch_stay_within_their_budgets() {
     let dir = tempfile::tempdir().unwrap();
     let mut one = Counted::start(dir.path(), 1);
-    let budget = Budget {
-        allocations: 17.0,
-        system_calls: 7.0,
-    };
-    one.check("produce", budget, |leader| {
-        assert_eq!(append(leader), ErrorCode::NONE)
-    });
+    let budget = Budget { allocations: 17.0, system_calls: 7.0 };
+    one.check("produce", budget, |leader| assert_eq!(append(leader), ErrorCode::NONE));
 
     let end = one.leader.append(TOPIC, {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         builder.append(1_700_000_000_000, None, Some(b"last"), std::iter::empty());
         builder.build().unwrap()
     });
-    let budget = Budget {
-        allocations: 26.0,
-        system_calls: 8.0,
-    };
+    let budget = Budget { allocations: 26.0, system_calls: 8.0 };
     one.check("fetch", budget, |leader| {
         let answer = leader.call(12, &fetch(TOPIC, end.base_offset - 1)).unwrap();
         assert!(answer.responses[0].partitions[0].records.len() > 1000);
@@ -106,10 +79,7 @@ fn produce_and_fetch_stay_within_their_budgets() {
 #[test]
 fn replicated_produce_stays_within_its_budget() {
     let dir = tempfile::tempdir().unwrap();
-    let budget = Budget {
-        allocations: 115.0,
-        system_calls: 22.5,
-    };
+    let budget = Budget { allocations: 115.0, system_calls: 22.5 };
     Counted::start(dir.path(), 3).check("produce to three", budget, |leader| {
         assert_eq!(append(leader), ErrorCode::NONE);
     });

@@ -35,12 +35,7 @@ fn batch(rng: &mut Rng, from: u64) -> (Vec<String>, Bytes) {
     let mut values = Vec::new();
     for n in from..from + count {
         let value = format!("{n} {padding}");
-        builder.append(
-            1_700_000_000_000,
-            None,
-            Some(value.as_bytes()),
-            std::iter::empty(),
-        );
+        builder.append(1_700_000_000_000, None, Some(value.as_bytes()), std::iter::empty());
         values.push(value);
     }
     (values, builder.build().unwrap().into())
@@ -128,11 +123,7 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
         acknowledged.extend(write_until_killed(&mut client, &mut rng, &mut sent));
         killer.join().unwrap();
     }
-    assert!(
-        acknowledged.len() > 100,
-        "only {} records",
-        acknowledged.len()
-    );
+    assert!(acknowledged.len() > 100, "only {} records", acknowledged.len());
 
     if !is_full_run() {
         return;
@@ -140,10 +131,7 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
     let java = java_or_skip!();
     // Java's broker gives up while the killed one's session still holds the id.
     let mut session = ZkClient::connect(zk.addr(), 30_000).unwrap();
-    let id = PathWatchRequest {
-        path: "/brokers/ids/0",
-        watch: false,
-    };
+    let id = PathWatchRequest { path: "/brokers/ids/0", watch: false };
     wait_until("the killed broker's session to end", || {
         session.call(OpCode::Exists, &id.to_vec()).unwrap().0 != 0
     });
@@ -160,11 +148,7 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
     });
     let found = read_all(&mut client.unwrap());
     for (offset, value) in &acknowledged {
-        assert_eq!(
-            found.get(offset),
-            Some(value),
-            "Java, seed {seed}, offset {offset}"
-        );
+        assert_eq!(found.get(offset), Some(value), "Java, seed {seed}, offset {offset}");
     }
     theirs.process.stop();
 }
@@ -182,9 +166,7 @@ fn a_flood_of_clients_leaves_file_descriptors_to_the_log() {
     let connections = (0..300).filter_map(|_| TcpStream::connect(config.addr()).ok());
     let flood: Vec<TcpStream> = connections.collect();
     let warning = "this process may have 256 files open, and the last 64 are kept";
-    wait_until("clients to be turned away", || {
-        process.log().contains(warning)
-    });
+    wait_until("clients to be turned away", || process.log().contains(warning));
     let (mut rng, mut sent) = (Rng::new(1), 0);
     let segments = || {
         let folder = config.log_dir().join(format!("{TOPIC}-0"));

@@ -46,12 +46,8 @@ impl Cluster {
             hosts += &format!("{} {name}\n", net.addr(id));
         }
         fs::write(dir.join("hosts"), hosts).unwrap();
-        let mut cluster = Self {
-            dir: dir.to_owned(),
-            zookeepers: Vec::new(),
-            brokers: Vec::new(),
-            net,
-        };
+        let mut cluster =
+            Self { dir: dir.to_owned(), zookeepers: Vec::new(), brokers: Vec::new(), net };
         for id in [1, 3, 2] {
             cluster.start_zookeeper(id);
             if id == 3 {
@@ -71,9 +67,7 @@ impl Cluster {
     fn create(&self, topic: &str, replicas: &[i32]) {
         let mut broker = self.connect(1);
         wait_until("the topic to be made", || {
-            let made = broker
-                .call(5, &create_on(topic, [replicas.to_vec()]))
-                .unwrap();
+            let made = broker.call(5, &create_on(topic, [replicas.to_vec()])).unwrap();
             let code = made.topics[0].error_code;
             [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&code)
         });
@@ -90,10 +84,7 @@ impl Cluster {
 
     /// The answer of a broker to a request for a group's offsets.
     fn fetch_offsets(&self, id: u8) -> ErrorCode {
-        let request = OffsetFetchRequest {
-            group_id: "g".into(),
-            ..Default::default()
-        };
+        let request = OffsetFetchRequest { group_id: "g".into(), ..Default::default() };
         self.connect(id).call(5, &request).unwrap().error_code
     }
 
@@ -160,9 +151,7 @@ impl Cluster {
         let known = self.connect(id).call(7, &metadata("t", false)).unwrap();
         let topic = known.topics.first();
         let partition = topic.and_then(|topic| topic.partitions.first());
-        partition.map_or((-1, -1, 0), |p| {
-            (known.controller_id, p.leader_id, p.isr_nodes.len())
-        })
+        partition.map_or((-1, -1, 0), |p| (known.controller_id, p.leader_id, p.isr_nodes.len()))
     }
 
     fn await_all_in_sync(&self) {
@@ -243,17 +232,12 @@ fn isolated_broker_has_stopped_when_it_is_replaced() {
     cluster.create("__consumer_offsets", &[2, 3, 1]);
     cluster.create("single", &[2]);
     wait_until("a write", || cluster.write(2, "single") == ErrorCode::NONE);
-    wait_until("the offsets", || {
-        cluster.fetch_offsets(2) == ErrorCode::NONE
-    });
+    wait_until("the offsets", || cluster.fetch_offsets(2) == ErrorCode::NONE);
     let cut = |is_cut| [1, 3].map(|other| cluster.cut_between(2, other, is_cut));
     cut(true);
     wait_until("the successor", || cluster.write(3, "t") == ErrorCode::NONE);
     assert_eq!(cluster.write(2, "t"), ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!(
-        cluster.fetch_offsets(2),
-        ErrorCode::COORDINATOR_NOT_AVAILABLE
-    );
+    assert_eq!(cluster.fetch_offsets(2), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     assert_eq!(cluster.state(2).1, 2, "its consumers read on");
     assert_eq!(cluster.write(2, "single"), ErrorCode::NONE);
     cut(false);

@@ -39,11 +39,7 @@ fn refusal(dir: &Path) -> String {
     command.env_remove("LOG_DIR");
     let done = run(command, b"");
     assert_eq!(done.status.code(), Some(1), "{}", done.stdout);
-    let errors: Vec<&str> = done
-        .stdout
-        .lines()
-        .filter(|l| l.contains("] ERROR "))
-        .collect();
+    let errors: Vec<&str> = done.stdout.lines().filter(|l| l.contains("] ERROR ")).collect();
     assert_eq!(errors.len(), 1, "{}", done.stdout);
     errors[0].to_owned()
 }
@@ -54,12 +50,7 @@ fn partitions_that_start_empty_are_logged_once() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let lines = ["num.partitions=7"];
-    let config = BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let warning = "partitions that ZooKeeper knows on this broker are not there";
     let mut broker = config.start();
     let mut client = RawKafka::connect(config.addr()).unwrap();
@@ -72,10 +63,7 @@ fn partitions_that_start_empty_are_logged_once() {
     std::fs::remove_dir_all(config.log_dir()).unwrap();
     let mut broker = config.start();
     let logs = format!("log.dirs={}: 7 ", config.log_dir().display());
-    let line = wait_line(
-        &broker,
-        &["WARN", "server.properties, line 3: ", &logs, warning],
-    );
+    let line = wait_line(&broker, &["WARN", "server.properties, line 3: ", &logs, warning]);
     assert!(line.contains("(t-0, t-1, t-2, t-3, t-4, ...)"), "{line}");
     broker.stop();
     let mut broker = config.start();
@@ -119,10 +107,7 @@ fn ports_that_are_taken_for_each_other() {
     let home = dir.path().join("other");
     let _other = BrokerConfig::new(&home, 1, &kafka, &[]);
     let error = refusal(&home);
-    assert!(
-        error.contains("line 4: ") && error.contains(&why),
-        "{error}"
-    );
+    assert!(error.contains("line 4: ") && error.contains(&why), "{error}");
     let home = dir.path().join("own");
     let own = BrokerConfig::new(&home, 1, "localhost:OWN", &[]);
     let file = home.join("server.properties");
@@ -131,10 +116,7 @@ fn ports_that_are_taken_for_each_other() {
     std::fs::write(&file, text.replace("OWN", &port)).unwrap();
     let why = format!("localhost:{port} is this broker itself: name ZooKeeper's servers");
     let error = refusal(&home);
-    assert!(
-        error.contains("line 4: ") && error.contains(&why),
-        "{error}"
-    );
+    assert!(error.contains("line 4: ") && error.contains(&why), "{error}");
 }
 
 /// advertised.listeners name an address that clients cannot reach: what is typed answers, and the rest fails. The
@@ -144,10 +126,8 @@ fn an_advertised_address_that_cannot_be_reached_is_named_once() {
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let nobody = Port::reserve();
-    let advertised = format!(
-        "advertised.listeners=PLAINTEXT://{},BROKERS://127.0.0.1:0",
-        nobody.addr()
-    );
+    let advertised =
+        format!("advertised.listeners=PLAINTEXT://{},BROKERS://127.0.0.1:0", nobody.addr());
     let lines = [
         "listeners=PLAINTEXT://127.0.0.1:OWN,BROKERS://127.0.0.1:0",
         &advertised,
@@ -174,24 +154,14 @@ fn an_advertised_address_that_cannot_be_reached_is_named_once() {
     );
     let create = format!("kafka-topics --bootstrap-server {typed} --create --topic t");
     let finished = tool(&create);
-    assert!(
-        finished.stdout.contains(&why),
-        "{}{}",
-        finished.stdout,
-        finished.stderr
-    );
+    assert!(finished.stdout.contains(&why), "{}{}", finished.stdout, finished.stderr);
     let mut client = RawKafka::connect(config.addr()).unwrap();
     client.await_leaders("t");
     // many tries each
     for reads in ["", " --partition 0", " --partition 0 --offset 0"] {
         let read = format!("kafka-console-consumer --topic t --timeout-ms 3000{reads}");
         let finished = tool(&format!("{read} --bootstrap-server {typed}"));
-        assert_eq!(
-            finished.stderr.matches(&why).count(),
-            1,
-            "{reads}: {}",
-            finished.stderr
-        );
+        assert_eq!(finished.stderr.matches(&why).count(), 1, "{reads}: {}", finished.stderr);
         let warnings = finished.stderr.matches("] WARN ").count();
         assert_eq!(warnings, 1, "{reads}: {}", finished.stderr);
     }
@@ -206,10 +176,8 @@ fn a_coordinator_that_is_not_alive_is_named_once() {
     let lines = ["offsets.topic.num.partitions=1"];
     let gone = BrokerConfig::new(&dir.path().join("1"), 1, &zookeeper, &lines);
     let mut process = gone.start();
-    let group = FindCoordinatorRequest {
-        key: "readers".into(),
-        ..FindCoordinatorRequest::default()
-    };
+    let group =
+        FindCoordinatorRequest { key: "readers".into(), ..FindCoordinatorRequest::default() };
     let mut client = RawKafka::connect(gone.addr()).unwrap();
     let ask = |client: &mut RawKafka| client.call(3, &group).unwrap();
     wait_until("a coordinator", || ask(&mut client).error_code.is_none());
@@ -228,9 +196,7 @@ fn a_coordinator_that_is_not_alive_is_named_once() {
     wait_line(&broker, &["] WARN ", why, "until broker 1 is started"]);
     assert_eq!(broker.log().matches(why).count(), 1, "{}", broker.log());
     let _back = gone.start();
-    wait_until("the coordinator to be back", || {
-        ask(&mut client).error_code.is_none()
-    });
+    wait_until("the coordinator to be back", || ask(&mut client).error_code.is_none());
 }
 
 /// Java's broker continues without a warning.
@@ -268,10 +234,7 @@ fn a_partition_whose_folder_was_removed_is_logged() {
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let zookeeper = server.connect_string();
-    let lines = [
-        "log.flush.offset.checkpoint.interval.ms=200",
-        "log.initial.task.delay.ms=200",
-    ];
+    let lines = ["log.flush.offset.checkpoint.interval.ms=200", "log.initial.task.delay.ms=200"];
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper, &lines);
     let mut broker = config.start();
     let mut client = RawKafka::connect(config.addr()).unwrap();
@@ -279,26 +242,15 @@ fn a_partition_whose_folder_was_removed_is_logged() {
     for topic in ["t", "deleted"] {
         client.await_leaders(topic);
     }
-    let delete = format!(
-        "kafka-topics --bootstrap-server {} --delete",
-        config.bootstrap()
-    );
+    let delete = format!("kafka-topics --bootstrap-server {} --delete", config.bootstrap());
     tool(&format!("{delete} --topic deleted")).success();
-    wait_line(
-        &broker,
-        &["deletion of topic deleted successfully completed"],
-    );
+    wait_line(&broker, &["deletion of topic deleted successfully completed"]);
     let folder = config.log_dir().join("t-0");
     std::fs::remove_dir_all(&folder).unwrap();
     let gone = format!("{} was removed by hand", folder.display());
     wait_line(&broker, &["] ERROR ", &gone]);
     assert_eq!(broker.wait().code(), Some(1));
-    assert_eq!(
-        broker.log().matches("was removed by hand").count(),
-        1,
-        "{}",
-        broker.log()
-    );
+    assert_eq!(broker.log().matches("was removed by hand").count(), 1, "{}", broker.log());
 }
 
 /// ZooKeeper closes the connection on a write that is too long, which looks as if it were away.
@@ -313,10 +265,7 @@ fn a_topic_with_more_partitions_than_a_znode_holds_is_refused_with_the_limit() {
     tool(&format!("{topics} --create --topic small")).success();
     let written_by_the_tool = format!("kafka-topics --zookeeper {zookeeper}");
     for topics in [&topics, &written_by_the_tool] {
-        for change in [
-            "--create --replication-factor 1 --topic large",
-            "--alter --topic small",
-        ] {
+        for change in ["--create --replication-factor 1 --topic large", "--alter --topic small"] {
             let finished = tool(&format!("{topics} {change} --partitions 95000"));
             let text = finished.stdout + &finished.stderr;
             assert_eq!(finished.status.code(), Some(1), "{text}");
@@ -341,21 +290,13 @@ fn consumers_print_why_they_get_nothing() {
     let read = format!(
         "kafka-console-consumer --bootstrap-server {kafka} --topic t --group g --from-beginning"
     );
-    assert_eq!(
-        tool(&format!("{read} --max-messages 1")).success(),
-        "a line\n"
-    );
+    assert_eq!(tool(&format!("{read} --max-messages 1")).success(), "a line\n");
 
     let mut command = Command::new(binary("kafka-tools"));
     command.args(read.split(' '));
     let first = Process::spawn("a consumer", command, &dir.path().join("first"));
-    let line = wait_line(
-        &first,
-        &[
-            "] WARN ",
-            "group g has read t-0 up to offset 1 and goes on there",
-        ],
-    );
+    let line =
+        wait_line(&first, &["] WARN ", "group g has read t-0 up to offset 1 and goes on there"]);
     assert!(line.contains("--reset-offsets --to-earliest"), "{line}");
     let finished = tool(&format!("{read} --timeout-ms 5000"));
     let why = "this consumer gets no records: other members of its group have all partitions of t";
@@ -367,12 +308,6 @@ fn consumers_print_why_they_get_nothing() {
     let finished = run(command, "x".repeat(2000).as_bytes());
     let why = "MESSAGE_TOO_LARGE: the topic takes no more at once than its max.message.bytes";
     assert!(finished.stderr.contains(why), "{}", finished.stderr);
-    let finished = tool(&format!(
-        "kafka-console-consumer --broker-list {kafka} --topic t"
-    ));
-    assert!(
-        finished.stderr.contains("this tool has --bootstrap-server"),
-        "{}",
-        finished.stderr
-    );
+    let finished = tool(&format!("kafka-console-consumer --broker-list {kafka} --topic t"));
+    assert!(finished.stderr.contains("this tool has --bootstrap-server"), "{}", finished.stderr);
 }

@@ -29,14 +29,8 @@ fn create(addr: SocketAddr, topic: &str) {
     };
     let made = broker.call(5, &request).unwrap();
     assert_eq!(made.topics[0].error_code, ErrorCode::NONE);
-    let topics = vec![MetadataRequestTopic {
-        name: Some(topic.into()),
-        ..Default::default()
-    }];
-    let request = MetadataRequest {
-        topics: Some(topics),
-        ..Default::default()
-    };
+    let topics = vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }];
+    let request = MetadataRequest { topics: Some(topics), ..Default::default() };
     wait_until("a leader", || {
         let known = broker.call(5, &request).unwrap();
         let partitions = &known.topics[0].partitions;
@@ -94,10 +88,7 @@ fn one_directory_fails_and_then_the_other() {
     let mut command = Command::new("sh");
     // 2000 blocks of 512 bytes; a write beyond is an error instead of a signal
     let limited = "trap '' XFSZ; ulimit -f 2000; exec \"$0\" \"$1\"";
-    command
-        .args(["-c", limited])
-        .arg(binary("broker"))
-        .arg(&file);
+    command.args(["-c", limited]).arg(binary("broker")).arg(&file);
     command.env_remove("LOG_DIR");
     let mut broker = Process::spawn("broker", command, &home.join("kafkaServer.out"));
     wait_until("the broker to serve", || {
@@ -117,9 +108,7 @@ fn one_directory_fails_and_then_the_other() {
         led == (-1, &[3]) && partition.offline_replicas == [3]
     });
     let mut zk = ZkClient::connect(config.addr(), 30_000).unwrap();
-    wait_until("the event to be dealt with", || {
-        zk.below("/log_dir_event_notification").len() == 1
-    });
+    wait_until("the event to be dealt with", || zk.below("/log_dir_event_notification").len() == 1);
     // The controller deletes the event before it logs this line.
     let handled = "Handling log directory failure for brokers {3}";
     wait_until(handled, || broker.log().contains(handled));
@@ -134,19 +123,14 @@ fn one_directory_fails_and_then_the_other() {
     let _ = fill(port.addr(), "second");
     assert_eq!(broker.wait().code(), Some(1));
     let log = broker.log();
-    let why = format!(
-        "Shutdown broker because all log dirs in {} have failed",
-        dirs.join(", ")
-    );
+    let why = format!("Shutdown broker because all log dirs in {} have failed", dirs.join(", "));
     let error = log.lines().find(|line| line.contains(&why));
     assert!(error.is_some_and(|line| line.contains("line 3: ")), "{log}");
     // with room again all is led, and there
     let mut command = Command::new(binary("broker"));
     command.arg(&file).env_remove("LOG_DIR");
     let _broker = Process::spawn("broker", command, &home.join("again.out"));
-    wait_until("the broker to serve", || {
-        broker_count(port.addr()).is_some_and(|n| n > 0)
-    });
+    wait_until("the broker to serve", || broker_count(port.addr()).is_some_and(|n| n > 0));
     let mut client = RawKafka::connect(port.addr()).unwrap();
     client.await_leaders("first");
     assert!(!client.read_to_end("first", 0).is_empty());

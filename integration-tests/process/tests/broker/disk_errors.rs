@@ -28,11 +28,7 @@ const SESSION_MS: i32 = 60_000;
 fn count(client: &mut ZkClient, from: u32, to: u32) -> (u32, bool) {
     for number in from..=to {
         let text = number.to_string();
-        let set = SetDataRequest {
-            path: "/count",
-            data: Some(text.as_bytes()),
-            version: -1,
-        };
+        let set = SetDataRequest { path: "/count", data: Some(text.as_bytes()), version: -1 };
         match client.call(OpCode::SetData, &set.to_vec()) {
             Ok((0, _)) => {}
             Ok((err, _)) => panic!("error {err}"),
@@ -52,9 +48,8 @@ fn counted(config: &ZkConfig) -> u32 {
 fn zookeeper_ends_when_its_log_cannot_be_written_and_keeps_what_it_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
     let disk = BadDisk::new(dir.path());
-    let config = ZkConfig::new(&dir.path().join("zk"))
-        .line("snapCount=100")
-        .line("preAllocSize=64");
+    let config =
+        ZkConfig::new(&dir.path().join("zk")).line("snapCount=100").line("preAllocSize=64");
     // what was not acknowledged is taken back, and so no end is torn
     let no_damage = || {
         let files = std::fs::read_dir(config.data_dir().join("version-2")).unwrap();
@@ -62,13 +57,9 @@ fn zookeeper_ends_when_its_log_cannot_be_written_and_keeps_what_it_acknowledged(
         !names.any(|name| name.starts_with("damaged."))
     };
     let mut last = 0;
-    for (call, error) in [
-        ("sync", "EIO"),
-        ("write", "EIO"),
-        ("tear", "EIO"),
-        ("open", "EROFS"),
-        ("truncate", "EIO"),
-    ] {
+    for (call, error) in
+        [("sync", "EIO"), ("write", "EIO"), ("tear", "EIO"), ("open", "EROFS"), ("truncate", "EIO")]
+    {
         let mut server = config.start_ours_with(&disk.variables());
         let mut client = ZkClient::connect(config.addr(), SESSION_MS).unwrap();
         if last == 0 {
@@ -112,16 +103,10 @@ fn zookeeper_waits_for_room_when_its_log_finds_none() {
     for (n, rule) in (1u32..).zip(["write ENOSPC log.", "tear ENOSPC log.", "tear EDQUOT log."]) {
         disk.fail(&[rule]);
         let text = n.to_string();
-        let set = SetDataRequest {
-            path: "/count",
-            data: Some(text.as_bytes()),
-            version: -1,
-        };
+        let set = SetDataRequest { path: "/count", data: Some(text.as_bytes()), version: -1 };
         client.send(OpCode::SetData, &set.to_vec());
         let waits = "counts no write as done until there is room";
-        wait_until("the log to tell", || {
-            server.process.log().matches(waits).count() == n as usize
-        });
+        wait_until("the log to tell", || server.process.log().matches(waits).count() == n as usize);
         disk.fail(&[]);
         assert_eq!(client.receive().unwrap().0, 0);
         server.process.assert_running();
@@ -140,16 +125,11 @@ fn zookeeper_continues_without_a_reserve_and_without_snapshots() {
     let mut server = config.start_ours_with(&disk.variables());
     let mut client = ZkClient::connect(config.addr(), SESSION_MS).unwrap();
     assert_eq!(client.create("/count", 0), Ok(0));
-    disk.fail(&[
-        "allocate EDQUOT log.",
-        "write ENOSPC version-2/writing.snapshot.",
-    ]);
+    disk.fail(&["allocate EDQUOT log.", "write ENOSPC version-2/writing.snapshot."]);
     let (last, alive) = count(&mut client, 1, 300);
     assert!(alive);
     assert!(disk.has_failed("allocate ENOSPC") && disk.has_failed("allocate EDQUOT"));
-    wait_until("the log to tell", || {
-        server.process.log().contains("The snapshot failed")
-    });
+    wait_until("the log to tell", || server.process.log().contains("The snapshot failed"));
     server.process.kill();
     let _server = config.start_ours();
     assert_eq!(counted(&config), last);
@@ -188,17 +168,10 @@ fn zookeeper_logs_that_a_disk_hangs_while_it_does() {
     let mut client = ZkClient::connect(config.addr(), SESSION_MS).unwrap();
     assert_eq!(client.create("/count", 1), Ok(0));
     let mut reader = ZkClient::connect(config.addr(), SESSION_MS).unwrap();
-    let write = SetDataRequest {
-        path: "/count",
-        data: Some(b"1"),
-        version: -1,
-    };
+    let write = SetDataRequest { path: "/count", data: Some(b"1"), version: -1 };
     disk.fail(&["sync 600000 version-2/log."]);
     client.send(OpCode::SetData, &write.to_vec());
-    let there = PathWatchRequest {
-        path: "/count",
-        watch: false,
-    };
+    let there = PathWatchRequest { path: "/count", watch: false };
     let warning = "has not finished a write of the transaction log for";
     wait_until("the log to tell", || {
         reader.must(OpCode::GetData, &there);
@@ -223,11 +196,7 @@ fn leader_with_a_hanging_disk_brings_members_up_to_date() {
         assert_eq!(client.create(&format!("/n{n}"), 0), Ok(0));
     }
     disk.fail(&["sync 600000 version-2/log."]);
-    let set = SetDataRequest {
-        path: "/n0",
-        data: Some(b"new"),
-        version: -1,
-    };
+    let set = SetDataRequest { path: "/n0", data: Some(b"new"), version: -1 };
     client.send(OpCode::SetData, &set.to_vec());
     wait_until("the disk to hang", || disk.has_failed("sync"));
     ensemble.start(1, Kind::Ours);
@@ -254,11 +223,7 @@ fn zookeeper_serves_on_when_its_log_lines_cannot_be_written() {
     let file = config.write();
     let mut server = spawn_on_full_disk(
         "zk-server",
-        &[
-            Path::new("-Dzookeeper.log.dir=/dev"),
-            Path::new("-Dzookeeper.log.file=full"),
-            &file,
-        ],
+        &[Path::new("-Dzookeeper.log.dir=/dev"), Path::new("-Dzookeeper.log.file=full"), &file],
         dir.path(),
     );
     wait_until("the server to serve", || {
@@ -278,12 +243,7 @@ const PARTITIONS: i32 = 4;
 
 fn value(text: &str) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    builder.append(
-        1_700_000_000_000,
-        None,
-        Some(text.as_bytes()),
-        std::iter::empty(),
-    );
+    builder.append(1_700_000_000_000, None, Some(text.as_bytes()), std::iter::empty());
     builder.build().unwrap().into()
 }
 
@@ -291,10 +251,7 @@ fn value(text: &str) -> Bytes {
 fn produce(addr: SocketAddr, topic: &str) -> Vec<ErrorCode> {
     let mut broker = RawKafka::connect(addr).unwrap();
     let ask = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic {
-            name: Some(topic.into()),
-            ..Default::default()
-        }]),
+        topics: Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]),
         allow_auto_topic_creation: true,
         ..Default::default()
     };
@@ -377,10 +334,9 @@ fn a_broker_starts_without_the_disk_that_has_failed() {
     let (first, second) = (on(&one, "old"), on(&two, "old"));
     assert!(first.contains(&true) && second.contains(&true));
     broker.kill();
-    for rules in [
-        &["open EROFS broker/one/", "mkdir EROFS broker/one/"][..],
-        &["read EIO broker/one/old"],
-    ] {
+    for rules in
+        [&["open EROFS broker/one/", "mkdir EROFS broker/one/"][..], &["read EIO broker/one/old"]]
+    {
         disk.fail(rules);
         let mut broker = config.start_with(&disk.variables());
         let mut found = Vec::new();
@@ -398,10 +354,7 @@ fn a_broker_starts_without_the_disk_that_has_failed() {
         let log = broker.log();
         let place = one.display().to_string();
         let errors = log.lines().filter(|line| line.contains(" ERROR "));
-        assert!(
-            errors.into_iter().any(|line| line.contains(&place)),
-            "{log}"
-        );
+        assert!(errors.into_iter().any(|line| line.contains(&place)), "{log}");
         assert!(broker.stop().success());
     }
     disk.fail(&[]);
@@ -416,16 +369,12 @@ fn a_broker_starts_without_the_disk_that_has_failed() {
 /// `kafka-topics.sh --list | grep -q TOPIC` is no failure, with `pipefail` neither, as with Java's tools.
 #[test]
 fn tools_end_quietly_when_their_output_is_closed() {
-    for (program, arguments) in [
-        ("zk-server", &["--version"][..]),
-        ("kafka-tools", &["kafka-topics", "--version"]),
-    ] {
+    for (program, arguments) in
+        [("zk-server", &["--version"][..]), ("kafka-tools", &["kafka-topics", "--version"])]
+    {
         let (reader, writer) = nix::unistd::pipe().unwrap();
         drop(reader);
-        let full = std::fs::File::options()
-            .write(true)
-            .open("/dev/full")
-            .unwrap();
+        let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
         for (out, code) in [(Stdio::from(writer), 0), (Stdio::from(full), 1)] {
             let mut command = Command::new(binary(program));
             let child = command.args(arguments).stdout(out).stderr(Stdio::piped());

@@ -77,12 +77,7 @@ fn start(dir: &Path, line: &str) -> (ZkServer, Vec<Behind>) {
         firewall.allow(config.addr());
         to_zookeeper.allow(zookeeper.addr());
         let process = config.start();
-        brokers.push(Behind {
-            config,
-            process,
-            firewall,
-            to_zookeeper,
-        });
+        brokers.push(Behind { config, process, firewall, to_zookeeper });
     }
     let mut client = brokers[0].connect();
     wait_until("the topic to be made", || {
@@ -140,10 +135,7 @@ fn broker_behind_ended_proxies_has_stopped_when_it_is_replaced() {
 
 #[test]
 fn paused_broker_acknowledges_nothing_after_it_is_replaced() {
-    for line in [
-        "failover.lease.ms=3000",
-        "zookeeper.session.timeout.ms=4000",
-    ] {
+    for line in ["failover.lease.ms=3000", "zookeeper.session.timeout.ms=4000"] {
         let dir = tempfile::tempdir().unwrap();
         let (_zookeeper, brokers) = start(dir.path(), line);
         let mut client = brokers[1].connect();
@@ -167,9 +159,7 @@ fn leader_serves_without_zookeeper_while_its_followers_vouch() {
     wait_until("a write", || brokers[1].write() == ErrorCode::NONE);
     // for all that the leader knows, this follower has ZooKeeper and takes over
     brokers[2].firewall.reject();
-    wait_until("a refusal", || {
-        brokers[1].write() == ErrorCode::NOT_LEADER_OR_FOLLOWER
-    });
+    wait_until("a refusal", || brokers[1].write() == ErrorCode::NOT_LEADER_OR_FOLLOWER);
     brokers[2].allow();
     wait_until("a write", || brokers[1].write() == ErrorCode::NONE);
 }

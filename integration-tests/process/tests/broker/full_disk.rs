@@ -61,11 +61,7 @@ impl Small {
             broker_count(config.addr()).is_some_and(|n| n > 0)
         });
         let disk = format!("/proc/{}/root{}", process.pid(), logs.display());
-        Self {
-            config,
-            process,
-            disk: disk.into(),
-        }
+        Self { config, process, disk: disk.into() }
     }
 
     /// Fills the disk with another program's file, until `left` bytes are free.
@@ -85,9 +81,7 @@ impl Small {
         let files = fs::read_dir(self.disk.join(format!("{topic}-0")));
         let files = files.into_iter().flatten().flatten();
         let segments = files.filter(|file| file.file_name().to_string_lossy().contains(".log"));
-        segments
-            .filter_map(|file| Some(file.metadata().ok()?.len()))
-            .sum()
+        segments.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
     }
 
     fn make_room(&self) {
@@ -139,9 +133,7 @@ fn state(addrs: &[SocketAddr], topic: &str) -> (i32, i32, Vec<i32>) {
 
 #[track_caller]
 fn wait_for_isr(addrs: &[SocketAddr], topic: &str, isr: &[i32]) {
-    wait_until(&format!("the ISR {isr:?} of {topic}"), || {
-        state(addrs, topic).2 == isr
-    });
+    wait_until(&format!("the ISR {isr:?} of {topic}"), || state(addrs, topic).2 == isr);
 }
 
 fn leader_client(addrs: &[SocketAddr], topic: &str) -> Option<RawKafka> {
@@ -155,9 +147,7 @@ fn write(addrs: &[SocketAddr], topic: &str, acks: i16, bytes: usize) -> i64 {
     let mut offset = -1;
     wait_until(&format!("{topic} to take a record"), || {
         leader_client(addrs, topic).is_some_and(|mut client| {
-            let answer = client
-                .call(8, &produce(topic, acks, record(bytes)))
-                .unwrap();
+            let answer = client.call(8, &produce(topic, acks, record(bytes))).unwrap();
             let answer = &answer.responses[0].partition_responses[0];
             offset = answer.base_offset;
             answer.error_code == ErrorCode::NONE
@@ -178,10 +168,7 @@ fn delete_all_records(addrs: &[SocketAddr], topic: &str) -> ErrorCode {
     let request = DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic {
             name: topic.into(),
-            partitions: vec![DeleteRecordsPartition {
-                offset: -1,
-                ..Default::default()
-            }],
+            partitions: vec![DeleteRecordsPartition { offset: -1, ..Default::default() }],
             ..Default::default()
         }],
         timeout_ms: 30_000,
@@ -192,10 +179,7 @@ fn delete_all_records(addrs: &[SocketAddr], topic: &str) -> ErrorCode {
 }
 
 fn find_coordinator(brokers: &[Small]) -> Result<usize, ErrorCode> {
-    let ask = FindCoordinatorRequest {
-        key: "g".into(),
-        ..Default::default()
-    };
+    let ask = FindCoordinatorRequest { key: "g".into(), ..Default::default() };
     let found = brokers[0].client().call(1, &ask).unwrap();
     usize::try_from(found.node_id).map_err(|_| found.error_code)
 }
@@ -238,25 +222,17 @@ fn three_full_disks_refuse_producers_until_there_is_room() {
     wait_for_isr(&addrs, "t", &[0, 2]);
     for id in [2, 0] {
         brokers[id].fill(600 << 10);
-        wait_until("the broker to notice", || {
-            brokers[id].process.log().contains("logs is full (")
-        });
+        wait_until("the broker to notice", || brokers[id].process.log().contains("logs is full ("));
     }
     let refused = brokers[0].client().append("t", record(100));
     assert_eq!(refused.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
     let why = refused.error_message.as_deref();
     let apaches = "Messages are rejected since there are fewer in-sync replicas than required.";
-    assert_eq!(
-        why,
-        Some(&*format!("{apaches} the disk of broker 0 is full"))
-    );
+    assert_eq!(why, Some(&*format!("{apaches} the disk of broker 0 is full")));
     let history = |id: usize| {
         let asked = Question::Topic("t".into(), Some(0));
         let entries = history::read(&brokers[id].disk, &asked, 100).unwrap();
-        entries
-            .into_iter()
-            .map(|entry| entry.sentence)
-            .collect::<String>()
+        entries.into_iter().map(|entry| entry.sentence).collect::<String>()
     };
     wait_until("the reasons in the history", || {
         history(1).contains("logs is full: ") && history(0).contains("is full.")
@@ -272,9 +248,7 @@ fn three_full_disks_refuse_producers_until_there_is_room() {
     brokers.iter().for_each(Small::make_room);
     for broker in &mut brokers {
         broker.process.assert_running();
-        wait_until("each broker to have room", || {
-            broker.process.log().contains("has room again")
-        });
+        wait_until("each broker to have room", || broker.process.log().contains("has room again"));
         let log = broker.process.log();
         assert!(!log.contains("Stopping serving logs"), "{log}");
     }
@@ -305,11 +279,8 @@ fn full_leader_hands_over_without_loss_and_rejoins() {
         answer.responses[0].partitions[0].error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER
     });
 
-    let election = ElectLeadersRequest {
-        topic_partitions: None,
-        timeout_ms: 30_000,
-        ..Default::default()
-    };
+    let election =
+        ElectLeadersRequest { topic_partitions: None, timeout_ms: 30_000, ..Default::default() };
     brokers[0].client().call(1, &election).unwrap();
     assert_eq!(state(&addrs, "idle"), (2, 1, vec![1, 2]));
     assert_eq!(state(&addrs, "needs-both"), (0, 0, vec![0, 1]));
@@ -343,9 +314,7 @@ fn full_follower_leaves_isr_and_is_freed_by_deletions() {
 
     for topic in ["behind", "complete"] {
         assert_eq!(delete_all_records(&addrs, topic), ErrorCode::NONE);
-        wait_until("the follower to delete its records", || {
-            brokers[1].log_size(topic) == 0
-        });
+        wait_until("the follower to delete its records", || brokers[1].log_size(topic) == 0);
     }
     let request = DeleteTopicsRequest {
         topic_names: vec!["gone".into()],
@@ -380,12 +349,8 @@ fn retention_frees_a_follower_without_a_free_byte() {
         write(&addrs, "t", -1, 500_000);
     }
     brokers[1].fill_up();
-    wait_until("the follower to delete its records", || {
-        brokers[1].log_size("t") == 0
-    });
-    wait_until("room", || {
-        brokers[1].process.log().contains("has room again")
-    });
+    wait_until("the follower to delete its records", || brokers[1].log_size("t") == 0);
+    wait_until("room", || brokers[1].process.log().contains("has room again"));
     wait_for_isr(&addrs, "t", &[0, 1, 2]);
     assert_eq!(write(&addrs, "t", -1, 100), 5);
     brokers[1].process.assert_running();
@@ -445,9 +410,7 @@ fn directory_without_inodes_hands_over_only_its_own_partitions() {
         String::from_utf8_lossy(&page).contains(amount)
     });
     assert_eq!(delete_all_records(&addrs, on_small), ErrorCode::NONE);
-    wait_until("the follower to delete its records", || {
-        brokers[1].log_size(on_small) == 0
-    });
+    wait_until("the follower to delete its records", || brokers[1].log_size(on_small) == 0);
 }
 
 #[test]
@@ -479,13 +442,8 @@ fn full_broker_gives_way_under_apaches_controller_and_leader() {
         wait_for_isr(&addrs, topic, &[0, 2]);
         assert_eq!(state(&addrs, topic).0, leader, "{topic}");
     }
-    assert_eq!(
-        delete_all_records(&addrs, "follows-apache"),
-        ErrorCode::NONE
-    );
-    wait_until("the follower to delete its records", || {
-        full.log_size("follows-apache") == 0
-    });
+    assert_eq!(delete_all_records(&addrs, "follows-apache"), ErrorCode::NONE);
+    wait_until("the follower to delete its records", || full.log_size("follows-apache") == 0);
 
     full.make_room();
     for (topic, ..) in topics {
@@ -510,10 +468,7 @@ fn an_append_without_room_is_cut_off_again() {
     client.await_leaders("t");
     for offset in 0..3 {
         let taken = client.append("t", record(1000));
-        assert_eq!(
-            (taken.error_code, taken.base_offset),
-            (ErrorCode::NONE, offset)
-        );
+        assert_eq!((taken.error_code, taken.base_offset), (ErrorCode::NONE, offset));
     }
     broker.fill(64 << 10);
     let refused = client.append("t", record(500_000));
@@ -540,11 +495,7 @@ fn roll_without_room_leaves_no_empty_segment() {
     }
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [
-        "log.dir.min.free.bytes=1",
-        "log.segment.bytes=100000",
-        "log.retention.ms=-1",
-    ];
+    let lines = ["log.dir.min.free.bytes=1", "log.segment.bytes=100000", "log.retention.ms=-1"];
     let broker = Small::start(dir.path(), 0, &zookeeper.connect_string(), &lines);
     let addrs = [broker.config.addr()];
     create(&addrs, "t", &[0]);
@@ -569,14 +520,10 @@ fn topic_created_on_a_full_disk_is_served_by_the_other_replica() {
     let lines = ["log.retention.ms=-1"];
     let start = |id| Small::start(dir.path(), id, &zookeeper.connect_string(), &lines);
     let brokers = [0, 1].map(start);
-    wait_until("both brokers to be known", || {
-        broker_count(brokers[0].config.addr()) == Some(2)
-    });
+    wait_until("both brokers to be known", || broker_count(brokers[0].config.addr()) == Some(2));
     brokers[1].fill_up();
     let mut client = brokers[0].client();
-    client
-        .call(5, &create_on("followed", [vec![0, 1]]))
-        .unwrap();
+    client.call(5, &create_on("followed", [vec![0, 1]])).unwrap();
     client.call(5, &create_on("led", [vec![1, 0]])).unwrap();
     client.call(5, &create_on("alone", [vec![1]])).unwrap();
     let addrs = brokers.each_ref().map(|broker| broker.config.addr());

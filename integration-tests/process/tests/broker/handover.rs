@@ -59,13 +59,8 @@ fn read(broker: &mut RawKafka, from: i64) -> Vec<String> {
 }
 
 fn commit(broker: &mut RawKafka, group: &str, offset: i64) {
-    let find = FindCoordinatorRequest {
-        key: group.into(),
-        ..Default::default()
-    };
-    wait_until("a coordinator", || {
-        broker.call(0, &find).unwrap().error_code == ErrorCode::NONE
-    });
+    let find = FindCoordinatorRequest { key: group.into(), ..Default::default() };
+    wait_until("a coordinator", || broker.call(0, &find).unwrap().error_code == ErrorCode::NONE);
     let request = OffsetCommitRequest {
         group_id: group.into(),
         topics: vec![OffsetCommitRequestTopic {
@@ -114,10 +109,7 @@ fn topic_id(broker: &mut RawKafka) -> Uuid {
 
 fn session_is_over(zookeeper: &ZkServer) {
     let mut client = ZkClient::connect(zookeeper.addr(), 30_000).unwrap();
-    let id = PathWatchRequest {
-        path: "/brokers/ids/0",
-        watch: false,
-    };
+    let id = PathWatchRequest { path: "/brokers/ids/0", watch: false };
     wait_until("the killed broker's session to end", || {
         client.call(OpCode::Exists, &id.to_vec()).unwrap().0 != 0
     });
@@ -126,11 +118,7 @@ fn session_is_over(zookeeper: &ZkServer) {
 /// 2.7 rewrites the topic's znode without its id.
 fn more_partitions(broker: &mut RawKafka) {
     let request = CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic {
-            name: TOPIC.into(),
-            count: 2,
-            ..Default::default()
-        }],
+        topics: vec![CreatePartitionsTopic { name: TOPIC.into(), count: 2, ..Default::default() }],
         timeout_ms: 30_000,
         ..Default::default()
     };
@@ -246,9 +234,7 @@ fn a_start_after_a_kill_looks_only_at_what_was_not_flushed() {
         .collect();
     names.sort();
     assert!(names.len() > 3, "{names:?}");
-    let last = std::fs::OpenOptions::new()
-        .append(true)
-        .open(names.last().unwrap());
+    let last = std::fs::OpenOptions::new().append(true).open(names.last().unwrap());
     std::io::Write::write_all(&mut last.unwrap(), &[0x55; 100]).unwrap();
 
     let _process = config.start();

@@ -26,16 +26,13 @@ use proto::records::{
 const NOW: i64 = 1_700_000_100_000;
 
 fn golden(version: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../golden/kafka-log")
-        .join(version)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/kafka-log").join(version)
 }
 
 fn partitions(version: &str) -> Vec<String> {
     let entries = fs::read_dir(golden(version)).unwrap();
-    let mut names: Vec<String> = entries
-        .filter_map(|e| e.unwrap().file_name().into_string().ok())
-        .collect();
+    let mut names: Vec<String> =
+        entries.filter_map(|e| e.unwrap().file_name().into_string().ok()).collect();
     names.sort();
     names
 }
@@ -59,11 +56,7 @@ fn copy(from: &Path, keep: impl Fn(&str) -> bool) -> tempfile::TempDir {
 
 /// The settings that the golden folders were written with.
 fn config() -> LogConfig {
-    LogConfig {
-        segment_bytes: 3000,
-        index_interval_bytes: 200,
-        ..LogConfig::default()
-    }
+    LogConfig { segment_bytes: 3000, index_interval_bytes: 200, ..LogConfig::default() }
 }
 
 fn load(dir: &Path, clean: bool) -> Log {
@@ -112,16 +105,11 @@ fn bytes_of(log: &mut Log) -> Vec<u8> {
     let mut all = Vec::new();
     let mut next = log.log_start();
     loop {
-        let plan = log
-            .read(next, 1 << 20, Isolation::HighWatermark, true, Disk::Wait)
-            .unwrap();
+        let plan = log.read(next, 1 << 20, Isolation::HighWatermark, true, Disk::Wait).unwrap();
         let Some(file) = plan.file else { return all };
         let mut bytes = vec![0; plan.len];
         file.read_exact_at(&mut bytes, plan.position).unwrap();
-        next = Batches::new(&bytes)
-            .map(|b| b.unwrap().header.next_offset())
-            .max()
-            .unwrap();
+        next = Batches::new(&bytes).map(|b| b.unwrap().header.next_offset()).max().unwrap();
         all.extend_from_slice(&bytes);
     }
 }
@@ -132,16 +120,10 @@ fn expected(name: &str) -> Vec<Row> {
     let mut rows = Vec::new();
     for n in 0..60i64 {
         let i = n % 5;
-        let value = format!("value-{n}-")
-            .repeat(1 + (n as usize % 7) * 3)
-            .into_bytes();
+        let value = format!("value-{n}-").repeat(1 + (n as usize % 7) * 3).into_bytes();
         rows.push((
             n,
-            if name.contains("-0.9.0") {
-                -1
-            } else {
-                1_700_000_000_000 + n * 10
-            },
+            if name.contains("-0.9.0") { -1 } else { 1_700_000_000_000 + n * 10 },
             (n % 4 != 0).then(|| format!("key-{n}").into_bytes()),
             (i != 3).then_some(value),
             if !old && i % 2 == 0 { 2 } else { 0 },
@@ -159,15 +141,9 @@ fn java_log_is_read_record_by_record() {
             let rows = rows_of(&bytes_of(&mut log));
             if name == "g-txn-0" {
                 assert_eq!((rows.len(), log.log_end()), (12, 16), "{version}");
-                let plan = log
-                    .read(4, 1 << 20, Isolation::TxnCommitted, true, Disk::Wait)
-                    .unwrap();
-                let aborted: Vec<_> = plan
-                    .aborted
-                    .unwrap()
-                    .iter()
-                    .map(|t| (t.first_offset, t.last_offset))
-                    .collect();
+                let plan = log.read(4, 1 << 20, Isolation::TxnCommitted, true, Disk::Wait).unwrap();
+                let aborted: Vec<_> =
+                    plan.aborted.unwrap().iter().map(|t| (t.first_offset, t.last_offset)).collect();
                 assert_eq!(aborted, [(4, 7), (12, 15)], "{version}");
             } else {
                 assert_eq!(rows, expected(&name), "{version} {name}");
@@ -194,12 +170,7 @@ fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
         .unwrap()
         .map(|e| e.unwrap())
         .filter(|e| e.file_name() != "partition.metadata")
-        .map(|e| {
-            (
-                e.file_name().into_string().unwrap(),
-                fs::read(e.path()).unwrap(),
-            )
-        })
+        .map(|e| (e.file_name().into_string().unwrap(), fs::read(e.path()).unwrap()))
         .collect();
     all.sort();
     all
@@ -208,14 +179,10 @@ fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
 #[test]
 fn recovery_makes_the_indexes_that_java_made() {
     for version in ["2.7.0", "3.9.2"] {
-        for name in partitions(version)
-            .into_iter()
-            .filter(|n| !has_sets_of_plain_messages(n))
-        {
+        for name in partitions(version).into_iter().filter(|n| !has_sets_of_plain_messages(n)) {
             let from = golden(version).join(&name);
-            let dir = copy(&from, |file| {
-                file.ends_with(".log") || file == "leader-epoch-checkpoint"
-            });
+            let dir =
+                copy(&from, |file| file.ends_with(".log") || file == "leader-epoch-checkpoint");
             let mut log = load(dir.path(), false);
             log.close(NOW).unwrap();
             let ours = files(dir.path());
@@ -238,18 +205,14 @@ fn recovery_makes_the_indexes_that_java_made() {
 #[test]
 fn the_same_appends_make_the_same_files() {
     for version in ["2.7.0", "3.9.2"] {
-        for name in partitions(version)
-            .into_iter()
-            .filter(|n| !has_sets_of_plain_messages(n))
-        {
+        for name in partitions(version).into_iter().filter(|n| !has_sets_of_plain_messages(n)) {
             let from = golden(version).join(&name);
             let source = copy(&from, |_| true);
             let bytes = Bytes::from(bytes_of(&mut load(source.path(), true)));
             let dir = tempfile::tempdir().unwrap();
             let mut log = load(dir.path(), false);
             for batch in Batches::new(&bytes) {
-                log.append_as_follower(&bytes.slice_ref(batch.unwrap().bytes), NOW)
-                    .unwrap();
+                log.append_as_follower(&bytes.slice_ref(batch.unwrap().bytes), NOW).unwrap();
             }
             log.set_high_watermark(log.log_end());
             log.close(NOW).unwrap();
@@ -270,10 +233,7 @@ fn the_same_appends_make_the_same_files() {
 #[test]
 fn conversions_keep_the_records() {
     for version in ["2.7.0", "3.9.2"] {
-        for name in partitions(version)
-            .into_iter()
-            .filter(|n| !n.contains("txn"))
-        {
+        for name in partitions(version).into_iter().filter(|n| !n.contains("txn")) {
             let dir = copy(&golden(version).join(&name), |_| true);
             let bytes = bytes_of(&mut load(dir.path(), true));
             let all = rows_of(&bytes);
@@ -284,15 +244,7 @@ fn conversions_keep_the_records() {
                 };
                 let want: Vec<Row> = all
                     .iter()
-                    .map(|r| {
-                        (
-                            r.0,
-                            if magic == 0 { -1 } else { r.1 },
-                            r.2.clone(),
-                            r.3.clone(),
-                            0,
-                        )
-                    })
+                    .map(|r| (r.0, if magic == 0 { -1 } else { r.1 }, r.2.clone(), r.3.clone(), 0))
                     .collect();
                 let known_already = name.contains("0.9.0");
                 let got = rows_of(&old);
@@ -320,16 +272,8 @@ fn write_all_kinds(dir: &Path) -> Log {
                 ..Default::default()
             });
             for i in 0..5i64 {
-                let headers = [
-                    Header {
-                        key: b"h",
-                        value: Some(b"v"),
-                    },
-                    Header {
-                        key: b"n",
-                        value: None,
-                    },
-                ];
+                let headers =
+                    [Header { key: b"h", value: Some(b"v") }, Header { key: b"n", value: None }];
                 let value = format!("value {n} {i} ").repeat(20);
                 b.append(
                     NOW + n * 10 + i,
@@ -378,21 +322,11 @@ fn write_all_kinds(dir: &Path) -> Log {
         });
         b.append(NOW, None, Some(b"in a transaction"), std::iter::empty());
         let records = Bytes::from(b.build().unwrap());
-        log.append_as_leader(&records, Origin::Client, LeaderEpoch(9), NOW, &mut scratch)
-            .unwrap();
-        let marker = EndTxnMarker {
-            commit,
-            coordinator_epoch: 2,
-        };
+        log.append_as_leader(&records, Origin::Client, LeaderEpoch(9), NOW, &mut scratch).unwrap();
+        let marker = EndTxnMarker { commit, coordinator_epoch: 2 };
         let control = Bytes::from(control_batch(marker, NOW, 5000, 0).unwrap());
-        log.append_as_leader(
-            &control,
-            Origin::Coordinator,
-            LeaderEpoch(9),
-            NOW,
-            &mut scratch,
-        )
-        .unwrap();
+        log.append_as_leader(&control, Origin::Coordinator, LeaderEpoch(9), NOW, &mut scratch)
+            .unwrap();
     }
     log.set_high_watermark(log.log_end());
     log
@@ -416,16 +350,9 @@ fn java_dump_log_accepts_our_log() {
         names.join(",")
     };
     for peer in first_or_all(["kafka-3.9.2", "kafka-2.7.0"]) {
-        let dump = |args: &[&str]| {
-            java.tool(peer, "kafka.tools.DumpLogSegments", args, "")
-                .success()
-        };
-        let data = dump(&[
-            "--deep-iteration",
-            "--print-data-log",
-            "--files",
-            &list(".log"),
-        ]);
+        let dump =
+            |args: &[&str]| java.tool(peer, "kafka.tools.DumpLogSegments", args, "").success();
+        let data = dump(&["--deep-iteration", "--print-data-log", "--files", &list(".log")]);
         assert!(
             !data.contains("isvalid: false") && !data.contains("isValid: false"),
             "{peer}: {data}"
@@ -433,11 +360,7 @@ fn java_dump_log_accepts_our_log() {
         assert!(!data.contains("Found invalid"), "{peer}: {data}");
         assert_eq!(data.matches(" payload: value ").count(), 200, "{peer}");
         assert_eq!(data.matches(" payload: message").count(), 48, "{peer}");
-        assert_eq!(
-            data.matches("endTxnMarker: ABORT").count(),
-            2,
-            "{peer}: {data}"
-        );
+        assert_eq!(data.matches("endTxnMarker: ABORT").count(), 2, "{peer}: {data}");
         let index = dump(&["--index-sanity-check", "--files", &list(".index")]);
         assert_eq!(
             index.matches("passed sanity check").count(),
@@ -445,21 +368,11 @@ fn java_dump_log_accepts_our_log() {
             "{peer}: {index}"
         );
         let times = dump(&["--files", &list(".timeindex")]);
-        assert!(
-            !times.contains("Found timestamp mismatch"),
-            "{peer}: {times}"
-        );
+        assert!(!times.contains("Found timestamp mismatch"), "{peer}: {times}");
         assert!(!times.contains("Found out of order"), "{peer}: {times}");
         let txns = dump(&["--files", &list(".txnindex")]);
-        assert_eq!(
-            txns.matches("producerId: 5000").count(),
-            2,
-            "{peer}: {txns}"
-        );
+        assert_eq!(txns.matches("producerId: 5000").count(), 2, "{peer}: {txns}");
         let snapshots = dump(&["--files", &list(".snapshot")]);
-        assert!(
-            snapshots.contains("producerId: 4000 producerEpoch: 1"),
-            "{peer}: {snapshots}"
-        );
+        assert!(snapshots.contains("producerId: 4000 producerEpoch: 1"), "{peer}: {snapshots}");
     }
 }

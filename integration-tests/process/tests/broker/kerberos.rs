@@ -18,9 +18,7 @@ const BROKER: &str = "kafka/localhost";
 
 fn tool(options: &str, arguments: &str, stdin: &str) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
-    command
-        .env("KAFKA_OPTS", options)
-        .args(arguments.split(' '));
+    command.env("KAFKA_OPTS", options).args(arguments.split(' '));
     run(command, stdin.as_bytes())
 }
 
@@ -66,21 +64,10 @@ fn clients_log_in_to_the_broker_with_kerberos() {
         "super.users=User:ANONYMOUS;User:alice",
         "sasl.kerberos.principal.to.local.rules=RULE:[1:$1](A.*)/L, RULE:[1:$1]",
     ];
-    let config = BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let (port, file) = (Port::reserve(), dir.path().join("b/server.properties"));
     let server = port.addr();
-    append(
-        &file,
-        &format!(
-            "listeners=PLAINTEXT://{},SASL_PLAINTEXT://{server}",
-            config.addr()
-        ),
-    );
+    append(&file, &format!("listeners=PLAINTEXT://{},SASL_PLAINTEXT://{server}", config.addr()));
     let options = kdc.options("servers", &sections);
     let check = |options: &str| {
         let mut check = Command::new(binary("broker"));
@@ -93,26 +80,17 @@ fn clients_log_in_to_the_broker_with_kerberos() {
         "{checked}"
     );
     let refused = check(&kdc.options("none", &format!("Client {{ {own} }};"))).stderr;
-    assert!(
-        refused.contains("GSSAPI of listener SASL_PLAINTEXT needs a keytab"),
-        "{refused}"
-    );
+    assert!(refused.contains("GSSAPI of listener SASL_PLAINTEXT needs a keytab"), "{refused}");
     let broker = config.start_with(&[("KAFKA_OPTS", Path::new(&options))]);
     let mut plain = RawKafka::connect(config.addr()).unwrap();
     plain.await_leaders("t");
 
-    let alice = kdc.options(
-        "alice",
-        &format!("KafkaClient {{ {} }};", kdc.module("Alice")),
-    );
+    let alice = kdc.options("alice", &format!("KafkaClient {{ {} }};", kdc.module("Alice")));
     let client = |name, lines: &str| client(dir.path(), name, server, lines);
     let files = [
         client("alice", ""),
         client("bob", &format!("sasl.jaas.config={bob}")),
-        client(
-            "eve",
-            &format!("sasl.jaas.config={}", kdc.module("eve/web1")),
-        ),
+        client("eve", &format!("sasl.jaas.config={}", kdc.module("eve/web1"))),
     ];
     let source = repo_root().join("integration-tests/scenarios/kafka/Senders.java");
     let send = |peer, files: &[String]| {
@@ -129,10 +107,7 @@ fn clients_log_in_to_the_broker_with_kerberos() {
     for peer in ["kafka-clients-0.10.2.2", "kafka-clients-0.9.0.1"] {
         assert_eq!(send(peer, &files[..1]), "sent\n", "{peer}");
     }
-    let cached = client(
-        "cached",
-        &format!("sasl.jaas.config={}", kdc.kinit("Alice").1),
-    );
+    let cached = client("cached", &format!("sasl.jaas.config={}", kdc.kinit("Alice").1));
     let read = format!(
         "kafka-console-consumer --bootstrap-server {server} --topic t --from-beginning --max-messages 3 \
          --consumer.config {cached}"
@@ -141,21 +116,13 @@ fn clients_log_in_to_the_broker_with_kerberos() {
     let wrong = client("wrong", "sasl.kerberos.service.name=missing");
     let list = format!("kafka-topics --bootstrap-server {server} --list --command-config {wrong}");
     let refused = tool(&alice, &list, "").stdout;
-    assert!(
-        refused.contains("no ticket for missing/localhost@LAB.TEST"),
-        "{refused}"
-    );
+    assert!(refused.contains("no ticket for missing/localhost@LAB.TEST"), "{refused}");
 
     let mut raw = RawKafka::connect(server).unwrap();
-    let handshake = SaslHandshakeRequest {
-        mechanism: "GSSAPI".into(),
-        ..Default::default()
-    };
+    let handshake = SaslHandshakeRequest { mechanism: "GSSAPI".into(), ..Default::default() };
     assert_eq!(raw.call(1, &handshake).unwrap().error_code, ErrorCode::NONE);
-    let garbage = SaslAuthenticateRequest {
-        auth_bytes: vec![0x60; 1000].into(),
-        ..Default::default()
-    };
+    let garbage =
+        SaslAuthenticateRequest { auth_bytes: vec![0x60; 1000].into(), ..Default::default() };
     let answer = raw.call(1, &garbage).unwrap();
     assert_eq!(answer.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
     for line in [
@@ -186,19 +153,11 @@ fn brokers_of_both_kinds_log_in_with_kerberos() {
         "sasl.kerberos.service.name=kafka",
         "connections.max.reauth.ms=3000",
     ];
-    let mut cluster = Cluster::local(dir.path(), &lines)
-        .java(java)
-        .options(&options);
+    let mut cluster = Cluster::local(dir.path(), &lines).java(java).options(&options);
     let ports = [(); 3].map(|()| Port::reserve());
     for ((id, plain), port) in cluster.addrs().into_iter().zip(&ports) {
         let file = dir.path().join(format!("broker{id}/server.properties"));
-        append(
-            &file,
-            &format!(
-                "listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{}",
-                port.addr()
-            ),
-        );
+        append(&file, &format!("listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{}", port.addr()));
     }
     cluster.start_all([Kind::Java("3.9.2"), Kind::Ours, Kind::Ours]);
     // Each kind leads one topic, and fetches the other.

@@ -75,10 +75,7 @@ impl Pair {
 
     /// Writes the state, and starts a new controller that reads it.
     fn write_for_new_controller(&self, leader: i32, isr: &[i32]) {
-        let controller = DeleteRequest {
-            path: "/controller",
-            version: -1,
-        };
+        let controller = DeleteRequest { path: "/controller", version: -1 };
         let mut client = self.write_state(leader, isr);
         client.must(OpCode::Delete, &controller);
     }
@@ -99,10 +96,8 @@ impl Pair {
     #[track_caller]
     fn await_preferred(&self) {
         let mut client = ZkClient::connect(self.zookeeper.addr(), 10_000).unwrap();
-        let request = PathWatchRequest {
-            path: "/brokers/topics/t/partitions/0/state",
-            watch: false,
-        };
+        let request =
+            PathWatchRequest { path: "/brokers/topics/t/partitions/0/state", watch: false };
         wait_until("the preferred leader", || {
             let data = client.must(OpCode::GetData, &request);
             String::from_utf8_lossy(&data).contains("\"leader\":1,") && self.led_by(1)
@@ -114,10 +109,8 @@ impl Pair {
 #[test]
 fn leadership_moves_back_as_soon_as_configured() {
     let dir = tempfile::tempdir().unwrap();
-    let lines = [
-        "leader.imbalance.check.interval.seconds=1",
-        "leader.imbalance.per.broker.percentage=4",
-    ];
+    let lines =
+        ["leader.imbalance.check.interval.seconds=1", "leader.imbalance.per.broker.percentage=4"];
     let pair = Pair::start(dir.path(), &lines);
     pair.create_topic();
     // what the first look of a controller finds, whatever the interval is
@@ -142,10 +135,7 @@ fn leadership_moves_back_under_a_new_controller() {
 #[test]
 fn a_controlled_shutdown_is_tried_as_often_as_configured() {
     let dir = tempfile::tempdir().unwrap();
-    let lines = [
-        "controlled.shutdown.max.retries=7",
-        "controlled.shutdown.retry.backoff.ms=10",
-    ];
+    let lines = ["controlled.shutdown.max.retries=7", "controlled.shutdown.retry.backoff.ms=10"];
     let mut pair = Pair::start(dir.path(), &lines);
     pair.create_topic();
     let [(_, controller), (_, process)] = &mut pair.brokers;
@@ -210,8 +200,6 @@ fn offsets_larger_than_their_buffer_are_read_and_logged() {
     assert!(process.stop().success());
     let process = config.start();
     wait_until("the offsets to be read", || {
-        process
-            .log()
-            .contains("more than offsets.load.buffer.size=50")
+        process.log().contains("more than offsets.load.buffer.size=50")
     });
 }

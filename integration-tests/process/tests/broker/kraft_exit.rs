@@ -185,10 +185,7 @@ impl Cluster {
     }
 
     fn metadata(&self, id: usize) -> Option<MetadataResponse> {
-        let request = MetadataRequest {
-            topics: None,
-            ..Default::default()
-        };
+        let request = MetadataRequest { topics: None, ..Default::default() };
         let mut broker = RawKafka::connect(self.ports[id].addr()).ok()?;
         broker.call(12, &request).ok()
     }
@@ -296,9 +293,7 @@ fn revert(cluster: &mut Cluster) {
     cluster.zookeeper_shell("deleteall /migration");
     fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     // A broker that has not heard from the new controller waits five minutes for the KRaft controller when it stops.
-    wait_until("a broker to be the controller", || {
-        cluster.znode("/controller").is_some()
-    });
+    wait_until("a broker to be the controller", || cluster.znode("/controller").is_some());
     let epoch = cluster.znode("/controller_epoch").unwrap();
     for id in BROKERS {
         cluster.wait_for_log(id, &format!(" epoch {epoch} with correlation id"));
@@ -311,17 +306,11 @@ fn revert(cluster: &mut Cluster) {
 fn migrate_and_revert(dir: &Path, java: Java) -> Cluster {
     let mut cluster = Cluster::new(dir, java);
     let create = "kafka-topics --create --partitions 1 --replication-factor 2 --topic";
-    cluster.tool(
-        &format!("{create} kept --config retention.ms=987654321"),
-        "",
-    );
+    cluster.tool(&format!("{create} kept --config retention.ms=987654321"), "");
     let quota = "kafka-configs --alter --entity-type clients --entity-name slow --add-config";
     cluster.tool(&format!("{quota} producer_byte_rate=123456"), "");
     cluster.check("ours");
-    assert_ne!(
-        cluster.topic_ids["kept"],
-        cluster.topic_ids["__consumer_offsets"]
-    );
+    assert_ne!(cluster.topic_ids["kept"], cluster.topic_ids["__consumer_offsets"]);
 
     let refused = run(ours(&cluster.broker_file(1, Mode::Migrating)), b"");
     let printed = refused.stdout + &refused.stderr;

@@ -54,9 +54,8 @@ fn a_group_of_two_thousand_members_becomes_stable() {
         member.send(3, &join).unwrap();
     }
     let answers = members.iter_mut();
-    let joined: Vec<_> = answers
-        .map(|member| member.receive::<JoinGroupRequest>(3).unwrap())
-        .collect();
+    let joined: Vec<_> =
+        answers.map(|member| member.receive::<JoinGroupRequest>(3).unwrap()).collect();
     assert!(joined.iter().all(|one| one.error_code == ErrorCode::NONE));
     let leader = joined.iter().find(|one| one.leader == one.member_id);
     let all = &leader.unwrap().members;
@@ -97,10 +96,7 @@ fn topics_that_do_not_exist_are_made_a_few_at_a_time() {
     let request = MetadataRequest {
         topics: Some(
             names
-                .map(|name| MetadataRequestTopic {
-                    name: Some(name),
-                    ..Default::default()
-                })
+                .map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() })
                 .collect(),
         ),
         allow_auto_topic_creation: true,
@@ -135,9 +131,7 @@ fn memory_of_large_requests_is_given_back() {
         let code = answer.unwrap().responses[0].partition_responses[0].error_code;
         assert_ne!(code, ErrorCode::NONE);
     }
-    wait_until("the memory to be given back", || {
-        broker.resident_kb() < before + MOST_KB
-    });
+    wait_until("the memory to be given back", || broker.resident_kb() < before + MOST_KB);
 }
 
 /// Up to where a partition is on the disk, by the file that says so.
@@ -172,18 +166,12 @@ fn flush_before_ack_syncs_all_replicas() {
     let mut client = RawKafka::connect(brokers[0].1.addr()).unwrap();
     wait_until("both brokers", || {
         let made = client.call(5, &create_on("t", [vec![1, 2]])).unwrap();
-        matches!(
-            made.topics[0].error_code,
-            ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS
-        )
+        matches!(made.topics[0].error_code, ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS)
     });
     client.await_leaders("t");
     for offset in 0..20 {
         let answer = client.append("t", record());
-        assert_eq!(
-            (answer.error_code, answer.base_offset),
-            (ErrorCode::NONE, offset)
-        );
+        assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, offset));
     }
     for (process, config) in &brokers {
         assert!(process.log().contains("log.flush.before.ack=true"));

@@ -1,10 +1,6 @@
 //! Apache's brokers in a running cluster are replaced by ours, each on its folder and its `server.properties`, and back,
 //! under load.
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a test: prints what it saw"
-)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "a test: prints what it saw")]
 
 use std::path::Path;
 use std::time::Duration;
@@ -58,10 +54,7 @@ fn swapped(dir: &Path, java: Java, theirs: Kind) {
         [theirs, Kind::Ours, theirs].map(|kind| replaced(&mut cluster, &load, kind))
     });
     finish(&mut cluster, load);
-    assert!(
-        as_soon,
-        "clients wait for longer than where Apache's brokers are restarted"
-    );
+    assert!(as_soon, "clients wait for longer than where Apache's brokers are restarted");
 }
 
 /// Apache's broker is the controller and a leader when it is replaced.

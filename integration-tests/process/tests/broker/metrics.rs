@@ -24,44 +24,20 @@ use proto::records::{BatchBuilder, BatchOptions, Compression, MessageSetBuilder}
 
 /// Names of Java that have no counterpart here, by what they begin with, and why.
 const NOT_HERE: &[(&str, &str)] = &[
-    (
-        "kafka_network_requestchannel_",
-        "no queue between network and handlers",
-    ),
-    (
-        "kafka_network_socketserver_controlplane",
-        "no listener of the controller's own",
-    ),
+    ("kafka_network_requestchannel_", "no queue between network and handlers"),
+    ("kafka_network_socketserver_controlplane", "no listener of the controller's own"),
     ("kafka_network_socketserver_expiredconnections", "SASL"),
-    (
-        "kafka_controller_controllerchannelmanager_requestrate",
-        "no connection to itself",
-    ),
-    (
-        "kafka_controller_controllerchannelmanager_queuesize",
-        "no connection to itself",
-    ),
-    (
-        "kafka_controller_controllerstats_",
-        "work that this controller does not do",
-    ),
+    ("kafka_controller_controllerchannelmanager_requestrate", "no connection to itself"),
+    ("kafka_controller_controllerchannelmanager_queuesize", "no connection to itself"),
+    ("kafka_controller_controllerstats_", "work that this controller does not do"),
     ("kafka_controller_kafkacontroller_zkmigrationstate", "KRaft"),
-    (
-        "kafka_controller_kafkacontroller_fencedbrokercount",
-        "KRaft",
-    ),
+    ("kafka_controller_kafkacontroller_fencedbrokercount", "KRaft"),
     ("kafka_coordinator_transaction_", "queues of markers"),
     ("kafka_server_kafkaserver_yammer", "Java's library"),
     ("kafka_server_replicaalterlogdirsmanager_", "moving logs"),
-    (
-        "kafka_server_replicafetchermanager_deadthreadcount",
-        "fetchers are no threads",
-    ),
+    ("kafka_server_replicafetchermanager_deadthreadcount", "fetchers are no threads"),
     ("kafka_server_sessionexpirelistener_zookeepersasl", "SASL"),
-    (
-        "kafka_server_sessionexpirelistener_zookeeperreadonly",
-        "no such sessions",
-    ),
+    ("kafka_server_sessionexpirelistener_zookeeperreadonly", "no such sessions"),
 ];
 
 /// Prefixes of the names that are not from Kafka's MBeans: Kafka Exporter's, Strimzi's, and the space on disks.
@@ -92,11 +68,7 @@ const CONTROLLER_TASKS: &[&str] = &[
 
 fn is_expected(name: &str) -> bool {
     if let Some(task) = name.strip_prefix("kafka_controller_controllerstats_") {
-        let task = task
-            .split("rateandtime")
-            .next()
-            .unwrap()
-            .trim_end_matches("_total");
+        let task = task.split("rateandtime").next().unwrap().trim_end_matches("_total");
         return CONTROLLER_TASKS.contains(&task);
     }
     let without = NOT_HERE.iter().any(|(prefix, _)| name.starts_with(prefix));
@@ -126,10 +98,7 @@ fn names(text: &str) -> BTreeMap<String, BTreeSet<Vec<String>>> {
         let keys = labels.split("\",").filter_map(|one| one.split_once("=\""));
         let mut keys: Vec<String> = keys.map(|(key, _)| key.to_owned()).collect();
         keys.sort_unstable();
-        names
-            .entry(line[..end].to_owned())
-            .or_default()
-            .insert(keys);
+        names.entry(line[..end].to_owned()).or_default().insert(keys);
     }
     names
 }
@@ -142,10 +111,7 @@ fn fetch(broker: &mut RawKafka, min_bytes: i32, max_wait_ms: i32) {
         max_bytes: 1 << 30,
         topics: vec![FetchTopic {
             topic: "topic".into(),
-            partitions: vec![FetchPartition {
-                partition_max_bytes: 1,
-                ..Default::default()
-            }],
+            partitions: vec![FetchPartition { partition_max_bytes: 1, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -157,15 +123,11 @@ fn fetch(broker: &mut RawKafka, min_bytes: i32, max_wait_ms: i32) {
 fn use_it(addr: SocketAddr) {
     let mut broker = RawKafka::connect(addr).unwrap();
     wait_until("a coordinator", || {
-        let find = FindCoordinatorRequest {
-            key: "group".into(),
-            ..Default::default()
-        };
+        let find = FindCoordinatorRequest { key: "group".into(), ..Default::default() };
         broker.call(3, &find).unwrap().error_code == ErrorCode::NONE
     });
     let mut load = KafkaLoad::prepare(addr, "topic").unwrap();
-    load.produce(1000, 1, Until::Time(Duration::from_millis(100)))
-        .unwrap();
+    load.produce(1000, 1, Until::Time(Duration::from_millis(100))).unwrap();
     fetch(&mut broker, 1, 1000);
     fetch(&mut broker, 1 << 30, 10);
     let nobody = MetadataRequest {
@@ -186,10 +148,7 @@ fn names_of_java(
     rules: &Path,
 ) -> BTreeMap<String, BTreeSet<Vec<String>>> {
     let (port, agent) = (Port::reserve(), java.class_path("jmx-exporter"));
-    let jar = agent
-        .split(':')
-        .find(|jar| jar.contains("javaagent"))
-        .unwrap();
+    let jar = agent.split(':').find(|jar| jar.contains("javaagent")).unwrap();
     let option = format!("-javaagent:{jar}={}:{}", port.addr(), rules.display());
     let options = [option.as_str()];
     let theirs = JavaBroker::start_with(java, "3.9.2", dir, 0, zookeeper, &[], &options);
@@ -268,8 +227,7 @@ fn the_time_of_requests_is_split_by_where_it_went() {
     let broker = BrokerConfig::new(&dir, 0, &zookeeper.connect_string(), &[&metrics]);
     let _broker = broker.start();
     let mut load = KafkaLoad::prepare(broker.addr(), "topic").unwrap();
-    load.produce(1000, 1, Until::Time(Duration::from_millis(100)))
-        .unwrap();
+    load.produce(1000, 1, Until::Time(Duration::from_millis(100))).unwrap();
     let mut consumer = RawKafka::connect(broker.addr()).unwrap();
     fetch(&mut consumer, 1 << 30, 700);
     // A request counts after its answer has left, and before the connection's next one.
@@ -279,9 +237,7 @@ fn the_time_of_requests_is_split_by_where_it_went() {
     let sum = |part: &str, request: &str| -> f64 {
         let name = format!("kafka_network_requestmetrics_{part}_sum{{request=\"{request}\",}} ");
         let line = text.lines().find_map(|line| line.strip_prefix(&name));
-        line.unwrap_or_else(|| panic!("{name}\n{text}"))
-            .parse()
-            .unwrap()
+        line.unwrap_or_else(|| panic!("{name}\n{text}")).parse().unwrap()
     };
     // The wait begins a moment before its thread notes that, and a busy machine makes the moment long.
     let [local, remote] = ["localtimems", "remotetimems"].map(|part| sum(part, "FetchConsumer"));
@@ -289,22 +245,10 @@ fn the_time_of_requests_is_split_by_where_it_went() {
     assert!(sum("localtimems", "Produce") > 0.0, "{text}");
     assert!(sum("remotetimems", "Produce") < 0.001, "{text}");
     for request in ["Produce", "Fetch", "Metadata"] {
-        let parts = [
-            "requestqueue",
-            "local",
-            "remote",
-            "responsequeue",
-            "responsesend",
-        ];
-        let all: f64 = parts
-            .iter()
-            .map(|part| sum(&format!("{part}timems"), request))
-            .sum();
+        let parts = ["requestqueue", "local", "remote", "responsequeue", "responsesend"];
+        let all: f64 = parts.iter().map(|part| sum(&format!("{part}timems"), request)).sum();
         let total = sum("totaltimems", request);
-        assert!(
-            all <= total + 0.01 && all >= total * 0.5,
-            "{request} {all} {total}"
-        );
+        assert!(all <= total + 0.01 && all >= total * 0.5, "{request} {all} {total}");
     }
     assert!(
         text.contains(
@@ -365,10 +309,7 @@ fn conversions_and_what_is_refused_are_counted() {
         min_bytes: 1,
         topics: vec![FetchTopic {
             topic: "topic".into(),
-            partitions: vec![FetchPartition {
-                partition_max_bytes: 1 << 20,
-                ..Default::default()
-            }],
+            partitions: vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -427,8 +368,7 @@ fn debians_prometheus_scrapes_us() {
     let broker = BrokerConfig::new(&dir.path().join("broker"), 0, &connect, &[&metrics]);
     let _broker = broker.start();
     let mut load = KafkaLoad::prepare(broker.addr(), "topic").unwrap();
-    load.produce(1000, 1, Until::Time(Duration::from_millis(100)))
-        .unwrap();
+    load.produce(1000, 1, Until::Time(Duration::from_millis(100))).unwrap();
     let queries = [
         "kafka_server_brokertopicmetrics_messagesin_total%7Btopic=%22topic%22%7D",
         "kafka_network_requestmetrics_totaltimems%7Brequest=%22Produce%22,quantile=%220.50%22%7D",

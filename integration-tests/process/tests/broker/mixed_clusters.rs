@@ -38,12 +38,8 @@ enum Trouble {
     Restarted,
 }
 
-const TROUBLES: [Trouble; 4] = [
-    Trouble::Killed,
-    Trouble::Paused,
-    Trouble::CutOff,
-    Trouble::Restarted,
-];
+const TROUBLES: [Trouble; 4] =
+    [Trouble::Killed, Trouble::Paused, Trouble::CutOff, Trouble::Restarted];
 
 /// Every cluster of three with one of ours at least. Their order does not matter: each has every role in turn.
 fn compositions() -> Vec<[Kind; 3]> {
@@ -100,22 +96,12 @@ impl Run {
         let mut load = Load::start(&cluster.addrs(), "kept", 3);
         load.also_write("repeated", 0, false);
         load.also_write("moved", 0, true);
-        Ok(Self {
-            cluster,
-            kinds,
-            load,
-            rounds: 0,
-        })
+        Ok(Self { cluster, kinds, load, rounds: 0 })
     }
 
     /// One broker has trouble and comes back. Meanwhile a topic is deleted; then a partition moves.
     fn trouble(&mut self, id: i32, trouble: Trouble) {
-        let Self {
-            cluster,
-            kinds,
-            load,
-            rounds,
-        } = self;
+        let Self { cluster, kinds, load, rounds } = self;
         let kind = kinds[id as usize - 1];
         println!("broker {id} ({kind}): {trouble:?}");
         *rounds += 1;
@@ -203,10 +189,7 @@ fn ours_change_their_isr_under_a_controller_of_2_6() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     // no broker's session ends
-    let lines = [
-        "zookeeper.session.timeout.ms=60000",
-        "replica.lag.time.max.ms=2000",
-    ];
+    let lines = ["zookeeper.session.timeout.ms=60000", "replica.lag.time.max.ms=2000"];
     let mut cluster = Cluster::local(dir.path(), &lines).java(java);
     cluster.start(1, Kind::Java("2.6.3"));
     assert_eq!(cluster.wait_in_sync(), 1);
@@ -226,9 +209,7 @@ fn ours_change_their_isr_under_a_controller_of_2_6() {
     // answered once it has left
     write();
     for (asked, wanted) in [(1, [1, 2].into()), (2, [1, 2].into())] {
-        wait_until("the one that stands still to leave", || {
-            cluster.in_sync(asked, "t") == wanted
-        });
+        wait_until("the one that stands still to leave", || cluster.in_sync(asked, "t") == wanted);
     }
     cluster.pause(3, false);
     assert_eq!(cluster.wait_in_sync(), 1);

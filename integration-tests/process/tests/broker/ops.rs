@@ -83,13 +83,7 @@ fn server_log(dir: &Path) -> String {
 #[track_caller]
 fn refusal(command: Command) -> String {
     let done = run(command, b"");
-    assert_eq!(
-        done.status.code(),
-        Some(1),
-        "{}{}",
-        done.stdout,
-        done.stderr
-    );
+    assert_eq!(done.status.code(), Some(1), "{}{}", done.stdout, done.stderr);
     // what is wrong with the logging itself cannot be logged
     let logged = done.stdout.lines().filter(|line| line.contains("] ERROR "));
     let errors: Vec<&str> = logged.chain(done.stderr.lines()).collect();
@@ -106,21 +100,11 @@ fn configurations_that_cannot_serve_name_file_line_and_remedy() {
     let cases: &[(&[&str], &[&str])] = &[
         (
             &[local, "advertised.listeners=PLAINTEXT://0.0.0.0:9092"],
-            &[
-                "line 5: advertised.listeners=",
-                "all interfaces",
-                "://ADDRESS:",
-            ],
+            &["line 5: advertised.listeners=", "all interfaces", "://ADDRESS:"],
         ),
         (
-            &[
-                local,
-                "advertised.listeners=PLAINTEXT://no-such-host.invalid:9092",
-            ],
-            &[
-                "line 5: advertised.listeners=",
-                "no-such-host.invalid has no address",
-            ],
+            &[local, "advertised.listeners=PLAINTEXT://no-such-host.invalid:9092"],
+            &["line 5: advertised.listeners=", "no-such-host.invalid has no address"],
         ),
         (
             &[local, &nobody_listens],
@@ -143,10 +127,7 @@ fn configurations_that_cannot_serve_name_file_line_and_remedy() {
         ),
         (&["num.partitions=many"], &["line 4: num.partitions=many: "]),
         (&["note=\\u12"], &["line 4"]),
-        (
-            &["process.roles=broker"],
-            &["line 4: process.roles=broker: KRaft"],
-        ),
+        (&["process.roles=broker"], &["line 4: process.roles=broker: KRaft"]),
         (
             &[local, "zookeeper.connection.timeout.ms=300"],
             &[
@@ -157,19 +138,13 @@ fn configurations_that_cannot_serve_name_file_line_and_remedy() {
         ),
     ];
     for (at, (lines, parts)) in cases.iter().enumerate() {
-        let error = refusal(command(
-            &dir.path().join(at.to_string()),
-            "127.0.0.1:1",
-            lines,
-        ));
+        let error = refusal(command(&dir.path().join(at.to_string()), "127.0.0.1:1", lines));
         for part in *parts {
             assert!(error.contains(part), "{lines:?}: {part}: {error}");
         }
     }
     let mut missing = Command::new(binary("broker"));
-    missing
-        .arg(dir.path().join("none.properties"))
-        .env_remove("LOG_DIR");
+    missing.arg(dir.path().join("none.properties")).env_remove("LOG_DIR");
     let error = refusal(missing);
     assert!(error.contains("none.properties cannot be read"), "{error}");
 }
@@ -189,17 +164,11 @@ fn a_logging_yaml_that_cannot_be_used_is_named_with_its_line() {
     let why = refused(b"level: info\ncolour: red\n");
     assert!(why.starts_with(&format!("{name}, line 2: colour")), "{why}");
     let why = refused(b"level: info\n\xff\xfe\n");
-    assert!(
-        why.starts_with(&format!("{name}, line 2: not UTF-8")),
-        "{why}"
-    );
+    assert!(why.starts_with(&format!("{name}, line 2: not UTF-8")), "{why}");
     std::fs::remove_file(&yaml).unwrap();
     std::fs::create_dir(&yaml).unwrap();
     let why = refusal(command(dir.path(), "127.0.0.1:1", &[]));
-    assert!(
-        why.starts_with(&format!("{name} cannot be read: ")),
-        "{why}"
-    );
+    assert!(why.starts_with(&format!("{name} cannot be read: ")), "{why}");
 }
 
 #[test]
@@ -231,11 +200,7 @@ fn listener_of_another_broker_is_refused() {
 
     let address = format!("127.0.0.1:{}", first.port.number());
     let advertised = format!("advertised.listeners=PLAINTEXT://{address}");
-    let other = command(
-        &dir.path().join("9"),
-        &zk,
-        &[local, &advertised, "broker.id=9"],
-    );
+    let other = command(&dir.path().join("9"), &zk, &[local, &advertised, "broker.id=9"]);
     let error = refusal(other);
     let java = format!(
         "line 5: advertised.listeners: requirement failed: Configured end points {address} in \
@@ -247,32 +212,19 @@ fn listener_of_another_broker_is_refused() {
     let long_session = "zookeeper.session.timeout.ms=100000";
     let error = refusal(command(&second, &zk, &[local, long_session]));
     let by = format!("taken by 127.0.0.1:{}", first.port.number());
-    assert!(
-        error.contains(&by) && error.contains("line 1: broker.id=0"),
-        "{error}"
-    );
+    assert!(error.contains(&by) && error.contains("line 1: broker.id=0"), "{error}");
 
     // a folder without partitions belongs to no broker
     KafkaLoad::prepare(first.addr(), "topic").unwrap();
     assert!(first.process.stop().success());
-    let error = refusal(command(
-        &dir.path().join("2"),
-        &zk,
-        &[local, &dirs, "broker.id=7"],
-    ));
-    assert!(
-        error.contains("broker.id 7 doesn't match stored broker.id 0"),
-        "{error}"
-    );
+    let error = refusal(command(&dir.path().join("2"), &zk, &[local, &dirs, "broker.id=7"]));
+    assert!(error.contains("broker.id 7 doesn't match stored broker.id 0"), "{error}");
 
     // another cluster, made after this broker's data
     let other = format!("{zk}/other");
     let elsewhere = Broker::start_at(&dir.path().join("3"), &other, &[]);
     let error = refusal(command(&dir.path().join("4"), &other, &[local, &dirs]));
-    assert!(
-        error.contains("line 2: ") && error.contains("The new side is ZooKeeper"),
-        "{error}"
-    );
+    assert!(error.contains("line 2: ") && error.contains("The new side is ZooKeeper"), "{error}");
     drop(elsewhere);
 }
 
@@ -301,14 +253,8 @@ fn data_of_another_cluster_is_refused_by_what_is_new() {
     );
     let error = start("3", "/empty");
     let missing = "there is no cluster at all (no /cluster/id), but log.dirs hold 0 partitions";
-    assert!(
-        error.contains("line 2: ") && error.contains(missing),
-        "{error}"
-    );
-    assert!(
-        error.contains("The new side is ZooKeeper: was its data folder emptied"),
-        "{error}"
-    );
+    assert!(error.contains("line 2: ") && error.contains(missing), "{error}");
+    assert!(error.contains("The new side is ZooKeeper: was its data folder emptied"), "{error}");
 }
 
 #[test]
@@ -318,9 +264,7 @@ fn broker_ids_are_generated_above_the_reserved_ones_and_kept() {
     let generated = ["broker.id=-1", "reserved.broker.max.id=5"];
     let registered = || {
         let dump = zookeeper.four_letter("dump");
-        let ids = dump
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("/brokers/ids/"));
+        let ids = dump.lines().filter_map(|line| line.trim().strip_prefix("/brokers/ids/"));
         let mut ids: Vec<String> = ids.map(str::to_owned).collect();
         ids.sort_unstable();
         ids
@@ -335,17 +279,11 @@ fn broker_ids_are_generated_above_the_reserved_ones_and_kept() {
     let home = dir.path().join("2");
     let lines = [local, "broker.id=8", "reserved.broker.max.id=5"];
     let error = refusal(command(&home, &zookeeper.connect_string(), &lines));
-    assert!(
-        error.contains("line 5: broker.id=8: it must be -1 to 5"),
-        "{error}"
-    );
+    assert!(error.contains("line 5: broker.id=8: it must be -1 to 5"), "{error}");
     let given = "broker.id.generation.enable=false";
     let lines = [local, "broker.id=-1", given];
     let error = refusal(command(&home, &zookeeper.connect_string(), &lines));
-    assert!(
-        error.contains("line 5: broker.id=-1: it must be 0 or more"),
-        "{error}"
-    );
+    assert!(error.contains("line 5: broker.id=-1: it must be 0 or more"), "{error}");
     let lines = ["broker.id=8", "reserved.broker.max.id=5", given];
     let _third = Broker::start(&home, &zookeeper, &lines);
     assert_eq!(registered(), ["6", "7", "8"]);
@@ -357,21 +295,9 @@ fn log_dirs_that_cannot_be_used_are_refused_with_a_remedy() {
     let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();
     for (key, path, remedy) in [
-        (
-            "log.dirs",
-            file.clone(),
-            "a file is in the way: name a folder",
-        ),
-        (
-            "log.dir",
-            file.join("below"),
-            "a file is in the way: name a folder",
-        ),
-        (
-            "log.dirs",
-            "/proc/none/logs".into(),
-            "a new broker may have another folder",
-        ),
+        ("log.dirs", file.clone(), "a file is in the way: name a folder"),
+        ("log.dir", file.join("below"), "a file is in the way: name a folder"),
+        ("log.dirs", "/proc/none/logs".into(), "a new broker may have another folder"),
     ] {
         let (dirs, path) = (format!("{key}={}", path.display()), path.display());
         let lines = ["listeners=PLAINTEXT://127.0.0.1:0", &dirs];
@@ -382,17 +308,13 @@ fn log_dirs_that_cannot_be_used_are_refused_with_a_remedy() {
 }
 
 fn find_coordinator(addr: SocketAddr) -> FindCoordinatorResponse {
-    let request = FindCoordinatorRequest {
-        key: "group".into(),
-        ..FindCoordinatorRequest::default()
-    };
+    let request =
+        FindCoordinatorRequest { key: "group".into(), ..FindCoordinatorRequest::default() };
     call(addr, 3, &request)
 }
 
 fn call<R: Request>(addr: SocketAddr, version: i16, request: &R) -> R::Response {
-    let bytes = frame::encode_request(version, 1, None, request)
-        .unwrap()
-        .into_bytes();
+    let bytes = frame::encode_request(version, 1, None, request).unwrap().into_bytes();
     let mut socket = TcpStream::connect(addr).unwrap();
     socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     socket.write_all(&bytes.unwrap()).unwrap();
@@ -408,11 +330,7 @@ fn call<R: Request>(addr: SocketAddr, version: i16, request: &R) -> R::Response 
 fn risky_starts_warn_and_lines_look_like_those_of_kafka() {
     let dir = tempfile::Builder::new().tempdir_in("/tmp").unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let mut broker = Broker::start(
-        dir.path(),
-        &zookeeper,
-        &["offsets.topic.replication.factor=3"],
-    );
+    let mut broker = Broker::start(dir.path(), &zookeeper, &["offsets.topic.replication.factor=3"]);
     for part in ["brokers that live: 1", "[KafkaServer id=0] started"] {
         wait_until(part, || server_log(dir.path()).contains(part));
     }
@@ -430,22 +348,12 @@ fn risky_starts_warn_and_lines_look_like_those_of_kafka() {
     assert_eq!(lines("so no group can work"), 1, "{log}");
     assert_eq!(lines("] WARN ") - lines("so no group"), 3, "{log}");
     assert!(log.contains("line 3: log.dirs=/tmp/"), "{log}");
-    assert!(
-        log.contains("line 5: offsets.topic.replication.factor=3"),
-        "{log}"
-    );
+    assert!(log.contains("line 5: offsets.topic.replication.factor=3"), "{log}");
     let started = log.lines().find(|line| line.contains("started (")).unwrap();
     let (time, rest) = started.split_at("[2026-11-21 13:08:14,681]".len());
     assert!(time.starts_with("[20") && time.ends_with(']'), "{started}");
-    assert_eq!(
-        rest,
-        " INFO [KafkaServer id=0] started (kafka.server.KafkaServer)"
-    );
-    assert!(
-        log.lines()
-            .all(|line| line.starts_with("[20") && line.ends_with(')')),
-        "{log}"
-    );
+    assert_eq!(rest, " INFO [KafkaServer id=0] started (kafka.server.KafkaServer)");
+    assert!(log.lines().all(|line| line.starts_with("[20") && line.ends_with(')')), "{log}");
     // what the console shows is what matters
     assert!(broker.process.log().contains("[KafkaServer id=0] started"));
     assert!(broker.process.stop().success());
@@ -462,31 +370,21 @@ fn scrape(port: &Port, accept: &str) -> (String, Vec<u8>) {
     socket.write_all(ask.as_bytes()).unwrap();
     let mut answer = Vec::new();
     socket.read_to_end(&mut answer).unwrap();
-    let end = answer
-        .windows(4)
-        .position(|four| four == b"\r\n\r\n")
-        .unwrap();
+    let end = answer.windows(4).position(|four| four == b"\r\n\r\n").unwrap();
     let head = String::from_utf8_lossy(&answer[..end]).to_lowercase();
     (head, answer[end + 4..].to_vec())
 }
 
 fn text(port: &Port) -> String {
     let (head, body) = scrape(port, "text/plain");
-    assert!(
-        head.contains("content-type: text/plain; version=0.0.4"),
-        "{head}"
-    );
+    assert!(head.contains("content-type: text/plain; version=0.0.4"), "{head}");
     String::from_utf8(body).unwrap()
 }
 
 #[track_caller]
 fn figure(text: &str, name: &str) -> f64 {
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.unwrap_or_else(|| panic!("no {name} in\n{text}"))
-        .parse()
-        .unwrap()
+    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    line.unwrap_or_else(|| panic!("no {name} in\n{text}")).parse().unwrap()
 }
 
 #[test]
@@ -495,18 +393,11 @@ fn prometheus_gets_kafkas_names() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let port = Port::reserve();
     let line = format!("metrics.http.port={}", port.number());
-    let broker = Broker::start(
-        dir.path(),
-        &zookeeper,
-        &[&line, "metrics.http.host=127.0.0.1"],
-    );
+    let broker = Broker::start(dir.path(), &zookeeper, &[&line, "metrics.http.host=127.0.0.1"]);
     wait_until("the endpoint", || TcpStream::connect(port.addr()).is_ok());
     let mut load = KafkaLoad::prepare(broker.addr(), "topic").unwrap();
-    let produced = load
-        .produce(64 << 10, 4, Until::Time(Duration::from_secs(1)))
-        .unwrap();
-    load.fetch(1, Until::Time(Duration::from_millis(200)))
-        .unwrap();
+    let produced = load.produce(64 << 10, 4, Until::Time(Duration::from_secs(1))).unwrap();
+    load.fetch(1, Until::Time(Duration::from_millis(200))).unwrap();
     assert!(produced.operations > 0);
     // A request counts after its answer has left, and there may have been only one fetch.
     let count = "totaltimems_count{request=\"Fetch\",} ";
@@ -515,13 +406,8 @@ fn prometheus_gets_kafkas_names() {
     let text = text(&port);
     let bytes = figure(&text, "kafka_server_brokertopicmetrics_bytesin_total");
     assert!(bytes >= 65_000.0, "{bytes}");
-    for name in [
-        "messagesin",
-        "bytesin",
-        "bytesout",
-        "totalproducerequests",
-        "totalfetchrequests",
-    ] {
+    for name in ["messagesin", "bytesin", "bytesout", "totalproducerequests", "totalfetchrequests"]
+    {
         let name = format!("kafka_server_brokertopicmetrics_{name}_total");
         let all = figure(&text, &name);
         assert!(all > 0.0, "{name}");
@@ -529,36 +415,18 @@ fn prometheus_gets_kafkas_names() {
         assert!((of_topic - all).abs() < 0.5, "{name}");
     }
     let messages = figure(&text, "kafka_server_brokertopicmetrics_messagesin_total");
-    let end = figure(
-        &text,
-        "kafka_log_log_logendoffset{topic=\"topic\",partition=\"0\",}",
-    );
+    let end = figure(&text, "kafka_log_log_logendoffset{topic=\"topic\",partition=\"0\",}");
     assert!((messages - end).abs() < 0.5);
     for (name, value) in [
         ("kafka_server_replicamanager_leadercount", 1.0),
         ("kafka_server_replicamanager_partitioncount", 1.0),
         ("kafka_server_replicamanager_underreplicatedpartitions", 0.0),
-        (
-            "kafka_controller_kafkacontroller_activecontrollercount",
-            1.0,
-        ),
-        (
-            "kafka_controller_kafkacontroller_offlinepartitionscount",
-            0.0,
-        ),
+        ("kafka_controller_kafkacontroller_activecontrollercount", 1.0),
+        ("kafka_controller_kafkacontroller_offlinepartitionscount", 0.0),
         ("kafka_controller_kafkacontroller_globaltopiccount", 1.0),
-        (
-            "kafka_coordinator_group_groupmetadatamanager_numgroups",
-            0.0,
-        ),
-        (
-            "kafka_server_sessionexpirelistener_zookeeperexpires_total",
-            0.0,
-        ),
-        (
-            "kafka_log_log_logstartoffset{topic=\"topic\",partition=\"0\",}",
-            0.0,
-        ),
+        ("kafka_coordinator_group_groupmetadatamanager_numgroups", 0.0),
+        ("kafka_server_sessionexpirelistener_zookeeperexpires_total", 0.0),
+        ("kafka_log_log_logstartoffset{topic=\"topic\",partition=\"0\",}", 0.0),
     ] {
         assert!((figure(&text, name) - value).abs() < 0.5, "{name}\n{text}");
     }
@@ -587,15 +455,12 @@ fn a_session_that_expired_is_followed_by_a_new_one() {
     let lines = ["zookeeper.session.timeout.ms=4000", &metrics];
     let mut broker = Broker::start(dir.path(), &zookeeper, &lines);
     let mut load = KafkaLoad::prepare(broker.addr(), "topic").unwrap();
-    load.produce(1000, 1, Until::Time(Duration::from_millis(100)))
-        .unwrap();
+    load.produce(1000, 1, Until::Time(Duration::from_millis(100))).unwrap();
     let ephemerals = || zookeeper.four_letter("dump");
     assert!(ephemerals().contains("/brokers/ids/0"));
 
     broker.process.signal(Signal::SIGSTOP);
-    wait_until("the session to expire", || {
-        !ephemerals().contains("/brokers/ids/0")
-    });
+    wait_until("the session to expire", || !ephemerals().contains("/brokers/ids/0"));
     broker.process.signal(Signal::SIGCONT);
     wait_until("registration and controller", || {
         broker.process.assert_running();
@@ -604,26 +469,16 @@ fn a_session_that_expired_is_followed_by_a_new_one() {
     });
     // the connection is still the old one
     wait_until("appends again", || {
-        load.produce(1000, 1, Until::Time(Duration::from_millis(50)))
-            .is_ok()
+        load.produce(1000, 1, Until::Time(Duration::from_millis(50))).is_ok()
     });
     KafkaLoad::prepare(broker.addr(), "made-after").unwrap();
     let text = text(&port);
-    let expired = figure(
-        &text,
-        "kafka_server_sessionexpirelistener_zookeeperexpires_total",
-    );
+    let expired = figure(&text, "kafka_server_sessionexpirelistener_zookeeperexpires_total");
     // On a busy machine the next one may have expired too.
     assert!(expired > 0.5);
     let log = server_log(dir.path());
-    assert!(
-        log.contains("WARN ZooKeeper session 0x") && log.contains("has expired ("),
-        "{log}"
-    );
-    assert!(
-        log.contains("INFO ZooKeeper is back: registered again"),
-        "{log}"
-    );
+    assert!(log.contains("WARN ZooKeeper session 0x") && log.contains("has expired ("), "{log}");
+    assert!(log.contains("INFO ZooKeeper is back: registered again"), "{log}");
     assert!(log.contains("[Controller id=0] elected, epoch 2"), "{log}");
 }
 
@@ -633,17 +488,10 @@ fn an_outage_of_zookeeper_is_logged_once_and_requests_are_answered_in_time() {
     let config = ZkConfig::new(&dir.path().join("zk"));
     let zookeeper = config.start_ours();
     let broker = Broker::start(dir.path(), &zookeeper, &[]);
-    wait_until("the controller", || {
-        server_log(dir.path()).contains("[Controller id=0] elected")
-    });
+    wait_until("the controller", || server_log(dir.path()).contains("[Controller id=0] elected"));
     drop(zookeeper);
-    let lost = format!(
-        "WARN the connection to ZooKeeper server {} is lost",
-        config.addr()
-    );
-    wait_until("the loss to be told", || {
-        server_log(dir.path()).contains(&lost)
-    });
+    let lost = format!("WARN the connection to ZooKeeper server {} is lost", config.addr());
+    wait_until("the loss to be told", || server_log(dir.path()).contains(&lost));
 
     let request = CreateTopicsRequest {
         topics: vec![CreatableTopic {
@@ -657,10 +505,7 @@ fn an_outage_of_zookeeper_is_logged_once_and_requests_are_answered_in_time() {
     };
     let answer: CreateTopicsResponse = call(broker.addr(), 5, &request);
     assert_eq!(answer.topics[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
-    let why = answer.topics[0]
-        .error_message
-        .as_deref()
-        .unwrap_or_default();
+    let why = answer.topics[0].error_message.as_deref().unwrap_or_default();
     assert!(why.contains("ZooKeeper"), "{why}");
 
     let _zookeeper = config.start_ours();
@@ -681,11 +526,8 @@ fn an_idle_broker_is_small_and_soon_ready() {
     let start = |round: usize| {
         let home = dir.path().join(round.to_string());
         let begun = Instant::now();
-        let broker = Broker::start_at(
-            &home,
-            &format!("{}/{round}", zookeeper.connect_string()),
-            &[],
-        );
+        let broker =
+            Broker::start_at(&home, &format!("{}/{round}", zookeeper.connect_string()), &[]);
         (begun.elapsed(), broker.process.resident_kb())
     };
     let mut seen = Vec::new();

@@ -46,12 +46,7 @@ fn clients_that_never_wait_keep_to_their_rate() {
         "quota.window.size.seconds=1",
         &metrics,
     ];
-    let config = BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let _broker = config.start();
     let mut client = RawKafka::connect(config.addr()).unwrap();
     client.await_leaders(TOPIC);
@@ -67,11 +62,7 @@ fn clients_that_never_wait_keep_to_their_rate() {
         assert_eq!(code, ErrorCode::NONE);
         told += u32::from(answer.throttle_time_ms.0 > 0);
     }
-    assert!(
-        begun.elapsed() >= MIN_THROTTLE_TIME,
-        "{:?}",
-        begun.elapsed()
-    );
+    assert!(begun.elapsed() >= MIN_THROTTLE_TIME, "{:?}", begun.elapsed());
     assert!(told > 0, "nobody was told to wait");
 
     let (begun, mut next, mut told) = (Instant::now(), 0, 0);
@@ -81,15 +72,9 @@ fn clients_that_never_wait_keep_to_their_rate() {
         told += u32::from(answer.throttle_time_ms.0 > 0);
         let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
         let records = partitions.filter_map(|partition| partition.records.bytes());
-        next += records
-            .map(|all| Batches::new(all).count() as i64)
-            .sum::<i64>();
+        next += records.map(|all| Batches::new(all).count() as i64).sum::<i64>();
     }
-    assert!(
-        begun.elapsed() >= MIN_THROTTLE_TIME,
-        "{:?}",
-        begun.elapsed()
-    );
+    assert!(begun.elapsed() >= MIN_THROTTLE_TIME, "{:?}", begun.elapsed());
     assert!(told > 0, "nobody was told to wait");
 
     let figures = get(port.addr(), "/metrics");
@@ -134,10 +119,7 @@ fn too_many_topics_are_refused() {
         ["--zookeeper", &connect],
         "--alter --entity-type clients --entity-name tests --add-config controller_mutation_rate=0.01",
     );
-    let lines = [
-        "controller.quota.window.num=2",
-        "controller.quota.window.size.seconds=500",
-    ];
+    let lines = ["controller.quota.window.num=2", "controller.quota.window.size.seconds=500"];
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &connect, &lines);
     let _broker = config.start();
     let create = |name: &str, partitions: usize| {
@@ -161,9 +143,7 @@ fn quotas_of_all_tools_count() {
     let connect = zookeeper.connect_string();
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &connect, &[]);
     let _broker = config.start();
-    RawKafka::connect(config.addr())
-        .unwrap()
-        .await_leaders(TOPIC);
+    RawKafka::connect(config.addr()).unwrap().await_leaders(TOPIC);
     assert!(!is_limited(config.addr()));
 
     let options = ["-Dpeer.log=OFF"];
@@ -184,9 +164,7 @@ fn quotas_of_all_tools_count() {
 
     // what all users may counts before what a client may
     let users = "--alter --entity-type users --entity-default";
-    oldest(&format!(
-        "{users} --add-config producer_byte_rate=1000000000"
-    ));
+    oldest(&format!("{users} --add-config producer_byte_rate=1000000000"));
     wait_until("the limit of 2.7's tool", || !is_limited(config.addr()));
     let shown = newest("--describe --user-defaults");
     let limit = "Quota configs for the default user-principal are producer_byte_rate=1.0E9";
@@ -198,17 +176,11 @@ fn quotas_of_all_tools_count() {
     let shown = configs(["--bootstrap-server", &bootstrap], "--describe --user ann");
     assert!(!shown.contains("Error"), "{shown}");
 
-    configs(
-        ["--zookeeper", &connect],
-        &format!("{users} --delete-config producer_byte_rate"),
-    );
+    configs(["--zookeeper", &connect], &format!("{users} --delete-config producer_byte_rate"));
     wait_until("the other limit again", || is_limited(config.addr()));
     newest("--alter --client tests --delete-config producer_byte_rate");
     wait_until("no limit", || !is_limited(config.addr()));
-    let left = configs(
-        ["--bootstrap-server", &bootstrap],
-        "--describe --entity-type clients",
-    );
+    let left = configs(["--bootstrap-server", &bootstrap], "--describe --entity-type clients");
     assert_eq!(left, "");
 }
 
@@ -218,21 +190,13 @@ fn connection_rate_of_an_address_is_limited() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     // a window of one second
     let lines = ["quota.window.num=2"];
-    let config = BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let _broker = config.start();
     let mut operator = RawKafka::connect(config.addr()).unwrap();
     let mut limit = |rate: Option<f64>| {
         let request = AlterClientQuotasRequest {
             entries: vec![RequestEntryData {
-                entity: vec![RequestEntityData {
-                    entity_type: "ip".into(),
-                    ..Default::default()
-                }],
+                entity: vec![RequestEntityData { entity_type: "ip".into(), ..Default::default() }],
                 ops: vec![OpData {
                     key: "connection_creation_rate".into(),
                     value: rate.unwrap_or_default(),

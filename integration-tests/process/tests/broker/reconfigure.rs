@@ -60,12 +60,7 @@ fn try_set(
 
 fn batch(value: &str) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    builder.append(
-        1_700_000_000_000,
-        None,
-        Some(value.as_bytes()),
-        std::iter::empty(),
-    );
+    builder.append(1_700_000_000_000, None, Some(value.as_bytes()), std::iter::empty());
     builder.build().unwrap()
 }
 
@@ -81,10 +76,7 @@ fn write(
         let mut count = 0;
         while !stop.load(Ordering::Relaxed) {
             let answer = broker.append(&topic, batch(&count.to_string()));
-            assert_eq!(
-                (answer.error_code, answer.base_offset),
-                (ErrorCode::NONE, count)
-            );
+            assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, count));
             count += 1;
         }
         count
@@ -98,11 +90,7 @@ fn threads_come_and_go_while_records_are_written() {
     }
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [
-        "num.network.threads=1",
-        "num.io.threads=1",
-        "log.retention.ms=-1",
-    ];
+    let lines = ["num.network.threads=1", "num.io.threads=1", "log.retention.ms=-1"];
     let connect = zookeeper.connect_string();
     let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &connect, &lines);
     let process = config.start();
@@ -112,24 +100,19 @@ fn threads_come_and_go_while_records_are_written() {
     let stop = Arc::new(AtomicBool::new(false));
     // several topics, so that there is one in each shard
     let topics: Vec<String> = (0..4).map(|n| format!("{TOPIC}-{n}")).collect();
-    let writers = topics
-        .iter()
-        .map(|topic| write(&config, topic.clone(), stop.clone()));
+    let writers = topics.iter().map(|topic| write(&config, topic.clone(), stop.clone()));
     let writers: Vec<_> = writers.collect();
     let mut admin = RawKafka::connect(config.addr()).unwrap();
     for _ in 0..3 {
         set(&mut admin, "num.io.threads", "2");
         set(&mut admin, "num.network.threads", "2");
-        wait_until("two threads of each", || {
-            (count("network-"), count("log-shard-")) == (2, 2)
-        });
+        wait_until("two threads of each", || (count("network-"), count("log-shard-")) == (2, 2));
         // one of these two is on the new thread, and keeps working when that thread is removed
         let mut both = [(); 2].map(|()| RawKafka::connect(config.addr()).unwrap());
         set(&mut admin, "num.io.threads", "1");
         set(&mut admin, "num.network.threads", "1");
         wait_until("one thread for the logs", || count("log-shard-") == 1);
-        both.iter_mut()
-            .for_each(|broker| broker.await_leaders(&topics[0]));
+        both.iter_mut().for_each(|broker| broker.await_leaders(&topics[0]));
         assert_eq!(count("network-"), 2);
         drop(both);
         wait_until("one thread for connections", || count("network-") == 1);
@@ -165,12 +148,7 @@ fn static_key_change_is_refused_with_advice() {
     let map = "PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT";
     for (resource, name, value, way) in [
         ((4, "0"), "listeners", more, "write it to server.properties"),
-        (
-            (4, "0"),
-            "advertised.listeners",
-            more,
-            "write it to server.properties",
-        ),
+        ((4, "0"), "advertised.listeners", more, "write it to server.properties"),
         ((8, "1"), "root", "DEBUG", "The request names broker 1"),
     ] {
         set(&mut admin, "message.max.bytes", "2000000");

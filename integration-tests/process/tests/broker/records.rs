@@ -31,12 +31,7 @@ fn all_client_versions_read_each_others_records() {
     let zk = zk.start_ours();
     // some records have timestamps of long ago
     let settings = ["log.retention.ms=-1"];
-    let broker = BrokerConfig::new(
-        &dir.path().join("kafka"),
-        0,
-        &zk.connect_string(),
-        &settings,
-    );
+    let broker = BrokerConfig::new(&dir.path().join("kafka"), 0, &zk.connect_string(), &settings);
     let _process = broker.start();
     let mut client = RawKafka::connect(broker.addr()).unwrap();
     for topic in ["all", "zstd"] {

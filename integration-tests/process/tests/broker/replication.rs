@@ -48,10 +48,9 @@ fn state(addr: SocketAddr, topic: &str) -> Option<(i32, Vec<i32>)> {
 }
 
 fn await_isr(addr: SocketAddr, topic: &str, wanted: &[i32]) {
-    wait_until(
-        &format!("replicas {wanted:?} of {topic} to be in sync"),
-        || state(addr, topic).is_some_and(|(leader, isr)| leader >= 0 && isr == wanted),
-    );
+    wait_until(&format!("replicas {wanted:?} of {topic} to be in sync"), || {
+        state(addr, topic).is_some_and(|(leader, isr)| leader >= 0 && isr == wanted)
+    });
 }
 
 /// Makes a topic with one partition that needs two replicas for acks=all.
@@ -114,11 +113,7 @@ impl Ours {
         let mut broker = RawKafka::connect(self.addr(leader)).unwrap();
         let mut acknowledged = BTreeMap::new();
         let batches: Vec<Vec<String>> = (from..from + count)
-            .map(|n| {
-                (0..3)
-                    .map(|i| format!("{n}.{i} {}", "x".repeat(n % 500)))
-                    .collect()
-            })
+            .map(|n| (0..3).map(|i| format!("{n}.{i} {}", "x".repeat(n % 500))).collect())
             .collect();
         for some in batches.chunks(16) {
             for values in some {
@@ -146,20 +141,12 @@ fn acknowledged_records_survive_loss_of_any_broker() {
         let dir = dir.path().join(id.to_string());
         BrokerConfig::new(&dir, id, &connect, &lines)
     });
-    let mut ours = Ours {
-        configs: configs.collect(),
-        running: BTreeMap::new(),
-    };
+    let mut ours = Ours { configs: configs.collect(), running: BTreeMap::new() };
     (0..3).for_each(|id| ours.start(id));
     let all = [0, 1, 2];
     wait_until("three brokers to be known", || {
         let mut broker = RawKafka::connect(ours.addr(0)).unwrap();
-        broker
-            .call(5, &metadata("none", false))
-            .unwrap()
-            .brokers
-            .len()
-            == 3
+        broker.call(5, &metadata("none", false)).unwrap().brokers.len() == 3
     });
     create(ours.addr(0), TOPIC, vec![2, 1, 0]);
     await_isr(ours.addr(0), TOPIC, &all);
@@ -197,10 +184,7 @@ fn acknowledged_records_survive_loss_of_any_broker() {
     let bytes =
         |all: &BTreeMap<String, Vec<u8>>| all.values().flatten().copied().collect::<Vec<_>>();
     for id in 1..3 {
-        assert!(
-            bytes(&of(id)) == bytes(&first),
-            "the files of brokers 0 and {id} differ"
-        );
+        assert!(bytes(&of(id)) == bytes(&first), "the files of brokers 0 and {id} differ");
     }
 }
 
@@ -212,10 +196,7 @@ fn two(dir: &Path, connect: &str) -> Ours {
         let dir = dir.join(id.to_string());
         BrokerConfig::new(&dir, id, connect, &lines)
     });
-    let mut ours = Ours {
-        configs: configs.collect(),
-        running: BTreeMap::new(),
-    };
+    let mut ours = Ours { configs: configs.collect(), running: BTreeMap::new() };
     (0..2).for_each(|id| ours.start(id));
     wait_until("both brokers to be known", || {
         let mut broker = RawKafka::connect(ours.addr(0)).unwrap();
@@ -257,10 +238,7 @@ fn leader_that_lost_power_waits_for_a_complete_replica() {
     await_isr(ours.addr(0), TOPIC, &[0, 1]);
     let leader = state(ours.addr(0), TOPIC).unwrap().0;
     ours.has_all(leader, &acknowledged);
-    assert_eq!(
-        segments(&logs, TOPIC),
-        segments(&ours.configs[0].log_dir(), TOPIC)
-    );
+    assert_eq!(segments(&logs, TOPIC), segments(&ours.configs[0].log_dir(), TOPIC));
 }
 
 /// One broker is gone for good, writes stop, and later the other broker's machine loses power. No replica has more than that
@@ -308,10 +286,7 @@ fn ours_follows_apaches_leaders() {
         let topic = format!("of-{id}");
         // with min.insync.replicas=2 a lone leader would not raise its high watermark
         let request = create_on(&topic, [vec![id, 0]]);
-        let made = RawKafka::connect(ours.addr())
-            .unwrap()
-            .call(4, &request)
-            .unwrap();
+        let made = RawKafka::connect(ours.addr()).unwrap().call(4, &request).unwrap();
         assert_eq!(made.topics[0].error_code, ErrorCode::NONE, "{made:?}");
         await_isr(ours.addr(), &topic, &[0, id]);
         let mut leader = RawKafka::connect(theirs.addr()).unwrap();
@@ -336,10 +311,7 @@ fn ours_follows_apaches_leaders() {
         assert_eq!(found.len(), 250);
         assert_eq!(found[249], (249, "49 4".to_owned()));
         let their_files = segments(&their_dir.join("kafka-logs"), &topic);
-        assert!(
-            segments(&ours.log_dir(), &topic) == their_files,
-            "{version}"
-        );
+        assert!(segments(&ours.log_dir(), &topic) == their_files, "{version}");
     }
     assert!(running.stop().success());
 }
@@ -353,12 +325,7 @@ fn follower_serves_consumers_that_apaches_leader_sends() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = zookeeper.connect_string();
     let lines = |own: &[&'static str]| [&LINES[..], own].concat();
-    let ours = BrokerConfig::new(
-        &dir.path().join("ours"),
-        0,
-        &connect,
-        &lines(&["broker.rack=b"]),
-    );
+    let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &lines(&["broker.rack=b"]));
     let _running = ours.start();
     let selector =
         "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -376,10 +343,7 @@ fn follower_serves_consumers_that_apaches_leader_sends() {
     leader.await_leaders(TOPIC);
     let answer = leader.append(TOPIC, batch(&["near".to_owned()]));
     assert_eq!(answer.error_code, ErrorCode::NONE, "{answer:?}");
-    let request = FetchRequest {
-        rack_id: "b".into(),
-        ..fetch(TOPIC, 0)
-    };
+    let request = FetchRequest { rack_id: "b".into(), ..fetch(TOPIC, 0) };
     wait_until("the leader to send the consumer to ours", || {
         let answer = leader.call(11, &request).unwrap();
         answer.responses[0].partitions[0].preferred_read_replica == 0

@@ -118,10 +118,7 @@ fn a_group_reads_what_the_live_broker_leads_and_the_rest_when_the_other_is_back(
     command.args(["kafka-console-consumer", "--topic", "t", "--group", "g"]);
     command.args(["--from-beginning", "--bootstrap-server", &here.bootstrap()]);
     let consumer = Process::spawn("a consumer", command, &dir.path().join("consumer"));
-    for part in [
-        "written here\n",
-        "t-1 cannot be read while the broker that leads them is away",
-    ] {
+    for part in ["written here\n", "t-1 cannot be read while the broker that leads them is away"] {
         wait_until(part, || consumer.log().contains(part));
     }
     let _back = there.start();

@@ -137,24 +137,17 @@ fn apaches_clients_and_our_tools_log_in() {
         "ssl.truststore.type=PEM\nssl.truststore.location={}",
         dir.path().join("ca.pem").display()
     );
-    let secure = Client {
-        lines: &trusted,
-        ..client(1, "SASL_SSL")
-    };
+    let secure = Client { lines: &trusted, ..client(1, "SASL_SSL") };
     let files = [
         plain.file("plain", "PLAIN", "alice", "in wonderland"),
         plain.file("scram", "SCRAM-SHA-256", "carol", "c=,d"),
         secure.file("secure", "SCRAM-SHA-512", "carol", "c=,d"),
         plain.file("wrong", "PLAIN", "alice", "through the looking-glass"),
     ];
-    let command_config = format!(
-        "--bootstrap-server {} --command-config {}",
-        plain.server, files[1]
-    );
+    let command_config =
+        format!("--bootstrap-server {} --command-config {}", plain.server, files[1]);
     wait_until("the new user to be known", || {
-        tool("kafka-topics", &format!("{command_config} --list"), "")
-            .status
-            .success()
+        tool("kafka-topics", &format!("{command_config} --list"), "").status.success()
     });
     let source = repo_root().join("integration-tests/scenarios/kafka/Senders.java");
     let send = |peer, files: &[String]| {
@@ -172,16 +165,10 @@ fn apaches_clients_and_our_tools_log_in() {
     );
     let read = tool("kafka-console-consumer", &arguments, "").success();
     assert_eq!(read, "from plain\nfrom scram\nfrom secure\nfrom plain\n");
-    let arguments = format!(
-        "--bootstrap-server {} --topic t --producer.config {}",
-        plain.server, files[3]
-    );
+    let arguments =
+        format!("--bootstrap-server {} --topic t --producer.config {}", plain.server, files[3]);
     let refused = tool("kafka-console-producer", &arguments, "x\n");
-    assert!(
-        refused.stderr.contains("Invalid username or password"),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.contains("Invalid username or password"), "{}", refused.stderr);
     let log = served.process.log();
     assert!(
         log.contains("PLAIN user \"alice\": Authentication failed: Invalid username or password"),
@@ -196,10 +183,7 @@ fn apaches_clients_and_our_tools_log_in() {
 fn log_in(addr: SocketAddr, user: &str, password: &str) -> (RawKafka, SaslAuthenticateResponse) {
     let mut client = RawKafka::connect(addr).unwrap();
     client.call(3, &named_client()).unwrap();
-    assert_eq!(
-        shake_hands(&mut client, "PLAIN").error_code,
-        ErrorCode::NONE
-    );
+    assert_eq!(shake_hands(&mut client, "PLAIN").error_code, ErrorCode::NONE);
     let request = SaslAuthenticateRequest {
         auth_bytes: format!("\0{user}\0{password}").into(),
         ..Default::default()
@@ -217,22 +201,14 @@ fn named_client() -> ApiVersionsRequest {
 }
 
 fn shake_hands(client: &mut RawKafka, mechanism: &str) -> SaslHandshakeResponse {
-    let request = SaslHandshakeRequest {
-        mechanism: mechanism.into(),
-        ..Default::default()
-    };
+    let request = SaslHandshakeRequest { mechanism: mechanism.into(), ..Default::default() };
     client.call(1, &request).unwrap()
 }
 
 /// Whether a producer has to wait.
 fn is_limited(client: &mut RawKafka) -> bool {
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    builder.append(
-        1_700_000_000_000,
-        None,
-        Some(&[7; 1000]),
-        std::iter::empty(),
-    );
+    builder.append(1_700_000_000_000, None, Some(&[7; 1000]), std::iter::empty());
     let answer = client.call(9, &produce("t", 1, builder.build().unwrap()));
     answer.unwrap().throttle_time_ms.0 > 0
 }
@@ -249,9 +225,7 @@ fn quotas_are_those_of_the_user_and_wrong_logins_end() {
         served.config.bootstrap()
     );
     tool("kafka-configs", &limit, "").success();
-    wait_until("the quota of a user", || {
-        is_limited(&mut log_in(addr, "alice", "in wonderland").0)
-    });
+    wait_until("the quota of a user", || is_limited(&mut log_in(addr, "alice", "in wonderland").0));
     assert!(!is_limited(&mut log_in(addr, "bob", "b").0));
 
     let begun = Instant::now();
@@ -274,11 +248,7 @@ fn quotas_are_those_of_the_user_and_wrong_logins_end() {
             client.call(0, &MetadataRequest::default()).unwrap_err();
         },
         |client: &mut RawKafka| {
-            drop(
-                client
-                    .call(1, &SaslAuthenticateRequest::default())
-                    .unwrap_err(),
-            )
+            drop(client.call(1, &SaslAuthenticateRequest::default()).unwrap_err())
         },
         |client: &mut RawKafka| {
             shake_hands(client, "SCRAM-SHA-256");
@@ -287,10 +257,7 @@ fn quotas_are_those_of_the_user_and_wrong_logins_end() {
         |client: &mut RawKafka| {
             shake_hands(client, "PLAIN");
             let auth_bytes = vec![0; 2000].into();
-            let request = SaslAuthenticateRequest {
-                auth_bytes,
-                ..Default::default()
-            };
+            let request = SaslAuthenticateRequest { auth_bytes, ..Default::default() };
             client.call(1, &request).unwrap_err();
         },
     ] {
@@ -303,19 +270,15 @@ fn quotas_are_those_of_the_user_and_wrong_logins_end() {
     let unknown = || {
         let mut client = RawKafka::connect(addr).unwrap();
         shake_hands(&mut client, "SCRAM-SHA-256");
-        let request = SaslAuthenticateRequest {
-            auth_bytes: "n,,n=zoe,r=nonce".into(),
-            ..Default::default()
-        };
+        let request =
+            SaslAuthenticateRequest { auth_bytes: "n,,n=zoe,r=nonce".into(), ..Default::default() };
         client.call(1, &request)
     };
     let refused = unknown().unwrap().error_code;
     assert_eq!(refused, ErrorCode::SASL_AUTHENTICATION_FAILED);
     served.zookeeper.process.kill();
     // that user may be new: no answer, so that the client tries again
-    wait_until("logins of unknown users to end without an answer", || {
-        unknown().is_err()
-    });
+    wait_until("logins of unknown users to end without an answer", || unknown().is_err());
     for line in [
         "it sent Metadata without a login",
         "it sent SaslAuthenticate without a login",
@@ -347,14 +310,9 @@ fn brokers_of_both_kinds_log_in_at_each_other() {
     for ((id, plain), port) in cluster.addrs().into_iter().zip(&ports) {
         let file = dir.path().join(format!("broker{id}/server.properties"));
         let text = std::fs::read_to_string(&file).unwrap();
-        let own = format!(
-            "listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{}",
-            port.addr()
-        );
+        let own = format!("listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{}", port.addr());
         std::fs::write(&file, format!("{text}{own}\n")).unwrap();
-        let connect = text
-            .lines()
-            .find_map(|line| line.strip_prefix("zookeeper.connect="));
+        let connect = text.lines().find_map(|line| line.strip_prefix("zookeeper.connect="));
         zookeeper = connect.unwrap().to_owned();
     }
     make_user(&format!("--zookeeper {zookeeper}"), "broker", "between");
@@ -366,19 +324,13 @@ fn brokers_of_both_kinds_log_in_at_each_other() {
     let section = format!("KafkaClient {{ {SCRAM} username=\"broker\" password=\"between\"; }};");
     std::fs::write(&file, section).unwrap();
     let config = dir.path().join("client.properties");
-    std::fs::write(
-        &config,
-        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n",
-    )
-    .unwrap();
+    std::fs::write(&config, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n")
+        .unwrap();
     let with_file = |name: &str, port: &Port, arguments: &str, stdin: &str| {
         let mut command = Command::new(binary("kafka-tools"));
         let server = format!("--bootstrap-server={}", port.addr());
         command.arg(name).arg(server).args(arguments.split(' '));
-        command.env(
-            "KAFKA_OPTS",
-            format!("-Djava.security.auth.login.config={}", file.display()),
-        );
+        command.env("KAFKA_OPTS", format!("-Djava.security.auth.login.config={}", file.display()));
         run(command, stdin.as_bytes())
     };
     let config = config.display();
@@ -390,20 +342,11 @@ fn brokers_of_both_kinds_log_in_at_each_other() {
     with_file("kafka-configs", &ports[0], &arguments, "").success();
 
     // and what that one has stored counts at ours
-    let dave = Client {
-        dir: dir.path(),
-        server: ports[1].addr(),
-        protocol: "SASL_PLAINTEXT",
-        lines: "",
-    };
+    let dave =
+        Client { dir: dir.path(), server: ports[1].addr(), protocol: "SASL_PLAINTEXT", lines: "" };
     let dave = dave.file("dave", "SCRAM-SHA-256", "dave", "d");
-    let list = format!(
-        "--bootstrap-server {} --command-config {dave} --list",
-        ports[1].addr()
-    );
-    wait_until("the user at our broker", || {
-        tool("kafka-topics", &list, "").status.success()
-    });
+    let list = format!("--bootstrap-server {} --command-config {dave} --list", ports[1].addr());
+    wait_until("the user at our broker", || tool("kafka-topics", &list, "").status.success());
     cluster.kill(1);
     let arguments = format!("--topic t --producer.config {dave}");
     with_file("kafka-console-producer", &ports[1], &arguments, "after\n").success();
@@ -427,11 +370,7 @@ fn mistakes_in_a_scram_credential_are_reported() {
         };
         let empty = configs("--alter --add-config SCRAM-SHA-512=[password=]");
         assert_eq!(empty.status.code(), Some(1));
-        assert!(
-            empty.stderr.contains("Password must not be empty"),
-            "{}",
-            empty.stderr
-        );
+        assert!(empty.stderr.contains("Password must not be empty"), "{}", empty.stderr);
         let described = configs("--describe").success();
         assert!(!described.contains("SCRAM"), "{described}");
         let swapped = configs("--alter --add-config SCRAM-SHA-512=[password=hush,iterations=8192]");

@@ -24,9 +24,7 @@ use proto::sasl::{UnsecuredValidator, nonce, plain};
 const KAFKA: &str = "kafka-3.9.2";
 
 fn source(name: &str) -> std::path::PathBuf {
-    repo_root()
-        .join("integration-tests/scenarios/kafka")
-        .join(name)
+    repo_root().join("integration-tests/scenarios/kafka").join(name)
 }
 
 /// One side of a login, by `Logins.java`.
@@ -143,11 +141,7 @@ fn cases(rng: &mut Rng) -> Vec<Case> {
             mechanism: MECHANISMS[n % MECHANISMS.len()],
             // names in tokens have no quotes here, which JSON would escape
             user: user.replace(['"', '\\'], "x"),
-            password: if n % 3 == 2 {
-                format!("{known}!")
-            } else {
-                known.clone()
-            },
+            password: if n % 3 == 2 { format!("{known}!") } else { known.clone() },
             known,
             nonce: nonce(&random.try_into().unwrap()),
         });
@@ -157,10 +151,7 @@ fn cases(rng: &mut Rng) -> Vec<Case> {
 
 fn scram(mechanism: &str) -> (Mechanism, bool) {
     let name = mechanism.replace("TOKEN", "SCRAM");
-    (
-        Mechanism::by_name(&name).unwrap(),
-        mechanism.starts_with("TOKEN"),
-    )
+    (Mechanism::by_name(&name).unwrap(), mechanism.starts_with("TOKEN"))
 }
 
 fn credential(case: &Case) -> ScramCredential {
@@ -170,11 +161,7 @@ fn credential(case: &Case) -> ScramCredential {
 
 fn token(case: &Case) -> String {
     // an expired one in the place of a wrong password
-    let expires: i64 = if case.password == case.known {
-        4_000_000_000
-    } else {
-        1
-    };
+    let expires: i64 = if case.password == case.known { 4_000_000_000 } else { 1 };
     let claims = format!("{{\"sub\":\"{}\",\"exp\":{expires}}}", case.user);
     let [header, claims] = ["{\"alg\":\"none\"}", &claims].map(base64);
     // `=` may only stand at the end of a token
@@ -203,9 +190,7 @@ fn log_in_at_java(java: &mut Peer, case: &Case) -> Result<String, String> {
         "DIGEST-MD5" => {
             java.begin("server", "DIGEST-MD5", user, &case.known);
             let (challenge, _) = java.step(b"")?;
-            let client = DigestClient {
-                service: Service::CLIENTS,
-            };
+            let client = DigestClient { service: Service::CLIENTS };
             let answer = client.answer_challenge(&challenge, user, password, nonce);
             let (proof, response) = answer.map_err(ours)?;
             let (answer, name) = java.step(&response)?;
@@ -228,11 +213,7 @@ fn log_in_at_java(java: &mut Peer, case: &Case) -> Result<String, String> {
 fn log_in_at_ours(java: &mut Peer, case: &Case) -> Result<String, String> {
     let (user, password) = (&*case.user, &*case.password);
     let ours = |error: proto::sasl::SaslError| format!("ours: {error}");
-    let secret = if case.mechanism == "OAUTHBEARER" {
-        token(case)
-    } else {
-        password.to_owned()
-    };
+    let secret = if case.mechanism == "OAUTHBEARER" { token(case) } else { password.to_owned() };
     java.begin("client", case.mechanism, user, &secret);
     match case.mechanism {
         "PLAIN" => {
@@ -242,9 +223,7 @@ fn log_in_at_ours(java: &mut Peer, case: &Case) -> Result<String, String> {
         "OAUTHBEARER" => {
             let bearer = Bearer::read(&java.step(b"")?.0).map_err(ours)?;
             let module = parse_value("test", "M required;").unwrap();
-            let checked = UnsecuredValidator::new(&module)
-                .unwrap()
-                .check(&bearer.token, 2000);
+            let checked = UnsecuredValidator::new(&module).unwrap().check(&bearer.token, 2000);
             match checked {
                 Ok(token) => {
                     bearer.accept(&token.principal).map_err(ours)?;
@@ -384,50 +363,24 @@ fn acls_allow_and_deny_as_in_apaches_authorizer() {
             let resource = Resource::new(*rng.pick(&few), pattern, name);
             let entries = random_acls(&mut rng);
             let written = String::from_utf8(encode_acls(&entries)).unwrap();
-            let fields = [
-                resource.resource_type.name(),
-                pattern.name(),
-                &resource.name,
-                &written,
-            ];
+            let fields = [resource.resource_type.name(), pattern.name(), &resource.name, &written];
             questions.push(question(&[&["acls"], &fields[..]].concat()));
             let change = String::from_utf8(encode_change(&resource)).unwrap();
             assert_eq!(decode_change(change.as_bytes()).as_ref(), Some(&resource));
-            ours.push(
-                [
-                    acls_path(&resource),
-                    written,
-                    change_path(&resource),
-                    change,
-                ]
-                .join("\t"),
-            );
+            ours.push([acls_path(&resource), written, change_path(&resource), change].join("\t"));
             all.acls.set(&resource, entries);
         }
         for _ in 0..40 {
-            let principal = *rng.pick(&[
-                "User:a",
-                "User:b",
-                "Group:a",
-                "User:root",
-                "User:CN=a,OU=b:c",
-            ]);
+            let principal =
+                *rng.pick(&["User:a", "User:b", "Group:a", "User:root", "User:CN=a,OU=b:c"]);
             let (host, name) = (*rng.pick(&HOSTS), *rng.pick(&NAMES));
             let resource_type = *rng.pick(&few);
             let who = Principal::parse(principal).unwrap();
             let mut access = PeerAccess::new(who.clone(), host.parse().unwrap());
             let allowed = access.allowed_operations(&all, resource_type, name);
-            let names = Operation::ALL[3..]
-                .iter()
-                .filter(|one| allowed.contains(**one));
+            let names = Operation::ALL[3..].iter().filter(|one| allowed.contains(**one));
             let names: Vec<&str> = names.map(|one| one.name()).collect();
-            questions.push(question(&[
-                "may",
-                principal,
-                host,
-                resource_type.name(),
-                name,
-            ]));
+            questions.push(question(&["may", principal, host, resource_type.name(), name]));
             ours.push(names.join(","));
 
             let operation = *rng.pick(&Operation::ALL[3..]);
@@ -528,26 +481,13 @@ fn jaas_configurations_mean_what_they_mean_to_java() {
         "Client",
         "{ M required; };",
     ];
-    const VALUE: [&str; 9] = [
-        "a.b.Module",
-        "required",
-        "username",
-        "=",
-        "'a'",
-        "b",
-        "=",
-        "word",
-        ";",
-    ];
+    const VALUE: [&str; 9] =
+        ["a.b.Module", "required", "username", "=", "'a'", "b", "=", "word", ";"];
     let mut rng = Rng::new(questions_seed());
     let (mut questions, mut ours) = (Vec::new(), Vec::new());
     for n in 0..1500 {
         let is_file = n % 2 == 0;
-        let mut parts = if is_file {
-            FILE.to_vec()
-        } else {
-            VALUE.to_vec()
-        };
+        let mut parts = if is_file { FILE.to_vec() } else { VALUE.to_vec() };
         for _ in 0..rng.below(4) {
             let at = rng.below(parts.len());
             match rng.below(3) {
@@ -605,9 +545,7 @@ fn principal_rules_give_the_names_that_java_gives() {
     let (mut questions, mut ours) = (Vec::new(), Vec::new());
     for rules in rules {
         for name in names {
-            let user = PrincipalRules::parse(rules)
-                .ok()
-                .and_then(|rules| rules.apply(name));
+            let user = PrincipalRules::parse(rules).ok().and_then(|rules| rules.apply(name));
             questions.push(question(&["rules", rules, name]));
             ours.push(user.unwrap_or("refused".to_owned()));
         }

@@ -124,10 +124,7 @@ fn stalled_disk_blocks_only_uncached_reads() {
         replica_id: -1,
         topics: vec![ListOffsetsTopic {
             name: TOPIC.into(),
-            partitions: vec![ListOffsetsPartition {
-                timestamp: TIME + 500,
-                ..Default::default()
-            }],
+            partitions: vec![ListOffsetsPartition { timestamp: TIME + 500, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -165,21 +162,11 @@ fn a_start_serves_what_is_ready_while_a_large_log_is_checked() {
     const MEGABYTES: i64 = 70;
     let dir = tempfile::tempdir_in(target_dir()).unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let config = BrokerConfig::new(
-        &dir.path().join("broker"),
-        0,
-        &zookeeper.connect_string(),
-        &[],
-    );
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zookeeper.connect_string(), &[]);
     let text = |number: i64| format!("{number} {}", "x".repeat(1_000_000));
     let large = |number: i64| {
         let mut builder = BatchBuilder::new(BatchOptions::default());
-        builder.append(
-            TIME,
-            None,
-            Some(text(number).as_bytes()),
-            std::iter::empty(),
-        );
+        builder.append(TIME, None, Some(text(number).as_bytes()), std::iter::empty());
         builder.build().unwrap()
     };
     let mut process = config.start();
@@ -188,10 +175,7 @@ fn a_start_serves_what_is_ready_while_a_large_log_is_checked() {
     client.await_leaders(LARGE_TOPIC);
     for number in 0..MEGABYTES {
         assert_eq!(append(&mut client, number), number);
-        assert_eq!(
-            client.append(LARGE_TOPIC, large(number)).base_offset,
-            number
-        );
+        assert_eq!(client.append(LARGE_TOPIC, large(number)).base_offset, number);
     }
     process.kill();
     forget_boot(&config);
@@ -200,11 +184,8 @@ fn a_start_serves_what_is_ready_while_a_large_log_is_checked() {
     let library = shim("cold_disk", dir.path());
     let held = config.log_dir().canonicalize().unwrap();
     let held = held.join(format!("{LARGE_TOPIC}-0"));
-    let disk = [
-        ("LD_PRELOAD", library.as_path()),
-        ("GATE", gate.as_path()),
-        ("HELD", held.as_path()),
-    ];
+    let disk =
+        [("LD_PRELOAD", library.as_path()), ("GATE", gate.as_path()), ("HELD", held.as_path())];
     std::fs::write(&gate, "").unwrap();
     for round in 0..2 {
         // a second crash comes while the log is checked
@@ -230,9 +211,7 @@ fn a_start_serves_what_is_ready_while_a_large_log_is_checked() {
     });
     let all = client.read_to_end(LARGE_TOPIC, 0);
     assert!((0..=MEGABYTES).map(|number| (number, text(number))).eq(all));
-    wait_until("a note of the boot", || {
-        config.log_dir().join(".boot-id").exists()
-    });
+    wait_until("a note of the boot", || config.log_dir().join(".boot-id").exists());
     process.stop();
 }
 
@@ -261,10 +240,7 @@ fn join_group(coordinator: &mut RawKafka, group: &str) -> HeartbeatRequest {
         session_timeout_ms: 300_000,
         rebalance_timeout_ms: 300_000,
         protocol_type: "consumer".into(),
-        protocols: vec![JoinGroupRequestProtocol {
-            name: "range".into(),
-            ..Default::default()
-        }],
+        protocols: vec![JoinGroupRequestProtocol { name: "range".into(), ..Default::default() }],
         ..Default::default()
     };
     let joined = coordinator.call(3, &join).unwrap();
@@ -275,10 +251,7 @@ fn join_group(coordinator: &mut RawKafka, group: &str) -> HeartbeatRequest {
         member_id: joined.member_id.clone(),
         ..Default::default()
     };
-    assert_eq!(
-        coordinator.call(2, &sync).unwrap().error_code,
-        ErrorCode::NONE
-    );
+    assert_eq!(coordinator.call(2, &sync).unwrap().error_code, ErrorCode::NONE);
     HeartbeatRequest {
         group_id: group.into(),
         generation_id: joined.generation_id,
@@ -309,14 +282,8 @@ fn stalled_write_delays_neither_metadata_nor_heartbeats() {
     let _slow = slow.start_with(&disk.variables());
     let connect_to = |config: &BrokerConfig| RawKafka::connect(config.addr()).unwrap();
     let mut client = connect_to(&slow);
-    let find = FindCoordinatorRequest {
-        key: "group".into(),
-        ..Default::default()
-    };
-    let probe = HeartbeatRequest {
-        group_id: "group".into(),
-        ..Default::default()
-    };
+    let find = FindCoordinatorRequest { key: "group".into(), ..Default::default() };
+    let probe = HeartbeatRequest { group_id: "group".into(), ..Default::default() };
     wait_until("a coordinator", || {
         client.call(2, &find).unwrap().error_code == ErrorCode::NONE
             && client.call(2, &probe).unwrap().error_code == ErrorCode::UNKNOWN_MEMBER_ID
@@ -334,9 +301,7 @@ fn stalled_write_delays_neither_metadata_nor_heartbeats() {
             answer.responses[0].partition_responses[0].error_code == ErrorCode::NONE
         };
         let mut producer = connect_to(leader);
-        wait_until("a first record", || {
-            is_taken(producer.call(9, &request).unwrap())
-        });
+        wait_until("a first record", || is_taken(producer.call(9, &request).unwrap()));
         let mut clients = [(); CONNECTIONS].map(|()| connect_to(&slow));
         let mut readers = [(); CONNECTIONS].map(|()| connect_to(&slow));
 
@@ -347,24 +312,12 @@ fn stalled_write_delays_neither_metadata_nor_heartbeats() {
                 .is_ok_and(|hits| hits.contains(topic))
         });
         // Fetches that wait for the stalled shard must not hold their threads.
-        readers
-            .iter_mut()
-            .for_each(|reader| reader.send(11, &fetch(topic, 1)).unwrap());
+        readers.iter_mut().for_each(|reader| reader.send(11, &fetch(topic, 1)).unwrap());
         for client in &mut clients {
             let mut times = [(); 5].map(|()| {
                 let begun = Instant::now();
-                assert_eq!(
-                    client
-                        .call(9, &metadata(topic, false))
-                        .unwrap()
-                        .brokers
-                        .len(),
-                    2
-                );
-                assert_eq!(
-                    client.call(2, &heartbeat).unwrap().error_code,
-                    ErrorCode::NONE
-                );
+                assert_eq!(client.call(9, &metadata(topic, false)).unwrap().brokers.len(), 2);
+                assert_eq!(client.call(2, &heartbeat).unwrap().error_code, ErrorCode::NONE);
                 begun.elapsed()
             });
             times.sort();

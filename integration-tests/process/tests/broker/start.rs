@@ -60,32 +60,21 @@ fn ask(addr: SocketAddr, round: usize) {
     clients[0].send(5, &create).unwrap();
     clients[1].send(9, &topics(Some(&[&auto]))).unwrap();
     clients[2].send(9, &topics(None)).unwrap();
-    clients[3]
-        .send(0, &DescribeClusterRequest::default())
-        .unwrap();
-    let group = FindCoordinatorRequest {
-        key: "group".into(),
-        ..FindCoordinatorRequest::default()
-    };
+    clients[3].send(0, &DescribeClusterRequest::default()).unwrap();
+    let group = FindCoordinatorRequest { key: "group".into(), ..FindCoordinatorRequest::default() };
     clients[4].send(1, &group).unwrap();
 
     let made = clients[0].receive::<CreateTopicsRequest>(5).unwrap();
-    let made: Vec<_> = made
-        .topics
-        .iter()
-        .map(|t| (t.error_code, t.error_message.as_deref()))
-        .collect();
+    let made: Vec<_> =
+        made.topics.iter().map(|t| (t.error_code, t.error_message.as_deref())).collect();
     assert_eq!(made, [(ErrorCode::NONE, None)], "round {round}");
     let answer = clients[1].receive::<MetadataRequest>(9).unwrap();
     let code = answer.topics[0].error_code;
     assert_eq!(code, ErrorCode::LEADER_NOT_AVAILABLE, "round {round}");
     let answer = clients[2].receive::<MetadataRequest>(9).unwrap();
     assert_eq!((answer.brokers.len(), answer.controller_id), (1, 7));
-    let listed: BTreeSet<_> = answer
-        .topics
-        .iter()
-        .map(|t| t.name.as_deref().unwrap_or_default())
-        .collect();
+    let listed: BTreeSet<_> =
+        answer.topics.iter().map(|t| t.name.as_deref().unwrap_or_default()).collect();
     for earlier in 0..round {
         let name = format!("made-{earlier}");
         assert!(listed.contains(name.as_str()), "round {round}: {listed:?}");
@@ -94,10 +83,7 @@ fn ask(addr: SocketAddr, round: usize) {
     assert_eq!((answer.brokers.len(), answer.controller_id), (1, 7));
     let answer = clients[4].receive::<FindCoordinatorRequest>(1).unwrap();
     assert!(
-        matches!(
-            answer.error_code,
-            ErrorCode::NONE | ErrorCode::COORDINATOR_NOT_AVAILABLE
-        ),
+        matches!(answer.error_code, ErrorCode::NONE | ErrorCode::COORDINATOR_NOT_AVAILABLE),
         "round {round}: {answer:?}"
     );
 }
@@ -134,10 +120,7 @@ fn tools_may_be_started_with_the_broker() {
     let zookeeper = server.connect_string();
     let broker = BrokerConfig::new(&dir.path().join("kafka"), 7, &zookeeper, &[]);
     let bootstrap = broker.bootstrap();
-    for (flag, to) in [
-        ("--bootstrap-server", &bootstrap),
-        ("--zookeeper", &zookeeper),
-    ] {
+    for (flag, to) in [("--bootstrap-server", &bootstrap), ("--zookeeper", &zookeeper)] {
         let mut process = broker.spawn();
         let mut command = Command::new(binary("kafka-tools"));
         command.args(["kafka-topics", flag, to, "--create", "--topic", &flag[2..]]);
@@ -219,10 +202,7 @@ fn a_start_that_fails_prints_why_where_the_console_is_off() {
         assert_eq!((done.status.code(), done.stdout.as_str()), (Some(1), ""));
         let error = done.stderr.trim_end();
         let wanted = "server.properties, line 8: num.io.threads=none: Not a number of type INT";
-        assert!(
-            error.ends_with(wanted) && error.lines().count() == 1,
-            "{error}"
-        );
+        assert!(error.ends_with(wanted) && error.lines().count() == 1, "{error}");
         if let Some(log_dir) = log_dir {
             let log = std::fs::read_to_string(log_dir.join("server.log")).unwrap();
             assert!(log.contains(wanted), "{log}");
@@ -282,10 +262,7 @@ fn detached_start_reports_a_running_broker() {
         start.env("LOG_DIR", dir.path().join("logs"));
         run(start, b"")
     };
-    let first = format!(
-        "(process {}) is using this directory: stop it",
-        broker.pid()
-    );
+    let first = format!("(process {}) is using this directory: stop it", broker.pid());
     // The script looks for half a second, in which a busy machine may not get as far.
     let mut tries = std::iter::repeat_with(start).take(20);
     let told = tries.find(|finished| finished.stderr.contains(&first));
@@ -382,16 +359,12 @@ fn localhost_listens_at_127_0_0_1() {
             "dataDir={data}/zk\nclientPort={zookeeper}\nclientPortAddress=localhost\nadmin.enableServer=false\n"
         ),
     );
-    wait_until("ZooKeeper at 127.0.0.1", || {
-        TcpStream::connect(("127.0.0.1", zookeeper)).is_ok()
-    });
+    wait_until("ZooKeeper at 127.0.0.1", || TcpStream::connect(("127.0.0.1", zookeeper)).is_ok());
     let _broker = start(
         "broker",
         &format!(
             "log.dirs={data}/logs\nzookeeper.connect=localhost:{zookeeper}\nlisteners=PLAINTEXT://localhost:{kafka}\n"
         ),
     );
-    wait_until("the broker at 127.0.0.1", || {
-        TcpStream::connect(("127.0.0.1", kafka)).is_ok()
-    });
+    wait_until("the broker at 127.0.0.1", || TcpStream::connect(("127.0.0.1", kafka)).is_ok());
 }

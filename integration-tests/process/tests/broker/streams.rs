@@ -8,10 +8,8 @@ use harness::proc::{Process, repo_root, wait_until};
 use harness::zk::Kind;
 
 /// The peer, and its way to count exactly once: a producer for each thread, or one for each task.
-const APPLICATIONS: [(&str, &str); 2] = [
-    ("kafka-streams-3.9.2", "exactly_once_v2"),
-    ("kafka-streams-2.7.0", "exactly_once"),
-];
+const APPLICATIONS: [(&str, &str); 2] =
+    [("kafka-streams-3.9.2", "exactly_once_v2"), ("kafka-streams-2.7.0", "exactly_once")];
 
 #[test]
 fn streams_count_exactly_while_brokers_are_restarted() {

@@ -19,12 +19,7 @@ impl Stores {
     fn new(dir: &Path) -> Self {
         let ca = Authority::new(&dir.join("tls"));
         for name in ["server", "client"] {
-            ca.certify(
-                name,
-                &format!("/O=lab/CN={name}"),
-                "DNS:localhost,IP:127.0.0.1",
-                99,
-            );
+            ca.certify(name, &format!("/O=lab/CN={name}"), "DNS:localhost,IP:127.0.0.1", 99);
             ca.pkcs12(name, "secret", "");
         }
         Self(ca)
@@ -67,11 +62,7 @@ fn apaches_clients_and_our_tools_use_a_listener_with_tls() {
     let mut lines = stores.lines("server");
     lines.push("ssl.client.auth=required".to_owned());
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &[]);
-    lines.push(format!(
-        "listeners=PLAINTEXT://{},SSL://127.0.0.1:{}",
-        config.addr(),
-        tls.number()
-    ));
+    lines.push(format!("listeners=PLAINTEXT://{},SSL://127.0.0.1:{}", config.addr(), tls.number()));
     let file = dir.path().join("b/server.properties");
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, format!("{text}{}\n", lines.join("\n"))).unwrap();
@@ -86,32 +77,21 @@ fn apaches_clients_and_our_tools_use_a_listener_with_tls() {
     );
     produced.success();
     for (release, consumer) in first_or_all([
-        (
-            "kafka-3.9.2",
-            "org.apache.kafka.tools.consumer.ConsoleConsumer",
-        ),
+        ("kafka-3.9.2", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
         ("kafka-2.7.0", "kafka.tools.ConsoleConsumer"),
     ]) {
         let to = ["--bootstrap-server", &server, "--topic", "t"];
         let producing = [&to[..], &["--producer.config", &client]].concat();
         let sent = java.tool(release, "kafka.tools.ConsoleProducer", &producing, release);
         sent.success();
-        let consuming = [
-            "--consumer.config",
-            &client,
-            "--from-beginning",
-            "--max-messages",
-            "2",
-        ];
+        let consuming = ["--consumer.config", &client, "--from-beginning", "--max-messages", "2"];
         let read = java.tool(release, consumer, &[&to[..], &consuming].concat(), "");
         assert!(read.stdout.contains("ours\nkafka-3.9.2"), "{}", read.stdout);
     }
     let plain = tool("kafka-topics", &server, "--list", "");
     assert_ne!(plain.status.code(), Some(0));
     wait_until("a line that names the right protocol", || {
-        broker
-            .log()
-            .contains("for clients with security.protocol=SSL")
+        broker.log().contains("for clients with security.protocol=SSL")
     });
 }
 
@@ -206,16 +186,10 @@ fn secure_script_turns_tls_on_in_both_services() {
         run(command, b"").success()
     };
     let said = secure();
-    assert!(
-        said.contains("kafka-topics.sh --bootstrap-server localhost:9093"),
-        "{said}"
-    );
+    assert!(said.contains("kafka-topics.sh --bootstrap-server localhost:9093"), "{said}");
     let certificate = std::fs::read(keys.join("localhost/server.pem")).unwrap();
     secure();
-    assert_eq!(
-        std::fs::read(keys.join("localhost/server.pem")).unwrap(),
-        certificate
-    );
+    assert_eq!(std::fs::read(keys.join("localhost/server.pem")).unwrap(), certificate);
 
     let ports = [Port::reserve(), Port::reserve()];
     let [zk_port, kafka_port] = [&ports[0], &ports[1]].map(|port| port.number().to_string());
@@ -229,10 +203,7 @@ fn secure_script_turns_tls_on_in_both_services() {
     apply.arg(keys.join("localhost/apply.sh"));
     run(apply, b"").success();
     let text = std::fs::read_to_string(&kafka).unwrap();
-    assert!(
-        text.contains(&format!("# zookeeper.connect=localhost:{port}\n")),
-        "{text}"
-    );
+    assert!(text.contains(&format!("# zookeeper.connect=localhost:{port}\n")), "{text}");
 
     let start = |name: &str, file: &Path| {
         let mut command = Command::new(binary(name));
@@ -248,11 +219,7 @@ fn secure_script_turns_tls_on_in_both_services() {
         tool("kafka-topics", &server, &create, "").status.success()
     });
     let mut zkcli = Command::new(binary("zk-cli"));
-    zkcli.args([
-        "-server",
-        &format!("localhost:{zk_port}"),
-        "-client-configuration",
-    ]);
+    zkcli.args(["-server", &format!("localhost:{zk_port}"), "-client-configuration"]);
     zkcli.arg(keys.join("client/zookeeper.cfg"));
     zkcli.args(["ls", "/brokers/topics"]);
     let topics = run(zkcli, b"").success();

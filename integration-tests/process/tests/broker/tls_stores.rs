@@ -28,9 +28,7 @@ const PASSWORD: &str = "changeit";
 
 fn keytool(dir: &Path, arguments: &str) {
     let mut keytool = Command::new("keytool");
-    keytool
-        .current_dir(dir)
-        .args(["-J-XX:TieredStopAtLevel=1", "-J-Xshare:auto"]);
+    keytool.current_dir(dir).args(["-J-XX:TieredStopAtLevel=1", "-J-Xshare:auto"]);
     keytool.args(arguments.split(' '));
     run(keytool, b"").success();
 }
@@ -56,10 +54,7 @@ fn serves(path: &Path, expected: &str) {
     assert_eq!(own.len(), 1, "{}", path.display());
     assert_eq!(own[0].subject, expected, "{}", path.display());
     let refused = self::server(store(path, "another")).unwrap_err();
-    assert!(
-        refused.starts_with(&path.display().to_string()),
-        "{refused}"
-    );
+    assert!(refused.starts_with(&path.display().to_string()), "{refused}");
     assert!(refused.contains("another password"), "{refused}");
 }
 
@@ -97,10 +92,7 @@ fn stores_of_openssl_are_read() {
     let server = server(StoreSettings::file(&path, Password::None)).unwrap();
     assert_eq!(server.live().certificates()[0].subject, "CN=server");
     // A store of certificates alone, which Java takes for an empty one.
-    openssl(
-        dir.path(),
-        "pkcs12 -export -nokeys -in ca.pem -passout pass:changeit -out trust.p12",
-    );
+    openssl(dir.path(), "pkcs12 -export -nokeys -in ca.pem -passout pass:changeit -out trust.p12");
     let trust = store(&ca.path("trust.p12"), PASSWORD).read().unwrap();
     assert!(trust.trusted.is_empty() && trust.unmarked.len() == 1);
 }
@@ -135,9 +127,7 @@ fn stores_of_keytool_are_read() {
             dir.path(),
             &format!("{import} -keystore trust.{kind} -storetype {kind} -storepass {PASSWORD}"),
         );
-        let trust = store(&dir.path().join(format!("trust.{kind}")), PASSWORD)
-            .read()
-            .unwrap();
+        let trust = store(&dir.path().join(format!("trust.{kind}")), PASSWORD).read().unwrap();
         assert_eq!(trust.trusted.len(), 1, "{kind}");
         assert_eq!(subject(&trust.trusted[0]).unwrap(), "CN=own,O=lab");
     }
@@ -173,10 +163,8 @@ fn stores_get_the_verdicts_of_java() {
         let as_trust_store = StoreSettings::file(&path, password("password"));
         let trusted = as_trust_store.read().unwrap_or_default().trusted;
         let trusted: BTreeSet<String> = trusted.iter().filter_map(subject).collect();
-        let keys = server(StoreSettings {
-            key_password: password("keyPassword"),
-            ..as_trust_store
-        });
+        let keys =
+            server(StoreSettings { key_password: password("keyPassword"), ..as_trust_store });
         let keys = keys.map_or_else(|_| Vec::new(), |server| server.live().certificates());
         let keys: BTreeSet<String> = keys.into_iter().map(|own| own.subject).collect();
         served += usize::from(!keys.is_empty());
@@ -240,10 +228,7 @@ fn check_start_and_doctor_name_the_faults_of_an_own_certificate() {
     let data = dir.path().display();
     std::fs::create_dir(dir.path().join("zk")).unwrap();
     std::fs::write(dir.path().join("zk/myid"), "1").unwrap();
-    let (zoo, broker) = (
-        dir.path().join("zoo.cfg"),
-        dir.path().join("server.properties"),
-    );
+    let (zoo, broker) = (dir.path().join("zoo.cfg"), dir.path().join("server.properties"));
     let program = |name: &str, arguments: &[&str], file: &Path| {
         let mut command = Command::new(binary(name));
         command.args(arguments).arg(file).env_remove("LOG_DIR");
@@ -257,12 +242,7 @@ fn check_start_and_doctor_name_the_faults_of_an_own_certificate() {
         ("sound", "", "-days 90", &[][..]),
         ("weak", "", "-days 90 -md sha1", &["SHA-1"]),
         ("ended", "", ended, &["2001-01-01"]),
-        (
-            "early",
-            for_servers,
-            early,
-            &["clientAuth", "not valid yet"],
-        ),
+        ("early", for_servers, early, &["clientAuth", "not valid yet"]),
     ] {
         let key = issue(&ca, name, extensions, options).display().to_string();
         let lines = format!(
@@ -346,10 +326,7 @@ fn secure_script_dates_back_and_adds_names() {
     let printed = secure_script(&[keys, name]).success();
     assert!(printed.contains("keeps names of earlier runs"), "{printed}");
     let verify = "verify -attime 86400 -CAfile authority.pem";
-    openssl(
-        dir.path(),
-        &format!("{verify} {name}/server.pem client/client.pem"),
-    );
+    openssl(dir.path(), &format!("{verify} {name}/server.pem client/client.pem"));
 }
 
 #[tokio::test]
@@ -374,11 +351,7 @@ fn address_in_the_common_name_is_not_a_host() {
     let dir = tempfile::tempdir().unwrap();
     let file = Authority::new(dir.path()).certify("app", "/CN=192.0.2.1", "", 9);
     let certificate = store(&file, "").read().unwrap().trusted.remove(0);
-    assert!(
-        !Summary::parse(&certificate)
-            .unwrap()
-            .matches_host("192.0.2.1")
-    );
+    assert!(!Summary::parse(&certificate).unwrap().matches_host("192.0.2.1"));
 }
 
 #[test]
@@ -442,11 +415,7 @@ fn stores_open_with_passwords_and_password_files() {
         let opened = server(StoreSettings::file(&path, Password::File(file.clone())));
         assert_eq!(opened.is_ok(), is_right, "{text:?}");
     }
-    let gone = server(StoreSettings::file(
-        &path,
-        Password::File("/no/such".into()),
-    ))
-    .unwrap_err();
+    let gone = server(StoreSettings::file(&path, Password::File("/no/such".into()))).unwrap_err();
     assert!(gone.starts_with("/no/such cannot be read"), "{gone}");
     assert!(!format!("{:?}", store(&path, PASSWORD)).contains(PASSWORD));
 }
@@ -588,11 +557,7 @@ fn names_are_those_of_java() {
         let source = repo_root().join("integration-tests/scenarios/Names.java");
         let mut program = java.program("zookeeper-3.9.5", &source);
         program.arg(&lines).args(&certificates);
-        run(program, b"")
-            .success()
-            .lines()
-            .map(str::to_owned)
-            .collect()
+        run(program, b"").success().lines().map(str::to_owned).collect()
     });
     let valid = texts.map(|text| name::is_valid(text).to_string());
     let ours = certificates.iter().map(|path| {
@@ -601,10 +566,8 @@ fn names_are_those_of_java() {
     });
     let ours: Vec<String> = valid.into_iter().chain(ours).collect();
     let what = texts.iter().chain(&subjects);
-    let different: Vec<_> = what
-        .zip(ours.iter().zip(&javas))
-        .filter(|(_, (ours, javas))| ours != javas)
-        .collect();
+    let different: Vec<_> =
+        what.zip(ours.iter().zip(&javas)).filter(|(_, (ours, javas))| ours != javas).collect();
     assert!(different.is_empty(), "{different:#?}");
     assert_eq!(ours.len(), javas.len());
 }

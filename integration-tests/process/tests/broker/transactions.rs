@@ -123,10 +123,7 @@ fn end_of(broker: &mut RawKafka, topic: &str, isolation_level: i8) -> Option<i64
         isolation_level,
         topics: vec![ListOffsetsTopic {
             name: topic.into(),
-            partitions: vec![ListOffsetsPartition {
-                timestamp: -1,
-                ..Default::default()
-            }],
+            partitions: vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -310,30 +307,17 @@ fn coordinators_write_markers_to_brokers_of_the_other_kind() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = zookeeper.connect_string();
     // Each broker leads one of these partitions.
-    let lines = [
-        ONE_BROKER[0],
-        ONE_BROKER[1],
-        "transaction.state.log.num.partitions=2",
-    ];
+    let lines = [ONE_BROKER[0], ONE_BROKER[1], "transaction.state.log.num.partitions=2"];
     let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &lines);
     let _process = ours.start();
-    let theirs = JavaBroker::start(
-        java,
-        "3.9.2",
-        &dir.path().join("theirs"),
-        1,
-        &connect,
-        &lines,
-    );
+    let theirs = JavaBroker::start(java, "3.9.2", &dir.path().join("theirs"), 1, &connect, &lines);
     let addrs = [ours.addr(), theirs.addr()];
     wait_until("both brokers to be known", || {
         addrs.iter().all(|addr| broker_count(*addr) == Some(2))
     });
     let mut controller = RawKafka::connect(ours.addr()).unwrap();
     for (coordinator, leader, topic) in [(0, 1, "at-apaches"), (1, 0, "at-ours")] {
-        let made = controller
-            .call(4, &create_on(topic, [vec![leader]]))
-            .unwrap();
+        let made = controller.call(4, &create_on(topic, [vec![leader]])).unwrap();
         assert_eq!(made.topics[0].error_code, ErrorCode::NONE);
         let id = id_coordinated_by(&mut controller, coordinator);
         let mut producer = Producer::new(addrs[coordinator as usize], &id);
@@ -341,26 +325,16 @@ fn coordinators_write_markers_to_brokers_of_the_other_kind() {
         producer.leader = RawKafka::connect(addrs[leader as usize]).unwrap();
         producer.broker.await_leaders(topic);
         producer.leader.await_leaders(topic);
-        wait_until("the leader to serve", || {
-            end_of(&mut producer.leader, topic, 1) == Some(0)
-        });
+        wait_until("the leader to serve", || end_of(&mut producer.leader, topic, 1) == Some(0));
         for (commit, start) in [(true, 0), (false, 2)] {
             producer.write(&id, "value");
             assert_eq!(end_of(&mut producer.leader, topic, 1), Some(start));
             producer.end(&id, commit);
-            wait_until("the marker", || {
-                end_of(&mut producer.leader, topic, 1) == Some(start + 2)
-            });
+            wait_until("the marker", || end_of(&mut producer.leader, topic, 1) == Some(start + 2));
         }
-        let committed = FetchRequest {
-            isolation_level: 1,
-            ..fetch(topic, 0)
-        };
+        let committed = FetchRequest { isolation_level: 1, ..fetch(topic, 0) };
         let answer = producer.leader.call(11, &committed).unwrap();
-        let aborted = answer.responses[0].partitions[0]
-            .aborted_transactions
-            .iter()
-            .flatten();
+        let aborted = answer.responses[0].partitions[0].aborted_transactions.iter().flatten();
         let aborted: Vec<i64> = aborted.map(|one| one.first_offset).collect();
         assert_eq!(aborted, [2], "{topic}");
     }
@@ -435,14 +409,6 @@ fn apaches_tool_finds_a_hanging_transaction_and_aborts_it() {
     let described = tool(&["describe", "--transactional-id", "lost"]);
     assert!(described.contains("Empty"), "{described}");
     assert_eq!(end_of(&mut producer.broker, TOPIC, 1), Some(0));
-    tool(&[
-        "abort",
-        "--topic",
-        TOPIC,
-        "--partition",
-        "0",
-        "--start-offset",
-        "0",
-    ]);
+    tool(&["abort", "--topic", TOPIC, "--partition", "0", "--start-offset", "0"]);
     assert_eq!(end_of(&mut producer.broker, TOPIC, 1), Some(2));
 }

@@ -40,11 +40,7 @@ impl Transcript {
         for (question, answer) in ours {
             pairs.push((question, Some(answer), theirs.remove(question)));
         }
-        pairs.extend(
-            theirs
-                .into_iter()
-                .map(|(question, answer)| (question, None, Some(answer))),
-        );
+        pairs.extend(theirs.into_iter().map(|(question, answer)| (question, None, Some(answer))));
         pairs.retain(|(_, ours, theirs)| ours != theirs);
         let describe = |(question, ours, theirs): (&str, Option<&str>, Option<&str>)| {
             let [ours, theirs] = [ours, theirs].map(|answer| answer.unwrap_or("is missing"));

@@ -88,12 +88,7 @@ fn znode(server: &ZkServer, path: &str) -> String {
 /// Describes the topics with our tool, which is cheap enough for waits.
 fn described(broker: &Broker) -> String {
     let mut tool = Command::new(binary("kafka-tools"));
-    tool.args([
-        "kafka-topics",
-        "--describe",
-        "--bootstrap-server",
-        &broker.bootstrap(),
-    ]);
+    tool.args(["kafka-topics", "--describe", "--bootstrap-server", &broker.bootstrap()]);
     run(tool, b"").success()
 }
 
@@ -166,40 +161,22 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
         ],
     );
     assert!(made.contains("Created topic new."), "{made}");
-    wait_until("leaders of all topics", || {
-        described(&first).matches("Leader: 0").count() == 6
-    });
+    wait_until("leaders of all topics", || described(&first).matches("Leader: 0").count() == 6);
     let id = id_of(&znode(server, "/brokers/topics/test"));
 
     let alter = ["--zookeeper", zk, "--alter", "--topic", "old"];
     let more = ["--partitions", "2", "--config", "max.message.bytes=100"];
     topics(java, OLD, &[&alter[..], &more].concat());
-    wait_until("what the tool of 0.8 has set", || {
-        max_message_bytes(&first, "old") == "100"
-    });
+    wait_until("what the tool of 0.8 has set", || max_message_bytes(&first, "old") == "100");
     wait_until("the partition that it has added", || {
         described(&first).matches("Leader: 0").count() == 7
     });
     let less = ["--delete-config", "max.message.bytes"];
     topics(java, OLD, &[&alter[..], &less].concat());
-    wait_until("the default again", || {
-        max_message_bytes(&first, "old") == "1048588"
-    });
+    wait_until("the default again", || max_message_bytes(&first, "old") == "1048588");
 
     let second = Broker::start(&dir.join("1"), 1, zk, &[]);
-    topics(
-        java,
-        MIDDLE,
-        &[
-            "--zookeeper",
-            zk,
-            "--alter",
-            "--topic",
-            "test",
-            "--partitions",
-            "4",
-        ],
-    );
+    topics(java, MIDDLE, &["--zookeeper", zk, "--alter", "--topic", "test", "--partitions", "4"]);
     wait_until("four partitions, and the id as it was", || {
         let znode = znode(server, "/brokers/topics/test");
         znode.contains("\"3\":[") && id_of(&znode) == id
@@ -208,11 +185,7 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
         let all = described(&second);
         all.contains("Leader: 0") && all.contains("Leader: 1") && !all.contains("Leader: none")
     });
-    let all = topics(
-        java,
-        OLD,
-        &["--zookeeper", zk, "--describe", "--topic", "test"],
-    );
+    let all = topics(java, OLD, &["--zookeeper", zk, "--describe", "--topic", "test"]);
     assert!(all.contains("PartitionCount:4"), "{all}");
 
     for (tool, topic) in [(OLD, "old"), (MIDDLE, "new")] {
@@ -225,10 +198,7 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
         client.close();
         left.into_iter().all(|znode| znode.unwrap().is_none())
     });
-    assert_eq!(
-        topics(java, MIDDLE, &["--zookeeper", zk, "--list"]),
-        "test\n"
-    );
+    assert_eq!(topics(java, MIDDLE, &["--zookeeper", zk, "--list"]), "test\n");
 
     // its session still lives, and is closed by the next run instead of standing in its way
     let Broker { mut process, port } = first;
@@ -240,18 +210,12 @@ fn story(java: Java, server: &ZkServer, dir: &Path) {
             && !all.contains("Leader: -1")
     };
     wait_until("everything to be led again", || is_led(&described(&first)));
-    let all = topics(
-        java,
-        NEW,
-        &["--bootstrap-server", &first.bootstrap(), "--describe"],
-    );
+    let all = topics(java, NEW, &["--bootstrap-server", &first.bootstrap(), "--describe"]);
     assert!(is_led(&all), "{all}");
 }
 
 fn id_of(znode: &str) -> String {
-    let at = znode
-        .find("\"topic_id\":\"")
-        .unwrap_or_else(|| panic!("no topic id in {znode}"));
+    let at = znode.find("\"topic_id\":\"").unwrap_or_else(|| panic!("no topic id in {znode}"));
     znode[at + 12..].chars().take_while(|c| *c != '"').collect()
 }
 
@@ -318,11 +282,7 @@ fn leave_traces(addr: SocketAddr) {
     let deleted = broker.call(4, &request).unwrap();
     assert_eq!(deleted.responses[0].error_code, ErrorCode::NONE);
     let request = CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic {
-            name: "t".into(),
-            count: 3,
-            ..Default::default()
-        }],
+        topics: vec![CreatePartitionsTopic { name: "t".into(), count: 3, ..Default::default() }],
         timeout_ms: 30_000,
         ..Default::default()
     };
@@ -350,16 +310,9 @@ fn leave_traces(addr: SocketAddr) {
         assert_eq!(changed.responses[0].error_code, ErrorCode::NONE, "{key}");
     }
     let request = InitProducerIdRequest::default();
-    wait_until("a producer id", || {
-        broker.call(1, &request).unwrap().error_code == ErrorCode::NONE
-    });
-    let request = FindCoordinatorRequest {
-        key: "group".into(),
-        ..Default::default()
-    };
-    wait_until("a coordinator", || {
-        broker.call(1, &request).unwrap().error_code == ErrorCode::NONE
-    });
+    wait_until("a producer id", || broker.call(1, &request).unwrap().error_code == ErrorCode::NONE);
+    let request = FindCoordinatorRequest { key: "group".into(), ..Default::default() };
+    wait_until("a coordinator", || broker.call(1, &request).unwrap().error_code == ErrorCode::NONE);
     for topic in ["t", "__consumer_offsets"] {
         broker.await_leaders(topic);
     }

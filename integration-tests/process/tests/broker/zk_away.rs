@@ -46,11 +46,7 @@ fn delete(name: &str) -> DeleteTopicsRequest {
 
 fn more_partitions(name: &str, count: i32) -> CreatePartitionsRequest {
     CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic {
-            name: name.into(),
-            count,
-            ..Default::default()
-        }],
+        topics: vec![CreatePartitionsTopic { name: name.into(), count, ..Default::default() }],
         timeout_ms: TIMEOUT_MS,
         ..Default::default()
     }
@@ -89,18 +85,11 @@ fn replace(name: &str) -> whole::AlterConfigsRequest {
 }
 
 fn producer_id() -> InitProducerIdRequest {
-    InitProducerIdRequest {
-        producer_id: -1,
-        producer_epoch: -1,
-        ..Default::default()
-    }
+    InitProducerIdRequest { producer_id: -1, producer_epoch: -1, ..Default::default() }
 }
 
 fn coordinator() -> FindCoordinatorRequest {
-    FindCoordinatorRequest {
-        key: "group".into(),
-        ..Default::default()
-    }
+    FindCoordinatorRequest { key: "group".into(), ..Default::default() }
 }
 
 type Ask = fn(&mut RawKafka) -> ErrorCode;
@@ -165,10 +154,7 @@ fn ask_all(addr: SocketAddr) -> Vec<(ErrorCode, Duration)> {
             (ask(&mut broker), begun.elapsed())
         })
     });
-    asking
-        .into_iter()
-        .map(|thread| thread.join().unwrap())
-        .collect()
+    asking.into_iter().map(|thread| thread.join().unwrap()).collect()
 }
 
 #[test]
@@ -194,19 +180,14 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
     for ((name, _, wanted), (code, time)) in REQUESTS.iter().zip(answers) {
         assert_eq!(code, *wanted, "{name}, after {time:?}");
         // the machine may be busy; the client waits 30 s
-        assert!(
-            time < MAX_ANSWER_TIME + Duration::from_secs(10),
-            "{name} took {time:?}"
-        );
+        assert!(time < MAX_ANSWER_TIME + Duration::from_secs(10), "{name} took {time:?}");
     }
     // no ZooKeeper is needed for records
     assert_eq!(broker.append("kept", batch()).error_code, ErrorCode::NONE);
     assert_eq!(broker.read_to_end("kept", 0).len(), 1);
 
     let zookeeper = config.start_ours();
-    wait_until("ZooKeeper to be back", || {
-        process.log().contains("ZooKeeper is back")
-    });
+    wait_until("ZooKeeper to be back", || process.log().contains("ZooKeeper is back"));
     // what was asked may have been done when it came back
     for (name, ask, _) in REQUESTS {
         let done = |code| match (name, code) {
@@ -242,13 +223,7 @@ fn brokers_end_without_zookeeper() {
     let mut processes = [configs[0].start(), configs[1].start()];
     for config in &configs {
         let mut broker = RawKafka::connect(config.addr()).unwrap();
-        let mut known = || {
-            broker
-                .call(9, &metadata("none", false))
-                .unwrap()
-                .brokers
-                .len()
-        };
+        let mut known = || broker.call(9, &metadata("none", false)).unwrap().brokers.len();
         wait_until("both brokers to be known", || known() == 2);
     }
     drop(zookeeper);

@@ -26,10 +26,7 @@ fn start_zookeeper(dir: &Path) -> (ZkServer, String) {
     let config = ZkConfig::new(&dir.join("zk"));
     std::fs::create_dir_all(dir.join("zk")).unwrap();
     let option = "java.security.auth.login.config";
-    let server = config
-        .line(PROVIDER)
-        .property(option, server.to_str().unwrap())
-        .start_ours();
+    let server = config.line(PROVIDER).property(option, server.to_str().unwrap()).start_ours();
     (server, format!("-D{option}={}", client.display()))
 }
 
@@ -37,13 +34,8 @@ fn start_zookeeper(dir: &Path) -> (ZkServer, String) {
 fn acls(server: &ZkServer, chroot: &str) -> BTreeMap<String, Vec<(i32, String, String)>> {
     let connect = format!("{}{chroot}", server.connect_string());
     let mut config = ClientConfig::new(&connect, Duration::from_secs(30));
-    config.login = Some(Login {
-        user: "kafka".to_owned(),
-        password: "secret".to_owned(),
-    });
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    config.login = Some(Login { user: "kafka".to_owned(), password: "secret".to_owned() });
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(async {
         let (client, _events) = ZkClient::connect(config).unwrap();
         let mut found = BTreeMap::new();
@@ -56,9 +48,7 @@ fn acls(server: &ZkServer, chroot: &str) -> BTreeMap<String, Vec<(i32, String, S
                 }
             }
             let (acl, _) = client.get_acl(shown).await.unwrap();
-            let acl = acl
-                .into_iter()
-                .map(|acl| (acl.perms, acl.scheme.into(), acl.id.into()));
+            let acl = acl.into_iter().map(|acl| (acl.perms, acl.scheme.into(), acl.id.into()));
             found.insert(shown.to_owned(), acl.collect());
         }
         found
@@ -79,24 +69,14 @@ fn znodes_have_the_acls_of_apaches_brokers() {
     };
     let apaches = recorded("znode-acls-kafka-2.7.0", protected, |java| {
         let (folder, connect) = (dir.path().join("apaches"), connect("/apaches"));
-        let broker = JavaBroker::start_with(
-            java,
-            "2.7.0",
-            &folder,
-            0,
-            &connect,
-            &[protected],
-            &[&option],
-        );
+        let broker =
+            JavaBroker::start_with(java, "2.7.0", &folder, 0, &connect, &[protected], &[&option]);
         acls_of(broker.addr(), "/apaches")
     });
     let ours = acls_of(ours.addr(), "/ours");
     let of_all = |path: &str| ours[path].iter().any(|(_, scheme, _)| scheme == "world");
     assert!(of_all("/brokers/topics/topic") && !of_all("/config/users"));
-    let common: Vec<_> = apaches
-        .iter()
-        .filter(|(path, _)| ours.contains_key(*path))
-        .collect();
+    let common: Vec<_> = apaches.iter().filter(|(path, _)| ours.contains_key(*path)).collect();
     assert!(common.len() > 20, "{common:?}");
     for (path, acl) in common {
         assert_eq!(&ours[path], acl, "{path}");
@@ -114,9 +94,7 @@ fn migration_gives_existing_znodes_the_acls_of_new_ones() {
         let chroot = connect(&format!("/{name}"));
         let config = BrokerConfig::new(&dir.path().join(name), 0, &chroot, lines);
         let process = config.start_with(&options);
-        RawKafka::connect(config.addr())
-            .unwrap()
-            .await_leaders("topic");
+        RawKafka::connect(config.addr()).unwrap().await_leaders("topic");
         (config, process)
     });
     let [_new, (config, mut process)] = brokers;
@@ -177,20 +155,14 @@ fn broker_reaches_zookeeper_with_tls() {
     let connect = format!("localhost:{}", port.number());
     let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &connect, &[&lines]);
     let process = config.start();
-    RawKafka::connect(config.addr())
-        .unwrap()
-        .await_leaders("topic");
+    RawKafka::connect(config.addr()).unwrap().await_leaders("topic");
     assert!(!process.log().contains("secret"));
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(async {
         let plain = ClientConfig::new(&server.connect_string(), Duration::from_secs(30));
         let (plain, _events) = ZkClient::connect(plain).unwrap();
         let (acl, _) = plain.get_acl("/brokers/topics/topic").await.unwrap();
-        let own = acl
-            .iter()
-            .any(|acl| acl.scheme == "x509" && acl.id == "CN=broker");
+        let own = acl.iter().any(|acl| acl.scheme == "x509" && acl.id == "CN=broker");
         assert!(own, "{acl:?}");
         assert!(plain.delete("/brokers/topics/topic", -1).await.is_err());
     });

@@ -39,24 +39,16 @@ fn unreadable_znodes_are_skipped() {
     broker.await_leaders("before");
 
     let topic = r#"{"version":1,"partitions":{"0":[0]}}"#;
-    zk(
-        &server,
-        &["create", "/brokers/topics/secret", topic, THEIRS],
-    );
+    zk(&server, &["create", "/brokers/topics/secret", topic, THEIRS]);
     wait_until("the topic to be passed over", || {
-        process
-            .log()
-            .contains("/brokers/topics/secret may not be read")
+        process.log().contains("/brokers/topics/secret may not be read")
     });
     for (path, data) in [
         ("/brokers/topics/nonsense", "nonsense"),
         ("/brokers/ids/7", "{}"),
         ("/brokers/ids/eight", "{}"),
         ("/isr_change_notification/isr_change_0000000001", "[1"),
-        (
-            "/config/changes/config_change_0000000001",
-            "{\"version\":9}",
-        ),
+        ("/config/changes/config_change_0000000001", "{\"version\":9}"),
         ("/config/topics/before", "{\"version\":1,\"config\":[]}"),
         ("/admin/preferred_replica_election", "{\"partitions\":{}}"),
         ("/admin/delete_topics/never", ""),
@@ -71,9 +63,7 @@ fn unreadable_znodes_are_skipped() {
 
     // a new controller reads everything
     zk(&server, &["delete", "/controller"]);
-    wait_until("the next controller", || {
-        process.log().matches("ready to serve").count() > 1
-    });
+    wait_until("the next controller", || process.log().matches("ready to serve").count() > 1);
     broker.await_leaders("after");
     drop(process);
     let process = config.start();
@@ -143,9 +133,7 @@ fn a_controller_without_rights_begins_again() {
     };
     allow("a");
     zk(&server, &["delete", "/controller"]);
-    wait_until("the controller to give up", || {
-        process.log().contains("trying again in")
-    });
+    wait_until("the controller to give up", || process.log().contains("trying again in"));
     allow("cdrwa");
     broker.await_leaders("after");
     // every few seconds, not all the time
@@ -165,9 +153,7 @@ fn there_is_no_controller_without_the_last_epoch() {
         process.log().contains(message)
     });
     zk(&server, &["set", "/controller_epoch", "7"]);
-    wait_until("the next controller", || {
-        process.log().contains("elected, epoch 8")
-    });
+    wait_until("the next controller", || process.log().contains("elected, epoch 8"));
     let mut broker = RawKafka::connect(config.addr()).unwrap();
     broker.await_leaders("after");
 }
@@ -196,17 +182,11 @@ fn old_notifications_go_whenever_one_comes() {
     let (library, clock) = (shim("weather", dir.path()), dir.path().join("clock"));
     let _process = config.start_with(&[("LD_PRELOAD", &library), ("SET_CLOCK", &clock)]);
     let notify = || {
-        let (path, data) = (
-            "/config/changes/config_change_",
-            "{\"version\":2,\"entity_path\":\"topics/t\"}",
-        );
+        let (path, data) =
+            ("/config/changes/config_change_", "{\"version\":2,\"entity_path\":\"topics/t\"}");
         zk(&server, &["create", "-s", path, data]);
     };
-    let left = || {
-        zk(&server, &["ls", "/config/changes"])
-            .matches("config_change_")
-            .count()
-    };
+    let left = || zk(&server, &["ls", "/config/changes"]).matches("config_change_").count();
     for _ in 0..3 {
         notify();
     }

@@ -13,24 +13,12 @@ use proto::kafka::ApiKey;
 const LENGTHS: [(&str, usize); 2] = [("README.md", 70), ("ARCHITECTURE.md", 230)];
 
 /// Pages that a new user reads to run three machines with TLS.
-const FIRST_PAGES: [&str; 4] = [
-    "README.md",
-    "docs/install.md",
-    "docs/cluster.md",
-    "docs/tls.md",
-];
+const FIRST_PAGES: [&str; 4] = ["README.md", "docs/install.md", "docs/cluster.md", "docs/tls.md"];
 const MAX_FIRST_WORDS: usize = 4000;
 
 /// First folders of paths that are given from the root.
-const FOLDERS: [&str; 7] = [
-    "docs/",
-    "scripts/",
-    "conf/",
-    "proto/",
-    "zk-server/",
-    "broker/",
-    "integration-tests/",
-];
+const FOLDERS: [&str; 7] =
+    ["docs/", "scripts/", "conf/", "proto/", "zk-server/", "broker/", "integration-tests/"];
 
 /// Endings of file names, which look like keys.
 const FILES: &[&str] = &[
@@ -208,10 +196,7 @@ fn pages_that_are_read_at_one_go_are_short() {
 fn pages_up_to_a_cluster_with_tls_are_short() {
     let text = FIRST_PAGES.map(read).concat();
     let words = text.split_whitespace().count();
-    assert!(
-        words <= MAX_FIRST_WORDS,
-        "{FIRST_PAGES:?} have {words} words"
-    );
+    assert!(words <= MAX_FIRST_WORDS, "{FIRST_PAGES:?} have {words} words");
 }
 
 #[test]
@@ -316,17 +301,10 @@ fn keys_that_pages_name_exist() {
     for page in pages() {
         let named = page.spans();
         // a line of a file that is shown, not a command
-        let lines = page
-            .code()
-            .map(str::trim)
-            .filter(|line| !line.contains(' '));
+        let lines = page.code().map(str::trim).filter(|line| !line.contains(' '));
         let mut named: Vec<&str> = named.iter().map(String::as_str).chain(lines).collect();
         named.retain(|text| key(text).is_some_and(|name| !is_known(name)));
-        complaints.extend(
-            named
-                .iter()
-                .map(|text| format!("{}: no key {text}", page.path)),
-        );
+        complaints.extend(named.iter().map(|text| format!("{}: no key {text}", page.path)));
         // the first column of a table of keys
         let rows = page.text.split("\n| key |").skip(1);
         for row in rows.flat_map(|table| table.lines().skip(2).take_while(|l| l.starts_with('|'))) {
@@ -379,9 +357,7 @@ const REFUSING: [&str; 2] = ["kraft::", "sasl::"];
 fn requests_that_are_refused_are_listed() {
     let table = read("broker/server/src/handlers/mod.rs");
     let page = read("docs/reference.md");
-    let refused = page
-        .split("\n## ")
-        .find(|part| part.starts_with("What is refused\n"));
+    let refused = page.split("\n## ").find(|part| part.starts_with("What is refused\n"));
     let refused = spans(refused.expect("a chapter on what is refused"));
     none(
         ApiKey::ALL
@@ -392,16 +368,14 @@ fn requests_that_are_refused_are_listed() {
                 let Some((_, handler)) = table.split_once(&row) else {
                     return Some(format!("{name} has no handler"));
                 };
-                let is_served = !REFUSING
-                    .iter()
-                    .any(|refusing| handler.starts_with(refusing));
+                let is_served = !REFUSING.iter().any(|refusing| handler.starts_with(refusing));
                 match (is_served, refused.iter().any(|span| span == name)) {
                     (true, true) => {
                         Some(format!("docs/reference.md refuses {name}, which is served"))
                     }
-                    (false, false) => Some(format!(
-                        "docs/reference.md does not list {name}, which is refused"
-                    )),
+                    (false, false) => {
+                        Some(format!("docs/reference.md does not list {name}, which is refused"))
+                    }
                     _ => None,
                 }
             })
@@ -435,10 +409,7 @@ fn advisories_name_tests_that_exist() {
     let crates = ["proto", "zk-server", "broker", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
     let page = read("SECURITY.md");
-    let rows: Vec<&str> = page
-        .lines()
-        .filter(|line| line.starts_with("| CVE-"))
-        .collect();
+    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| CVE-")).collect();
     assert!(!rows.is_empty());
     let mut complaints = Vec::new();
     for row in rows {
@@ -489,13 +460,9 @@ fn loggers_name_modules_that_exist() {
                     let path = format!("{folder}/{path}");
                     root().join(&path).exists() || root().join(format!("{path}.rs")).exists()
                 };
-                ![
-                    "broker/server/src",
-                    "broker/storage/src",
-                    "broker/common/src",
-                ]
-                .into_iter()
-                .any(is_in)
+                !["broker/server/src", "broker/storage/src", "broker/common/src"]
+                    .into_iter()
+                    .any(is_in)
             })
             .map(|module| format!("broker/server/src/loggers.rs names {module}, which is gone"))
             .collect(),

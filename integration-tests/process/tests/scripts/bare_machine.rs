@@ -1,10 +1,6 @@
 //! The scripts of the README on a machine that has next to nothing: they name what is missing and how to get
 //! it.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: runs scripts"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: runs scripts")]
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -46,12 +42,9 @@ impl Machine {
         for (name, text) in programs {
             machine.program(name, text);
         }
-        for file in [
-            "Cargo.toml",
-            "scripts/install.sh",
-            "scripts/quickstart.sh",
-            "scripts/setup.sh",
-        ] {
+        for file in
+            ["Cargo.toml", "scripts/install.sh", "scripts/quickstart.sh", "scripts/setup.sh"]
+        {
             let copy = machine.file(&format!("checkout/{file}"));
             fs::copy(repo_root().join(file), copy).unwrap();
         }
@@ -117,22 +110,13 @@ fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
     assert!(finished.stderr.contains(command), "{finished:?}");
     let finished = on_a_bare_machine("install.sh", &[]);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
-    assert!(
-        finished.stderr.contains("There is no apt-get here"),
-        "{finished:?}"
-    );
+    assert!(finished.stderr.contains("There is no apt-get here"), "{finished:?}");
     // A user with sudo and an old compiler gets a new one.
-    let sudo = (
-        "sudo",
-        "[ \"$1\" = -n ] && exit; echo \"as root: $*\"; exit 7",
-    );
+    let sudo = ("sudo", "[ \"$1\" = -n ] && exit; echo \"as root: $*\"; exit 7");
     let old = [("cc", ""), ("cargo", ""), ("rustc", "echo rustc 1.63.0")];
     let finished = on_a_bare_machine("quickstart.sh", &[&[apt, sudo][..], &old].concat());
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
-    assert!(
-        finished.stdout.contains("as root: apt-get update"),
-        "{finished:?}"
-    );
+    assert!(finished.stdout.contains("as root: apt-get update"), "{finished:?}");
 }
 
 /// A foreign ZooKeeper would get the quickstart's broker and topic. The script refuses before the build.
@@ -176,11 +160,7 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
         "echo cargo $*; mkdir -p target/quickstart; cp {} target/quickstart",
         programs.join(" ")
     );
-    let rust = [
-        ("cargo", &*build),
-        ("cc", ""),
-        ("rustc", "echo rustc 1.96.0"),
-    ];
+    let rust = [("cargo", &*build), ("cc", ""), ("rustc", "echo rustc 1.96.0")];
     let machine = Machine::new(&rust);
     machine.tools(&["cp", "date", "nohup", "rm", "seq", "sleep"]);
     for script in fs::read_dir(repo_root().join("scripts")).unwrap().flatten() {
@@ -214,17 +194,12 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
     }
     assert!(exchange(zk.addr(), b"srvr").starts_with(b"Zookeeper version: "));
     let mut doctor = machine.command("kafka-doctor.sh", &[]);
-    doctor
-        .args(["--json", "--config"])
-        .arg(machine.file("data"));
+    doctor.args(["--json", "--config"]).arg(machine.file("data"));
     assert_no_finding(&run(doctor, b""));
     assert_no_warning(&machine.file("data/logs"));
     let stopped = started.stop();
     for name in ["zk-server", "broker"] {
-        assert!(
-            stopped.stdout.contains(&format!("{name} (process ")),
-            "{stopped:?}"
-        );
+        assert!(stopped.stdout.contains(&format!("{name} (process ")), "{stopped:?}");
     }
     for port in [&zk, &kafka] {
         assert!(TcpStream::connect(port.addr()).is_err(), "{stopped:?}");
@@ -272,9 +247,6 @@ fn programs_older_than_their_sources_are_built_before_they_are_installed() {
 
     machine.program("cargo", "echo cargo $*");
     let finished = machine.run("install.sh", &[]);
-    assert!(
-        finished.stdout.starts_with("cargo build --release"),
-        "{finished:?}"
-    );
+    assert!(finished.stdout.starts_with("cargo build --release"), "{finished:?}");
     assert!(finished.stderr.starts_with(next), "{finished:?}");
 }

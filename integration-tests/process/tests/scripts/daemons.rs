@@ -50,9 +50,7 @@ fn a_signal_that_was_ignored_at_the_start_stays_ignored() {
     server.signal(Signal::SIGINT);
     // The signals come in their order.
     server.signal(Signal::SIGQUIT);
-    wait_until("the second signal", || {
-        server.log().contains("Full thread dump")
-    });
+    wait_until("the second signal", || server.log().contains("Full thread dump"));
     assert!(serves());
     assert_eq!(server.stop().code(), Some(0));
 }
@@ -62,18 +60,8 @@ fn sigquit_prints_what_all_parts_are_doing() {
     let dir = tempfile::tempdir().unwrap();
     let (zookeeper, config, broker) = both(dir.path());
     for (process, parts) in [
-        (
-            &zookeeper.process,
-            ["\"log\" #", "Transaction log: ", "Mode: standalone"],
-        ),
-        (
-            &broker,
-            [
-                "\"log-shard-0\" #",
-                "Broker 0: running",
-                "ZooKeeper: connected",
-            ],
-        ),
+        (&zookeeper.process, ["\"log\" #", "Transaction log: ", "Mode: standalone"]),
+        (&broker, ["\"log-shard-0\" #", "Broker 0: running", "ZooKeeper: connected"]),
     ] {
         for times in 1..3 {
             process.signal(Signal::SIGQUIT);
@@ -83,9 +71,7 @@ fn sigquit_prints_what_all_parts_are_doing() {
             });
         }
     }
-    RawKafka::connect(config.addr())
-        .unwrap()
-        .await_leaders("after");
+    RawKafka::connect(config.addr()).unwrap().await_leaders("after");
 }
 
 #[test]
@@ -100,10 +86,7 @@ fn jps_lists_both_by_javas_main_classes() {
     };
     let (zookeeper, kafka) = (zookeeper.process.pid(), broker.pid());
     let short = listed(&[]);
-    assert!(
-        short.contains(&format!("{zookeeper} QuorumPeerMain\n")),
-        "{short}"
-    );
+    assert!(short.contains(&format!("{zookeeper} QuorumPeerMain\n")), "{short}");
     assert!(short.contains(&format!("{kafka} Kafka\n")), "{short}");
     let long = listed(&["-lm"]);
     let line = format!("{kafka} kafka.Kafka {}", dir.path().display());

@@ -1,9 +1,5 @@
 //! Assertions for servers that were set up by the manual: the doctor finds nothing, and the logs have no warning.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a test: reads logs"
-)]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test: reads logs")]
 
 use std::path::Path;
 
@@ -11,16 +7,8 @@ use harness::proc::{Finished, target_dir};
 use serde_json::Value;
 
 /// Checks of the hardware and the load of the machine that runs the tests.
-const HARDWARE_CHECKS: [&str; 8] = [
-    "disk",
-    "fs-errors",
-    "power",
-    "files",
-    "swap",
-    "oom",
-    "fsync",
-    "wear",
-];
+const HARDWARE_CHECKS: [&str; 8] =
+    ["disk", "fs-errors", "power", "files", "swap", "oom", "fsync", "wear"];
 /// Parts of the warnings about a machine that is busy with other tests.
 const LOAD_WARNINGS: [&str; 2] = ["fsync-ing the write ahead log", "stood still"];
 
@@ -47,13 +35,10 @@ pub(crate) fn assert_no_finding(doctor: &Finished) {
 #[track_caller]
 pub(crate) fn assert_no_warning(logs: &Path) {
     let files = std::fs::read_dir(logs).unwrap();
-    let text: String = files
-        .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap())
-        .collect();
+    let text: String =
+        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     assert!(text.contains(" INFO "), "{logs:?} has no log");
-    let warnings = text
-        .lines()
-        .filter(|line| line.contains(" WARN ") || line.contains(" ERROR "));
+    let warnings = text.lines().filter(|line| line.contains(" WARN ") || line.contains(" ERROR "));
     let is_of_target = |line: &str| {
         let names_target = line.contains(target_dir().to_str().unwrap());
         names_target && line.contains("a folder that lasts")

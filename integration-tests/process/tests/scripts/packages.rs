@@ -77,9 +77,8 @@ fn notice_has_each_licence_of_linked_code_once() {
     let separator = "#".repeat(79);
     let mut parts = notice.split(&separator);
     let list = parts.next().unwrap();
-    let (users, texts): (Vec<&str>, Vec<&str>) = parts
-        .map(|part| part.split_once(&"-".repeat(79)).unwrap())
-        .unzip();
+    let (users, texts): (Vec<&str>, Vec<&str>) =
+        parts.map(|part| part.split_once(&"-".repeat(79)).unwrap()).unzip();
 
     for linked in ["tokio ", "ring ", "zstd-sys ", "Rust standard library:"] {
         assert!(list.contains(&format!("\n  {linked}")), "{linked}");

@@ -1,9 +1,5 @@
 //! `scripts/quickstart.sh cluster`, on a machine of namespaces with the usual ports.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: runs scripts"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: runs scripts")]
 
 use harness::machine::Machine;
 use harness::netns::{Net, unavailable};
@@ -28,9 +24,7 @@ fn each_server_of_the_cluster_stops_and_returns() {
     let machine = Machine::boot(&net, 1, "laptop", &[], &dir.path().join("log"));
     let shell = |line: &str| {
         let mut command = machine.shell(&format!("set -e; cd \"$HOME\"; {line}"));
-        command
-            .env("HOME", dir.path())
-            .env("repository", repo_root());
+        command.env("HOME", dir.path()).env("repository", repo_root());
         command.env("programs", binary("broker").parent().unwrap());
         run(command, b"")
     };
@@ -63,20 +57,12 @@ fn each_server_of_the_cluster_stops_and_returns() {
     wait_for_replicas(2);
     let status = cluster("status").success();
     assert_eq!(status.matches("  stopped\n").count(), 2, "{status}");
-    shell(&format!(
-        "echo kept | scripts/kafka-console-producer.sh {brokers}"
-    ))
-    .success();
+    shell(&format!("echo kept | scripts/kafka-console-producer.sh {brokers}")).success();
     cluster("start 2").success();
     wait_for_replicas(3);
-    let why = started
-        .lines()
-        .find_map(|line| line.strip_prefix("Ask for the reason:"));
+    let why = started.lines().find_map(|line| line.strip_prefix("Ask for the reason:"));
     let reasons = shell(why.unwrap()).success();
-    assert!(
-        reasons.contains("took the leadership of quickstart-"),
-        "{reasons}"
-    );
+    assert!(reasons.contains("took the leadership of quickstart-"), "{reasons}");
     let consume =
         format!("scripts/kafka-console-consumer.sh {brokers} --from-beginning --max-messages 1");
     assert_eq!(shell(&consume).success(), "kept\n");

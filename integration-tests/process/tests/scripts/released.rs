@@ -24,9 +24,7 @@ const COMMITTED: i64 = 700;
 /// The folders of all released versions.
 fn releases() -> Vec<PathBuf> {
     let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/released");
-    let entries = fs::read_dir(all)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
+    let entries = fs::read_dir(all).unwrap().map(|entry| entry.unwrap().path());
     let releases: Vec<PathBuf> = entries.filter(|path| path.is_dir()).collect();
     assert!(!releases.is_empty());
     releases
@@ -109,12 +107,8 @@ fn znodes(client: &mut ZkClient) -> String {
         let data = node.data.map(|bytes| bytes.escape_ascii().to_string());
         let (path, acl) = (node.path, node.acl);
         let (version, created, changed) = (stat.version, stat.czxid, stat.mzxid);
-        writeln!(
-            text,
-            "{path} {data:?} {acl} {version} {created:x} {changed:x} {}",
-            stat.mtime
-        )
-        .unwrap();
+        writeln!(text, "{path} {data:?} {acl} {version} {created:x} {changed:x} {}", stat.mtime)
+            .unwrap();
     }
     text
 }
@@ -170,10 +164,7 @@ fn committed(broker: SocketAddr) -> i64 {
 /// The names in one of a release's lists that are not among these.
 fn gone(release: &Path, list: &str, names: &BTreeSet<&str>) -> Vec<String> {
     let released = fs::read_to_string(release.join(list)).unwrap();
-    let gone = released
-        .lines()
-        .map(name)
-        .filter(|name| !names.contains(name));
+    let gone = released.lines().map(name).filter(|name| !names.contains(name));
     gone.map(|name| format!("{list}: {name}")).collect()
 }
 
@@ -199,14 +190,11 @@ fn no_released_metric_name_is_removed() {
             let answer = http_get(here.addr(port), "/metrics", &[]);
             String::from_utf8(answer.body).unwrap()
         });
-        let gone: Vec<String> = [
-            ("mntr.txt", &mntr),
-            ("metrics-zk.txt", &zookeeper),
-            ("metrics-kafka.txt", &kafka),
-        ]
-        .iter()
-        .flat_map(|(list, text)| gone(&release, list, &text.lines().map(name).collect()))
-        .collect();
+        let gone: Vec<String> =
+            [("mntr.txt", &mntr), ("metrics-zk.txt", &zookeeper), ("metrics-kafka.txt", &kafka)]
+                .iter()
+                .flat_map(|(list, text)| gone(&release, list, &text.lines().map(name).collect()))
+                .collect();
         assert!(gone.is_empty(), "{gone:#?}");
     }
 }
@@ -214,12 +202,7 @@ fn no_released_metric_name_is_removed() {
 #[test]
 fn no_flag_is_gone() {
     for release in releases() {
-        for tool in [
-            "topics",
-            "console-producer",
-            "console-consumer",
-            "consumer-groups",
-        ] {
+        for tool in ["topics", "console-producer", "console-consumer", "consumer-groups"] {
             let mut help = Command::new(binary("kafka-tools"));
             help.args([&format!("kafka-{tool}"), "--help"]);
             let help = run(help, b"");

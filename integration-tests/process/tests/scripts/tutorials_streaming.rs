@@ -35,12 +35,7 @@ impl Services {
         let zookeeper = ZkConfig::new(&dir.path().join("zookeeper")).start_ours();
         let connect = zookeeper.connect_string();
         let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &connect, &[]);
-        let services = Self {
-            _broker: config.start(),
-            config,
-            zookeeper,
-            dir,
-        };
+        let services = Self { _broker: config.start(), config, zookeeper, dir };
         let create = "--create --replication-factor 1 --partitions 1";
         services.tool("kafka-topics", create, topic, "");
         services

@@ -23,10 +23,7 @@ use serde::{Deserialize, Serialize};
 /// Configurations by name; `@` is the folder of the test.
 const CONFIGURATIONS: [(&str, &str); 4] = [
     ("zoo", "dataDir=@/data\nclientPort=PORT\n"),
-    (
-        "apart",
-        "dataDir=@/apart\ndataLogDir=@/apart-logs\nclientPort=PORT\n",
-    ),
+    ("apart", "dataDir=@/apart\ndataLogDir=@/apart-logs\nclientPort=PORT\n"),
     ("no-port", "dataDir=@/no-port\n"),
     ("no-data", "clientPort=PORT\n"),
 ];
@@ -104,10 +101,7 @@ struct Left {
 impl Place {
     /// Apache's of that version, or ours.
     fn new(apaches: Option<(Java, &str)>) -> Self {
-        let place = Self {
-            dir: tempfile::tempdir().unwrap(),
-            port: Port::reserve(),
-        };
+        let place = Self { dir: tempfile::tempdir().unwrap(), port: Port::reserve() };
         if let Some((java, version)) = apaches {
             java.install_zookeeper(version, &place.path("zookeeper"));
         } else {
@@ -178,11 +172,8 @@ impl Place {
     fn run(&self, line: &str) -> Left {
         let line = self.here(line);
         let mut words = line.split(' ').peekable();
-        let mut variables = vec![
-            ("ZK_SERVER_HEAP", "128"),
-            ("USER", "operator"),
-            ("HOSTNAME", "host"),
-        ];
+        let mut variables =
+            vec![("ZK_SERVER_HEAP", "128"), ("USER", "operator"), ("HOSTNAME", "host")];
         let is_variable = |word: &&str| word.starts_with("ZOO");
         while let Some(variable) = words.next_if(is_variable) {
             variables.push(variable.split_once('=').unwrap());
@@ -228,9 +219,7 @@ fn is_of_one(line: &str) -> bool {
 impl Drop for Place {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let out = fs::read_dir(self.path("zookeeper/logs"))
-                .into_iter()
-                .flatten();
+            let out = fs::read_dir(self.path("zookeeper/logs")).into_iter().flatten();
             for file in out.flatten() {
                 let text = fs::read_to_string(file.path()).unwrap_or_default();
                 let from = text.len().saturating_sub(3000);
@@ -255,10 +244,7 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
         let stderr = left.stderr.iter().filter(|line| !line.contains("--check"));
         (left.stdout.clone(), stderr.cloned().collect::<Vec<_>>())
     };
-    let exception = theirs
-        .stderr
-        .iter()
-        .any(|line| line.contains("Exception in thread"));
+    let exception = theirs.stderr.iter().any(|line| line.contains("Exception in thread"));
     let same_output = match earlier && LATER.iter().any(|part| line.contains(part)) {
         true => true,
         // Ours has a sentence in its place.
@@ -282,16 +268,13 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
 fn compare(version: &str) {
     let run_all = |place: Place| Vec::from(LINES.map(|line| place.run(line)));
     let questions = format!("{CONFIGURATIONS:?} {CONNECT} {LINES:?}");
-    let theirs = recorded(
-        &format!("scripts-zookeeper-{version}"),
-        &questions,
-        |java| run_all(Place::new(Some((java, version)))),
-    );
+    let theirs = recorded(&format!("scripts-zookeeper-{version}"), &questions, |java| {
+        run_all(Place::new(Some((java, version))))
+    });
     let ours = run_all(Place::new(None));
     let all = LINES.iter().zip(theirs.iter().zip(&ours));
-    let different: Vec<String> = all
-        .filter_map(|(line, (theirs, ours))| difference(line, version, theirs, ours))
-        .collect();
+    let different: Vec<String> =
+        all.filter_map(|(line, (theirs, ours))| difference(line, version, theirs, ours)).collect();
     assert!(different.is_empty(), "{version}: {}", different.join("\n"));
 }
 
@@ -312,11 +295,8 @@ fn the_scripts_do_what_those_of_3_6_do() {
 fn the_mode_is_shown_of_members_whose_line_has_the_port() {
     let scripts = Place::new(None);
     // Apache's script starts a Java machine for each line.
-    let apaches = if is_full_run() {
-        Some(Place::new(Some((java_or_skip!(), "3.9.5"))))
-    } else {
-        None
-    };
+    let apaches =
+        if is_full_run() { Some(Place::new(Some((java_or_skip!(), "3.9.5")))) } else { None };
     for moved in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble =

@@ -55,13 +55,8 @@ fn prepare(addr: SocketAddr) {
     wait_until("the leader to take records", || {
         broker.append("t", batch.clone()).error_code == ErrorCode::NONE
     });
-    let find = FindCoordinatorRequest {
-        key: "readers".into(),
-        ..Default::default()
-    };
-    wait_until("a coordinator", || {
-        broker.call(2, &find).unwrap().error_code == ErrorCode::NONE
-    });
+    let find = FindCoordinatorRequest { key: "readers".into(), ..Default::default() };
+    wait_until("a coordinator", || broker.call(2, &find).unwrap().error_code == ErrorCode::NONE);
     let mut reader = ConsumerGroupHeartbeatRequest {
         group_id: "readers".into(),
         member_id: "reader".into(),
@@ -73,9 +68,7 @@ fn prepare(addr: SocketAddr) {
     wait_until("the reader's partition", || {
         let answer = broker.call(1, &reader).unwrap();
         reader.member_epoch = answer.member_epoch;
-        answer
-            .assignment
-            .is_some_and(|one| !one.topic_partitions.is_empty())
+        answer.assignment.is_some_and(|one| !one.topic_partitions.is_empty())
     });
     let mut worker = ShareGroupHeartbeatRequest {
         group_id: "workers".into(),
@@ -86,9 +79,7 @@ fn prepare(addr: SocketAddr) {
     wait_until("the worker's partition", || {
         let answer = broker.call(1, &worker).unwrap();
         worker.member_epoch = answer.member_epoch;
-        answer
-            .assignment
-            .is_some_and(|one| !one.topic_partitions.is_empty())
+        answer.assignment.is_some_and(|one| !one.topic_partitions.is_empty())
     });
 }
 
@@ -109,9 +100,7 @@ fn run_tools(java: Java, addr: SocketAddr, lines: &[&str]) -> Vec<(String, i32, 
     let server = addr.to_string();
     let calls = lines.iter().map(|line| {
         let (tool, args) = line.split_once(' ').unwrap();
-        let args = ["--bootstrap-server", &server]
-            .into_iter()
-            .chain(args.split(' '));
+        let args = ["--bootstrap-server", &server].into_iter().chain(args.split(' '));
         (main_class(tool), args.collect(), "")
     });
     let outcomes = lines.iter().zip(in_one_machine(java, "kafka-4.4.0", calls));
@@ -128,10 +117,7 @@ fn tools_of_4_4_print_the_same_as_for_apaches_broker() {
     let dir = tempfile::tempdir().unwrap();
     let script = repo_root().join("integration-tests/scenarios/kafka/lines-4.4.txt");
     let script = std::fs::read_to_string(script).unwrap();
-    let lines: Vec<&str> = script
-        .lines()
-        .filter(|line| !line.starts_with('#'))
-        .collect();
+    let lines: Vec<&str> = script.lines().filter(|line| !line.starts_with('#')).collect();
     let questions = [&SETTINGS[..], &lines].concat().join("\n");
     let theirs = recorded("lines-kafka-tools-4.4.0", &questions, |java| {
         let broker = JavaBroker::start_kraft(java, &dir.path().join("theirs"), &SETTINGS);
@@ -143,10 +129,7 @@ fn tools_of_4_4_print_the_same_as_for_apaches_broker() {
     let _broker = config.start();
     let ours = run_tools(java, config.addr(), &lines);
     assert_eq!(ours.len(), lines.len());
-    let differences = ours
-        .iter()
-        .zip(&theirs)
-        .filter(|(ours, theirs)| ours != theirs);
+    let differences = ours.iter().zip(&theirs).filter(|(ours, theirs)| ours != theirs);
     let differences =
         differences.map(|(ours, theirs)| format!("ours   {ours:?}\nJava's {theirs:?}\n"));
     let differences: String = differences.collect();

@@ -22,17 +22,8 @@ use proto::zk::request::CreateRequest;
 use serde_json::Value;
 
 /// Checks that look at the machine that runs the tests, which may lack resources.
-const OF_THIS_MACHINE: [&str; 9] = [
-    "disk",
-    "fs-errors",
-    "power",
-    "files",
-    "swap",
-    "oom",
-    "fsync",
-    "wear",
-    "volatile",
-];
+const OF_THIS_MACHINE: [&str; 9] =
+    ["disk", "fs-errors", "power", "files", "swap", "oom", "fsync", "wear", "volatile"];
 
 fn doctor(arguments: &[&str]) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
@@ -62,9 +53,7 @@ fn ids(all: &[&str]) -> BTreeSet<String> {
 fn running_servers_are_looked_at() {
     let dir = tempfile::tempdir_in(target_dir()).unwrap();
     let zk_dir = dir.path().join("zk");
-    let mut zookeeper = ZkConfig::new(&zk_dir)
-        .line("autopurge.purgeInterval=24")
-        .start_ours();
+    let mut zookeeper = ZkConfig::new(&zk_dir).line("autopurge.purgeInterval=24").start_ours();
     let folder = dir.path().join("broker");
     let broker = BrokerConfig::new(&folder, 0, &zookeeper.connect_string(), &[]);
     let mut process = broker.start();
@@ -74,31 +63,16 @@ fn running_servers_are_looked_at() {
     wait_until("a sound cluster", || findings(&look).0.is_empty());
 
     // The files change while the servers run.
-    let (sound, sound_zoo) = (
-        std::fs::read_to_string(config).unwrap(),
-        std::fs::read_to_string(&zoo).unwrap(),
-    );
+    let (sound, sound_zoo) =
+        (std::fs::read_to_string(config).unwrap(), std::fs::read_to_string(&zoo).unwrap());
     let mistakes = "min.insync.replica=2\ndefault.replication.factor=2\nbroker.id=7\n";
     std::fs::write(config, format!("{sound}{mistakes}")).unwrap();
     std::fs::write(&zoo, format!("tickTme=2000\n{sound_zoo}")).unwrap();
-    let folders = [
-        "--config",
-        zk_dir.to_str().unwrap(),
-        folder.to_str().unwrap(),
-    ];
-    assert_eq!(
-        findings(&folders),
-        (ids(&["data", "factor", "setting", "typo"]), 2)
-    );
-    let typo = format!(
-        "server.properties, line {}: min.insync.replica is",
-        sound.lines().count() + 1
-    );
-    let parts = [
-        typo.as_str(),
-        "zoo.cfg, line 1: tickTme is",
-        "has the data of broker 0",
-    ];
+    let folders = ["--config", zk_dir.to_str().unwrap(), folder.to_str().unwrap()];
+    assert_eq!(findings(&folders), (ids(&["data", "factor", "setting", "typo"]), 2));
+    let typo =
+        format!("server.properties, line {}: min.insync.replica is", sound.lines().count() + 1);
+    let parts = [typo.as_str(), "zoo.cfg, line 1: tickTme is", "has the data of broker 0"];
     assert_contains(&doctor(&folders).stdout, &parts);
     let moved = format!("{sound}log.dirs={}\n", dir.path().join("new").display());
     std::fs::write(config, moved).unwrap();
@@ -123,11 +97,7 @@ fn options_in_java_env_count() {
         port.number()
     );
     std::fs::write(&zoo, text).unwrap();
-    let is_refused = || {
-        findings(&["--config", zoo.to_str().unwrap()])
-            .0
-            .contains("config")
-    };
+    let is_refused = || findings(&["--config", zoo.to_str().unwrap()]).0.contains("config");
     assert!(is_refused());
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     std::fs::write(&jaas, format!("Server {{ {module} user_a=\"b\"; }};")).unwrap();
@@ -202,9 +172,7 @@ fn records_znodes_and_certificates_are_read() {
     assert_eq!(client.call(OpCode::Create, &large.to_vec()).unwrap().0, 0);
 
     let look = ["--config", zoo.to_str().unwrap(), config.to_str().unwrap()];
-    wait_until("the retention to be known", || {
-        findings(&look).0.contains("disk-plan")
-    });
+    wait_until("the retention to be known", || findings(&look).0.contains("disk-plan"));
     // The file has `listeners` twice.
     let expected = ids(&["admin", "cert", "disk-plan", "future", "setting", "znode"]);
     assert_eq!(findings(&look).0, expected);
@@ -264,10 +232,7 @@ fn lagging_member_and_closed_port_are_found() {
         dir.path().display()
     );
     for (id, (client, election)) in (1..).zip(members) {
-        text += &format!(
-            "server.{id}=127.0.0.1:{}:{election};127.0.0.1:{client}\n",
-            open()
-        );
+        text += &format!("server.{id}=127.0.0.1:{}:{election};127.0.0.1:{client}\n", open());
     }
     let zoo = dir.path().join("zoo.cfg");
     std::fs::write(&zoo, text).unwrap();
@@ -285,21 +250,13 @@ fn lagging_member_and_closed_port_are_found() {
 fn files_are_compared_without_servers() {
     let cluster = repo_root().join("conf/cluster");
     let path = |name: &str| cluster.join(name).to_str().unwrap().to_owned();
-    let (first, second) = (
-        path("pi-node13/server.properties"),
-        path("pi-node14/server.properties"),
-    );
+    let (first, second) =
+        (path("pi-node13/server.properties"), path("pi-node14/server.properties"));
     let (none, code) = findings(&["--files", &path("zoo.cfg"), &first, &second]);
     assert_eq!((none, code), (ids(&[]), 0));
-    assert_eq!(
-        findings(&["--files", &first, &first]),
-        (ids(&["id-twice"]), 2)
-    );
+    assert_eq!(findings(&["--files", &first, &first]), (ids(&["id-twice"]), 2));
     let text = doctor(&["--files", &first, &first]).stdout;
-    assert!(
-        text.contains("server.properties, line 2: broker.id is 1"),
-        "{text}"
-    );
+    assert!(text.contains("server.properties, line 2: broker.id is 1"), "{text}");
     assert!(text.ends_with("1 errors, 0 warnings\n"), "{text}");
     let missing = doctor(&["--files", "/no/such/file"]);
     assert_eq!(missing.status.code(), Some(3));
@@ -359,10 +316,7 @@ fn doctor_and_why_read_the_configuration_of_the_running_broker() {
         "--override",
         "default.replication.factor=2",
     ]);
-    start
-        .current_dir(&folder)
-        .env("KEPT", "168")
-        .env_remove("LOG_DIR");
+    start.current_dir(&folder).env("KEPT", "168").env_remove("LOG_DIR");
     let _process = Process::spawn("broker", start, &folder.join("out"));
     let tool = |script, argument| run(script_in(dir.path(), script, argument), b"").stdout;
     wait_until("the broker's answer", || {
@@ -372,10 +326,7 @@ fn doctor_and_why_read_the_configuration_of_the_running_broker() {
     let found = tool("kafka/bin/kafka-doctor.sh", "--");
     assert_contains(
         &found,
-        &[
-            "run/server.properties, line ",
-            "log.retention.ms is 168 milliseconds",
-        ],
+        &["run/server.properties, line ", "log.retention.ms is 168 milliseconds"],
     );
     for id in ["[port-taken]", "[config]", "[data]"] {
         assert!(!found.contains(id), "{found}");
@@ -386,19 +337,11 @@ fn doctor_and_why_read_the_configuration_of_the_running_broker() {
     // A machine without the file asks the broker.
     let mut remote = Command::new(binary("kafka-tools"));
     remote
-        .args([
-            "kafka-doctor",
-            "--bootstrap-server",
-            &broker.bootstrap(),
-            "--config",
-        ])
+        .args(["kafka-doctor", "--bootstrap-server", &broker.bootstrap(), "--config"])
         .arg(dir.path().join("zk"));
     assert_contains(
         &run(remote, b"").stdout,
-        &[
-            "broker 0: log.retention.ms is 168",
-            "broker 0: default.replication.factor is 2",
-        ],
+        &["broker 0: log.retention.ms is 168", "broker 0: default.replication.factor is 2"],
     );
 }
 
@@ -408,11 +351,7 @@ fn copied_files_get_the_warnings_of_the_check_once() {
     let mut files = vec!["--files".to_owned()];
     for id in 1..=3 {
         let host = |other| {
-            if other == id {
-                "0.0.0.0".to_owned()
-            } else {
-                format!("pi{other}")
-            }
+            if other == id { "0.0.0.0".to_owned() } else { format!("pi{other}") }
         };
         let servers = [1, 2, 3].map(|other| format!("server.{other}={}:2888:3888\n", host(other)));
         let zoo = format!(
@@ -425,11 +364,9 @@ fn copied_files_get_the_warnings_of_the_check_once() {
         );
         let folder = dir.path().join(format!("pi{id}"));
         std::fs::create_dir(&folder).unwrap();
-        for (name, text) in [
-            ("zoo.cfg", zoo),
-            ("server.properties", broker),
-            ("myid", id.to_string()),
-        ] {
+        for (name, text) in
+            [("zoo.cfg", zoo), ("server.properties", broker), ("myid", id.to_string())]
+        {
             std::fs::write(folder.join(name), text).unwrap();
             files.push(folder.join(name).display().to_string());
         }
@@ -449,9 +386,7 @@ fn member_without_a_quorum_is_not_called_down() {
     ensemble.start(1, Kind::Ours);
     let zoo = dir.path().join("zk1/zoo.cfg");
     wait_until("the member's answer", || {
-        doctor(&["--config", zoo.to_str().unwrap()])
-            .stdout
-            .contains("runs, and is in no quorum")
+        doctor(&["--config", zoo.to_str().unwrap()]).stdout.contains("runs, and is in no quorum")
     });
 }
 
@@ -496,20 +431,13 @@ fn machines_are_compared_by_ssh_and_bundled_without_passwords() {
     let archive = dir.path().join("bundle.tar.gz");
     let found = look(&["--ssh", "pi1,pi2", "--bundle", archive.to_str().unwrap()]);
     assert_eq!(found.status.code(), Some(2), "{}", found.stderr);
-    for part in [
-        "pi2: the clock is ",
-        "broker.id is 1, as in ",
-        "no broker answers",
-    ] {
+    for part in ["pi2: the clock is ", "broker.id is 1, as in ", "no broker answers"] {
         assert!(found.stdout.contains(part), "{part}\n{}", found.stdout);
     }
     let mut tar = Command::new("tar");
     tar.arg("-xzOf").arg(&archive);
     let bundled = run(tar, b"").success();
-    assert!(
-        bundled.contains("started") && bundled.contains("\"broker.id\""),
-        "{bundled}"
-    );
+    assert!(bundled.contains("started") && bundled.contains("\"broker.id\""), "{bundled}");
     assert!(!bundled.contains("geheim"), "{bundled}");
     let away = look(&["--ssh", "pi1,pi9"]);
     assert_eq!(away.status.code(), Some(3));
@@ -543,19 +471,12 @@ fn machines_without_kafka_are_compared_by_their_versions() {
     std::fs::write(dir.path().join("zookeeper/conf/zoo.cfg"), config).unwrap();
     let script = |argument| script_in(dir.path(), "zookeeper/bin/zkDoctor.sh", argument);
     let line = run(script("--version"), b"").success();
-    let (version, _) = line
-        .strip_prefix("zk-server ")
-        .unwrap()
-        .split_once(" in the place")
-        .unwrap();
+    let (version, _) =
+        line.strip_prefix("zk-server ").unwrap().split_once(" in the place").unwrap();
 
     let archive = dir.path().join("bundle.tar.gz");
     let mut doctor = script("--ssh=old,new,other");
-    let path = format!(
-        "{}:{}",
-        dir.path().display(),
-        std::env::var("PATH").unwrap()
-    );
+    let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
     doctor.arg("--bundle").arg(&archive).env("PATH", path);
     let found = run(doctor, b"");
     let mut tar = Command::new("tar");
@@ -564,10 +485,7 @@ fn machines_without_kafka_are_compared_by_their_versions() {
     for (name, other) in [("old", "0.0.9"), ("other", "1.0.0 (commit ffffffffffff)")] {
         let sentence =
             format!("the version is {other} here, and {version} on new, which was installed last");
-        assert_contains(
-            &found.stdout,
-            &[&format!("warning {name}: {sentence} [version]")],
-        );
+        assert_contains(&found.stdout, &[&format!("warning {name}: {sentence} [version]")]);
         assert_contains(&bundled, &[&sentence]);
     }
     assert_eq!(found.stdout.matches("[version]").count(), 2, "{found:?}");

@@ -66,9 +66,7 @@ impl Tools {
             "kafka-console-consumer" => self.release.consumer,
             _ => self.release.groups,
         };
-        let mut command = self
-            .java
-            .command(self.release.peer, &["-Dpeer.log=OFF"], main);
+        let mut command = self.java.command(self.release.peer, &["-Dpeer.log=OFF"], main);
         command.args(&self.server).args(args);
         run(command, stdin.as_bytes())
     }
@@ -85,11 +83,7 @@ impl Tools {
             }
             let finished = run(words[0], &words[1..]);
             let name = if named { name } else { "NAME" };
-            (
-                finished.status.code(),
-                sorted(&finished.stdout, name),
-                sorted(&finished.stderr, name),
-            )
+            (finished.status.code(), sorted(&finished.stdout, name), sorted(&finished.stderr, name))
         };
         let java = print("javas", &|tool, args| self.javas(tool, args, stdin));
         let ours = print("owned", &|tool, args| self.ours(tool, args, stdin));
@@ -184,10 +178,7 @@ fn topics(tools: &Tools) {
 
 fn records(tools: &Tools) {
     let by_key = "k1\tone\nk2\ttwo\nk3\tthree\nk1\tfour\n";
-    tools.same(
-        "kafka-console-producer --topic NAME --property parse.key=true",
-        by_key,
-    );
+    tools.same("kafka-console-producer --topic NAME --property parse.key=true", by_key);
     tools.same(
         "kafka-console-producer --topic NAME --compression-codec zstd --property parse.key=true \
          --property parse.headers=true --property null.marker=NIL",
@@ -214,27 +205,13 @@ fn records(tools: &Tools) {
             "kafka-console-producer --topic NAME.many --request-required-acks all \
              --compression-codec {codec}"
         );
-        tools.ours(
-            "kafka-topics",
-            &["--create", "--if-not-exists", "--topic", "NAME.many"],
-            "",
-        );
+        tools.ours("kafka-topics", &["--create", "--if-not-exists", "--topic", "NAME.many"], "");
         let words: Vec<&str> = line.split_whitespace().collect();
         tools.ours(words[0], &words[1..], &big).success();
     }
-    let read = [
-        "--topic",
-        "NAME.many",
-        "--from-beginning",
-        "--max-messages",
-        "20000",
-    ];
+    let read = ["--topic", "NAME.many", "--from-beginning", "--max-messages", "20000"];
     let read = tools.javas("kafka-console-consumer", &read, "").success();
-    assert_eq!(
-        read,
-        big.repeat(codecs.len()),
-        "Java reads what we sent, in order"
-    );
+    assert_eq!(read, big.repeat(codecs.len()), "Java reads what we sent, in order");
 }
 
 fn groups(tools: &Tools) {
@@ -268,15 +245,10 @@ fn with_members(tools: &Tools) {
     let args = ["--topic", "javas", "--group", "shared", "--from-beginning"];
     let dir = tempfile::tempdir().unwrap();
     let mut ours = Command::new(binary("kafka-tools"));
-    ours.arg("kafka-console-consumer")
-        .args(&tools.server)
-        .args(args);
+    ours.arg("kafka-console-consumer").args(&tools.server).args(args);
     let ours = Process::spawn("our consumer", ours, &dir.path().join("ours"));
-    let mut javas = tools.java.command(
-        tools.release.peer,
-        &["-Dpeer.log=OFF"],
-        tools.release.consumer,
-    );
+    let mut javas =
+        tools.java.command(tools.release.peer, &["-Dpeer.log=OFF"], tools.release.consumer);
     javas.args(&tools.server).args(args);
     let mut javas = Process::spawn("Java's consumer", javas, &dir.path().join("javas"));
     let members = ["--describe", "--group", "shared", "--members", "--verbose"];
@@ -299,11 +271,7 @@ fn with_members(tools: &Tools) {
     ours.signal(Signal::SIGINT);
     let mut ours = ours;
     assert_eq!(ours.wait().code(), Some(130));
-    assert!(
-        ours.log().contains("Processed a total of "),
-        "{}",
-        ours.log()
-    );
+    assert!(ours.log().contains("Processed a total of "), "{}", ours.log());
 }
 
 #[test]
@@ -354,10 +322,7 @@ fn topics_through_zookeeper_as_in_2_7() {
         tools.same(line, "");
     }
     // Records of a broker of 2.7, with its own tools.
-    let tools = Tools {
-        server: ["--bootstrap-server".to_owned(), broker.bootstrap()],
-        ..tools
-    };
+    let tools = Tools { server: ["--bootstrap-server".to_owned(), broker.bootstrap()], ..tools };
     // 2.7 prompts even without a terminal; 3.9 and we do not.
     let produce = ["--topic", "javas", "--sync"];
     let printed = tools.javas("kafka-console-producer", &produce, "one\ntwo\n");
@@ -365,10 +330,7 @@ fn topics_through_zookeeper_as_in_2_7() {
     let produce = ["--topic", "owned", "--sync"];
     let printed = tools.ours("kafka-console-producer", &produce, "one\ntwo\n");
     assert_eq!(printed.success(), "");
-    tools.same(
-        "kafka-console-consumer --topic NAME --from-beginning --max-messages 2",
-        "",
-    );
+    tools.same("kafka-console-consumer --topic NAME --from-beginning --max-messages 2", "");
     tools.end();
 }
 
@@ -392,50 +354,25 @@ fn consumers_of_0_8_share_a_group_with_ours() {
     let numbers =
         |range: std::ops::Range<u32>| -> String { range.map(|n| format!("{n}\t{n}\n")).collect() };
     let produce = |text: &str| {
-        let args = [
-            "--broker-list",
-            &bootstrap,
-            "--topic",
-            "t",
-            "--property",
-            "parse.key=true",
-        ];
+        let args = ["--broker-list", &bootstrap, "--topic", "t", "--property", "parse.key=true"];
         tool("kafka-console-producer", &args, text)
     };
     let create = ["--zookeeper", &zookeeper, "--create", "--topic", "t"];
     let shape = ["--partitions", "4", "--replication-factor", "1"];
     tool("kafka-topics", &[&create[..], &shape[..]].concat(), "");
     let properties = dir.path().join("consumer.properties");
-    std::fs::write(
-        &properties,
-        "group.id=shared\nauto.commit.interval.ms=200\n",
-    )
-    .unwrap();
+    std::fs::write(&properties, "group.id=shared\nauto.commit.interval.ms=200\n").unwrap();
     let properties = properties.to_str().unwrap();
-    let args = [
-        "--zookeeper",
-        &zookeeper,
-        "--topic",
-        "t",
-        "--consumer.config",
-        properties,
-    ];
+    let args = ["--zookeeper", &zookeeper, "--topic", "t", "--consumer.config", properties];
     let mut ours = Command::new(binary("kafka-tools"));
     ours.arg("kafka-console-consumer").args(args);
     let mut ours = Process::spawn("our consumer", ours, &dir.path().join("ours"));
-    let mut javas = java.command(
-        "kafka-0.8.2.1",
-        &["-Dpeer.log=OFF"],
-        "kafka.tools.ConsoleConsumer",
-    );
+    let mut javas =
+        java.command("kafka-0.8.2.1", &["-Dpeer.log=OFF"], "kafka.tools.ConsoleConsumer");
     javas.args(args);
     let mut javas = Process::spawn("Java's consumer", javas, &dir.path().join("javas"));
     let read = |process: &Process| -> Vec<u32> {
-        process
-            .log()
-            .lines()
-            .filter_map(|l| l.parse().ok())
-            .collect()
+        process.log().lines().filter_map(|l| l.parse().ok()).collect()
     };
     // New records until both get some: from then on both have their share.
     let mut next = 0;
@@ -451,30 +388,20 @@ fn consumers_of_0_8_share_a_group_with_ours() {
         since(read(&ours)).len() + since(read(&javas)).len() >= 100
     });
     let (mine, theirs) = (since(read(&ours)), since(read(&javas)));
-    assert!(
-        !mine.is_empty() && !theirs.is_empty(),
-        "{mine:?} {theirs:?}"
-    );
+    assert!(!mine.is_empty() && !theirs.is_empty(), "{mine:?} {theirs:?}");
     let groups = |args: &[&str]| {
         let with = [&["--zookeeper", &zookeeper], args].concat();
         tool("kafka-consumer-groups", &with, "")
     };
     assert_eq!(groups(&["--list"]), "shared\n");
-    wait_until(
-        "both to own partitions and to have committed everything",
-        || {
-            let text = groups(&["--describe", "--group", "shared"]);
-            let rows: Vec<Vec<&str>> = text
-                .lines()
-                .skip(2)
-                .map(|row| row.split_whitespace().collect())
-                .collect();
-            let owners: BTreeSet<&str> =
-                rows.iter().filter_map(|row| row.get(5).copied()).collect();
-            let read_all = rows.iter().all(|row| row[0] == "t" && row[4] == "0");
-            rows.len() == 4 && owners.len() == 2 && read_all
-        },
-    );
+    wait_until("both to own partitions and to have committed everything", || {
+        let text = groups(&["--describe", "--group", "shared"]);
+        let rows: Vec<Vec<&str>> =
+            text.lines().skip(2).map(|row| row.split_whitespace().collect()).collect();
+        let owners: BTreeSet<&str> = rows.iter().filter_map(|row| row.get(5).copied()).collect();
+        let read_all = rows.iter().all(|row| row[0] == "t" && row[4] == "0");
+        rows.len() == 4 && owners.len() == 2 && read_all
+    });
     let active = groups(&["--delete", "--group", "shared"]);
     assert_eq!(
         active,
@@ -511,11 +438,8 @@ fn consumers_of_0_8_share_a_group_with_ours() {
          --formatter kafka.tools.ChecksumMessageFormatter"
     );
     let args: Vec<&str> = args.split(' ').collect();
-    let mut javas = java.command(
-        "kafka-0.8.2.1",
-        &["-Dpeer.log=OFF"],
-        "kafka.tools.ConsoleConsumer",
-    );
+    let mut javas =
+        java.command("kafka-0.8.2.1", &["-Dpeer.log=OFF"], "kafka.tools.ConsoleConsumer");
     javas.args(&args);
     let sums = |output: String| -> BTreeSet<String> { output.lines().map(str::to_owned).collect() };
     let theirs = sums(run(javas, b"").success());

@@ -29,21 +29,13 @@ fn outcome(done: &Finished) -> (Option<i32>, String) {
 #[test]
 fn an_unknown_option_of_consumer_groups() {
     let actual = outcome(&ours(GROUPS, &["--bogus"]));
-    assert_eq!(
-        actual,
-        (Some(1), "bogus is not a recognized option".to_owned())
-    );
+    assert_eq!(actual, (Some(1), "bogus is not a recognized option".to_owned()));
 }
 
 /// A line of a tutorial, where a word processor has made a dash of two hyphens; Java's tool fails too.
 #[test]
 fn a_long_dash_is_named() {
-    let args = [
-        "--zookeeper",
-        "localhost:2181",
-        "\u{2014}topic",
-        "Hello-Kafka",
-    ];
+    let args = ["--zookeeper", "localhost:2181", "\u{2014}topic", "Hello-Kafka"];
     let finished = ours("kafka-console-consumer", &args);
     let why = "'\u{2014}topic' begins with a long dash instead of two hyphens: write --topic";
     assert!(finished.stderr.contains(why), "{}", finished.stderr);
@@ -130,8 +122,7 @@ fn missing_topic_or_group_is_named() {
     for (line, code, wanted) in cases {
         let mut words = line.split(' ');
         let mut tool = Command::new(binary("kafka-tools"));
-        tool.args(words.next())
-            .args(["--bootstrap-server", &server]);
+        tool.args(words.next()).args(["--bootstrap-server", &server]);
         let done = run(
             {
                 tool.args(words);
@@ -196,18 +187,12 @@ fn arguments_are_taken_as_people_type_them() {
     for (line, part) in &cases {
         let mut words = line.split(' ');
         let tool = words.next().unwrap();
-        let args: Vec<&str> = ["--bootstrap-server", &server]
-            .into_iter()
-            .chain(words)
-            .collect();
+        let args: Vec<&str> = ["--bootstrap-server", &server].into_iter().chain(words).collect();
         let done = ours(tool, &args);
         assert!(done.stdout.contains(part), "{line}: {done:?}");
     }
     let port = server.rsplit(':').next().unwrap();
-    let done = ours(
-        TOPICS,
-        &["--bootstrap-server", &format!(":{port}"), "--list"],
-    );
+    let done = ours(TOPICS, &["--bootstrap-server", &format!(":{port}"), "--list"]);
     assert!(done.stdout.ends_with("a\n"), "{done:?}");
 }
 
@@ -228,10 +213,7 @@ fn a_quota_of_connections_is_waited_for() {
     ours("kafka-configs", &quota).success();
     std::thread::scope(|scope| {
         let ask = || {
-            ours(
-                "kafka-get-offsets",
-                &[&with_server[..], &["--topic-partitions", "."]].concat(),
-            )
+            ours("kafka-get-offsets", &[&with_server[..], &["--topic-partitions", "."]].concat())
         };
         let tools: Vec<_> = (0..6).map(|_| scope.spawn(ask)).collect();
         for tool in tools {

@@ -67,11 +67,7 @@ fn interrupt(pid: u32, wait: impl FnOnce() -> Option<i32>) {
     let asked = Instant::now();
     kill(Pid::from_raw(pid as i32), Signal::SIGINT).unwrap();
     assert_eq!(wait(), Some(130));
-    assert!(
-        asked.elapsed() < Duration::from_secs(2),
-        "{:?}",
-        asked.elapsed()
-    );
+    assert!(asked.elapsed() < Duration::from_secs(2), "{:?}", asked.elapsed());
 }
 
 #[test]
@@ -101,22 +97,12 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
     let mut paged = tool(&format!(
         "kafka-console-consumer --from-beginning --topic t --bootstrap-server {server}"
     ));
-    let mut paged = paged
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut paged = paged.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let state = format!("/proc/{}/wchan", paged.id());
-    let blocked = || {
-        std::fs::read_to_string(&state)
-            .unwrap_or_default()
-            .contains("pipe")
-    };
+    let blocked = || std::fs::read_to_string(&state).unwrap_or_default().contains("pipe");
     // not every system shows it
     let begun = Instant::now();
-    wait_until("the pipe to be full", || {
-        blocked() || begun.elapsed() > Duration::from_secs(3)
-    });
+    wait_until("the pipe to be full", || blocked() || begun.elapsed() > Duration::from_secs(3));
     interrupt(paged.id(), || paged.wait().unwrap().code());
 
     let through_zookeeper = format!("--zookeeper {}", zookeeper.connect_string());
@@ -134,16 +120,8 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
     broker.signal(Signal::SIGSTOP);
     zookeeper.process.signal(Signal::SIGSTOP);
     let [new, old] = reading.map(ended);
-    assert!(
-        new.contains("Processed a total of 1000 messages"),
-        "{}",
-        &new[new.len() - 300..]
-    );
-    assert!(
-        old.contains("Consumed 1000 messages"),
-        "{}",
-        &old[old.len() - 300..]
-    );
+    assert!(new.contains("Processed a total of 1000 messages"), "{}", &new[new.len() - 300..]);
+    assert!(old.contains("Consumed 1000 messages"), "{}", &old[old.len() - 300..]);
     broker.signal(Signal::SIGCONT);
     zookeeper.process.signal(Signal::SIGCONT);
 }

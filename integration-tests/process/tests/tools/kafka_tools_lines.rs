@@ -29,14 +29,8 @@ const NEW: Release = Release {
     mains: &[
         ("kafka-topics", "org.apache.kafka.tools.TopicCommand"),
         ("kafka-console-producer", "kafka.tools.ConsoleProducer"),
-        (
-            "kafka-console-consumer",
-            "org.apache.kafka.tools.consumer.ConsoleConsumer",
-        ),
-        (
-            "kafka-consumer-groups",
-            "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-        ),
+        ("kafka-console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
+        ("kafka-consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
     ],
     through_zookeeper: false,
 };
@@ -140,11 +134,7 @@ fn by_ours(line: &Line) -> Outcome {
     let mut command = Command::new(binary("kafka-tools"));
     command.args(&line.words);
     let finished = run(command, line.typed.as_bytes());
-    (
-        finished.status.code().unwrap(),
-        finished.stdout,
-        finished.stderr,
-    )
+    (finished.status.code().unwrap(), finished.stdout, finished.stderr)
 }
 
 /// Compared part of a text: lines, or words where Java's tool leaves out line ends.
@@ -245,10 +235,7 @@ fn compare(release: &Release, recording: Option<&str>) {
         let shown = |text: &str| shown(&line.words[0], &text.replace(&server, "SERVER"));
         let actual = (code, shown(&out), wanted.2.as_ref().map(|_| shown(&err)));
         if actual != wanted {
-            wrong.push(format!(
-                "{}\n  ours   {actual:?}\n  Java's {wanted:?}",
-                line.text
-            ));
+            wrong.push(format!("{}\n  ours   {actual:?}\n  Java's {wanted:?}", line.text));
         }
     }
     let count = wrong.len();
@@ -291,9 +278,7 @@ fn acls_of_apaches_broker() {
     };
     const LIST: &str = "kafka-acls --bootstrap-server SERVER --list";
     let add = "kafka-acls --bootstrap-server SERVER --add";
-    run(&format!(
-        "{add} --allow-principal User:a --producer --topic t"
-    ));
+    run(&format!("{add} --allow-principal User:a --producer --topic t"));
     run(&format!(
         "{add} --deny-principal User:b --operation Read --topic p- --resource-pattern-type prefixed"
     ));
@@ -308,12 +293,8 @@ fn acls_of_apaches_broker() {
     assert!(!has(&listed, "operation=CREATE"), "{listed:?}");
 
     let own = format!("--authorizer-properties zookeeper.connect={connect}");
-    run(&format!(
-        "kafka-acls {own} --add --allow-principal User:c --group g"
-    ));
-    wait_until("the broker to know the new ACL", || {
-        has(&run(LIST), "(principal=User:c")
-    });
+    run(&format!("kafka-acls {own} --add --allow-principal User:c --group g"));
+    wait_until("the broker to know the new ACL", || has(&run(LIST), "(principal=User:c"));
     let (code, theirs, _) = by_java(java, &ACLS, &[line(LIST, &server)]).remove(0);
     assert_eq!((code, shown("kafka-acls", &theirs)), (0, run(LIST)));
 }
@@ -364,10 +345,7 @@ fn kafkas_own_topics_are_shown_as_by_java() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = zookeeper.connect_string();
-    let one = [
-        "offsets.topic.num.partitions=1",
-        "transaction.state.log.num.partitions=1",
-    ];
+    let one = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
     let theirs = dir.path().join("theirs");
     let logs = format!("log.dirs={}", theirs.join("kafka-logs").display());
     let lines = [
@@ -414,10 +392,7 @@ fn kafkas_own_topics_are_shown_as_by_java() {
         let count: u32 = count.unwrap_or_else(|| panic!("{output}"));
         let shown = |package: &str, kind: &str| {
             let shown = format!("--max-messages {count} --formatter {package}{kind}");
-            line(
-                &format!("{read} --topic {topic} --property topic=T {shown}"),
-                &server,
-            )
+            line(&format!("{read} --topic {topic} --property topic=T {shown}"), &server)
         };
         for kind in kinds {
             old.push(shown(package, kind));
@@ -433,10 +408,9 @@ fn kafkas_own_topics_are_shown_as_by_java() {
     // 2.7 counts on in one machine, so each line has its own
     let alone = |line: &Line| by_java(java, &MIDDLE, std::slice::from_ref(line)).remove(0);
     let by_old = old.iter().map(alone).collect();
-    for (release, lines, wanted) in [
-        (&NEW, &new, by_java(java, &NEW, &new)),
-        (&MIDDLE, &old, by_old),
-    ] {
+    for (release, lines, wanted) in
+        [(&NEW, &new, by_java(java, &NEW, &new)), (&MIDDLE, &old, by_old)]
+    {
         for (line, (code, out, err)) in lines.iter().zip(wanted) {
             let ours = by_ours(line);
             assert!(!out.trim().is_empty(), "{}: {err}", line.text);
@@ -444,12 +418,7 @@ fn kafkas_own_topics_are_shown_as_by_java() {
             let joined = |text: &str| text.replace('\n', "");
             // 2.7 shows members so that have no name
             let out = out.replace("Some(null)", "None").replace(", )", ")");
-            assert_eq!(
-                (ours.0, joined(&ours.1)),
-                (code, joined(&out)),
-                "{}",
-                line.text
-            );
+            assert_eq!((ours.0, joined(&ours.1)), (code, joined(&out)), "{}", line.text);
             let last = |text: &str| text.lines().last().map(str::to_owned);
             assert_eq!(last(&ours.2), last(&err));
             if release.peer == NEW.peer {

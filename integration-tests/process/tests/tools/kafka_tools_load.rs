@@ -56,9 +56,7 @@ fn assert_same(java: Java, all: &[&[&str]]) {
 /// The files with mismatches come last, and from Java in the order of a hash map.
 fn lines(text: &str) -> Vec<&str> {
     let mut lines: Vec<&str> = text.lines().collect();
-    let dumped = lines
-        .iter()
-        .position(|line| line.starts_with("Mismatches in :"));
+    let dumped = lines.iter().position(|line| line.starts_with("Mismatches in :"));
     if let Some(dumped) = dumped {
         lines[dumped..].sort_unstable();
     }
@@ -80,10 +78,7 @@ fn files(folder: &Path, ends: &[&str]) -> String {
         }
     }
     found.sort();
-    let names: Vec<String> = found
-        .iter()
-        .map(|path| path.display().to_string())
-        .collect();
+    let names: Vec<String> = found.iter().map(|path| path.display().to_string()).collect();
     names.join(",")
 }
 
@@ -107,22 +102,9 @@ fn files_are_dumped_as_by_java() {
         &[
             &["--files", &all, "--print-data-log"],
             &["--files", &all, "--deep-iteration", "--max-bytes", "500"],
-            &[
-                "--files",
-                &all,
-                "--skip-record-metadata",
-                "--value-decoder-class",
-            ],
-            &[
-                "--files",
-                &files(&golden, &["index"]),
-                "--verify-index-only",
-            ],
-            &[
-                "--files",
-                &files(&golden, &[".index", ".timeindex"]),
-                "--index-sanity-check",
-            ],
+            &["--files", &all, "--skip-record-metadata", "--value-decoder-class"],
+            &["--files", &files(&golden, &["index"]), "--verify-index-only"],
+            &["--files", &files(&golden, &[".index", ".timeindex"]), "--index-sanity-check"],
             &["--print-data-log"],
             &["--files", &files(dir.path(), &[".log"])],
         ],
@@ -137,11 +119,8 @@ fn files_are_dumped_as_by_java() {
 fn producers_wait_as_a_quota_says() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [
-        "quota.producer.default=100000",
-        "quota.window.num=2",
-        "quota.window.size.seconds=1",
-    ];
+    let lines =
+        ["quota.producer.default=100000", "quota.window.num=2", "quota.window.size.seconds=1"];
     let connect = zookeeper.connect_string();
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &connect, &lines);
     let _broker = config.start();
@@ -167,10 +146,8 @@ fn producers_wait_as_a_quota_says() {
 fn load_is_sent_in_transactions() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [
-        "transaction.state.log.replication.factor=1",
-        "transaction.state.log.num.partitions=1",
-    ];
+    let lines =
+        ["transaction.state.log.replication.factor=1", "transaction.state.log.num.partitions=1"];
     let connect = zookeeper.connect_string();
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &connect, &lines);
     let _broker = config.start();
@@ -194,20 +171,11 @@ fn load_is_sent_in_transactions() {
         ),
     );
     assert!((0..100).eq(read.lines().map(|line| line.parse::<i32>().unwrap())));
-    let end = tool(
-        "kafka-get-offsets",
-        &format!("--topic t --bootstrap-server {server}"),
-    );
+    let end = tool("kafka-get-offsets", &format!("--topic t --bootstrap-server {server}"));
     let end: i64 = end.trim().strip_prefix("t:0:").unwrap().parse().unwrap();
     assert!(end > 101, "{end}: a transaction only");
-    let known = tool(
-        "kafka-transactions",
-        &format!("--bootstrap-server {server} list"),
-    );
-    assert!(
-        known.contains("mine") && known.contains("CompleteCommit"),
-        "{known}"
-    );
+    let known = tool("kafka-transactions", &format!("--bootstrap-server {server} list"));
+    assert!(known.contains("mine") && known.contains("CompleteCommit"), "{known}");
 }
 
 /// Every number is `N`. The fields of JSON are sorted: each run of Java's has an order of its own.
@@ -270,18 +238,9 @@ fn load(apache: &Apache<'_>, dir: &Path, server: &str) {
     let perf =
         format!("--num-records 500 --throughput -1 --producer-props bootstrap.servers={server}");
     for (main, line) in [
-        (
-            "ProducerPerformance",
-            format!("--topic p-SIDE --record-size 100 {perf} acks=all"),
-        ),
-        (
-            "ProducerPerformance",
-            format!("--topic p-SIDE --payload-monotonic {perf}"),
-        ),
-        (
-            "ProducerPerformance",
-            format!("--topic p-SIDE --payload-file {payloads} {perf}"),
-        ),
+        ("ProducerPerformance", format!("--topic p-SIDE --record-size 100 {perf} acks=all")),
+        ("ProducerPerformance", format!("--topic p-SIDE --payload-monotonic {perf}")),
+        ("ProducerPerformance", format!("--topic p-SIDE --payload-file {payloads} {perf}")),
         (
             "ConsumerPerformance",
             format!("--topic p-SIDE --messages 1500 --bootstrap-server {server}"),
@@ -322,12 +281,7 @@ fn load(apache: &Apache<'_>, dir: &Path, server: &str) {
             (code, lines)
         });
         let ours = side("ours", &|main, words| by_ours(main, words));
-        assert_eq!(
-            (ours.0, &ours.1),
-            (theirs.0, &theirs.1),
-            "{main} {line}: {}",
-            ours.2
-        );
+        assert_eq!((ours.0, &ours.1), (theirs.0, &theirs.1), "{main} {line}: {}", ours.2);
     }
 }
 
@@ -365,10 +319,7 @@ fn transactions(java: Java, server: &str) {
     ];
     let main = "org.apache.kafka.tools.TransactionsCommand";
     let args = |line: &'static str| -> Vec<&str> {
-        ["--bootstrap-server", server]
-            .into_iter()
-            .chain(line.split_whitespace())
-            .collect()
+        ["--bootstrap-server", server].into_iter().chain(line.split_whitespace()).collect()
     };
     let outcomes = in_one_machine(java, PEER, lines.map(|line| (main, args(line), "")));
     assert_eq!(outcomes.len(), lines.len());
@@ -396,11 +347,7 @@ fn logs_of_internal_topics(java: Java, dir: &Path) {
         java,
         &[
             &["--files", &logs("__consumer_offsets"), "--offsets-decoder"],
-            &[
-                "--files",
-                &logs("__transaction_state"),
-                "--transaction-log-decoder",
-            ],
+            &["--files", &logs("__transaction_state"), "--transaction-log-decoder"],
         ],
     );
 }

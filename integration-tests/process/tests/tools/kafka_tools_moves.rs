@@ -20,44 +20,20 @@ use serde_json::Value;
 
 /// Tool, and Apache's class.
 const OF_3_9: [(&str, &str); 8] = [
-    (
-        "kafka-reassign-partitions",
-        "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-    ),
-    (
-        "kafka-leader-election",
-        "org.apache.kafka.tools.LeaderElectionCommand",
-    ),
+    ("kafka-reassign-partitions", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"),
+    ("kafka-leader-election", "org.apache.kafka.tools.LeaderElectionCommand"),
     ("kafka-log-dirs", "org.apache.kafka.tools.LogDirsCommand"),
-    (
-        "kafka-replica-verification",
-        "org.apache.kafka.tools.ReplicaVerificationTool",
-    ),
+    ("kafka-replica-verification", "org.apache.kafka.tools.ReplicaVerificationTool"),
     ("kafka-get-offsets", "org.apache.kafka.tools.GetOffsetShell"),
-    (
-        "kafka-delete-records",
-        "org.apache.kafka.tools.DeleteRecordsCommand",
-    ),
-    (
-        "kafka-broker-api-versions",
-        "kafka.admin.BrokerApiVersionsCommand",
-    ),
+    ("kafka-delete-records", "org.apache.kafka.tools.DeleteRecordsCommand"),
+    ("kafka-broker-api-versions", "kafka.admin.BrokerApiVersionsCommand"),
     ("kafka-configs", "kafka.admin.ConfigCommand"),
 ];
 const OF_2_7: [(&str, &str); 4] = [
-    (
-        "kafka-reassign-partitions",
-        "kafka.admin.ReassignPartitionsCommand",
-    ),
-    (
-        "kafka-preferred-replica-election",
-        "kafka.admin.PreferredReplicaLeaderElectionCommand",
-    ),
+    ("kafka-reassign-partitions", "kafka.admin.ReassignPartitionsCommand"),
+    ("kafka-preferred-replica-election", "kafka.admin.PreferredReplicaLeaderElectionCommand"),
     ("kafka-log-dirs", "kafka.admin.LogDirsCommand"),
-    (
-        "kafka-replica-verification",
-        "kafka.tools.ReplicaVerificationTool",
-    ),
+    ("kafka-replica-verification", "kafka.tools.ReplicaVerificationTool"),
 ];
 
 /// Exit code and lines, without Java's log and traces.
@@ -78,9 +54,7 @@ fn in_order(line: &str) -> String {
         match value {
             Value::Array(all) => format!("[{}]", list(all.into_iter().map(sorted).collect())),
             Value::Object(all) => {
-                let fields = all
-                    .into_iter()
-                    .map(|(key, value)| format!("{key}:{}", sorted(value)));
+                let fields = all.into_iter().map(|(key, value)| format!("{key}:{}", sorted(value)));
                 format!("{{{}}}", list(fields.collect()))
             }
             value => value.to_string(),
@@ -114,8 +88,7 @@ fn our_tool(line: &str) -> Command {
 
 impl Tools<'_> {
     fn plain(&self, text: &str) -> String {
-        text.replace(self.dir.to_str().unwrap(), "DIR")
-            .replace(self.server, "SERVER")
+        text.replace(self.dir.to_str().unwrap(), "DIR").replace(self.server, "SERVER")
     }
 
     /// Returns what `run` makes of Java's program and of ours.
@@ -127,13 +100,11 @@ impl Tools<'_> {
     ) -> [T; 2] {
         let words: Vec<&str> = line.split_whitespace().collect();
         let (_, class) = classes.iter().find(|(tool, _)| *tool == words[0]).unwrap();
-        let javas = self
-            .apache
-            .answer(&format!("{peer}: {}", self.plain(line)), |java| {
-                let mut javas = java.command(peer, &["-Dpeer.log=OFF"], class);
-                javas.args(&words[1..]);
-                run(javas)
-            });
+        let javas = self.apache.answer(&format!("{peer}: {}", self.plain(line)), |java| {
+            let mut javas = java.command(peer, &["-Dpeer.log=OFF"], class);
+            javas.args(&words[1..]);
+            run(javas)
+        });
         [javas, run(our_tool(line))]
     }
 
@@ -162,15 +133,9 @@ impl Tools<'_> {
 
 fn files(dir: &Path) -> [String; 3] {
     let texts = [
-        (
-            "move.json",
-            r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[0]}]}"#,
-        ),
+        ("move.json", r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[0]}]}"#),
         ("topics.json", r#"{"version":1,"topics":[{"topic":"t"}]}"#),
-        (
-            "elect.json",
-            r#"{"partitions":[{"topic":"t","partition":1}]}"#,
-        ),
+        ("elect.json", r#"{"partitions":[{"topic":"t","partition":1}]}"#),
     ];
     texts.map(|(name, text)| {
         let path = dir.join(name);
@@ -218,14 +183,7 @@ fn fill(bootstrap: &str) {
         command.args(args).args(["--bootstrap-server", bootstrap]);
         run(command, stdin).success()
     };
-    let create = [
-        "kafka-topics",
-        "--create",
-        "--topic",
-        "one",
-        "--partitions",
-        "1",
-    ];
+    let create = ["kafka-topics", "--create", "--topic", "one", "--partitions", "1"];
     tool(&create, b"");
     // Each record has a batch and a time of its own, so the size of the log and its latest record are known.
     for record in [b"a\n", b"b\n", b"c\n"] {
@@ -252,10 +210,7 @@ fn between_log_dirs(tools: &Tools<'_>, release: Release) -> Vec<String> {
     let (dir, bootstrap) = (tools.dir, tools.server);
     let server = format!("--bootstrap-server {bootstrap}");
     let differences = |lines: &[String]| {
-        let lines: Vec<String> = lines
-            .iter()
-            .map(|line| format!("{line} {server}"))
-            .collect();
+        let lines: Vec<String> = lines.iter().map(|line| format!("{line} {server}")).collect();
         tools.differences(release, &lines)
     };
     let shown = "kafka-log-dirs --describe --topic-list one".to_owned();
@@ -274,9 +229,7 @@ fn between_log_dirs(tools: &Tools<'_>, release: Release) -> Vec<String> {
     let file = plan(&to);
     let execute = format!("kafka-reassign-partitions --execute {file}");
     different.extend(differences(&[execute]));
-    wait_until("the log to move", || {
-        places(bootstrap) == (BTreeSet::from([to.clone()]), false)
-    });
+    wait_until("the log to move", || places(bootstrap) == (BTreeSet::from([to.clone()]), false));
     let verify = format!("kafka-reassign-partitions --verify {file}");
     different.extend(differences(&[verify]));
     different
@@ -287,11 +240,7 @@ fn of_records(tools: &Tools<'_>) -> Vec<String> {
     let (dir, bootstrap) = (tools.dir, tools.server);
     let path = dir.join("delete.json");
     let partition = r#"{"topic":"one","partition":0,"offset":2}"#;
-    fs::write(
-        &path,
-        format!(r#"{{"partitions":[{partition}],"version":1}}"#),
-    )
-    .unwrap();
+    fs::write(&path, format!(r#"{{"partitions":[{partition}],"version":1}}"#)).unwrap();
     let lines = [
         "kafka-get-offsets --topic-partitions on.:0-,two --time max-timestamp".to_owned(),
         format!("kafka-delete-records --offset-json-file {}", path.display()),
@@ -364,14 +313,7 @@ fn on_each_broker(recording: &str, story: impl Fn(&Tools<'_>, bool) -> Vec<Strin
             None => (config.bootstrap(), config.start()),
         };
         let server = &server;
-        let different = story(
-            &Tools {
-                apache,
-                dir,
-                server,
-            },
-            java.is_none(),
-        );
+        let different = story(&Tools { apache, dir, server }, java.is_none());
         assert!(different.is_empty(), "{}", different.join("\n\n"));
     };
     with_apache(recording, |apache| {
@@ -434,12 +376,8 @@ fn through_zookeeper_as_in_2_7() {
             format!("kafka-preferred-replica-election --path-to-json-file {elect}"),
         ];
         let lines = lines.map(|line| format!("{line} --zookeeper {zookeeper}"));
-        let different = Tools {
-            apache,
-            dir: dir.path(),
-            server: &zookeeper,
-        }
-        .differences(OLD, &lines);
+        let different =
+            Tools { apache, dir: dir.path(), server: &zookeeper }.differences(OLD, &lines);
         assert!(different.is_empty(), "{}", different.join("\n\n"));
     });
 }

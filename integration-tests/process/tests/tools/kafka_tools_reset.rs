@@ -11,10 +11,8 @@ use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
 
 const CLUSTER: (&str, &str) = ("kafka-cluster", "org.apache.kafka.tools.ClusterTool");
-const RESET: (&str, &str) = (
-    "kafka-streams-application-reset",
-    "org.apache.kafka.tools.StreamsResetter",
-);
+const RESET: (&str, &str) =
+    ("kafka-streams-application-reset", "org.apache.kafka.tools.StreamsResetter");
 
 /// Exit code and lines.
 type Outcome = (Option<i32>, Vec<String>);
@@ -30,9 +28,7 @@ impl Side {
     fn start(dir: &Path, zookeeper: &str, name: &str) -> Self {
         let config = BrokerConfig::new(&dir.join(name), 0, &format!("{zookeeper}/{name}"), &[]);
         let broker = config.start();
-        let described = RawKafka::connect(config.addr())
-            .unwrap()
-            .call(7, &metadata("none", false));
+        let described = RawKafka::connect(config.addr()).unwrap().call(7, &metadata("none", false));
         Self {
             cluster_id: described.unwrap().cluster_id.unwrap().to_string(),
             config,
@@ -64,38 +60,29 @@ impl Side {
             let letters = mistake.split_whitespace().collect();
             return (finished.status.code(), vec![letters]);
         }
-        let lines = text
-            .lines()
-            .filter(|line| !line.is_empty() && !line.starts_with(['\t', ' ']));
-        let plain = |line: &str| match line
-            .split_once(" [")
-            .filter(|_| line.starts_with("Deleting"))
-        {
-            Some((start, list)) => {
-                let mut names: Vec<&str> = list.trim_end_matches(']').split(", ").collect();
-                names.sort_unstable();
-                format!("{start} [{}]", names.join(", "))
-            }
-            None => without_member_id(line),
-        };
+        let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with(['\t', ' ']));
+        let plain =
+            |line: &str| match line.split_once(" [").filter(|_| line.starts_with("Deleting")) {
+                Some((start, list)) => {
+                    let mut names: Vec<&str> = list.trim_end_matches(']').split(", ").collect();
+                    names.sort_unstable();
+                    format!("{start} [{}]", names.join(", "))
+                }
+                None => without_member_id(line),
+            };
         // Java repeats an error at the start of its trace.
         let lines = lines.filter(|line| !line.starts_with("java.") && !line.starts_with("usage: "));
         // The list of options follows a mistake.
-        let mut lines: Vec<String> = lines
-            .take_while(|line| !line.starts_with("Option ("))
-            .map(plain)
-            .collect();
+        let mut lines: Vec<String> =
+            lines.take_while(|line| !line.starts_with("Option (")).map(plain).collect();
         lines.sort();
         (finished.status.code(), lines)
     }
 
     /// The committed offsets of the application, and all topics.
     fn state(&self) -> Vec<String> {
-        let described = run(
-            self.command("kafka-consumer-groups --describe --group app"),
-            b"",
-        )
-        .stdout;
+        let described =
+            run(self.command("kafka-consumer-groups --describe --group app"), b"").stdout;
         let rows = described.lines().filter(|row| row.starts_with("app "));
         let rows = rows.map(|row| row.split_whitespace().take(4).collect::<Vec<_>>().join(" "));
         let topics = self.tool("kafka-topics --list --exclude-internal", "");
@@ -107,10 +94,7 @@ fn without_member_id(line: &str) -> String {
     let parts = line
         .split_once("memberId=")
         .and_then(|(start, rest)| Some((start, rest.split_once(',')?.1)));
-    parts.map_or_else(
-        || line.to_owned(),
-        |(start, rest)| format!("{start}memberId=ID,{rest}"),
-    )
+    parts.map_or_else(|| line.to_owned(), |(start, rest)| format!("{start}memberId=ID,{rest}"))
 }
 
 struct Sides<'a> {
@@ -149,16 +133,11 @@ impl Sides<'_> {
     /// Runs the reset of the application, and compares its effects too.
     #[track_caller]
     fn reset(&self, flags: &str) {
-        self.compare(
-            RESET,
-            &format!("--application-id app --bootstrap-server SERVER {flags}"),
-        );
-        let javas: Vec<String> = self.apache.answer(&format!("state after {flags}"), |_| {
-            self.javas.as_ref().unwrap().state()
-        });
-        wait_until(&format!("{javas:?} after {flags}"), || {
-            self.ours.state() == javas
-        });
+        self.compare(RESET, &format!("--application-id app --bootstrap-server SERVER {flags}"));
+        let javas: Vec<String> = self
+            .apache
+            .answer(&format!("state after {flags}"), |_| self.javas.as_ref().unwrap().state());
+        wait_until(&format!("{javas:?} after {flags}"), || self.ours.state() == javas);
     }
 }
 
@@ -195,10 +174,7 @@ fn cluster_tool_answers_as_in_3_9() {
         }
         // Ours adds a line of advice, and Java's a line with the cause.
         let [ours, javas] = sides.run(CLUSTER, "cluster-id -C SERVER");
-        assert!(
-            ours.0 == javas.0 && ours.1.contains(&javas.1[1]),
-            "{ours:?} {javas:?}"
-        );
+        assert!(ours.0 == javas.0 && ours.1.contains(&javas.1[1]), "{ours:?} {javas:?}");
     });
 }
 
@@ -254,11 +230,8 @@ fn streams_application_is_reset_as_in_3_9() {
         for side in sides.each() {
             let line = "kafka-console-consumer --topic through --group app --consumer-property client.id=instance \
                         --consumer-property session.timeout.ms=600000";
-            let mut member = Process::spawn(
-                "a member",
-                side.command(line),
-                &sides.dir.join("member.log"),
-            );
+            let mut member =
+                Process::spawn("a member", side.command(line), &sides.dir.join("member.log"));
             wait_until("a stable group", || {
                 side.tool("kafka-consumer-groups --describe --group app --state", "")
                     .contains("Stable")

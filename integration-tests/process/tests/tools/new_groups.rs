@@ -36,9 +36,7 @@ const NEW_CONSUMER: &str =
 
 fn command(broker: &BrokerConfig, line: &str) -> Command {
     let mut command = Command::new(binary("kafka-tools"));
-    command
-        .args(line.split_whitespace())
-        .args(["--bootstrap-server", &broker.bootstrap()]);
+    command.args(line.split_whitespace()).args(["--bootstrap-server", &broker.bootstrap()]);
     command
 }
 
@@ -52,19 +50,11 @@ fn spawn(broker: &BrokerConfig, line: &str, log: &Path) -> Process {
 
 /// The rows of the table that a tool prints, by the titles of the columns.
 fn table(broker: &BrokerConfig, line: &str) -> Vec<BTreeMap<String, String>> {
-    let text = tool(broker, line)
-        .stdout
-        .replace("COORDINATOR (ID)", "COORDINATOR ID");
+    let text = tool(broker, line).stdout.replace("COORDINATOR (ID)", "COORDINATOR ID");
     let mut lines = text.lines().filter(|line| !line.is_empty());
-    let words = |line: &str| {
-        line.split_whitespace()
-            .map(str::to_owned)
-            .collect::<Vec<_>>()
-    };
+    let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     let titles = words(lines.next().unwrap_or_default());
-    lines
-        .map(|line| titles.iter().cloned().zip(words(line)).collect())
-        .collect()
+    lines.map(|line| titles.iter().cloned().zip(words(line)).collect()).collect()
 }
 
 /// One column of that table.
@@ -76,9 +66,7 @@ fn column(broker: &BrokerConfig, line: &str, title: &str) -> Vec<String> {
 /// Creates the topic `t` on broker 0.
 fn create_topic(broker: &BrokerConfig, partitions: usize) {
     let mut client = RawKafka::connect(broker.addr()).unwrap();
-    let created = client
-        .call(5, &create_on("t", vec![vec![0]; partitions]))
-        .unwrap();
+    let created = client.call(5, &create_on("t", vec![vec![0]; partitions])).unwrap();
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
     client.await_leaders("t");
 }
@@ -108,20 +96,13 @@ fn configs(broker: &BrokerConfig, group: &str, line: &str) -> Finished {
 /// Sets a key of a group, and waits until it is in force.
 fn configure(broker: &BrokerConfig, group: &str, pair: &str) {
     let done = configs(broker, group, &format!("--alter --add-config {pair}")).success();
-    assert_eq!(
-        done,
-        format!("Completed updating config for group {group}.\n")
-    );
+    assert_eq!(done, format!("Completed updating config for group {group}.\n"));
     await_config(broker, group, pair);
 }
 
 fn await_config(broker: &BrokerConfig, group: &str, pair: &str) {
     let line = format!("  {pair} sensitive=false synonyms={{DYNAMIC_GROUP_CONFIG:{pair}");
-    wait_until(pair, || {
-        configs(broker, group, "--describe")
-            .success()
-            .contains(&line)
-    });
+    wait_until(pair, || configs(broker, group, "--describe").success().contains(&line));
 }
 
 #[test]
@@ -139,43 +120,23 @@ fn configuration_of_a_group_reaches_all_brokers_and_its_members() {
         configure(&first, name, interval);
     }
     let mut znodes = ZkClient::connect(zookeeper.addr(), 60_000).unwrap();
-    let stored = znodes
-        .synced("/config/groups/a%2Fb%20c%2B%C3%A9%2541")
-        .unwrap();
-    assert!(
-        String::from_utf8(stored.unwrap())
-            .unwrap()
-            .contains("\"777\"")
-    );
+    let stored = znodes.synced("/config/groups/a%2Fb%20c%2B%C3%A9%2541").unwrap();
+    assert!(String::from_utf8(stored.unwrap()).unwrap().contains("\"777\""));
 
     first_heartbeat_has_interval(&first, names[3], 777);
     first_heartbeat_has_interval(&first, "other", 200);
     let listed = tool(&first, "kafka-configs --describe --entity-type groups").success();
-    assert!(
-        listed.contains("Dynamic configs for group other are:\n"),
-        "{listed}"
-    );
+    assert!(listed.contains("Dynamic configs for group other are:\n"), "{listed}");
 
     // A broker that starts later has no notification to read.
-    for node in znodes
-        .below("/config/changes")
-        .iter()
-        .filter(|node| node.path != "/config/changes")
+    for node in znodes.below("/config/changes").iter().filter(|node| node.path != "/config/changes")
     {
-        let delete = proto::zk::request::DeleteRequest {
-            path: &node.path,
-            version: -1,
-        };
+        let delete = proto::zk::request::DeleteRequest { path: &node.path, version: -1 };
         znodes.must(proto::zk::OpCode::Delete, &delete);
     }
     let _second = second.start();
     for name in names {
-        assert!(
-            configs(&second, name, "--describe")
-                .success()
-                .contains(interval),
-            "{name}"
-        );
+        assert!(configs(&second, name, "--describe").success().contains(interval), "{name}");
     }
     configure(&second, "app", "share.auto.offset.reset=by_duration:PT1H");
     await_config(&first, "app", "share.auto.offset.reset=by_duration:PT1H");
@@ -189,39 +150,17 @@ fn configuration_of_a_group_reaches_all_brokers_and_its_members() {
             "consumer.session.timeout.ms=1000",
             "group.consumer.min.session.timeout.ms, which is 45000",
         ),
-        (
-            "share.isolation.level=all",
-            "read_committed, read_uncommitted",
-        ),
+        ("share.isolation.level=all", "read_committed, read_uncommitted"),
     ] {
         let refused = configs(&first, "app", &format!("--alter --add-config {pair}"));
-        assert!(
-            !refused.status.success() && refused.stderr.contains(why),
-            "{refused:?}"
-        );
+        assert!(!refused.status.success() && refused.stderr.contains(why), "{refused:?}");
     }
-    let too_long = configs(
-        &first,
-        &"g".repeat(1025),
-        &format!("--alter --add-config {interval}"),
-    );
-    assert!(
-        too_long.stderr.contains("1024 bytes at most"),
-        "{too_long:?}"
-    );
+    let too_long = configs(&first, &"g".repeat(1025), &format!("--alter --add-config {interval}"));
+    assert!(too_long.stderr.contains("1024 bytes at most"), "{too_long:?}");
 
-    configs(
-        &first,
-        ".",
-        "--alter --delete-config consumer.heartbeat.interval.ms",
-    )
-    .success();
+    configs(&first, ".", "--alter --delete-config consumer.heartbeat.interval.ms").success();
     assert_eq!(znodes.synced("/config/groups/%2E").unwrap(), None);
-    wait_until("the default", || {
-        !configs(&second, ".", "--describe")
-            .success()
-            .contains(interval)
-    });
+    wait_until("the default", || !configs(&second, ".", "--describe").success().contains(interval));
 }
 
 fn first_heartbeat_has_interval(broker: &BrokerConfig, group: &str, interval_ms: i32) {
@@ -238,10 +177,7 @@ fn first_heartbeat_has_interval(broker: &BrokerConfig, group: &str, interval_ms:
     wait_until("the coordinator", || {
         let answer = client.call(1, &request).unwrap();
         let is_done = !answer.error_code.is_retriable();
-        assert!(
-            !is_done || answer.heartbeat_interval_ms == interval_ms,
-            "{answer:?}"
-        );
+        assert!(!is_done || answer.heartbeat_interval_ms == interval_ms, "{answer:?}");
         is_done
     });
 }
@@ -275,21 +211,13 @@ fn group_is_described_and_configured_only_with_its_rights() {
     let mut client = RawKafka::connect_from(CLIENT, broker.addr()).unwrap();
     let (allowed, refused) = (ErrorCode::NONE, ErrorCode::GROUP_AUTHORIZATION_FAILED);
     assert_eq!(describe_and_alter(&mut client, "read"), [refused, refused]);
-    assert_eq!(
-        describe_and_alter(&mut client, "described"),
-        [allowed, refused]
-    );
-    assert_eq!(
-        describe_and_alter(&mut client, "altered"),
-        [allowed, allowed]
-    );
+    assert_eq!(describe_and_alter(&mut client, "described"), [allowed, refused]);
+    assert_eq!(describe_and_alter(&mut client, "altered"), [allowed, allowed]);
 
     create_topic(&broker, 1);
     let describe = |host: u8, group: &str| {
-        let request = ConsumerGroupDescribeRequest {
-            group_ids: vec![group.into()],
-            ..Default::default()
-        };
+        let request =
+            ConsumerGroupDescribeRequest { group_ids: vec![group.into()], ..Default::default() };
         let mut client =
             RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
         client.call(1, &request).unwrap().groups.remove(0)
@@ -331,10 +259,7 @@ fn describe_and_alter(client: &mut RawKafka, group: &str) -> [ErrorCode; 2] {
 /// The highest version of each request from ConsumerGroupHeartbeat on.
 fn new_requests(broker: &BrokerConfig) -> BTreeMap<i16, i16> {
     let mut client = RawKafka::connect(broker.addr()).unwrap();
-    let listed = client
-        .call(2, &ApiVersionsRequest::default())
-        .unwrap()
-        .api_keys;
+    let listed = client.call(2, &ApiVersionsRequest::default()).unwrap().api_keys;
     let new = listed.iter().filter(|api| api.api_key >= 68);
     new.map(|api| (api.api_key, api.max_version)).collect()
 }
@@ -345,21 +270,14 @@ fn broker_without_the_protocols_stops_new_groups_and_is_reported() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let (connect, page) = (zookeeper.connect_string(), Port::reserve());
     let port = format!("metrics.http.port={}", page.number());
-    let on = BrokerConfig::new(
-        &dir.path().join("on"),
-        0,
-        &connect,
-        &[&QUICK[..], &[&port]].concat(),
-    );
+    let on =
+        BrokerConfig::new(&dir.path().join("on"), 0, &connect, &[&QUICK[..], &[&port]].concat());
     let off = BrokerConfig::new(&dir.path().join("off"), 1, &connect, &[AS_KAFKA_3_9]);
     let serving = on.start();
     create_topic(&on, 1);
     append(&on, 0, &["before"]);
-    let running = spawn(
-        &on,
-        &format!("{NEW_CONSUMER} --group running"),
-        &dir.path().join("running"),
-    );
+    let running =
+        spawn(&on, &format!("{NEW_CONSUMER} --group running"), &dir.path().join("running"));
     wait_until("the first record", || running.log().contains("before\n"));
     let listed = new_requests(&on);
     assert_eq!((listed[&68], listed[&76]), (1, 1));
@@ -367,14 +285,9 @@ fn broker_without_the_protocols_stops_new_groups_and_is_reported() {
     let mut classic = off.start();
     assert_eq!(new_requests(&off), [(68, 0), (69, 0)].into());
     let mut client = RawKafka::connect(off.addr()).unwrap();
-    assert_eq!(
-        describe_and_alter(&mut client, "g"),
-        [ErrorCode::INVALID_REQUEST; 2]
-    );
-    let heartbeat = ShareGroupHeartbeatRequest {
-        group_id: Str::from_static("g"),
-        ..Default::default()
-    };
+    assert_eq!(describe_and_alter(&mut client, "g"), [ErrorCode::INVALID_REQUEST; 2]);
+    let heartbeat =
+        ShareGroupHeartbeatRequest { group_id: Str::from_static("g"), ..Default::default() };
     assert!(client.call(1, &heartbeat).is_err());
 
     let names_both = |text: &str| {
@@ -382,9 +295,7 @@ fn broker_without_the_protocols_stops_new_groups_and_is_reported() {
         lines.any(|line| line.contains("Broker 1 does not serve") && line.contains("running"))
     };
     wait_until("the log line", || names_both(&serving.log()));
-    wait_until("the doctor's finding", || {
-        names_both(&tool(&on, "kafka-doctor").stdout)
-    });
+    wait_until("the doctor's finding", || names_both(&tool(&on, "kafka-doctor").stdout));
     wait_until("the page's finding", || {
         let status = http_get(page.addr(), "/status.json", &[]).json();
         names_both(&status["findings"].to_string())
@@ -393,15 +304,10 @@ fn broker_without_the_protocols_stops_new_groups_and_is_reported() {
     assert_eq!(new_requests(&on), listed);
     for line in [NEW_CONSUMER, "kafka-console-share-consumer --topic t"] {
         let refused = tool(&on, &format!("{line} --group late")).stderr;
-        assert!(
-            refused.contains("UNSUPPORTED_VERSION: Broker 1 does not serve"),
-            "{refused}"
-        );
+        assert!(refused.contains("UNSUPPORTED_VERSION: Broker 1 does not serve"), "{refused}");
     }
     append(&on, 0, &["during"]);
-    wait_until("the running group to continue", || {
-        running.log().contains("during\n")
-    });
+    wait_until("the running group to continue", || running.log().contains("during\n"));
 
     classic.stop();
     let line = format!("{NEW_CONSUMER} --group late --max-messages 1");
@@ -412,12 +318,7 @@ fn broker_without_the_protocols_stops_new_groups_and_is_reported() {
 fn console_consumers_hand_partitions_over_in_the_new_protocol() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let broker = &BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &QUICK,
-    );
+    let broker = &BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &QUICK);
     let _broker = broker.start();
     create_topic(broker, 2);
     let append_round =
@@ -442,18 +343,10 @@ fn console_consumers_hand_partitions_over_in_the_new_protocol() {
             && column(broker, &state, "STATE") == ["Stable"]
     });
     let state = &table(broker, &state)[0];
-    assert_eq!(
-        [&state["ASSIGNMENT-STRATEGY"], &state["#MEMBERS"]],
-        ["range", "2"]
-    );
-    assert_eq!(
-        column(broker, &members, "CURRENT-EPOCH"),
-        [&*state["GROUP-EPOCH"]; 2]
-    );
+    assert_eq!([&state["ASSIGNMENT-STRATEGY"], &state["#MEMBERS"]], ["range", "2"]);
+    assert_eq!(column(broker, &members, "CURRENT-EPOCH"), [&*state["GROUP-EPOCH"]; 2]);
     append_round(1);
-    wait_until("the second round", || {
-        records(&first).len() == 3 && records(&second).len() == 1
-    });
+    wait_until("the second round", || records(&first).len() == 3 && records(&second).len() == 1);
     wait_until("the commits", || {
         column(broker, &format!("{describe} --verbose"), "LAG") == ["0", "0"]
     });
@@ -464,50 +357,30 @@ fn console_consumers_hand_partitions_over_in_the_new_protocol() {
         column(broker, "kafka-consumer-groups --list --type", "TYPE"),
         ["Consumer", "Classic"]
     );
-    assert_eq!(
-        column(
-            broker,
-            "kafka-consumer-groups --list --type consumer",
-            "GROUP"
-        ),
-        ["app"]
-    );
+    assert_eq!(column(broker, "kafka-consumer-groups --list --type consumer", "GROUP"), ["app"]);
 
     first.stop();
     append_round(2);
     wait_until("the third round", || records(&second).len() == 3);
     second.stop();
     let all = [records(&first), records(&second)].concat();
-    assert_eq!(
-        (all.len(), BTreeSet::from_iter(&all).len()),
-        (6, 6),
-        "{all:?}"
-    );
+    assert_eq!((all.len(), BTreeSet::from_iter(&all).len()), (6, 6), "{all:?}");
 
     let dumped = dump_offsets_topic(broker);
     assert!(dumped.contains(r#""protocol":"kip848-range""#), "{dumped}");
-    assert!(
-        dumped.contains(r#"{"topics":["t"],"memberState":{"epoch":"#),
-        "{dumped}"
-    );
+    assert!(dumped.contains(r#"{"topics":["t"],"memberState":{"epoch":"#), "{dumped}");
     let formatter = "org.apache.kafka.tools.consumer.GroupMetadataMessageFormatter";
     let line = format!(
         "kafka-console-consumer --topic __consumer_offsets --from-beginning --formatter {formatter}"
     );
     let printed = spawn(broker, &line, &dir.path().join("formatted"));
-    wait_until("a member's state", || {
-        printed.log().contains(r#""memberState":{"epoch":"#)
-    });
+    wait_until("a member's state", || printed.log().contains(r#""memberState":{"epoch":"#));
 }
 
 fn dump_offsets_topic(broker: &BrokerConfig) -> String {
-    let file = broker
-        .log_dir()
-        .join("__consumer_offsets-0/00000000000000000000.log");
+    let file = broker.log_dir().join("__consumer_offsets-0/00000000000000000000.log");
     let mut command = Command::new(binary("kafka-tools"));
-    command
-        .args(["kafka-dump-log", "--offsets-decoder", "--files"])
-        .arg(file);
+    command.args(["kafka-dump-log", "--offsets-decoder", "--files"]).arg(file);
     run(command, b"").success()
 }
 
@@ -515,12 +388,7 @@ fn dump_offsets_topic(broker: &BrokerConfig) -> String {
 fn queue_is_read_described_reset_and_deleted_by_the_tools() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let broker = &BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &QUICK,
-    );
+    let broker = &BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &QUICK);
     let _broker = broker.start();
     create_topic(broker, 1);
     append(broker, 0, &["a", "b", "c", "d"]);
@@ -532,10 +400,7 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
     assert_eq!(read("--max-messages 1 --reject"), "Delivery:1\tc\n");
     let describe = "kafka-share-groups --describe --group jobs";
     let offsets = &table(broker, describe)[0];
-    assert_eq!(
-        [&offsets["TOPIC"], &offsets["START-OFFSET"], &offsets["LAG"]],
-        ["t", "3", "1"]
-    );
+    assert_eq!([&offsets["TOPIC"], &offsets["START-OFFSET"], &offsets["LAG"]], ["t", "3", "1"]);
     let dumped = dump_offsets_topic(broker);
     assert!(dumped.contains(r#""protocol":"kip932-simple""#), "{dumped}");
 
@@ -545,29 +410,12 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
 
     // A record that cannot be printed stays in the queue.
     let as_numbers = "--value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
-    assert_eq!(
-        tool(broker, &format!("{consumer} {as_numbers}"))
-            .status
-            .code(),
-        Some(1)
-    );
+    assert_eq!(tool(broker, &format!("{consumer} {as_numbers}")).status.code(), Some(1));
     let mut member = spawn(broker, consumer, &dir.path().join("member"));
     wait_until("the last record", || member.log().contains("\td\n"));
-    wait_until("its acknowledgement", || {
-        column(broker, describe, "LAG") == ["0"]
-    });
-    assert_eq!(
-        column(
-            broker,
-            &format!("{describe} --members --verbose"),
-            "ASSIGNMENT"
-        ),
-        ["t:0"]
-    );
-    assert_eq!(
-        column(broker, "kafka-share-groups --list --state", "STATE"),
-        ["Stable"]
-    );
+    wait_until("its acknowledgement", || column(broker, describe, "LAG") == ["0"]);
+    assert_eq!(column(broker, &format!("{describe} --members --verbose"), "ASSIGNMENT"), ["t:0"]);
+    assert_eq!(column(broker, "kafka-share-groups --list --state", "STATE"), ["Stable"]);
     assert_eq!(tool(broker, "kafka-consumer-groups --list").success(), "");
     let reset = "kafka-share-groups --reset-offsets --group jobs --all-topics --to-earliest";
     let delete = "kafka-share-groups --delete --group jobs";
@@ -576,24 +424,15 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
     }
     member.stop();
     let state = format!("{describe} --state");
-    wait_until("an empty group", || {
-        column(broker, &state, "STATE") == ["Empty"]
-    });
+    wait_until("an empty group", || column(broker, &state, "STATE") == ["Empty"]);
 
-    assert_eq!(
-        column(broker, &format!("{reset} --dry-run"), "NEW-OFFSET"),
-        ["0"]
-    );
+    assert_eq!(column(broker, &format!("{reset} --dry-run"), "NEW-OFFSET"), ["0"]);
     assert_eq!(column(broker, describe, "START-OFFSET"), ["4"]);
     tool(broker, &format!("{reset} --execute")).success();
     assert_eq!(read("--max-messages 1"), "Delivery:1\ta\n");
     let line = "kafka-share-groups --delete-offsets --group jobs --topic t";
     assert_eq!(column(broker, line, "STATUS"), ["Successful"]);
-    assert!(
-        tool(broker, describe)
-            .success()
-            .contains("has no offset information")
-    );
+    assert!(tool(broker, describe).success().contains("has no offset information"));
 
     let classic = "kafka-console-consumer --topic t --from-beginning --max-messages 1 --group old";
     tool(broker, classic).success();
@@ -603,27 +442,15 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
         "{mixed}"
     );
     assert_eq!(tool(broker, "kafka-share-groups --list").success(), "");
-    assert_eq!(
-        tool(broker, "kafka-consumer-groups --list").success(),
-        "old\n"
-    );
+    assert_eq!(tool(broker, "kafka-consumer-groups --list").success(), "old\n");
 }
 
 #[test]
 fn member_past_the_size_of_its_group_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [
-        &QUICK[..],
-        &["group.consumer.max.size=1", "group.share.max.size=1"],
-    ]
-    .concat();
-    let broker = &BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let lines = [&QUICK[..], &["group.consumer.max.size=1", "group.share.max.size=1"]].concat();
+    let broker = &BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let _broker = broker.start();
     create_topic(broker, 1);
     append(broker, 0, &["record"]);

@@ -57,18 +57,14 @@ impl Tools {
     }
 
     fn create(self, topic: &str, assignment: &str) {
-        self.run(&format!(
-            "topics --create --topic {topic} --replica-assignment {assignment}"
-        ))
-        .success();
+        self.run(&format!("topics --create --topic {topic} --replica-assignment {assignment}"))
+            .success();
         RawKafka::connect(self.0).unwrap().await_leaders(topic);
     }
 
     /// Writes `count` records of 1,000 bytes to all partitions, in small batches.
     fn fill(self, topic: &str, count: usize) {
-        let records: String = (0..count)
-            .map(|key| format!("{key}\t{key:01000}\n"))
-            .collect();
+        let records: String = (0..count).map(|key| format!("{key}\t{key:01000}\n")).collect();
         let line = format!(
             "console-producer --topic {topic} --property parse.key=true --request-timeout-ms 120000"
         );
@@ -80,11 +76,8 @@ impl Tools {
         let read = self.run(&format!(
             "console-consumer --topic {topic} --from-beginning --max-messages {count}"
         ));
-        let mut numbers: Vec<usize> = read
-            .success()
-            .lines()
-            .map(|line| line.parse().unwrap())
-            .collect();
+        let mut numbers: Vec<usize> =
+            read.success().lines().map(|line| line.parse().unwrap()).collect();
         numbers.sort_unstable();
         assert!(numbers.into_iter().eq(0..count));
     }
@@ -94,12 +87,8 @@ impl Tools {
     fn wait_for_counts(self, topic: &str, counts: [usize; 3]) {
         wait_until(&format!("{topic} to have {counts:?} replicas"), || {
             let partitions = self.partitions(topic);
-            let count = |id| {
-                partitions
-                    .iter()
-                    .filter(|one| one.replica_nodes.contains(&id))
-                    .count()
-            };
+            let count =
+                |id| partitions.iter().filter(|one| one.replica_nodes.contains(&id)).count();
             [1, 2, 3].map(count) == counts
         });
     }
@@ -154,13 +143,8 @@ fn growth_and_drain_lose_no_record_through_kills() {
 
     // The tool is killed, and the same command continues.
     let grow = "topics --alter --topic .* --replication-factor 2 --throttle";
-    tools
-        .begin(&format!("{grow} 1000"), &dir.join("grow.log"))
-        .kill();
-    let ends = [
-        "The throttle is removed.",
-        "Topic t has the replication factor 2.",
-    ];
+    tools.begin(&format!("{grow} 1000"), &dir.join("grow.log")).kill();
+    let ends = ["The throttle is removed.", "Topic t has the replication factor 2."];
     tools.prints(&format!("{grow} {FAST}"), 0, &ends);
     tools.wait_for_counts("t", [6, 6, 0]);
     tools.wait_for_no_throttle();
@@ -189,17 +173,12 @@ fn growth_and_drain_lose_no_record_through_kills() {
     let rates =
         ["leader", "follower"].map(|side| format!("{side}.replication.throttled.rate={FAST}"));
     for id in cluster.ids() {
-        let line = format!(
-            "configs --alter --broker {id} --add-config {}",
-            rates.join(",")
-        );
+        let line = format!("configs --alter --broker {id} --add-config {}", rates.join(","));
         wait_until("a higher throttle", || tools.run(&line).status.success());
     }
     assert!(drain.wait().success(), "{}", drain.log());
     assert!(
-        drain
-            .log()
-            .contains("Broker 3 has no replicas, and may be stopped."),
+        drain.log().contains("Broker 3 has no replicas, and may be stopped."),
         "{}",
         drain.log()
     );
@@ -221,12 +200,7 @@ fn dead_broker_is_drained_and_unsafe_plans_are_refused() {
         BrokerConfig::new(&folder, id, &zookeeper.connect_string(), lines)
     };
     let no_room = "log.dir.min.free.bytes=1000000000000000000";
-    let configs = [
-        config(1, &[]),
-        config(2, &[]),
-        config(3, &[]),
-        config(4, &[no_room]),
-    ];
+    let configs = [config(1, &[]), config(2, &[]), config(3, &[]), config(4, &[no_room])];
     let mut brokers = configs.each_ref().map(BrokerConfig::start);
     let tools = Tools(configs[0].addr());
     let wait_for_brokers =
@@ -240,39 +214,18 @@ fn dead_broker_is_drained_and_unsafe_plans_are_refused() {
     let strict = "configs --alter --topic t --add-config min.insync.replicas=2";
     tools.run(strict).success();
     wait_until("the topic's minimum", || {
-        tools
-            .run("topics --describe --topic t")
-            .stdout
-            .contains("replicas=2")
+        tools.run("topics --describe --topic t").stdout.contains("replicas=2")
     });
     let alter = "topics --alter --topic t --replication-factor";
     for (line, message) in [
         (format!("{alter} 1"), "Topic t has min.insync.replicas=2"),
-        (
-            format!("{alter} 5"),
-            "Replication factor: 5 larger than available brokers: 4.",
-        ),
-        (
-            format!("{alter} 4"),
-            "has 0 B free above log.dir.min.free.bytes",
-        ),
+        (format!("{alter} 5"), "Replication factor: 5 larger than available brokers: 4."),
+        (format!("{alter} 4"), "has 0 B free above log.dir.min.free.bytes"),
         (format!("{alter} 0"), "must be between 1 and 32767"),
-        (
-            format!("{alter} 3 --throttle 0"),
-            "no replica would be copied",
-        ),
-        (
-            "reassign-partitions --drain 2,3,4 --execute".into(),
-            "would leave 1 running broker",
-        ),
-        (
-            "reassign-partitions --drain , --execute".into(),
-            "needs the ids of brokers",
-        ),
-        (
-            "reassign-partitions --drain 9".into(),
-            "Broker 9 is not registered and has no replicas",
-        ),
+        (format!("{alter} 3 --throttle 0"), "no replica would be copied"),
+        ("reassign-partitions --drain 2,3,4 --execute".into(), "would leave 1 running broker"),
+        ("reassign-partitions --drain , --execute".into(), "needs the ids of brokers"),
+        ("reassign-partitions --drain 9".into(), "Broker 9 is not registered and has no replicas"),
         (
             "reassign-partitions --drain 2,9 --execute".into(),
             "Broker 9 is not registered and has no replicas",
@@ -321,27 +274,15 @@ fn apaches_brokers_grow_shrink_balance_and_drain() {
     tools.prints(
         &format!("{alter} 2 --throttle {FAST}"),
         0,
-        &[
-            "t-3: 1 -> 1,2 (copies ",
-            " KiB)",
-            "The throttle is removed.",
-        ],
+        &["t-3: 1 -> 1,2 (copies ", " KiB)", "The throttle is removed."],
     );
     tools.wait_for_counts("t", [4, 4, 0]);
     tools.wait_for_no_throttle();
-    tools.prints(
-        "reassign-partitions --balance --execute",
-        0,
-        &["copied 0 B of 0 B"],
-    );
+    tools.prints("reassign-partitions --balance --execute", 0, &["copied 0 B of 0 B"]);
     tools.wait_for_leaders("t", [2, 2, 0]);
     tools.prints(&format!("{alter} 1"), 0, &[]);
     tools.wait_for_counts("t", [2, 2, 0]);
-    tools.prints(
-        "reassign-partitions --drain 1 --execute",
-        0,
-        &["may be stopped"],
-    );
+    tools.prints("reassign-partitions --drain 1 --execute", 0, &["may be stopped"]);
     tools.wait_for_counts("t", [0, 4, 0]);
     tools.assert_records("t", 100);
 }

@@ -29,11 +29,7 @@ const DIED: &str = "died (it refused connections or was silent, and its lease en
 
 fn why(config: &Path, question: &[&str]) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
-    command
-        .arg("kafka-why")
-        .args(question)
-        .arg("--config")
-        .arg(config);
+    command.arg("kafka-why").args(question).arg("--config").arg(config);
     run(command, b"")
 }
 
@@ -93,28 +89,16 @@ fn sessions_and_znodes_are_explained_also_by_a_dead_server() {
     let (client, closed) = owner_of(zoo.addr(), "/closed");
     client.close();
     let mut client = ZkClient::connect(zoo.addr(), 600_000).unwrap();
-    let container = CreateRequest {
-        path: "/container",
-        data: None,
-        acl: vec![Acl::OPEN],
-        flags: CONTAINER,
-    };
+    let container =
+        CreateRequest { path: "/container", data: None, acl: vec![Acl::OPEN], flags: CONTAINER };
     client.must(OpCode::CreateContainer, &container);
     for path in ["/container/a", "/multi"] {
         assert_eq!(client.create(path, 0), Ok(0));
     }
     let delete = |path| DeleteRequest { path, version: -1 };
     client.must(OpCode::Delete, &delete("/container/a"));
-    let header = MultiHeader {
-        op: OpCode::Delete.code(),
-        done: false,
-        err: -1,
-    };
-    let multi = [
-        header.to_vec(),
-        delete("/multi").to_vec(),
-        MultiHeader::END.to_vec(),
-    ];
+    let header = MultiHeader { op: OpCode::Delete.code(), done: false, err: -1 };
+    let multi = [header.to_vec(), delete("/multi").to_vec(), MultiHeader::END.to_vec()];
     assert_eq!(client.call(OpCode::Multi, &multi.concat()).unwrap().0, 0);
 
     let was_silent = format!(
@@ -150,11 +134,7 @@ fn sessions_and_znodes_are_explained_also_by_a_dead_server() {
         &["--znode", "/closed"],
         &format!("its owner, session {closed}, was closed by its client"),
     );
-    expect(
-        config,
-        &["--session", &closed],
-        &format!("Session {closed} was closed by its client"),
-    );
+    expect(config, &["--session", &closed], &format!("Session {closed} was closed by its client"));
     expect(
         config,
         &["--znode", "/never"],
@@ -172,11 +152,7 @@ fn sessions_and_znodes_are_explained_also_by_a_dead_server() {
         &format!("its owner, session {closed}, was closed by its client"),
     );
     // An idle server has no thread for its history.
-    expect(
-        config,
-        &[],
-        "The process started. The previous one recorded no stop",
-    );
+    expect(config, &[], "The process started. The previous one recorded no stop");
     wait_until("the writer to end", || {
         let threads = fs::read_dir(format!("/proc/{}/task", server.process.pid())).unwrap();
         let mut names =
@@ -186,12 +162,7 @@ fn sessions_and_znodes_are_explained_also_by_a_dead_server() {
     server.process.stop();
     let answer: Answer = serde_json::from_str(&why(config, &["--json"]).success()).unwrap();
     assert_eq!(answer.events.last().unwrap().kind, history::Kind::Stop);
-    assert!(
-        answer
-            .events
-            .iter()
-            .any(|one| one.sentence.contains(&silent))
-    );
+    assert!(answer.events.iter().any(|one| one.sentence.contains(&silent)));
 
     for (mistake, message) in [
         (&["--session", "zz"][..], "'zz' is not a session id"),
@@ -237,23 +208,12 @@ fn members_explain_their_leader_and_refer_to_each_other() {
     let ssh = dir.path().join("ssh");
     fs::write(&ssh, SSH).unwrap();
     fs::set_permissions(&ssh, fs::Permissions::from_mode(0o755)).unwrap();
-    let path = format!(
-        "{}:{}",
-        dir.path().display(),
-        std::env::var("PATH").unwrap()
-    );
+    let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
     let mut command = Command::new(binary("kafka-tools"));
     command.args(["kafka-why", "--ssh", "zk1,zk2, zk3,zk9", "--znode", "/it's"]);
-    command
-        .env("PATH", path)
-        .env("MACHINES", dir.path())
-        .env("TOOLS", binary("kafka-tools"));
+    command.env("PATH", path).env("MACHINES", dir.path()).env("TOOLS", binary("kafka-tools"));
     let merged = run(command, b"");
-    assert!(
-        merged.stderr.contains("no route to zk9"),
-        "{}",
-        merged.stderr
-    );
+    assert!(merged.stderr.contains("no route to zk9"), "{}", merged.stderr);
     assert_eq!(merged.status.code(), Some(1));
     // created, deleted, and the follower's reason: each once
     assert_eq!(merged.stdout.lines().count(), 3, "{}", merged.stdout);
@@ -267,16 +227,8 @@ fn members_explain_their_leader_and_refer_to_each_other() {
     );
     expect(&config(follower), &["--leader"], &changed);
     ensemble.kill(6 - leader - next);
-    expect(
-        &config(next),
-        &["--leader"],
-        &format!("Server {next} gave up the leadership: "),
-    );
-    expect(
-        &config(next),
-        &["--leader"],
-        "No quorum for * 1 of 3 servers heard",
-    );
+    expect(&config(next), &["--leader"], &format!("Server {next} gave up the leadership: "));
+    expect(&config(next), &["--leader"], "No quorum for * 1 of 3 servers heard");
 }
 
 #[test]
@@ -294,13 +246,8 @@ fn wait_of_clients_includes_the_silence_of_a_leader() {
             let line = answer
                 .lines()
                 .find(|line| line.contains("silent for ") && line.contains("waited "))?;
-            let words_after = |mark| {
-                line.rsplit_once(mark)
-                    .unwrap()
-                    .1
-                    .split(' ')
-                    .collect::<Vec<_>>()
-            };
+            let words_after =
+                |mark| line.rsplit_once(mark).unwrap().1.split(' ').collect::<Vec<_>>();
             let (silent, waited) = (words_after("silent for "), words_after("waited "));
             let unit_ms = match waited[1] {
                 "ms." => 1.0,
@@ -340,23 +287,13 @@ fn brokers_explain_leaders_isrs_deletions_and_the_controller() {
 
     cluster.kill(a);
     of_t(c, format!("broker {c}: {moved}: broker {a} {DIED}."));
-    of_t(
-        c,
-        format!("Broker {a} left the ISR of old-0, t-0 and t-1: broker {a} {DIED}."),
-    );
-    of_t(
-        b,
-        format!("{moved}. Ask broker {c} (127.0.0.1) for the reason."),
-    );
+    of_t(c, format!("Broker {a} left the ISR of old-0, t-0 and t-1: broker {a} {DIED}."));
+    of_t(b, format!("{moved}. Ask broker {c} (127.0.0.1) for the reason."));
     cluster.delete("old");
     let waits = format!("The deletion of topic old waits for broker {a}, which is not registered.");
     expect(&config(c), &["--topic", "old"], &waits);
     cluster.start(a, Kind::Ours);
-    expect(
-        &config(c),
-        &["--topic", "old"],
-        "The deletion of topic old is complete.",
-    );
+    expect(&config(c), &["--topic", "old"], "The deletion of topic old is complete.");
     of_t(b, format!("Broker {a} caught up and joined the ISR of t-0"));
     cluster.elect_preferred();
     of_t(
@@ -379,10 +316,7 @@ fn brokers_explain_leaders_isrs_deletions_and_the_controller() {
             "Broker {b} left the ISR of t-0*: it had not fetched *. Was it stopped, paused, or cut off"
         ),
     );
-    of_t(
-        c,
-        format!("Broker {b} left the ISR of t-0*. Ask broker {a} (127.0.0.1) for the reason."),
-    );
+    of_t(c, format!("Broker {b} left the ISR of t-0*. Ask broker {a} (127.0.0.1) for the reason."));
     cluster.pause(b, false);
     cluster.wait_in_sync();
 
@@ -431,10 +365,7 @@ fn join(broker: &mut RawKafka, group: &str, session_timeout_ms: i32) -> proto::k
         session_timeout_ms,
         rebalance_timeout_ms: 600_000,
         protocol_type: "test".into(),
-        protocols: vec![JoinGroupRequestProtocol {
-            name: "all".into(),
-            ..Default::default()
-        }],
+        protocols: vec![JoinGroupRequestProtocol { name: "all".into(), ..Default::default() }],
         reason: Some("\u{1b}[2Jdeploy\nforged".into()),
         ..Default::default()
     };
@@ -459,12 +390,7 @@ fn broker_explains_groups_and_segments_also_while_its_history_cannot_be_written(
         "log.retention.check.interval.ms=200",
         "log.initial.task.delay.ms=0",
     ];
-    let broker = BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let broker = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let config = &dir.path().join("b/server.properties");
     disk.fail(&[&format!("write ENOSPC {}", history::FILE)]);
     let mut process = broker.start_with(&disk.variables());
@@ -526,21 +452,14 @@ fn broker_explains_groups_and_segments_also_while_its_history_cannot_be_written(
             value: Some(value.into()),
             ..Default::default()
         });
-        assert_eq!(
-            client.call(4, &request).unwrap().topics[0].error_code,
-            ErrorCode::NONE
-        );
+        assert_eq!(client.call(4, &request).unwrap().topics[0].error_code, ErrorCode::NONE);
         wait_until("a record", || {
             client.append(topic, batch(timestamp)).error_code == ErrorCode::NONE
         });
         expect(config, &["--topic", topic], pattern);
     }
 
-    expect(
-        &dir.path().join("b"),
-        &["--topic", "old-0"],
-        "ask with --topic old --partition 0.",
-    );
+    expect(&dir.path().join("b"), &["--topic", "old-0"], "ask with --topic old --partition 0.");
 
     // All of that came from memory. It reaches the file once the disk works.
     assert!(disk.has_failed("write ENOSPC"));

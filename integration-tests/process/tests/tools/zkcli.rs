@@ -38,10 +38,7 @@ fn java_cli(java: Java, args: &[&str], stdin: &str) -> Finished {
 
 fn our_cli(args: &[&str], stdin: &str) -> Finished {
     let mut command = Command::new(binary("zk-cli"));
-    command
-        .args(args)
-        .env_remove("CLIENT_JVMFLAGS")
-        .env_remove("JVMFLAGS");
+    command.args(args).env_remove("CLIENT_JVMFLAGS").env_remove("JVMFLAGS");
     run(command, stdin.as_bytes())
 }
 
@@ -60,17 +57,11 @@ struct Printed {
 }
 
 fn mask(line: &str, connect: &str) -> String {
-    let line = line
-        .replace(connect, "HOST")
-        .replace("(CONNECTING)", "(CONNECTED)");
-    let value = line
-        .split_once("] ")
-        .map_or(line.as_str(), |(_, value)| value);
-    for (start, masked) in [
-        ("ctime = ", "TIME"),
-        ("mtime = ", "TIME"),
-        ("ZooKeeper CLI version: ", "VERSION"),
-    ] {
+    let line = line.replace(connect, "HOST").replace("(CONNECTING)", "(CONNECTED)");
+    let value = line.split_once("] ").map_or(line.as_str(), |(_, value)| value);
+    for (start, masked) in
+        [("ctime = ", "TIME"), ("mtime = ", "TIME"), ("ZooKeeper CLI version: ", "VERSION")]
+    {
         if value.starts_with(start) && !value.contains("1970") {
             return line.replace(value, &format!("{start}{masked}"));
         }
@@ -85,16 +76,11 @@ fn mask(line: &str, connect: &str) -> String {
 }
 
 fn printed(finished: &Finished, connect: &str) -> Printed {
-    let mut printed = Printed {
-        code: finished.status.code(),
-        ..Printed::default()
-    };
+    let mut printed = Printed { code: finished.status.code(), ..Printed::default() };
     let mut text = finished.stdout.replace("\nWATCHER::\n", "");
     // An event is an empty line and what happened, wherever the output had come to.
     while let Some(at) = text.find("\nWatchedEvent ") {
-        let end = text[at + 1..]
-            .find('\n')
-            .map_or(text.len(), |end| at + 1 + end + 1);
+        let end = text[at + 1..].find('\n').map_or(text.len(), |end| at + 1 + end + 1);
         printed.events.push(text[at..end].trim().to_owned());
         text.replace_range(at..end, "");
     }
@@ -110,21 +96,13 @@ fn printed(finished: &Finished, connect: &str) -> Printed {
     printed.lines = text.lines().map(|line| mask(line, connect)).collect();
     // whoami lists a set.
     let mut rest = printed.lines.as_mut_slice();
-    while let Some(at) = rest
-        .iter()
-        .position(|line| line.ends_with("Auth scheme: User"))
-    {
+    while let Some(at) = rest.iter().position(|line| line.ends_with("Auth scheme: User")) {
         rest = &mut rest[at + 1..];
         let users = rest.iter().take_while(|line| !line.is_empty()).count();
         rest[..users].sort();
     }
     let jline = |line: &&str| !line.contains("org.jline") && !line.contains("dumb terminal");
-    printed.errors = finished
-        .stderr
-        .lines()
-        .filter(jline)
-        .map(str::to_owned)
-        .collect();
+    printed.errors = finished.stderr.lines().filter(jline).map(str::to_owned).collect();
     printed
 }
 
@@ -158,10 +136,7 @@ fn script(version: &str) -> String {
     let text = std::fs::read_to_string(file).unwrap();
     // 3.6 closes a connection that sends an unknown operation.
     let known = |line: &&str| version != "3.6.2" || *line != "whoami";
-    text.lines()
-        .filter(known)
-        .map(|line| format!("{line}\n"))
-        .collect()
+    text.lines().filter(known).map(|line| format!("{line}\n")).collect()
 }
 
 /// Output of Java's zkCli on a new server.
@@ -183,11 +158,7 @@ fn same_script(version: &str) {
     let java = java_or_skip!();
     let script = script(version);
     let javas = by_java(java, Some(version), &script);
-    compare(
-        &by_ours(Some((java, version)), &script),
-        &javas,
-        "our zkCli",
-    );
+    compare(&by_ours(Some((java, version)), &script), &javas, "our zkCli");
 }
 
 #[test]
@@ -207,9 +178,8 @@ fn script_prints_the_same_on_java_3_6() {
 fn script_prints_the_same_on_our_server() {
     let script = script("3.10.0");
     assert!(script.lines().count() >= 100);
-    let javas = recorded("script-zkcli-3.10.0", &script, |java| {
-        by_java(java, Some("3.10.0"), &script)
-    });
+    let javas =
+        recorded("script-zkcli-3.10.0", &script, |java| by_java(java, Some("3.10.0"), &script));
     compare(&by_ours(None, &script), &javas, "our zkCli");
     let crossed = by_java(java_or_skip!(), None, &script);
     compare(&crossed, &javas, "Java's zkCli on our server");
@@ -219,9 +189,8 @@ fn script_prints_the_same_on_our_server() {
 fn odd_input_prints_the_same() {
     let file = repo_root().join("integration-tests/scenarios/zkcli-odd.txt");
     let script = std::fs::read_to_string(file).unwrap();
-    let javas = recorded("odd-input-zkcli-3.10.0", &script, |java| {
-        by_java(java, Some("3.10.0"), &script)
-    });
+    let javas =
+        recorded("odd-input-zkcli-3.10.0", &script, |java| by_java(java, Some("3.10.0"), &script));
     let ours = by_ours(None, &script);
     compare(&ours, &javas, "our zkCli");
     assert!(ours.closed, "the end of its session");
@@ -244,9 +213,8 @@ fn single_commands_print_and_exit_the_same() {
             &["-server", &connect, "-r", "-timeout", "5000", "stat"],
         ] {
             let question = args.join(" ").replace(&connect, "HOST");
-            let javas = apache.answer(&question, |&java| {
-                printed(&java_cli(java, args, ""), &connect)
-            });
+            let javas =
+                apache.answer(&question, |&java| printed(&java_cli(java, args, ""), &connect));
             if args.contains(&"create") {
                 our_cli(&["-server", &connect, "delete", "/chroot"], "");
             }
@@ -272,22 +240,10 @@ fn a_server_that_is_not_there_fails_the_command() {
         failed.stderr,
         format!("KeeperErrorCode = ConnectionLoss for /\n{connect}: {refused}\n")
     );
-    let args = [
-        "-server",
-        &connect,
-        "-waitforconnection",
-        "-timeout",
-        "300",
-        "ls",
-        "/",
-    ];
+    let args = ["-server", &connect, "-waitforconnection", "-timeout", "300", "ls", "/"];
     let failed = our_cli(&args, "");
     assert_eq!(failed.status.code(), Some(1));
-    assert!(
-        failed.stderr.contains("ConnectionLoss"),
-        "{}",
-        failed.stderr
-    );
+    assert!(failed.stderr.contains("ConnectionLoss"), "{}", failed.stderr);
 }
 
 /// A machine that is gone, and one whose server is: the command goes to the third.
@@ -296,23 +252,14 @@ fn the_next_server_is_tried() {
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(dir.path()).start_ours();
     let (dark, dead) = (Dark::new(), harness::proc::Port::reserve());
-    let servers = format!(
-        "{},{},{}",
-        dark.addr(),
-        dead.addr(),
-        server.connect_string()
-    );
+    let servers = format!("{},{},{}", dark.addr(), dead.addr(), server.connect_string());
     let begun = Instant::now();
     // each time in another order
     for _ in 0..6 {
         let listed = our_cli(&["-server", &servers, "ls", "/"], "").success();
         assert!(listed.ends_with("[zookeeper]\n"), "{listed}");
     }
-    assert!(
-        begun.elapsed() < Duration::from_secs(20),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", begun.elapsed());
     let dark = dark.addr().to_string();
     let failed = our_cli(&["-server", &dark, "-timeout", "4000", "ls", "/"], "");
     assert_eq!(failed.status.code(), Some(1));
@@ -336,10 +283,7 @@ fn a_port_of_kafka_is_reported_as_no_zookeeper() {
     assert_eq!(failed.status.code(), Some(1));
     let why = "no answer in time before there was a session: it is no ZooKeeper, or has no quorum, or has TLS on \
                this port";
-    assert_eq!(
-        failed.stderr,
-        format!("KeeperErrorCode = ConnectionLoss for /\n{server}: {why}\n")
-    );
+    assert_eq!(failed.stderr, format!("KeeperErrorCode = ConnectionLoss for /\n{server}: {why}\n"));
 }
 
 /// Command names of 3.4 and 3.5 that later versions lack.
@@ -357,10 +301,7 @@ fn old_names_of_commands_do_what_they_did() {
     run_command(&["create", "/a", "x"]);
     run_command(&["create", "/a/b", "x"]);
     let (out, err) = run_command(&["ls2", "/a"]);
-    assert!(
-        out.contains("\n[b]\ncZxid = 0x2\n") && out.contains("\nnumChildren = 1\n"),
-        "{out}"
-    );
+    assert!(out.contains("\n[b]\ncZxid = 0x2\n") && out.contains("\nnumChildren = 1\n"), "{out}");
     let expected = "'ls2' has been deprecated. Please use 'ls [-s] path' instead.\n";
     assert_eq!(err, expected);
     let (_, err) = run_command(&["rmr", "/a"]);
@@ -382,10 +323,7 @@ fn piped_commands_of_kafkas_shell_get_no_prompts() {
         let lines = printed(finished, &connect).lines.into_iter();
         lines.filter(|line| !line.is_empty()).collect()
     };
-    assert!(
-        lines(&ours).contains(&"[a, zookeeper]".to_owned()),
-        "{ours:?}"
-    );
+    assert!(lines(&ours).contains(&"[a, zookeeper]".to_owned()), "{ours:?}");
     let javas = recorded("pipe-zookeeper-shell-3.9.2", commands, |java| {
         let class = "org.apache.zookeeper.ZooKeeperMain";
         let mut command = java.command("kafka-3.9.2", &["-Dpeer.log=OFF"], class);
@@ -420,34 +358,17 @@ fn pasted_characters_are_named() {
 fn path_with_a_pasted_blank_is_created_only_in_quotes() {
     let (_dir, server) = start(None);
     let commands = "create /a\u{a0}x\ncreate -e /b\u{202f}x\ncreate '/c\u{a0}x'\nls /\n";
-    let finished = our_cli(
-        &["-noprompt", "-server", &server.connect_string()],
-        commands,
-    );
+    let finished = our_cli(&["-noprompt", "-server", &server.connect_string()], commands);
     assert_eq!(finished.stderr.matches("nothing was created").count(), 2);
-    assert!(
-        finished.stdout.contains("[c\u{a0}x, zookeeper]"),
-        "{finished:?}"
-    );
+    assert!(finished.stdout.contains("[c\u{a0}x, zookeeper]"), "{finished:?}");
 }
 
 #[test]
 fn argument_with_an_unusual_blank_is_a_path() {
     let (_dir, server) = start(None);
-    let finished = our_cli(
-        &[
-            "-server",
-            &server.connect_string(),
-            "create",
-            "/a\u{3000}b",
-            "x",
-        ],
-        "",
-    );
-    assert!(
-        finished.stderr.contains("Created /a\u{3000}b"),
-        "{finished:?}"
-    );
+    let finished =
+        our_cli(&["-server", &server.connect_string(), "create", "/a\u{3000}b", "x"], "");
+    assert!(finished.stderr.contains("Created /a\u{3000}b"), "{finished:?}");
 }
 
 #[test]
@@ -455,18 +376,9 @@ fn version_as_the_last_word_is_compared() {
     let (_dir, server) = start(None);
     let commands = "create /a old\ncreate /b\ndelete /a 5\nset /a new 5\nsetAcl /a world:anyone:r 5\ndelete /a /b\n\
                     delete /b 0\nget /a\nls /\n";
-    let finished = our_cli(
-        &["-noprompt", "-server", &server.connect_string()],
-        commands,
-    );
+    let finished = our_cli(&["-noprompt", "-server", &server.connect_string()], commands);
     let refusals = finished.stderr.matches("version No is not valid : /a");
     assert_eq!(refusals.count(), 3, "{finished:?}");
-    assert!(
-        finished.stderr.contains("delete takes one path"),
-        "{finished:?}"
-    );
-    assert!(
-        finished.stdout.contains("old\n[a, zookeeper]"),
-        "{finished:?}"
-    );
+    assert!(finished.stderr.contains("delete takes one path"), "{finished:?}");
+    assert!(finished.stdout.contains("old\n[a, zookeeper]"), "{finished:?}");
 }

@@ -1,10 +1,6 @@
 //! Our zkCli at a terminal: completion, history, lines typed ahead. `script` of util-linux lends the
 //! terminal.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a test: drives real processes"
-)]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test: drives real processes")]
 
 use std::fs::File;
 use std::io::Write;
@@ -32,11 +28,7 @@ impl Typist {
         command.env("TERM", "xterm").stdin(Stdio::piped());
         command.stdout(File::create(&screen).unwrap());
         let child = command.spawn().unwrap();
-        Self {
-            child,
-            screen,
-            seen: 0,
-        }
+        Self { child, screen, seen: 0 }
     }
 
     fn types(&mut self, keys: impl AsRef<[u8]>) {

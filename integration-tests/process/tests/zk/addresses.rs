@@ -1,10 +1,6 @@
 //! Where the servers of an ensemble are, in every form that a configuration may have: IPv6, names that change, several
 //! addresses a server, all addresses of a machine. Our servers run together with Apache's.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: makes folders"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: makes folders")]
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::process::Command;
@@ -23,9 +19,7 @@ const TIMEOUT: i32 = 60_000;
 /// stays: a network that was cut or came back may cost them one more election.
 #[track_caller]
 fn serves(ensemble: &Ensemble, round: &str) {
-    wait_until("all members to serve", || {
-        writes_are_read(ensemble, round).is_ok()
-    });
+    wait_until("all members to serve", || writes_are_read(ensemble, round).is_ok());
 }
 
 fn writes_are_read(ensemble: &Ensemble, round: &str) -> Result<(), Gone> {
@@ -115,10 +109,8 @@ fn names_are_looked_up_at_every_dial() {
             .line("server.1=zk1:2888:3888")
             .line("server.2=zk2:2888:3888")
             .line("server.3=zk3:2888:3888");
-        let right: String = ensemble
-            .ids()
-            .map(|id| format!("{} zk{id}\n", ensemble.addr(id).ip()))
-            .collect();
+        let right: String =
+            ensemble.ids().map(|id| format!("{} zk{id}\n", ensemble.addr(id).ip())).collect();
         let wrong = right.replace("10.77.0.3 zk3", "10.77.0.9 zk3");
         assert_ne!(wrong, right);
         ensemble.names(1, &right);
@@ -238,10 +230,8 @@ fn a_server_may_listen_on_all_addresses() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0)
-        .unwrap()
-        .java(java)
-        .line("server.2=zk2:2888:3888");
+    let mut ensemble =
+        Ensemble::on_hosts(dir.path(), 3, 0).unwrap().java(java).line("server.2=zk2:2888:3888");
     ensemble.own_line(3, "server.3=0.0.0.0:2888:3888");
     ensemble.own_line(2, "quorumListenOnAllIPs=true");
     for id in ensemble.ids() {
@@ -273,10 +263,8 @@ fn leader_is_replaced_while_names_have_no_address() {
         .line("server.1=zk1:2888:3888")
         .line("server.2=zk2:2888:3888")
         .line("server.3=zk3:2888:3888");
-    let names: String = ensemble
-        .ids()
-        .map(|id| format!("{} zk{id}\n", ensemble.addr(id).ip()))
-        .collect();
+    let names: String =
+        ensemble.ids().map(|id| format!("{} zk{id}\n", ensemble.addr(id).ip())).collect();
     for id in ensemble.ids() {
         ensemble.names(id, &names);
     }
@@ -320,13 +308,9 @@ fn own_wildcard_replaces_no_address_of_others() {
     }
     for id in ensemble.ids() {
         let file = std::fs::read_to_string(ensemble.member_dir(id).join("zoo.cfg")).unwrap();
-        let dynamic = file
-            .lines()
-            .find_map(|line| line.strip_prefix("dynamicConfigFile="));
+        let dynamic = file.lines().find_map(|line| line.strip_prefix("dynamicConfigFile="));
         let members = std::fs::read_to_string(dynamic.unwrap()).unwrap();
-        let of_others = members
-            .lines()
-            .filter(|line| !line.starts_with(&format!("server.{id}=")));
+        let of_others = members.lines().filter(|line| !line.starts_with(&format!("server.{id}=")));
         for line in of_others {
             assert!(!line.contains("=0.0.0.0:"), "member {id}: {line}");
         }
@@ -378,24 +362,11 @@ fn clients_port_answers_while_the_own_name_has_no_address() {
         .line("server.1=zk1:2888:3888");
     let known = format!("{} zk1\n", ensemble.addr(1).ip());
     for id in ensemble.ids() {
-        ensemble.names(
-            id,
-            if id == 1 {
-                "127.0.0.1 localhost\n"
-            } else {
-                &known
-            },
-        );
+        ensemble.names(id, if id == 1 { "127.0.0.1 localhost\n" } else { &known });
     }
     ensemble.start(1, OURS);
-    wait_until("an answer to ruok", || {
-        ensemble.four_letter(1, "ruok") == "imok"
-    });
-    assert!(
-        ensemble
-            .log(1)
-            .contains("cannot bind the election port zk1:3888")
-    );
+    wait_until("an answer to ruok", || ensemble.four_letter(1, "ruok") == "imok");
+    assert!(ensemble.log(1).contains("cannot bind the election port zk1:3888"));
     ensemble.stop(1);
     ensemble.start(1, OURS);
     ensemble.names(1, &known);

@@ -24,9 +24,7 @@ use proto::zk::response::GetAclResponse;
 
 fn server(lines: &[&str]) -> (tempfile::TempDir, ZkServer) {
     let dir = tempfile::tempdir().unwrap();
-    let config = lines
-        .iter()
-        .fold(ZkConfig::new(dir.path()), |config, line| config.line(line));
+    let config = lines.iter().fold(ZkConfig::new(dir.path()), |config, line| config.line(line));
     let server = config.start_ours();
     (dir, server)
 }
@@ -38,9 +36,7 @@ fn still_serves(server: &ZkServer) {
 
 /// A short `nio.sessionlessCnxnTimeout` also closes a client that is held up before its first request.
 fn serves_a_prompt_client(server: &ZkServer) {
-    wait_until("a session", || {
-        ZkClient::connect(server.addr(), 10_000).is_ok()
-    });
+    wait_until("a session", || ZkClient::connect(server.addr(), 10_000).is_ok());
     wait_until("imok", || exchange(server.addr(), b"ruok") == b"imok");
 }
 
@@ -51,10 +47,7 @@ fn wrong_protocols_are_answered_or_closed() {
     assert!(http.starts_with(b"HTTP/1.1 400 "), "{http:?}");
     let tls = exchange(server.addr(), &[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0]);
     assert_eq!(tls[..2], [0x15, 3]);
-    let kafka = exchange(
-        server.addr(),
-        &[0, 0, 0, 10, 0, 18, 0, 3, 0, 0, 0, 1, 0xff, 0xff],
-    );
+    let kafka = exchange(server.addr(), &[0, 0, 0, 10, 0, 18, 0, 3, 0, 0, 0, 1, 0xff, 0xff]);
     assert!(kafka.is_empty());
     assert!(exchange(server.addr(), &[0xff, 0xf4, 0xff, 0xfd]).is_empty());
     still_serves(&server);
@@ -85,19 +78,12 @@ fn an_acl_of_25000_entries_takes_no_longer_than_many_short_ones() {
     let (_dir, server) = server(&[]);
     let mut client = ZkClient::connect(server.addr(), 60_000).unwrap();
     // the last thousand are there twice
-    let ips: Vec<String> = (0..25_000)
-        .map(|n| n % 24_000)
-        .map(|n| format!("10.0.{}.{}", n / 250, n % 250))
-        .collect();
+    let ips: Vec<String> =
+        (0..25_000).map(|n| n % 24_000).map(|n| format!("10.0.{}.{}", n / 250, n % 250)).collect();
     let acl = ips.iter().map(|ip| Acl::new(perms::ALL, Id::new("ip", ip)));
     let acl: Vec<Acl<'_>> = acl.chain([Acl::OPEN]).collect();
     let create = |path: String, acl: &[Acl<'_>]| {
-        let request = CreateRequest {
-            path: &path,
-            data: None,
-            acl: acl.to_vec(),
-            flags: 0,
-        };
+        let request = CreateRequest { path: &path, data: None, acl: acl.to_vec(), flags: 0 };
         Request::raw(OpCode::Create.code(), request.to_vec())
     };
     let mut took = |parts: &[Request]| {
@@ -147,10 +133,7 @@ fn half_open_connections_time_out() {
     }
     assert!(begun.elapsed() >= Duration::from_millis(1400));
     let expired = server.four_letter("mntr");
-    assert!(
-        expired.contains("zk_sessionless_connections_expired\t3\n"),
-        "{expired}"
-    );
+    assert!(expired.contains("zk_sessionless_connections_expired\t3\n"), "{expired}");
     serves_a_prompt_client(&server);
 }
 
@@ -160,14 +143,8 @@ fn silent_connections_do_not_block_the_admin_server() {
     let port = format!("admin.serverPort={}", admin.number());
     let on = ["admin.enableServer=true", "admin.serverAddress=127.0.0.1"];
     let (_dir, server) = server(&[on[0], on[1], &port]);
-    wait_until("the AdminServer", || {
-        TcpStream::connect(admin.addr()).is_ok()
-    });
-    let sent = [
-        &b""[..],
-        b"GET /comm",
-        b"POST /commands HTTP/1.1\r\nContent-Length: 5\r\n\r\n",
-    ];
+    wait_until("the AdminServer", || TcpStream::connect(admin.addr()).is_ok());
+    let sent = [&b""[..], b"GET /comm", b"POST /commands HTTP/1.1\r\nContent-Length: 5\r\n\r\n"];
     let mut silent = Vec::new();
     for bytes in sent.iter().cycle().take(300) {
         let mut socket = TcpStream::connect(admin.addr()).unwrap();
@@ -200,16 +177,9 @@ fn max_client_cnxns_limits_an_address() {
         }
         full
     });
-    wait_until("a place to be free again", || {
-        ZkClient::connect(server.addr(), 10_000).is_ok()
-    });
+    wait_until("a place to be free again", || ZkClient::connect(server.addr(), 10_000).is_ok());
     let log = server.process.log();
-    assert_eq!(
-        log.matches("Too many connections from /127.0.0.1 - max is 3")
-            .count(),
-        1,
-        "{log}"
-    );
+    assert_eq!(log.matches("Too many connections from /127.0.0.1 - max is 3").count(), 1, "{log}");
 }
 
 /// The replies are dropped, and the slot is free a few seconds after the session's end.
@@ -226,24 +196,15 @@ fn a_connection_that_does_not_read_is_closed_after_its_session() {
     };
     let mut client = begin(10_000);
     assert_eq!(client.create("/big", 0), Ok(0));
-    let set = SetDataRequest {
-        path: "/big",
-        data: Some(&[7; 900_000]),
-        version: -1,
-    };
+    let set = SetDataRequest { path: "/big", data: Some(&[7; 900_000]), version: -1 };
     client.must(OpCode::SetData, &set);
     drop(client);
     let mut silent = begin(200);
-    let read = PathWatchRequest {
-        path: "/big",
-        watch: false,
-    };
+    let read = PathWatchRequest { path: "/big", watch: false };
     for _ in 0..100 {
         silent.send(OpCode::GetData, &read.to_vec());
     }
-    wait_until("the end of its session", || {
-        server.process.log().contains("exceeded")
-    });
+    wait_until("the end of its session", || server.process.log().contains("exceeded"));
     begin(10_000);
     drop(silent);
 }

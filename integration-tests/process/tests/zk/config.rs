@@ -1,10 +1,6 @@
 //! Compares Apache's reading of a zoo.cfg with ours: what one refuses the other refuses, and what one
 //! understands the other understands. Syntax of the file, odd values of keys, lines of servers.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: writes configurations"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: writes configurations")]
 
 use std::path::{Path, PathBuf};
 
@@ -26,31 +22,18 @@ fn understood(config: &Config) -> String {
         let host = host.replace("localhost", "127.0.0.1");
         format!("{host}:{} {}", client.port, client.backlog.unwrap_or(0))
     });
-    let mut servers: Vec<String> = config
-        .members
-        .quorum
-        .to_string()
-        .lines()
-        .map(str::to_owned)
-        .collect();
+    let mut servers: Vec<String> =
+        config.members.quorum.to_string().lines().map(str::to_owned).collect();
     servers.sort();
     let mut all = vec![
-        format!(
-            "data={} {}",
-            config.data_dir.display(),
-            config.data_log_dir.display()
-        ),
+        format!("data={} {}", config.data_dir.display(), config.data_log_dir.display()),
         format!("client={client}"),
         format!(
             "times={} {} {}",
             config.tick_time_ms, config.min_session_timeout_ms, config.max_session_timeout_ms
         ),
         format!("connections={}", config.limits.max_client_cnxns),
-        format!(
-            "purge={} {}",
-            config.files.retain,
-            config.files.purge_interval_ms / 3_600_000
-        ),
+        format!("purge={} {}", config.files.retain, config.files.purge_interval_ms / 3_600_000),
         format!("distributed={}", config.members.distributed),
         format!("reconfig={}", config.core.reconfig_enabled),
         servers.join(" "),
@@ -58,19 +41,9 @@ fn understood(config: &Config) -> String {
     if config.members.distributed {
         let member = &config.ensemble;
         all.extend([
-            format!(
-                "limits={} {} {}",
-                member.init_limit, member.sync_limit, member.connect_limit
-            ),
-            format!(
-                "id={} {}",
-                config.server_id.unwrap(),
-                member.observer_port.unwrap_or(0)
-            ),
-            format!(
-                "local={} {}",
-                member.local_sessions, member.local_sessions_upgrading
-            ),
+            format!("limits={} {} {}", member.init_limit, member.sync_limit, member.connect_limit),
+            format!("id={} {}", config.server_id.unwrap(), member.observer_port.unwrap_or(0)),
+            format!("local={} {}", member.local_sessions, member.local_sessions_upgrading),
             format!("sync={} all={}", member.sync_enabled, member.listen_on_all),
         ]);
     }
@@ -115,13 +88,8 @@ const NUMBERS: [&str; 13] = [
 
 /// Java's server starts with some numbers that it cannot go by: ours refuses them. And 3.10 has 32 bits for the
 /// milliseconds between purges.
-const ODD: [&str; 5] = [
-    "tickTime",
-    "initLimit",
-    "syncLimit",
-    "observerMasterPort",
-    "autopurge.purgeInterval",
-];
+const ODD: [&str; 5] =
+    ["tickTime", "initLimit", "syncLimit", "observerMasterPort", "autopurge.purgeInterval"];
 
 const SWITCHES: [&str; 8] = [
     "localSessionsEnabled",
@@ -244,9 +212,8 @@ fn texts() -> Vec<String> {
 fn zoo_cfg_is_read_as_java_reads_it() {
     let dir = tempfile::tempdir().unwrap();
     let texts = texts();
-    let files: Vec<PathBuf> = (0..texts.len())
-        .map(|n| dir.path().join(n.to_string()).join("zoo.cfg"))
-        .collect();
+    let files: Vec<PathBuf> =
+        (0..texts.len()).map(|n| dir.path().join(n.to_string()).join("zoo.cfg")).collect();
     for (file, text) in files.iter().zip(&texts) {
         let data = file.with_file_name("data");
         std::fs::create_dir_all(&data).unwrap();

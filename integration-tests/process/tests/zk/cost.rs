@@ -19,22 +19,13 @@ fn get_and_set_stay_within_their_budgets() {
     assert_eq!(client.create(PATH, 0).unwrap(), 0);
 
     let set = Request::set(PATH, Some(&[7; 100]), -1);
-    let budget = Budget {
-        allocations: 3.5,
-        system_calls: 9.5,
-    };
+    let budget = Budget { allocations: 3.5, system_calls: 9.5 };
     meter.check("set", &pids, budget, || {
         assert_eq!(client.call(OpCode::SetData, &set.body).unwrap().0, 0);
     });
 
-    let get = PathWatchRequest {
-        path: PATH,
-        watch: false,
-    };
-    let budget = Budget {
-        allocations: 2.5,
-        system_calls: 3.5,
-    };
+    let get = PathWatchRequest { path: PATH, watch: false };
+    let budget = Budget { allocations: 2.5, system_calls: 3.5 };
     meter.check("get", &pids, budget, || {
         assert!(client.must(OpCode::GetData, &get).len() > 100);
     });

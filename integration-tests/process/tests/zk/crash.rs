@@ -38,10 +38,7 @@ fn config(dir: &Path) -> ZkConfig {
         .line("maxSessionTimeout=600000")
         .line("snapCount=150")
         .line("preAllocSize=512")
-        .property(
-            "zookeeper.DigestAuthenticationProvider.superDigest",
-            SUPER_DIGEST,
-        )
+        .property("zookeeper.DigestAuthenticationProvider.superDigest", SUPER_DIGEST)
 }
 
 /// Writes until the server dies; gives the number of the last change that was acknowledged.
@@ -72,20 +69,13 @@ fn last_change(client: &mut ZkClient, writer: usize) -> u64 {
     let home = format!("/crash{writer}");
     let watch = false;
     let reply = client.must(OpCode::GetData, &PathWatchRequest { path: &home, watch });
-    let data = GetDataResponse::from_bytes(&reply)
-        .unwrap()
-        .data
-        .unwrap_or_default();
+    let data = GetDataResponse::from_bytes(&reply).unwrap().data.unwrap_or_default();
     let k: u64 = std::str::from_utf8(data).unwrap().parse().unwrap();
-    let reply = client.must(
-        OpCode::GetChildren,
-        &PathWatchRequest { path: &home, watch },
-    );
+    let reply = client.must(OpCode::GetChildren, &PathWatchRequest { path: &home, watch });
     let mut children = GetChildrenResponse::from_bytes(&reply).unwrap().children;
     children.sort_unstable();
-    let mut expected: Vec<String> = (k.saturating_sub(KEPT) + 1..=k)
-        .map(|n| format!("n{n}"))
-        .collect();
+    let mut expected: Vec<String> =
+        (k.saturating_sub(KEPT) + 1..=k).map(|n| format!("n{n}")).collect();
     expected.sort_unstable();
     assert_eq!(children, expected, "writer {writer} after change {k}");
     k
@@ -165,9 +155,7 @@ fn killed_server_leaves_a_folder_that_the_other_kind_opens() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(&dir.path().join("zk"));
     let mut done = [0; WRITERS];
-    let turns = [
-        "ours", "3.9.5", "ours", "3.6.2", "ours", "3.9.5", "ours", "3.6.2",
-    ];
+    let turns = ["ours", "3.9.5", "ours", "3.6.2", "ours", "3.9.5", "ours", "3.6.2"];
     for (turn, version) in leading_or_all(3, turns).into_iter().enumerate() {
         let mut server = match version {
             "ours" => config.start_ours(),
@@ -205,9 +193,7 @@ fn a_log_without_records_keeps_no_server_from_starting() {
     disk.fail(&["write 600000 log."]);
     let addr = server.addr();
     let client = std::thread::spawn(move || ZkClient::connect(addr, SESSION_MS).is_ok());
-    wait_until("the first record to be written", || {
-        disk.has_failed("write 600000")
-    });
+    wait_until("the first record to be written", || disk.has_failed("write 600000"));
     server.process.kill();
     assert!(!client.join().unwrap());
 
@@ -278,11 +264,7 @@ fn workload(client: &mut ZkClient, name: &str) {
     for i in 0..30 {
         let path = format!("{name}/n{}", i * 2);
         requests.push(Request::set(&path, Some(&[7; 33]), -1));
-        requests.push(Request::set_acl(
-            &format!("{name}/n{i}"),
-            Acls::ReadOnly,
-            -1,
-        ));
+        requests.push(Request::set_acl(&format!("{name}/n{i}"), Acls::ReadOnly, -1));
         requests.push(Request::set(&format!("{name}/nowhere"), None, -1));
     }
     requests.push(Request::multi(
@@ -294,10 +276,7 @@ fn workload(client: &mut ZkClient, name: &str) {
         ],
     ));
     let bad = Request::create(OpCode::Create, name, None, open, 0);
-    requests.push(Request::multi(
-        OpCode::Multi,
-        &[bad, Request::check(name, 0)],
-    ));
+    requests.push(Request::multi(OpCode::Multi, &[bad, Request::check(name, 0)]));
     for request in requests {
         let op = OpCode::from_code(request.op).expect("an operation");
         client.call(op, &request.body).expect("the server answers");

@@ -1,9 +1,5 @@
 //! A member whose files are damaged: it starts, is given everything by the leader, and its vote counts again.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: damages files"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: damages files")]
 
 use std::path::{Path, PathBuf};
 
@@ -42,10 +38,7 @@ fn a_damaged_member_is_given_everything_and_votes_again() {
     ensemble.start(1, Kind::Ours);
     ensemble.wait_mode(1, Some("follower"));
     let log = ensemble.log(1);
-    assert!(
-        log.contains("it waits until the servers 2, 3 have a leader"),
-        "{log}"
-    );
+    assert!(log.contains("it waits until the servers 2, 3 have a leader"), "{log}");
     assert!(log.contains("From here on it votes again"), "{log}");
     let kept = std::fs::read_dir(&files).unwrap();
     let kept = kept.map(|entry| entry.unwrap().file_name().into_string().unwrap());

@@ -1,10 +1,6 @@
 //! Each problem is logged once and clearly, on the server that can know it: real processes, and the lines
 //! of their logs.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: drives real processes"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -61,12 +57,7 @@ fn script(dir: &Path, what: &str) -> Finished {
 }
 
 fn status(ensemble: &Ensemble, id: usize) -> (Option<i32>, String, String) {
-    let Finished {
-        status,
-        stdout,
-        stderr,
-        ..
-    } = script(&ensemble.member_dir(id), "status");
+    let Finished { status, stdout, stderr, .. } = script(&ensemble.member_dir(id), "status");
     (status.code(), stdout, stderr)
 }
 
@@ -94,8 +85,7 @@ fn a_quorum_that_is_missing_lost_or_back_is_logged_and_zkserver_sh_prints_the_mo
     // The error of each try is logged once, too. It is no warning yet, so only the file has it.
     let tries = || {
         let log = std::fs::read_to_string(dir.path().join("members.log")).unwrap();
-        log.matches("Cannot open channel to 2 at election address")
-            .count()
+        log.matches("Cannot open channel to 2 at election address").count()
     };
     wait_until("the first try to be logged", || tries() > 0);
     let (code, output, why) = status(&ensemble, 1);
@@ -111,32 +101,19 @@ fn a_quorum_that_is_missing_lost_or_back_is_logged_and_zkserver_sh_prints_the_mo
     ensemble.start(2, OURS);
     ensemble.start(4, OURS);
     let leader = ensemble.wait_serving();
-    wait_line(
-        &ensemble,
-        1,
-        &["A quorum is back after ", "2 of 3 servers heard (1, 2)"],
-    );
+    wait_line(&ensemble, 1, &["A quorum is back after ", "2 of 3 servers heard (1, 2)"]);
     let names = ["", "follower", "follower", "", "observer"];
     for id in [1, 2, 4] {
         let name = if id == leader { "leader" } else { names[id] };
         let (code, output, _) = status(&ensemble, id);
         assert_eq!(code, Some(0), "{output}");
-        assert!(
-            output.ends_with(&format!("Mode: {name}\n")),
-            "{id}: {output}"
-        );
+        assert!(output.ends_with(&format!("Mode: {name}\n")), "{id}: {output}");
     }
 
     // Lost: those that are left log it, the observer too.
     ensemble.kill(2);
-    wait_until("the other voter to say so again", || {
-        count(&ensemble, 1, "No quorum for ") == 2
-    });
-    let line = wait_line(
-        &ensemble,
-        4,
-        &["No quorum for ", "1 of 3 servers heard (1)"],
-    );
+    wait_until("the other voter to say so again", || count(&ensemble, 1, "No quorum for ") == 2);
+    let line = wait_line(&ensemble, 4, &["No quorum for ", "1 of 3 servers heard (1)"]);
     assert!(line.contains("server 2 at 127.0.0.1:"), "{line}");
     ensemble.start(2, OURS);
     ensemble.wait_serving();
@@ -178,11 +155,7 @@ fn a_line_that_differs_is_logged_on_both_servers() {
     }
     wait_line(&ensemble, 1, &["Serving clients in epoch"]);
     for id in [1, 2] {
-        assert_eq!(
-            count(&ensemble, id, "The configuration of server"),
-            1,
-            "once"
-        );
+        assert_eq!(count(&ensemble, id, "The configuration of server"), 1, "once");
     }
 }
 
@@ -224,10 +197,7 @@ impl Stranger {
                 std::thread::sleep(Duration::from_millis(5));
             }
         });
-        Self {
-            stop,
-            thread: Some(thread),
-        }
+        Self { stop, thread: Some(thread) }
     }
 }
 
@@ -252,9 +222,7 @@ fn a_server_whose_quorum_port_a_stranger_has_does_not_stand_for_election() {
     assert_ne!(leader, 3);
     let line = wait_line(&ensemble, 3, &["This server could not lead"]);
     assert!(line.contains(&format!("127.0.0.1:{port}")), "{line}");
-    ensemble.through(3, |client| {
-        client.create("/through-the-one-that-cannot-lead", 0)
-    });
+    ensemble.through(3, |client| client.create("/through-the-one-that-cannot-lead", 0));
     // Of the two that are left then, its vote is needed; they have the same.
     ensemble.wait_level();
     let other = 3 - leader;
@@ -292,9 +260,7 @@ fn a_leader_whose_quorum_port_a_stranger_has_gives_up() {
         assert!(line.contains(&format!("127.0.0.1:{port}")), "{line}");
         // it gives up by itself, or those that elected it are quicker
         wait_line(&ensemble, 3, &["a new election follows: "]);
-        ensemble.through(3, |client| {
-            client.create("/through-the-one-that-cannot-lead", 0)
-        });
+        ensemble.through(3, |client| client.create("/through-the-one-that-cannot-lead", 0));
     }
 }
 
@@ -324,11 +290,7 @@ fn a_server_that_the_ensemble_does_not_count_names_the_file_that_says_so() {
     let (err, _) = client.call(OpCode::Reconfig, &request.to_vec()).unwrap();
     assert_eq!(err, ErrorCode::BadArguments.code());
     let leader = ensemble.wait_serving();
-    wait_line(
-        &ensemble,
-        leader,
-        &["Reconfig is refused: server.2 and server.9 would both have"],
-    );
+    wait_line(&ensemble, leader, &["Reconfig is refused: server.2 and server.9 would both have"]);
     // Theirs is newer than the one that the third brings along.
     let again = ensemble.joins_as(2, "participant");
     ensemble.reconfigure(&[1], &reconfig(Some(&again), None));
@@ -357,11 +319,7 @@ fn a_server_that_the_ensemble_does_not_count_names_the_file_that_says_so() {
     ] {
         assert!(output.contains(part), "{part}: {output}");
     }
-    assert_eq!(
-        output.matches("not in the peer list").count(),
-        1,
-        "{output}"
-    );
+    assert_eq!(output.matches("not in the peer list").count(), 1, "{output}");
     // As the message says.
     std::fs::copy(&backup, &written).unwrap();
     ensemble.start_again(3, OURS);
@@ -393,17 +351,9 @@ fn zkserver_sh_start_names_a_port_that_another_server_has() {
         config.addr().port()
     );
     std::fs::write(second.join("zoo.cfg"), text).unwrap();
-    let Finished {
-        status,
-        stdout,
-        stderr,
-        ..
-    } = script(&second, "start");
+    let Finished { status, stdout, stderr, .. } = script(&second, "start");
     assert_eq!(status.code(), Some(1), "{stdout}{stderr}");
-    assert!(
-        stdout.ends_with("Starting zookeeper ... FAILED TO START\n"),
-        "{stdout}"
-    );
+    assert!(stdout.ends_with("Starting zookeeper ... FAILED TO START\n"), "{stdout}");
     for part in ["zoo.cfg, line 2", "the port is taken (process "] {
         assert_eq!(stderr.matches(part).count(), 1, "{part}: {stderr}");
     }
@@ -413,15 +363,9 @@ fn zkserver_sh_start_names_a_port_that_another_server_has() {
 /// Starts zk-server on this file and waits for its end.
 fn refused(config: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(binary("zk-server"));
-    command
-        .arg(config)
-        .env_remove("SERVER_JVMFLAGS")
-        .env_remove("JVMFLAGS");
+    command.arg(config).env_remove("SERVER_JVMFLAGS").env_remove("JVMFLAGS");
     let finished = run(command, b"");
-    (
-        finished.status.code(),
-        format!("{}{}", finished.stdout, finished.stderr),
-    )
+    (finished.status.code(), format!("{}{}", finished.stdout, finished.stderr))
 }
 
 #[test]
@@ -438,10 +382,7 @@ fn a_number_or_a_folder_that_is_in_use_is_logged_on_both_sides() {
     assert_eq!(code, Some(1), "{output}");
     let data = ensemble.member_dir(2).join("data");
     assert!(output.contains(&data.display().to_string()), "{output}");
-    assert!(
-        output.contains("is in use by another server that runs"),
-        "{output}"
-    );
+    assert!(output.contains("is in use by another server that runs"), "{output}");
 
     // A folder of its own, and the number of another one.
     let text = std::fs::read_to_string(&config).unwrap();
@@ -452,10 +393,7 @@ fn a_number_or_a_folder_that_is_in_use_is_logged_on_both_sides() {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     lines.retain(|line| !line.starts_with("dataDir=") && !line.starts_with("clientPort="));
     lines.push(format!("dataDir={}", other.display()));
-    lines.push(format!(
-        "clientPort={}\nelectionPortBindRetry=2",
-        client.number()
-    ));
+    lines.push(format!("clientPort={}\nelectionPortBindRetry=2", client.number()));
     let config = other.join("zoo.cfg");
     std::fs::write(&config, lines.join("\n")).unwrap();
     let (code, output) = refused(&config);
@@ -545,12 +483,7 @@ fn invalid_config_names_file_and_correction() {
 }
 
 fn create(client: &mut ZkClient, path: &str) {
-    let request = CreateRequest {
-        path,
-        data: Some(b"x"),
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let request = CreateRequest { path, data: Some(b"x"), acl: vec![Acl::OPEN], flags: 0 };
     client.must(OpCode::Create, &request);
 }
 
@@ -588,26 +521,16 @@ fn a_slow_disk_and_a_clock_that_jumps_are_logged() {
 
     std::fs::write(&clock, "").unwrap();
     wait_until("the jump ahead is told", || {
-        server
-            .log()
-            .contains("The clock of this machine jumped by +3")
+        server.log().contains("The clock of this machine jumped by +3")
     });
     // The jump has ended no session.
     create(&mut client, "/ahead");
     std::fs::remove_file(&clock).unwrap();
     wait_until("the jump back is told", || {
-        server
-            .log()
-            .contains("The clock of this machine jumped by -3")
+        server.log().contains("The clock of this machine jumped by -3")
     });
     create(&mut client, "/back");
-    assert_eq!(
-        server
-            .log()
-            .matches("The clock of this machine jumped")
-            .count(),
-        2
-    );
+    assert_eq!(server.log().matches("The clock of this machine jumped").count(), 2);
 }
 
 /// The file myid was copied with the rest: two machines are server 2.
@@ -617,9 +540,8 @@ fn duplicate_server_id_is_logged_by_a_peer_of_both() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0)
-        .unwrap()
-        .line("quorumListenOnAllIPs=true");
+    let mut ensemble =
+        Ensemble::on_hosts(dir.path(), 3, 0).unwrap().line("quorumListenOnAllIPs=true");
     ensemble.start(1, OURS);
     ensemble.start(2, OURS);
     ensemble.wait_serving();
@@ -637,9 +559,6 @@ fn duplicate_server_id_is_logged_by_a_peer_of_both() {
     }
     let line = wait_line(&ensemble, 2, &["a server with our own ID: 10.77.0.3"]);
     assert!(line.contains("is server 2 too"), "{line}");
-    let parts = [
-        "Another server listens at 10.77.0.2:3888",
-        "correct its myid",
-    ];
+    let parts = ["Another server listens at 10.77.0.2:3888", "correct its myid"];
     wait_line(&ensemble, 3, &parts);
 }

@@ -41,13 +41,7 @@ impl Voter {
         let net = ElectionNet::new(settings, view, clock, handle, Arc::default());
         let basis = basis(zxid);
         let election = Election::new(id, Settings::default(), view.clone(), basis);
-        let voter = Arc::new(Self {
-            id,
-            clock,
-            net,
-            election: Mutex::new(election),
-            runtime,
-        });
+        let voter = Arc::new(Self { id, clock, net, election: Mutex::new(election), runtime });
         let sink = Arc::downgrade(&voter);
         let on_message = move |message| {
             if let Some(voter) = sink.upgrade() {
@@ -68,11 +62,7 @@ impl Voter {
 
     fn with(&self, f: impl FnOnce(&mut Election, Now, &mut Vec<Effect>)) {
         let mut out = Vec::new();
-        f(
-            &mut self.election.lock().unwrap(),
-            self.clock.now(),
-            &mut out,
-        );
+        f(&mut self.election.lock().unwrap(), self.clock.now(), &mut out);
         for effect in out {
             if let Effect::Notify { to, notification } = effect {
                 self.net.notify(to, &notification);
@@ -103,10 +93,7 @@ impl Voter {
 }
 
 fn basis(zxid: i64) -> Basis {
-    Basis {
-        zxid: Zxid(zxid),
-        epoch: Epoch(0),
-    }
+    Basis { zxid: Zxid(zxid), epoch: Epoch(0) }
 }
 
 async fn tick(voter: std::sync::Weak<Voter>) {
@@ -172,11 +159,9 @@ fn three_elect_and_two_elect_again_at_once() {
     let three = Voter::start(3, &view, 7);
     let one = Voter::start(1, &view, 7);
     let two = Voter::start(2, &view, 7);
-    for (voter, state) in [
-        (&one, PeerState::Following),
-        (&two, PeerState::Following),
-        (&three, PeerState::Leading),
-    ] {
+    for (voter, state) in
+        [(&one, PeerState::Following), (&two, PeerState::Following), (&three, PeerState::Leading)]
+    {
         assert_eq!(voter.wait_decision(), (state, 3));
     }
     stop(three);
@@ -200,10 +185,8 @@ fn three_elect_and_two_elect_again_at_once() {
 fn garbage_on_the_election_port_closes_only_its_connection() {
     let (ports, view) = three();
     // A silent connection would stay for an hour.
-    let long_timeout = ElectionNetSettings {
-        hello_timeout: Duration::from_secs(3600),
-        ..settings(1)
-    };
+    let long_timeout =
+        ElectionNetSettings { hello_timeout: Duration::from_secs(3600), ..settings(1) };
     let one = Voter::start_with(long_timeout, &view, 7);
     let at = ports[0].addr();
     let mut own_id = (-65536i64).to_be_bytes().to_vec();
@@ -246,18 +229,11 @@ fn a_port_that_is_taken_is_reported_with_what_to_do() {
     let (ports, view) = three();
     let _taken = TcpListener::bind(ports[0].addr()).unwrap();
     let runtime = Runtime::new().unwrap();
-    let settings = ElectionNetSettings {
-        bind_retry: 1,
-        ..settings(1)
-    };
+    let settings = ElectionNetSettings { bind_retry: 1, ..settings(1) };
     let handle = runtime.handle().clone();
     let net = ElectionNet::new(settings, &view, Clock::start(), handle, Arc::default());
     let error = runtime.block_on(net.start(|_| ())).unwrap_err();
-    for part in [
-        "the port is taken",
-        "line server.1",
-        "electionPortBindRetry",
-    ] {
+    for part in ["the port is taken", "line server.1", "electionPortBindRetry"] {
         assert!(error.contains(part), "{error}");
     }
 }
@@ -276,9 +252,7 @@ fn votes_are_counted_by_apaches_servers_and_theirs_by_ours() {
         // Alone it elects no leader: our vote completes the quorum.
         let one = Voter::start(1, &view, 0);
         assert_eq!(one.wait_decision(), (PeerState::Following, 3), "{version}");
-        wait_until("Java leads", || {
-            ensemble.process(3).log().contains("LEADING")
-        });
+        wait_until("Java leads", || ensemble.process(3).log().contains("LEADING"));
         ensemble.start(2, Kind::Java(version));
         let following = || ensemble.mode(2).as_deref() == Some("follower");
         wait_until("the other one follows", following);
@@ -302,11 +276,7 @@ fn a_vote_of_the_highest_id_is_counted_too() {
         ensemble.start(2, Kind::Java(version));
         let leader = ensemble.wait_serving() as i64;
         let three = Voter::start(3, &view, 99);
-        assert_eq!(
-            three.wait_decision(),
-            (PeerState::Following, leader),
-            "{version}"
-        );
+        assert_eq!(three.wait_decision(), (PeerState::Following, leader), "{version}");
         stop(three);
     }
 }

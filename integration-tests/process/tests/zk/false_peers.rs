@@ -105,12 +105,8 @@ fn votes_that_cannot_be_hold_an_election_up_only_while_they_come() {
     ensemble.start(1, OURS);
     ensemble.start(3, OURS);
     let ends = [0, 1, -1, i64::MAX, i64::MIN, 2];
-    let states = [
-        PeerState::Looking,
-        PeerState::Leading,
-        PeerState::Following,
-        PeerState::Observing,
-    ];
+    let states =
+        [PeerState::Looking, PeerState::Leading, PeerState::Following, PeerState::Observing];
     let mut random = Rng::new(seed());
     let until = Instant::now() + Duration::from_secs(3);
     while Instant::now() < until {
@@ -171,9 +167,7 @@ fn empty_begin(socket: &mut TcpStream) {
 
 const SCENES: &[(&str, Scene)] = &[
     ("it ends", |_, _| {}),
-    ("HTTP", |s, _| {
-        drop(s.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n"))
-    }),
+    ("HTTP", |s, _| drop(s.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n"))),
     ("a packet of 2 GB", |s, _| {
         let _ = s.write_all(&[0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 0xff, 0xff, 0xff]);
     }),
@@ -193,9 +187,8 @@ const SCENES: &[(&str, Scene)] = &[
     }),
     ("an ACL list that never ends", |s, _| {
         send(s, SNAP, EPOCH << 32, None);
-        let _ = s.write_all(&[
-            0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 0xff, 0xff, 0xff,
-        ]);
+        let _ =
+            s.write_all(&[0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 0xff, 0xff, 0xff]);
         for _ in 0..64 {
             // perms 0 and two empty identities, for up to 64 MB
             if s.write_all(&vec![0; 1 << 20]).is_err() {
@@ -217,12 +210,8 @@ const SCENES: &[(&str, Scene)] = &[
         let bytes = random.bytes(100_000);
         let _ = s.write_all(&bytes);
     }),
-    ("TRUNC to what cannot be", |s, _| {
-        send(s, PacketType::Trunc, i64::MAX, None)
-    }),
-    ("UPTODATE at once", |s, _| {
-        send(s, PacketType::UpToDate, -1, None)
-    }),
+    ("TRUNC to what cannot be", |s, _| send(s, PacketType::Trunc, i64::MAX, None)),
+    ("UPTODATE at once", |s, _| send(s, PacketType::UpToDate, -1, None)),
     ("proposals that are none", |s, random| {
         send(s, PacketType::Diff, EPOCH << 32, None);
         let garbage = random.bytes(200);
@@ -383,11 +372,9 @@ fn has_kept(files: &Path) -> bool {
 #[test]
 fn newleader_ack_implies_synced_history_except_3_6_2() {
     let java = java_or_skip!();
-    for (kind, keeps) in first_or_all([
-        (OURS, true),
-        (Kind::Java("3.9.5"), true),
-        (Kind::Java("3.6.2"), false),
-    ]) {
+    for (kind, keeps) in
+        first_or_all([(OURS, true), (Kind::Java("3.9.5"), true), (Kind::Java("3.6.2"), false)])
+    {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         let (listener, peers) = false_quorum(&ensemble);

@@ -22,21 +22,12 @@ const FULL: i32 = ErrorCode::SystemError as i32;
 const ALWAYS_FULL: &str = "diskMinFreeBytes=4000000000000000000";
 
 fn create(client: &mut ZkClient, path: &str) -> i32 {
-    let request = CreateRequest {
-        path,
-        data: Some(&DATA),
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let request = CreateRequest { path, data: Some(&DATA), acl: vec![Acl::OPEN], flags: 0 };
     client.call(OpCode::Create, &request.to_vec()).unwrap().0
 }
 
 fn set(path: &str) -> Vec<u8> {
-    let request = SetDataRequest {
-        path,
-        data: Some(&DATA),
-        version: -1,
-    };
+    let request = SetDataRequest { path, data: Some(&DATA), version: -1 };
     request.to_vec()
 }
 
@@ -89,13 +80,9 @@ fn nearly_full_disk_refuses_only_what_needs_more_room() {
     assert!(mntr.contains("zk_disk_full\t1\n"), "{mntr}");
     assert!(mntr.contains("zk_disk_free_bytes\t"), "{mntr}");
     assert_eq!(server.process.log().matches("is nearly full: ").count(), 1);
-    let history = server
-        .process
-        .path(&config.data_dir().join(proto_status::history::FILE));
+    let history = server.process.path(&config.data_dir().join(proto_status::history::FILE));
     wait_until("the reason in the history", || {
-        std::fs::read_to_string(&history)
-            .unwrap()
-            .contains(" is full: ")
+        std::fs::read_to_string(&history).unwrap().contains(" is full: ")
     });
 
     // Sessions, ephemerals, deletions, changes of the same size, and what a deletion has made room for.
@@ -113,15 +100,9 @@ fn nearly_full_disk_refuses_only_what_needs_more_room() {
         client.send(OpCode::SetData, &set("/n0"));
     }
     wait_until("the log to find no room", || {
-        server
-            .process
-            .log()
-            .contains("counts no write as done until there is room")
+        server.process.log().contains("counts no write as done until there is room")
     });
-    let get = PathWatchRequest {
-        path: "/instead",
-        watch: false,
-    };
+    let get = PathWatchRequest { path: "/instead", watch: false };
     reader.must(OpCode::GetData, &get);
     std::fs::remove_file(rest).unwrap();
     for _ in 0..WRITES {
@@ -141,9 +122,8 @@ fn three_disks_that_fill_together_end_no_server() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::local(dir.path(), 3, 0)
-        .small_disks(48 << 10)
-        .line("diskMinFreeBytes=8388608");
+    let mut ensemble =
+        Ensemble::local(dir.path(), 3, 0).small_disks(48 << 10).line("diskMinFreeBytes=8388608");
     let leader = ensemble.start_all(&[Kind::Ours; 3]);
     let others = |ensemble: &Ensemble, id: usize| {
         let folder = ensemble.member_dir(id).join("data/version-2/others");
@@ -188,11 +168,7 @@ fn growth_ends_when_the_disks_of_a_quorum_are_full() {
     ensemble.own_line(3, "diskMinFreeBytes=1");
     let leader = ensemble.start_all_led_by_highest(&[Kind::Ours; 3]);
     let mut client = ZkClient::connect(ensemble.addr(leader), SESSION_MS).unwrap();
-    let is_full = |id| {
-        ensemble
-            .four_letter(id, "mntr")
-            .contains("zk_disk_full\t1\n")
-    };
+    let is_full = |id| ensemble.four_letter(id, "mntr").contains("zk_disk_full\t1\n");
     wait_until("member 1 to notice", || is_full(1));
     for n in 0..30 {
         assert_eq!(create(&mut client, &format!("/n{n}")), 0);
@@ -220,18 +196,13 @@ fn leader_of_apaches_passes_over_a_full_disk() {
     let leader = ensemble.start_all_led_by_highest(&[Kind::Ours, version.or_ours(), version]);
     assert_ne!(leader, 1);
     wait_until("the disk to be full", || {
-        ensemble
-            .four_letter(1, "mntr")
-            .contains("zk_disk_full\t1\n")
+        ensemble.four_letter(1, "mntr").contains("zk_disk_full\t1\n")
     });
     // Only the answers to pings keep this session.
     let session = Duration::from_secs(8);
     let mut client = ZkClient::connect(ensemble.addr(1), 8000).unwrap();
     assert_eq!(client.create("/member", 1), Ok(0));
-    let get = PathWatchRequest {
-        path: "/member",
-        watch: false,
-    };
+    let get = PathWatchRequest { path: "/member", watch: false };
     let begun = Instant::now();
     wait_until("a session to outlive its timeout", || {
         client.must(OpCode::GetData, &get);

@@ -34,30 +34,17 @@ impl Lab {
             ca.path("foreign.pem"),
         )
         .unwrap();
-        Self {
-            dir,
-            ca,
-            port: Port::reserve(),
-        }
+        Self { dir, ca, port: Port::reserve() }
     }
 
     /// A configuration with `lines`, and with the stores under keys that begin with `prefix`.
     fn config(&self, name: &str, prefix: &str, lines: &[&str]) -> ZkConfig {
         let stores = [
-            format!(
-                "{prefix}keyStore.location={}",
-                self.ca.path("server.p12").display()
-            ),
+            format!("{prefix}keyStore.location={}", self.ca.path("server.p12").display()),
             format!("{prefix}keyStore.password=changeit"),
-            format!(
-                "{prefix}trustStore.location={}",
-                self.ca.path("ca.pem").display()
-            ),
+            format!("{prefix}trustStore.location={}", self.ca.path("ca.pem").display()),
         ];
-        let lines = stores
-            .iter()
-            .map(String::as_str)
-            .chain(lines.iter().copied());
+        let lines = stores.iter().map(String::as_str).chain(lines.iter().copied());
         lines.fold(ZkConfig::new(&self.dir.path().join(name)), ZkConfig::line)
     }
 
@@ -66,15 +53,7 @@ impl Lab {
         let port = self.port.number();
         let mut curl = Command::new("curl");
         curl.current_dir(self.ca.path(""))
-            .args([
-                "-q",
-                "-si",
-                "--noproxy",
-                "*",
-                "--cacert",
-                "ca.pem",
-                "--resolve",
-            ])
+            .args(["-q", "-si", "--noproxy", "*", "--cacert", "ca.pem", "--resolve"])
             .arg(format!("zk.test:{port}:127.0.0.1"))
             .args(options)
             .arg(format!("{scheme}://zk.test:{port}{path}"));
@@ -84,22 +63,15 @@ impl Lab {
     /// Returns the status of the answer, or 0 without an answer.
     fn status(&self, scheme: &str, path: &str, options: &[&str]) -> u16 {
         let answer = self.curl(scheme, path, options);
-        answer
-            .split(' ')
-            .nth(1)
-            .map_or(0, |status| status.parse().unwrap())
+        answer.split(' ').nth(1).map_or(0, |status| status.parse().unwrap())
     }
 
     fn wait_port(&self) {
-        wait_until("the HTTP port", || {
-            TcpStream::connect(self.port.addr()).is_ok()
-        });
+        wait_until("the HTTP port", || TcpStream::connect(self.port.addr()).is_ok());
     }
 
     fn admin_config(&self, name: &str, lines: &[&str]) -> ZkConfig {
-        let config = self
-            .config(name, "ssl.quorum.", lines)
-            .line("admin.enableServer=true");
+        let config = self.config(name, "ssl.quorum.", lines).line("admin.enableServer=true");
         let port = format!("admin.serverPort={}", self.port.number());
         config.line("admin.serverAddress=127.0.0.1").line(&port)
     }
@@ -111,10 +83,7 @@ const RUOK: &str = "/commands/ruok";
 #[test]
 fn admin_server_with_tls_answers_as_java() {
     let lab = Lab::new();
-    let trusted = format!(
-        "ssl.trustStore.location={}",
-        lab.ca.path("ca.pem").display()
-    );
+    let trusted = format!("ssl.trustStore.location={}", lab.ca.path("ca.pem").display());
     let lines = [
         "admin.portUnification=true",
         "admin.needClientAuth=true",
@@ -132,22 +101,13 @@ fn admin_server_with_tls_answers_as_java() {
         lab.wait_port();
         let acl = vec![Acl::new(perms::ALL, Id::new("x509", "CN=admin"))];
         let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
-        client.must(
-            OpCode::SetAcl,
-            &SetAclRequest {
-                path: "/",
-                acl,
-                version: -1,
-            },
-        );
+        client.must(OpCode::SetAcl, &SetAclRequest { path: "/", acl, version: -1 });
         let snapshot = |certificate| {
             let options = ["--cert", certificate, "-H", "Authorization: x509"];
             lab.status("https", "/commands/snapshot?streaming=false", &options)
         };
         let head = lab.curl("https", RUOK, &ADMIN).to_lowercase();
-        let strict = head
-            .lines()
-            .find(|line| line.starts_with("strict-transport-security"));
+        let strict = head.lines().find(|line| line.starts_with("strict-transport-security"));
         let statuses = [
             lab.status("http", RUOK, &[]),
             lab.status("https", RUOK, &ADMIN),
@@ -160,9 +120,7 @@ fn admin_server_with_tls_answers_as_java() {
         (statuses, strict.map(str::to_owned))
     };
     let questions = lines[..lines.len() - 1].join("\n");
-    let theirs = recorded("https-zookeeper-3.9.5", &questions, |java| {
-        answers(Some(java))
-    });
+    let theirs = recorded("https-zookeeper-3.9.5", &questions, |java| answers(Some(java)));
     let ours = answers(None);
     assert_eq!(theirs, ours);
     assert_eq!(ours.0, [200, 200, 0, 0, 200, 403, 401]);
@@ -171,18 +129,12 @@ fn admin_server_with_tls_answers_as_java() {
 #[test]
 fn admin_server_serves_https() {
     let lab = Lab::new();
-    let config = lab.admin_config(
-        "zk",
-        &["admin.forceHttps=true", "admin.portUnification=true"],
-    );
+    let config = lab.admin_config("zk", &["admin.forceHttps=true", "admin.portUnification=true"]);
     let server = config.start_ours();
     assert_eq!(lab.status("https", RUOK, &[]), 200);
     assert_eq!(lab.status("http", RUOK, &[]), 0);
     let file = lab.curl("https", "/commands/initial_configuration", &[]);
-    assert!(
-        file.contains("keyStore.password=(hidden)") && !file.contains("changeit"),
-        "{file}"
-    );
+    assert!(file.contains("keyStore.password=(hidden)") && !file.contains("changeit"), "{file}");
     assert_eq!(lab.status("https", "/", &[]), 403);
     assert_eq!(lab.status("https", "/", &["-H", "Host: localhost"]), 200);
 
@@ -191,15 +143,7 @@ fn admin_server_serves_https() {
     let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
     for number in 0..8 {
         let (path, acl) = (&format!("/{number}"), vec![Acl::OPEN]);
-        client.must(
-            OpCode::Create,
-            &CreateRequest {
-                path,
-                data: Some(&data),
-                acl,
-                flags: 0,
-            },
-        );
+        client.must(OpCode::Create, &CreateRequest { path, data: Some(&data), acl, flags: 0 });
     }
     let login = "Authorization: digest root:secret";
     lab.curl(
@@ -215,18 +159,12 @@ fn admin_server_serves_https() {
     assert!(client.synced("/7").unwrap() == Some(data));
     drop(server);
 
-    let config = config
-        .line("admin.forceHttps")
-        .line("admin.needClientAuth=true");
+    let config = config.line("admin.forceHttps").line("admin.needClientAuth=true");
     let server = config.start_ours();
     assert_eq!(lab.status("http", RUOK, &[]), 200);
     assert_eq!(lab.status("https", RUOK, &[]), 0);
     assert_eq!(lab.status("https", RUOK, &ADMIN), 200);
-    assert!(
-        server
-            .four_letter("mntr")
-            .contains("zk_insecure_admin_count\t1\n")
-    );
+    assert!(server.four_letter("mntr").contains("zk_insecure_admin_count\t1\n"));
     drop(server);
 
     // A store that cannot be read closes the port: it neither stops the server nor leaves plain text.
@@ -236,15 +174,10 @@ fn admin_server_serves_https() {
     let mut check = Command::new(binary("zk-server"));
     check.arg("--check").arg(config.write());
     let report = run(check, b"").success();
-    assert!(
-        report.contains("The server runs without that port."),
-        "{report}"
-    );
+    assert!(report.contains("The server runs without that port."), "{report}");
     let log = std::fs::read_to_string(lab.dir.path().join("zk/server.log")).unwrap();
-    for part in [
-        "it sent an HTTP request to a port for TLS",
-        "The server runs without AdminServer",
-    ] {
+    for part in ["it sent an HTTP request to a port for TLS", "The server runs without AdminServer"]
+    {
         assert!(log.contains(part), "{part}: {log}");
     }
     assert!(!(log + &report).contains("mistaken"));
@@ -262,10 +195,7 @@ fn metrics_are_served_over_https() {
     let config = lab.config("zk", "metricsProvider.ssl.", &lines);
     let server = config.start_ours();
     lab.wait_port();
-    assert!(
-        lab.curl("https", "/metrics", &ADMIN)
-            .contains("\nznode_count ")
-    );
+    assert!(lab.curl("https", "/metrics", &ADMIN).contains("\nznode_count "));
     assert_eq!(lab.status("https", "/metrics", &[]), 0);
     assert_eq!(lab.status("http", "/metrics", &[]), 0);
     let log = std::fs::read_to_string(lab.dir.path().join("zk/server.log")).unwrap();
@@ -284,19 +214,10 @@ fn metrics_are_served_over_https() {
     assert_eq!(lab.status("https", "/metrics", &[]), 200);
     assert_eq!(lab.status("https", "/metrics", &foreign), 0);
     assert_eq!(lab.status("https", "/metrics", &["--tlsv1.3"]), 0);
-    assert_eq!(
-        lab.status(
-            "https",
-            "/metrics",
-            &["--ciphers", "ECDHE-ECDSA-AES256-GCM-SHA384"]
-        ),
-        0
-    );
+    assert_eq!(lab.status("https", "/metrics", &["--ciphers", "ECDHE-ECDSA-AES256-GCM-SHA384"]), 0);
     drop(server);
 
-    let _server = config
-        .line("metricsProvider.ssl.want.client.auth=false")
-        .start_ours();
+    let _server = config.line("metricsProvider.ssl.want.client.auth=false").start_ours();
     lab.wait_port();
     assert_eq!(lab.status("https", "/metrics", &foreign), 200);
 }

@@ -37,12 +37,8 @@ fn client(kdc: &Kdc, name: &str, module: &str) -> String {
 
 fn zkcli(server: &ZkServer, options: &str, command: &[&str]) -> Finished {
     let mut program = Command::new(binary("zk-cli"));
-    program
-        .env_remove("JVMFLAGS")
-        .env("CLIENT_JVMFLAGS", options);
-    program
-        .args(["-server", &server.connect_string()])
-        .args(command);
+    program.env_remove("JVMFLAGS").env("CLIENT_JVMFLAGS", options);
+    program.args(["-server", &server.connect_string()]).args(command);
     run(program, b"")
 }
 
@@ -83,11 +79,7 @@ fn clients_log_in_with_kerberos() {
         .line("superUser=old_bob@LAB.TEST");
     let server = strict.start_ours();
     let options: Vec<&str> = app.split(' ').collect();
-    let mut main = java.command(
-        "zookeeper-3.9.5",
-        &options,
-        "org.apache.zookeeper.ZooKeeperMain",
-    );
+    let mut main = java.command("zookeeper-3.9.5", &options, "org.apache.zookeeper.ZooKeeperMain");
     main.args(["-server", &server.connect_string()]);
     main.args(["create", "/app", "data", "auth::cdrwa"]);
     run(main, b"").success();
@@ -167,18 +159,9 @@ fn failed_kerberos_logins_name_their_cause() {
     let no_key = module.replace(SERVER, "zookeeper/elsewhere");
     let no_config = format!("-Djava.security.krb5.conf={}/none", dir.path().display());
     for (why, part) in [
-        (
-            check(&module, "", &broken),
-            "install the package libgssapi-krb5-2",
-        ),
-        (
-            check(&no_key, "", dir.path()),
-            "gives no key of zookeeper/elsewhere",
-        ),
-        (
-            check(&module, &no_config, dir.path()),
-            "/none (-Djava.security.krb5.conf",
-        ),
+        (check(&module, "", &broken), "install the package libgssapi-krb5-2"),
+        (check(&no_key, "", dir.path()), "gives no key of zookeeper/elsewhere"),
+        (check(&module, &no_config, dir.path()), "/none (-Djava.security.krb5.conf"),
         (check(cache, "", dir.path()), "needs useKeyTab=true"),
     ] {
         assert!(why.contains(part) && why.lines().count() == 1, "{why}");
@@ -201,12 +184,8 @@ fn servers_log_in_with_kerberos() {
     let Some(kdc) = Kdc::start_or_skip(dir.path(), &principals) else {
         return;
     };
-    let sections = [
-        ("QuorumServer", peer),
-        ("QuorumLearner", peer),
-        ("Brief", brief),
-        ("Named", stranger),
-    ];
+    let sections =
+        [("QuorumServer", peer), ("QuorumLearner", peer), ("Brief", brief), ("Named", stranger)];
     let sections =
         sections.map(|(name, principal)| format!("{name} {{ {} }};\n", kdc.module(principal)));
     let [(jaas, file), (krb5, path)] = kdc.properties("servers", &sections.concat());
@@ -248,10 +227,7 @@ fn servers_log_in_with_kerberos() {
     ensemble.own_line(3, "quorum.auth.learner.saslLoginContext=Named");
     ensemble.start(1, Ours);
     ensemble.start(3, Ours);
-    ensemble.wait_log(
-        1,
-        "\"zk/localhost@LAB.TEST\": no server.N line has the host",
-    );
+    ensemble.wait_log(1, "\"zk/localhost@LAB.TEST\": no server.N line has the host");
     for id in [1, 3] {
         ensemble.stop(id);
         ensemble.own_line(id, "kerberos.canonicalizeHostNames=true");

@@ -1,10 +1,6 @@
 //! Effects of single keys of zoo.cfg on a real server. The table of keys
 //! (`zk-server/src/config/keys`) names these tests.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: drives real processes"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -84,12 +80,7 @@ fn create(client: &mut ZkClient, path: &str, data: &[u8], flags: i32) {
 }
 
 fn create_with(client: &mut ZkClient, path: &str, data: &[u8], flags: i32, acl: Acl<'_>) {
-    let request = CreateRequest {
-        path,
-        data: Some(data),
-        acl: vec![acl],
-        flags,
-    };
+    let request = CreateRequest { path, data: Some(data), acl: vec![acl], flags };
     client.must(OpCode::Create, &request);
 }
 
@@ -114,10 +105,7 @@ fn negotiated(server: &ZkServer, asked: i32) -> String {
         };
         let sid = format!("sid=0x{:x},", client.session);
         let cons = server.four_letter("cons");
-        found = cons
-            .lines()
-            .find(|line| line.contains(&sid))
-            .map(str::to_owned);
+        found = cons.lines().find(|line| line.contains(&sid)).map(str::to_owned);
         found.is_some()
     });
     let line = found.unwrap();
@@ -206,10 +194,7 @@ fn data_and_log_lie_in_their_folders() {
     let case = Case::new(&[&line, "preAllocSize=100"]);
     let server = case.start();
     create(&mut client(&server), "/a", b"x", 0);
-    assert_eq!(
-        (case.files("snapshot.").len(), case.files("log.").len()),
-        (1, 0)
-    );
+    assert_eq!((case.files("snapshot.").len(), case.files("log.").len()), (1, 0));
     let log = files(logs.path(), "log.");
     assert_eq!((files(logs.path(), "snapshot.").len(), log.len()), (0, 1));
     // Java's arithmetic: the first step begins behind the header of the file.
@@ -236,11 +221,7 @@ fn snapshots_and_logs_follow_their_limits() {
         (case.files("snapshot.").len(), logs)
     };
     let (snapshots, logs) = written(&[], 1);
-    assert_eq!(
-        (snapshots, logs),
-        (1, 1),
-        "nothing is due with the defaults"
-    );
+    assert_eq!((snapshots, logs), (1, 1), "nothing is due with the defaults");
     for limit in ["snapCount=10", "snapSizeLimitInKb=10"] {
         let (_, logs) = written(&[limit], 3);
         assert!(logs >= 5, "{limit}: {logs}");
@@ -268,9 +249,7 @@ fn autopurge_keeps_the_newest_snapshots_and_their_logs() {
         .line("autopurge.purgeInterval=1")
         .line("autopurge.snapRetainCount=4");
     let server = purging.start_ours();
-    wait_until("the purge at the start", || {
-        case.files("snapshot.").len() <= 5
-    });
+    wait_until("the purge at the start", || case.files("snapshot.").len() <= 5);
     let kept = case.files("snapshot.");
     // The start itself may have written one.
     let newest: Vec<_> = all.iter().rev().take(3).collect();
@@ -291,10 +270,7 @@ fn autopurge_keeps_the_newest_snapshots_and_their_logs() {
 fn refused(case: &Case) -> (Option<i32>, String) {
     let mut command = Command::new(binary("zk-server"));
     let cfg = case.dir.path().join("zoo.cfg");
-    command
-        .arg(cfg)
-        .env_remove("SERVER_JVMFLAGS")
-        .env_remove("JVMFLAGS");
+    command.arg(cfg).env_remove("SERVER_JVMFLAGS").env_remove("JVMFLAGS");
     let finished = run(command, b"");
     let output = format!("{}{}", finished.stdout, finished.stderr);
     (finished.status.code(), output)
@@ -353,10 +329,7 @@ fn digests_trailers_and_lists_are_written_where_they_are_on() {
         (size(&case.files("snapshot.")[0]), run(dump, b"").success())
     };
     let (full, log) = written("");
-    assert!(
-        log.contains("closeSession v{'/an-ephemeral-with-a-name}"),
-        "{log}"
-    );
+    assert!(log.contains("closeSession v{'/an-ephemeral-with-a-name}"), "{log}");
     let (without, _) = written("serializeLastProcessedZxid.enabled=false");
     assert_eq!(full - without, 8 + SEAL, "a zxid and its seal");
     // Java would write the zxid nevertheless, where servers that know digests expect one.
@@ -364,20 +337,13 @@ fn digests_trailers_and_lists_are_written_where_they_are_on() {
     let digest = 8 + 4 + 8 + SEAL;
     assert_eq!(full - without, digest + 8 + SEAL, "digest, and zxid");
     let (_, log) = written("closeSessionTxn.enabled=false");
-    assert!(
-        log.contains("closeSession") && !log.contains("closeSession v{"),
-        "{log}"
-    );
+    assert!(log.contains("closeSession") && !log.contains("closeSession v{"), "{log}");
 }
 
 fn admin(lines: &[&str]) -> (Case, ZkServer, Port) {
     let port = Port::reserve();
     let number = format!("admin.serverPort={}", port.number());
-    let on = [
-        "admin.enableServer=true",
-        "admin.serverAddress=127.0.0.1",
-        &number,
-    ];
+    let on = ["admin.enableServer=true", "admin.serverAddress=127.0.0.1", &number];
     let lines: Vec<&str> = on.into_iter().chain(lines.iter().copied()).collect();
     let case = Case::new(&lines);
     let server = case.start();
@@ -456,10 +422,7 @@ fn digest_and_super_follow_their_keys() {
     create_with(&mut alice, "/own", b"x", 0, own());
     let acl = alice.must(OpCode::GetAcl, &PathRequest { path: "/own" });
     let acl = GetAclResponse::from_bytes(&acl).unwrap().acl;
-    assert_eq!(
-        acl[0].id.id,
-        "alice:PRHcR5wI47NodzED1kdmwuQgzjlyeTL88tj02dWZvlk=".to_owned()
-    );
+    assert_eq!(acl[0].id.id, "alice:PRHcR5wI47NodzED1kdmwuQgzjlyeTL88tj02dWZvlk=".to_owned());
     // The same of super:admin, with SHA1.
     let digest = "DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs=";
     let (_case, server) = Case::serving(&[digest]);
@@ -471,14 +434,8 @@ fn digest_and_super_follow_their_keys() {
     root.authenticate("digest", b"super:admin");
     assert_eq!(read(&mut root, "/own"), Ok(b"x".to_vec()));
     let (_case, server) = Case::serving(&["DigestAuthenticationProvider.enabled=false"]);
-    let packet = AuthPacket {
-        auth_type: 0,
-        scheme: "digest",
-        auth: Some(b"alice:secret"),
-    };
-    let (err, _) = client(&server)
-        .call(OpCode::Auth, &packet.to_vec())
-        .unwrap();
+    let packet = AuthPacket { auth_type: 0, scheme: "digest", auth: Some(b"alice:secret") };
+    let (err, _) = client(&server).call(OpCode::Auth, &packet.to_vec()).unwrap();
     assert_eq!(err, ErrorCode::AuthFailed.code());
 }
 
@@ -516,18 +473,12 @@ fn a_read_only_folder_refuses_the_start() {
         return skipped("mount namespaces cannot be made here");
     }
     assert_eq!(code, Some(3), "{output}");
-    assert!(
-        output.contains("Unable to create data directory"),
-        "{output}"
-    );
+    assert!(output.contains("Unable to create data directory"), "{output}");
     assert!(output.contains("Read-only file system"), "{output}");
     drop(case.start());
     let (code, output) = start(&data);
     assert_eq!(code, Some(3), "{output}");
-    assert!(
-        output.contains("Cannot write to data directory"),
-        "{output}"
-    );
+    assert!(output.contains("Cannot write to data directory"), "{output}");
     assert!(output.contains("mount it for writing"), "{output}");
     drop(case.start());
 }
@@ -542,13 +493,7 @@ fn audited(server: &ZkServer) -> Vec<String> {
         move || {
             let acl = vec![Acl::OPEN];
             let data = Some(&b"x"[..]);
-            CreateRequest {
-                path,
-                data,
-                acl,
-                flags,
-            }
-            .to_vec()
+            CreateRequest { path, data, acl, flags }.to_vec()
         }
     };
     request(OpCode::Create, &new("/s-", 2));
@@ -557,31 +502,10 @@ fn audited(server: &ZkServer) -> Vec<String> {
     request(OpCode::CreateContainer, &new("/c", 4));
     let acl = vec![Acl::READ, Acl::new(perms::ALL, Id::new("ip", "127.0.0.1"))];
     let (path, version) = ("/c", -1);
-    request(OpCode::SetAcl, &|| {
-        SetAclRequest {
-            path,
-            acl: acl.clone(),
-            version,
-        }
-        .to_vec()
-    });
+    request(OpCode::SetAcl, &|| SetAclRequest { path, acl: acl.clone(), version }.to_vec());
     let data = Some(&b"y"[..]);
-    request(OpCode::SetData, &|| {
-        SetDataRequest {
-            path,
-            data,
-            version,
-        }
-        .to_vec()
-    });
-    request(OpCode::SetData, &|| {
-        SetDataRequest {
-            path,
-            data,
-            version: 7,
-        }
-        .to_vec()
-    });
+    request(OpCode::SetData, &|| SetDataRequest { path, data, version }.to_vec());
+    request(OpCode::SetData, &|| SetDataRequest { path, data, version: 7 }.to_vec());
     request(OpCode::Delete, &|| DeleteRequest { path, version }.to_vec());
     request(OpCode::Delete, &|| DeleteRequest { path, version }.to_vec());
     request(OpCode::CloseSession, &Vec::new);
@@ -594,9 +518,7 @@ fn audited(server: &ZkServer) -> Vec<String> {
         lines.collect::<Vec<String>>()
     };
     wait_until("the end of the session to be noted", || {
-        lines()
-            .iter()
-            .any(|line| line.contains("ephemeralZNodeDeletion"))
+        lines().iter().any(|line| line.contains("ephemeralZNodeDeletion"))
     });
     lines()
 }
@@ -628,9 +550,8 @@ fn four_letter_words_are_answered_and_snapshots_exact_under_load() {
     let before = case.files("snapshot.").len();
     let mut answered = 0;
     wait_until("snapshots while words are answered", || {
-        for word in [
-            "mntr", "srvr", "stat", "cons", "dump", "wchp", "wchc", "wchs", "hash", "dirs",
-        ] {
+        for word in ["mntr", "srvr", "stat", "cons", "dump", "wchp", "wchc", "wchs", "hash", "dirs"]
+        {
             let begun = Instant::now();
             let answer = server.four_letter(word);
             assert!(!answer.is_empty(), "{word}");

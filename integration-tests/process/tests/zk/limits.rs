@@ -53,14 +53,8 @@ impl Voter {
     /// One with a higher id than the server's: it dials.
     fn dials(id: i64, port: u16, at: u16) -> Self {
         let mut initial = Vec::new();
-        let own = Address {
-            host: "127.0.0.1".to_owned(),
-            port,
-        };
-        let message = InitialMessage {
-            server: id,
-            addresses: vec![own],
-        };
+        let own = Address { host: "127.0.0.1".to_owned(), port };
+        let message = InitialMessage { server: id, addresses: vec![own] };
         message.encode(false, &mut initial);
         let mut stream = TcpStream::connect(local(at)).unwrap();
         stream.write_all(&initial).unwrap();
@@ -215,10 +209,7 @@ fn connections_of_the_election_port_obey_their_options() {
 fn election_sockets_obey(java: Option<Java>) {
     let dir = tempfile::tempdir().unwrap();
     for keep_alive in ["true", "false"] {
-        let lines = [
-            "quorumCnxnTimeoutMs=300",
-            &format!("tcpKeepAlive={keep_alive}"),
-        ];
+        let lines = ["quorumCnxnTimeoutMs=300", &format!("tcpKeepAlive={keep_alive}")];
         let (ensemble, listener) = one_of_two_of(java, &dir.path().join(keep_alive), 2, &lines);
         let _voter = Voter::dialled(&listener);
         let port = listener.local_addr().unwrap().port();

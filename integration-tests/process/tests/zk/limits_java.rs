@@ -93,20 +93,14 @@ fn comes_in_after(
     let mut slow = Learner::observes(ensemble.ports(1)[1], 3, zxid);
     assert_eq!(slow.sync(), Some(sync));
     ensemble.start(2, observer);
-    let what = if sync == PacketType::Snap {
-        "snap"
-    } else {
-        "diff"
-    };
+    let what = if sync == PacketType::Snap { "snap" } else { "diff" };
     let refused = match leader {
         OURS => {
             format!("too many concurrent {what} syncs: it would be number 2, 1 are allowed")
         }
         _ => format!("new {what} sync would make 2 concurrently in progress; maximum is 1"),
     };
-    wait_until("it to be refused twice", || {
-        ensemble.log(1).matches(&refused).count() > 1
-    });
+    wait_until("it to be refused twice", || ensemble.log(1).matches(&refused).count() > 1);
     assert_eq!(ensemble.mode(2), None);
     drop(slow);
     ensemble.wait_serving();
@@ -137,9 +131,7 @@ fn stalled_learner_is_dropped_and_returns() {
         assert_eq!(ensemble.wait_serving(), 3);
         ensemble.pause(3);
         wait_until("another leader", || {
-            [1, 2]
-                .map(|id| ensemble.mode(id))
-                .contains(&Some("leader".to_owned()))
+            [1, 2].map(|id| ensemble.mode(id)).contains(&Some("leader".to_owned()))
         });
         if other == OURS {
             ensemble.wait_log(1, "leader 3 has been silent for");
@@ -206,11 +198,8 @@ fn no_server_waits_beyond_init_limit() {
 #[test]
 fn a_leader_that_cannot_be_reached_is_left_and_knows_it() {
     let java = java_or_skip!();
-    let lines = [
-        "initLimit=200",
-        "connectToLearnerMasterLimit=3",
-        "leader.maxTimeToWaitForEpoch=300",
-    ];
+    let lines =
+        ["initLimit=200", "connectToLearnerMasterLimit=3", "leader.maxTimeToWaitForEpoch=300"];
     for kinds in pairs() {
         let dir = tempfile::tempdir().unwrap();
         let nobody = Port::reserve();
@@ -254,11 +243,8 @@ fn each_end_delays_small_packets_as_configured() {
                     Err(why) => return skipped(&why),
                 };
                 let end = |socket: &Socket| socket.port == quorum || socket.peer_port == quorum;
-                let ends: Vec<bool> = sockets
-                    .into_iter()
-                    .filter(end)
-                    .map(|socket| socket.nodelay)
-                    .collect();
+                let ends: Vec<bool> =
+                    sockets.into_iter().filter(end).map(|socket| socket.nodelay).collect();
                 assert_eq!(ends, [wanted], "{} of {kinds:?}", kinds[id - 1]);
             }
         }
@@ -276,10 +262,7 @@ fn a_member_that_wants_tls_or_sasl_is_logged() {
          QuorumLearner {{ {module} username=\"zk\" password=\"secret\"; }};\n"
     );
     std::fs::write(&jaas, text).unwrap();
-    let login = format!(
-        "-Djava.security.auth.login.config={}",
-        jaas.path().display()
-    );
+    let login = format!("-Djava.security.auth.login.config={}", jaas.path().display());
     let sasl = [
         "quorum.auth.enableSasl=true",
         "quorum.auth.learnerRequireSasl=true",
@@ -290,10 +273,7 @@ fn a_member_that_wants_tls_or_sasl_is_logged() {
             &["sslQuorum=true"][..],
             "it sent a TLS hello: set sslQuorum=true or portUnification=true here",
         ),
-        (
-            &sasl[..],
-            "it logs in by SASL: set quorum.auth.enableSasl=true here too",
-        ),
+        (&sasl[..], "it logs in by SASL: set quorum.auth.enableSasl=true here too"),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0)

@@ -43,12 +43,7 @@ fn named(kinds: &[Kind]) -> String {
 }
 
 fn create(path: &str, flags: i32) -> CreateRequest<'_> {
-    CreateRequest {
-        path,
-        data: Some(b"x"),
-        acl: vec![Acl::OPEN],
-        flags,
-    }
+    CreateRequest { path, data: Some(b"x"), acl: vec![Acl::OPEN], flags }
 }
 
 fn connect(ensemble: &Ensemble, id: usize) -> ZkClient {
@@ -66,11 +61,7 @@ fn session_moves(dir: &Path, java: Java, kinds: &[Kind]) {
         let mut next = ensemble.resume(id, &client.ticket(), TIMEOUT);
         assert_eq!(next.session, client.session, "it lives on member {id}");
         let data = Some(&b"old"[..]);
-        let late = SetDataRequest {
-            path: "/mine",
-            data,
-            version: -1,
-        };
+        let late = SetDataRequest { path: "/mine", data, version: -1 };
         let refused = client.call(OpCode::SetData, &late.to_vec());
         assert!(refused.is_err(), "the connection before writes no more");
         assert_eq!(next.synced("/mine").unwrap().as_deref(), Some(&b"x"[..]));

@@ -28,9 +28,7 @@ const OBSERVERS: [usize; 2] = [4, 5];
 /// Master of an observer (four-letter word `mntr`).
 fn master(ensemble: &Ensemble, observer: usize) -> Option<usize> {
     let answer = ensemble.four_letter(observer, "mntr");
-    let value = answer
-        .lines()
-        .find_map(|line| line.strip_prefix("zk_observer_master_id"))?;
+    let value = answer.lines().find_map(|line| line.strip_prefix("zk_observer_master_id"))?;
     value.trim().parse().ok()
 }
 
@@ -48,31 +46,17 @@ fn wait_masters(ensemble: &Ensemble, those: &[usize]) {
 fn create(client: &mut ZkClient, path: &str, flags: i32) {
     let data = Some(&b"x"[..]);
     let acl = vec![Acl::OPEN];
-    client.must(
-        OpCode::Create,
-        &CreateRequest {
-            path,
-            data,
-            acl,
-            flags,
-        },
-    );
+    client.must(OpCode::Create, &CreateRequest { path, data, acl, flags });
 }
 
 /// A session moves from a follower to an observer behind it and back, and takes its ephemeral along;
 /// what it writes there is seen by a watch on another observer.
 fn moves(ensemble: &Ensemble, observer: usize, follower: usize) {
-    let (path, ephemeral) = (
-        format!("/by{observer}"),
-        format!("/session{observer}-{follower}"),
-    );
+    let (path, ephemeral) = (format!("/by{observer}"), format!("/session{observer}-{follower}"));
     let other = OBSERVERS.into_iter().find(|&id| id != observer).unwrap();
     let mut watcher = ensemble.connect(other, SESSION_MS);
     watcher.must(OpCode::Sync, &PathRequest { path: "/" });
-    let watch = PathWatchRequest {
-        path: &path,
-        watch: true,
-    };
+    let watch = PathWatchRequest { path: &path, watch: true };
     watcher.call(OpCode::Exists, &watch.to_vec()).unwrap();
     let mut client = ensemble.connect(follower, SESSION_MS);
     create(&mut client, &ephemeral, 1);
@@ -80,9 +64,7 @@ fn moves(ensemble: &Ensemble, observer: usize, follower: usize) {
     let mut there = ensemble.resume(observer, &ticket, SESSION_MS);
     assert_eq!(there.session, ticket.session, "revalidated by the leader");
     create(&mut there, &path, 0);
-    wait_until("a watch to tell of the write", || {
-        watcher.wait_event().unwrap()
-    });
+    wait_until("a watch to tell of the write", || watcher.wait_event().unwrap());
     there.must(OpCode::Sync, &PathRequest { path: "/" });
     there.must(OpCode::Delete, &delete(&path));
     let ticket = there.ticket();
@@ -155,9 +137,7 @@ fn observers_live_on_followers_of_3_6() {
 fn files(dir: &Path) -> Vec<String> {
     let all = std::fs::read_dir(dir.join("data/version-2")).unwrap();
     let names = all.map(|file| file.unwrap().file_name().into_string().unwrap());
-    names
-        .filter(|name| name.starts_with("log.") || name.starts_with("snapshot."))
-        .collect()
+    names.filter(|name| name.starts_with("log.") || name.starts_with("snapshot.")).collect()
 }
 
 #[test]
@@ -204,12 +184,5 @@ fn keeps_no_log(kinds: &[Kind], java: Option<Java>) {
     ensemble.wait_serving();
     ensemble.wait_level();
     let mut client = ensemble.connect(2, SESSION_MS);
-    assert_eq!(
-        client
-            .below("/")
-            .iter()
-            .filter(|node| node.path.starts_with("/n"))
-            .count(),
-        50
-    );
+    assert_eq!(client.below("/").iter().filter(|node| node.path.starts_with("/n")).count(), 50);
 }

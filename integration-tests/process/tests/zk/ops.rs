@@ -30,12 +30,7 @@ fn busy_client(server: &ZkServer) -> ZkClient {
     let mut client = ZkClient::connect(server.addr(), 20_000).expect("a session");
     client.must(
         OpCode::Create,
-        &CreateRequest {
-            path: "/eph",
-            data: Some(b"x"),
-            acl: vec![Acl::OPEN],
-            flags: 1,
-        },
+        &CreateRequest { path: "/eph", data: Some(b"x"), acl: vec![Acl::OPEN], flags: 1 },
     );
     for path in ["/eph", "/none"] {
         let watch = PathWatchRequest { path, watch: true };
@@ -199,9 +194,8 @@ fn mntr_shows_the_start_as_java() {
         );
         ([new, figures(&server, shown)], took)
     };
-    let theirs = recorded("start-zookeeper-3.10.0", &WRITES.to_string(), |java| {
-        started(Some(java)).0
-    });
+    let theirs =
+        recorded("start-zookeeper-3.10.0", &WRITES.to_string(), |java| started(Some(java)).0);
     let (ours, took) = started(None);
     assert_eq!(theirs, ours);
     // The snapshot is that of an empty tree.
@@ -212,22 +206,14 @@ fn mntr_shows_the_start_as_java() {
 #[test]
 fn words_outside_the_whitelist_are_refused_as_java() {
     let dir = tempfile::tempdir().unwrap();
-    let server = ZkConfig::new(dir.path())
-        .line("4lw.commands.whitelist=ruok")
-        .start_ours();
+    let server = ZkConfig::new(dir.path()).line("4lw.commands.whitelist=ruok").start_ours();
     assert_eq!(server.four_letter("ruok"), "imok");
     // zkServer.sh needs it, so it is always allowed.
     assert!(server.four_letter("srvr").contains("Mode: standalone"));
     let refused = server.four_letter("mntr");
     let (first, rest) = refused.split_once('\n').unwrap();
-    assert_eq!(
-        first,
-        "mntr is not executed because it is not in the whitelist."
-    );
-    assert!(
-        rest.contains("4lw.commands.whitelist=ruok,srvr,mntr"),
-        "{rest}"
-    );
+    assert_eq!(first, "mntr is not executed because it is not in the whitelist.");
+    assert!(rest.contains("4lw.commands.whitelist=ruok,srvr,mntr"), "{rest}");
 }
 
 /// Status line, headers and body.
@@ -238,17 +224,10 @@ fn get(port: u16, path: &str, header: &str) -> (String, String, Vec<u8>) {
     socket.write_all(request.as_bytes()).unwrap();
     let mut bytes = Vec::new();
     socket.read_to_end(&mut bytes).unwrap();
-    let end = bytes
-        .windows(4)
-        .position(|w| w == b"\r\n\r\n")
-        .expect("a head");
+    let end = bytes.windows(4).position(|w| w == b"\r\n\r\n").expect("a head");
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
     let (status, headers) = head.split_once("\r\n").unwrap();
-    (
-        status.to_owned(),
-        headers.to_owned(),
-        bytes[end + 4..].to_vec(),
-    )
+    (status.to_owned(), headers.to_owned(), bytes[end + 4..].to_vec())
 }
 
 #[test]
@@ -267,9 +246,7 @@ fn admin_server_has_the_fields_of_java() {
         let (ours_config, ours_admin) = with_admin(ours_dir.path());
         let theirs = apache.start(|&java| {
             let server = theirs_config.start_java(java, VERSION);
-            wait_until("Java's AdminServer", || {
-                TcpStream::connect(theirs_admin.addr()).is_ok()
-            });
+            wait_until("Java's AdminServer", || TcpStream::connect(theirs_admin.addr()).is_ok());
             server
         });
         let ours = ours_config.start_ours();
@@ -350,18 +327,11 @@ fn admin_server_without_a_quorum_answers_as_java() {
             None => (ensemble, Kind::Ours),
         };
         ensemble.start(1, kind);
-        wait_until("the AdminServer to answer", || {
-            TcpStream::connect(admin.addr()).is_ok()
-        });
+        wait_until("the AdminServer to answer", || TcpStream::connect(admin.addr()).is_ok());
         commands.map(|command| {
             let (status, _, body) = get(admin.number(), &format!("/commands/{command}"), "");
             let body: serde_json::Value = serde_json::from_slice(&body).expect("JSON");
-            (
-                command.to_owned(),
-                status,
-                body["error"].clone(),
-                body.as_object().map(|o| o.len()),
-            )
+            (command.to_owned(), status, body["error"].clone(), body.as_object().map(|o| o.len()))
         })
     };
     let name = "admin-server-without-quorum-zookeeper-3.10.0";
@@ -447,14 +417,8 @@ fn prometheus_has_the_names_of_java() {
             for (path, data) in [
                 ("/eph-quota", "x"),
                 ("/zookeeper/quota/eph-quota", ""),
-                (
-                    "/zookeeper/quota/eph-quota/zookeeper_limits",
-                    "count=5,bytes=7",
-                ),
-                (
-                    "/zookeeper/quota/eph-quota/zookeeper_stats",
-                    "count=1,bytes=1",
-                ),
+                ("/zookeeper/quota/eph-quota/zookeeper_limits", "count=5,bytes=7"),
+                ("/zookeeper/quota/eph-quota/zookeeper_stats", "count=1,bytes=1"),
             ] {
                 let create = CreateRequest {
                     path,
@@ -493,10 +457,7 @@ fn prometheus_has_the_names_of_java() {
             let text = String::from_utf8(get(port.number(), asked, "").2).unwrap();
             text.lines().map(masked).collect()
         };
-        assert_eq!(
-            apache.answer("some", |_| some(&theirs_port)),
-            some(&ours_port)
-        );
+        assert_eq!(apache.answer("some", |_| some(&theirs_port)), some(&ours_port));
         // What only a JVM has, or only a process without one.
         let of_the_jvm = |name: &str| name.starts_with("jvm_");
         let of_the_process = |name: &str| name.starts_with("process_");
@@ -512,14 +473,9 @@ fn prometheus_has_the_names_of_java() {
             .filter(|name| !["disk_free_bytes", "disk_full"].contains(&name.as_str()))
             .collect();
         // Counters have the names of 3.10 too.
-        let of_3_10 = theirs
-            .iter()
-            .filter(|(_, family)| family.contains("TYPE=counter"));
+        let of_3_10 = theirs.iter().filter(|(_, family)| family.contains("TYPE=counter"));
         let of_3_10: Vec<String> = of_3_10.map(|(name, _)| format!("{name}_total")).collect();
-        assert!(
-            more.iter().all(|name| of_3_10.contains(name)) && !more.is_empty(),
-            "{more:?}"
-        );
+        assert!(more.iter().all(|name| of_3_10.contains(name)) && !more.is_empty(), "{more:?}");
     });
 }
 
@@ -581,16 +537,11 @@ fn zkserver_sh_starts_reports_and_stops() {
     let dir = tempfile::tempdir().unwrap();
     let config = ZkConfig::new(dir.path());
     let zoo_cfg = config.write();
-    let script = Script {
-        conf: zoo_cfg.parent().unwrap().to_owned(),
-        logs: dir.path().join("logs"),
-    };
+    let script =
+        Script { conf: zoo_cfg.parent().unwrap().to_owned(), logs: dir.path().join("logs") };
     assert_eq!(script.run(&["status"]).0, Some(1));
     let (code, output) = script.run(&["start"]);
-    assert_eq!(
-        (code, output.as_str()),
-        (Some(0), "Starting zookeeper ... STARTED\n")
-    );
+    assert_eq!((code, output.as_str()), (Some(0), "Starting zookeeper ... STARTED\n"));
     let pid = std::fs::read_to_string(config.data_dir().join("zookeeper_server.pid")).unwrap();
     let (code, output) = script.run(&["start"]);
     let running = format!("Starting zookeeper ... already running as process {pid}.\n");
@@ -604,27 +555,13 @@ fn zkserver_sh_starts_reports_and_stops() {
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
-    assert!(
-        logs.iter()
-            .any(|n| n.contains("-server-") && n.ends_with(".out")),
-        "{logs:?}"
-    );
-    assert!(
-        logs.iter()
-            .any(|n| n.contains("-server-") && n.ends_with(".log")),
-        "{logs:?}"
-    );
+    assert!(logs.iter().any(|n| n.contains("-server-") && n.ends_with(".out")), "{logs:?}");
+    assert!(logs.iter().any(|n| n.contains("-server-") && n.ends_with(".log")), "{logs:?}");
     let (code, output) = script.run(&["stop"]);
-    assert_eq!(
-        (code, output.as_str()),
-        (Some(0), "Stopping zookeeper ... STOPPED\n")
-    );
+    assert_eq!((code, output.as_str()), (Some(0), "Stopping zookeeper ... STOPPED\n"));
     let (code, output) = script.run(&["stop"]);
     assert_eq!(code, Some(0));
-    assert!(
-        output.starts_with("Stopping zookeeper ... no zookeeper to stop"),
-        "{output}"
-    );
+    assert!(output.starts_with("Stopping zookeeper ... no zookeeper to stop"), "{output}");
     assert!(TcpStream::connect(config.addr()).is_err());
     // Apache's prints its usage, and that is no failure.
     assert_eq!(script.run(&["dance"]).0, Some(0));
@@ -637,10 +574,7 @@ fn a_start_that_cannot_serve_prints_why() {
         let path = dir.path().join("zoo.cfg");
         std::fs::write(&path, lines).unwrap();
         let mut command = Command::new(binary("zk-server"));
-        command
-            .arg(&path)
-            .env_remove("SERVER_JVMFLAGS")
-            .env_remove("JVMFLAGS");
+        command.arg(&path).env_remove("SERVER_JVMFLAGS").env_remove("JVMFLAGS");
         let finished = run(command, b"");
         let output = format!("{}{}", finished.stdout, finished.stderr);
         let output = output.replace(&path.display().to_string(), "ZOO_CFG");
@@ -660,21 +594,13 @@ fn a_start_that_cannot_serve_prints_why() {
             2,
             "clientPort is not set, so no client could connect: ZOO_CFG, line 2: clientport is not a key",
         ),
-        (
-            format!("dataDir={data}\nclientPort=x"),
-            2,
-            "line 2: clientPort=x",
-        ),
+        (format!("dataDir={data}\nclientPort=x"), 2, "line 2: clientPort=x"),
         (
             format!("dataDir={data}\nclientPort=1\nsecureClientPort=2"),
             2,
             "line 3: secureClientPort=2: TLS needs this server's private key and certificate",
         ),
-        (
-            format!("dataDir={}\nclientPort=1", file.display()),
-            3,
-            "Change dataDir",
-        ),
+        (format!("dataDir={}\nclientPort=1", file.display()), 3, "Change dataDir"),
         (
             format!(
                 "dataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false"

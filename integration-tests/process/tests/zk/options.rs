@@ -1,10 +1,6 @@
 //! Options of an ensemble that clients and operators notice: whose votes count, which members serve clients, and what a
 //! member allows without a quorum. In a full run our servers run together with Apache's.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: makes folders"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: makes folders")]
 
 use std::path::Path;
 use std::time::Duration;
@@ -31,19 +27,13 @@ fn connect(ensemble: &Ensemble, id: usize) -> ZkClient {
 fn writes(ensemble: &Ensemble, id: usize, path: &str) {
     let err = ensemble.through(id, |client| client.create(path, 0));
     // Where the answer was lost it is there already.
-    assert!(
-        err == 0 || err == ErrorCode::NodeExists.code(),
-        "{path}: {err}"
-    );
+    assert!(err == 0 || err == ErrorCode::NodeExists.code(), "{path}: {err}");
 }
 
 #[track_caller]
 fn wait_quorum_lost(ensemble: &Ensemble) {
     wait_until("the quorum to be lost", || {
-        ensemble
-            .running()
-            .iter()
-            .all(|&id| ensemble.mode(id).is_none())
+        ensemble.running().iter().all(|&id| ensemble.mode(id).is_none())
     });
 }
 
@@ -55,13 +45,7 @@ fn groups_and_weights_decide_the_quorum() {
     for kinds in first_or_all([[OURS; 3], [OURS, JAVA39, OURS], [JAVA36, OURS, JAVA39]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
-        for line in [
-            "group.1=1:3",
-            "group.2=2",
-            "weight.1=1",
-            "weight.2=1",
-            "weight.3=0",
-        ] {
+        for line in ["group.1=1:3", "group.2=2", "weight.1=1", "weight.2=1", "weight.3=0"] {
             ensemble = ensemble.line(line);
         }
         let leader = ensemble.start_all(&kinds);
@@ -86,9 +70,7 @@ fn the_list_in_zoo_cfg_has_its_version() {
     let java = java_or_skip!();
     for kinds in first_or_all([[OURS; 3], [JAVA39, JAVA36, OURS], [OURS, OURS, JAVA39]]) {
         let dir = tempfile::tempdir().unwrap();
-        let mut ensemble = Ensemble::local(dir.path(), 3, 0)
-            .java(java)
-            .line("version=100000abc");
+        let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java).line("version=100000abc");
         ensemble.start_all_led_by_highest(&kinds);
         for id in ensemble.ids() {
             let config = ensemble.through(id, |client| client.synced("/zookeeper/config"));
@@ -116,12 +98,9 @@ fn members_decide_for_their_own_clients() {
         ensemble.start(id, kinds[id - 1]);
     }
     let answers = leader_does_not_serve(&ensemble);
-    for (id, asked, granted) in [
-        (1, 100, 30_000),
-        (2, 100, 20_000),
-        (1, 50_000, 50_000),
-        (2, 50_000, 40_000),
-    ] {
+    for (id, asked, granted) in
+        [(1, 100, 30_000), (2, 100, 20_000), (1, 50_000, 50_000), (2, 50_000, 40_000)]
+    {
         let mut client = ZkClient::connect(ensemble.addr(id), asked).unwrap();
         assert_eq!(client.timeout, granted, "member {id}");
         let path = format!("/kept{id}-{asked}");
@@ -151,13 +130,8 @@ fn leader_does_not_serve(ensemble: &Ensemble) -> Vec<String> {
         ensemble.wait_mode(id, Some("follower"));
     }
     assert!(ZkClient::connect(ensemble.addr(3), TIMEOUT).is_err());
-    let words = [
-        "srvr", "stat", "mntr", "conf", "cons", "dump", "wchs", "isro", "ruok",
-    ];
-    let answers: Vec<String> = words
-        .iter()
-        .map(|word| ensemble.four_letter(3, word))
-        .collect();
+    let words = ["srvr", "stat", "mntr", "conf", "cons", "dump", "wchs", "isro", "ruok"];
+    let answers: Vec<String> = words.iter().map(|word| ensemble.four_letter(3, word)).collect();
     assert_eq!(answers[0], NOT_SERVING);
     answers
 }
@@ -262,14 +236,9 @@ fn new_clients_read_without_a_quorum() {
         };
         let kinds = first_or_all([OURS, JAVA36, JAVA39]);
         for (kind, ensemble, _dir) in kinds.into_iter().map(lone) {
-            wait_until("it to let read", || {
-                ensemble.four_letter(1, "isro").trim() == "ro"
-            });
+            wait_until("it to let read", || ensemble.four_letter(1, "isro").trim() == "ro");
             let at = ensemble.addr(1);
-            assert!(
-                ZkClient::connect(at, TIMEOUT).is_err(),
-                "{kind}: one that wants to write"
-            );
+            assert!(ZkClient::connect(at, TIMEOUT).is_err(), "{kind}: one that wants to write");
             let reader = ZkClient::resume_read_only(at, &Ticket::default(), TIMEOUT, WAIT);
             if kind == JAVA39 && !local {
                 assert!(reader.is_err(), "{kind}");
@@ -291,10 +260,7 @@ fn observers_that_are_cut_off_come_back() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::on_hosts(dir.path(), 2, 2)
-        .unwrap()
-        .java(java)
-        .line("syncLimit=6");
+    let mut ensemble = Ensemble::on_hosts(dir.path(), 2, 2).unwrap().java(java).line("syncLimit=6");
     ensemble.start_all(&[JAVA39, OURS, OURS, JAVA36].map(Kind::or_ours));
     let mut clients: Vec<ZkClient> = [3, 4].map(|id| connect(&ensemble, id)).into();
     for (client, path) in clients.iter_mut().zip(["/of3", "/of4"]) {
@@ -329,12 +295,7 @@ fn acls_are_checked_before_the_leader_is_asked() {
         let mut ensemble = Ensemble::local(dir, 3, 0).line(&format!("enableEagerACLCheck={eager}"));
         ensemble.start_all(&[OURS; 3]);
         let mut client = connect(&ensemble, 1);
-        let closed = CreateRequest {
-            path: "/closed",
-            data: None,
-            acl: vec![Acl::READ],
-            flags: 0,
-        };
+        let closed = CreateRequest { path: "/closed", data: None, acl: vec![Acl::READ], flags: 0 };
         client.must(OpCode::Create, &closed);
         let before = client.ticket().zxid();
         let refused = client.create("/closed/below", 0);

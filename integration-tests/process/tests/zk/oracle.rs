@@ -47,10 +47,7 @@ fn config(dir: &Path) -> ZkConfig {
         // on the two servers, and would not see it at the same time.
         .line("minSessionTimeout=4000")
         .line("maxSessionTimeout=3600000")
-        .property(
-            "zookeeper.DigestAuthenticationProvider.superDigest",
-            SUPER_DIGEST,
-        )
+        .property("zookeeper.DigestAuthenticationProvider.superDigest", SUPER_DIGEST)
 }
 
 fn everything_on(config: ZkConfig) -> ZkConfig {
@@ -72,19 +69,14 @@ impl Run {
         self.steps += 1;
         let (seen, difference) = compare(&mut self.a, &mut self.b, step);
         if let Some(text) = difference {
-            self.findings
-                .push(format!("step {} {step:?}\n{text}", self.steps));
+            self.findings.push(format!("step {} {step:?}\n{text}", self.steps));
             assert!(self.findings.len() < MAX_FINDINGS, "{}", self.report());
         }
         seen
     }
 
     fn report(&self) -> String {
-        format!(
-            "{} differences:\n{}",
-            self.findings.len(),
-            self.findings.join("\n")
-        )
+        format!("{} differences:\n{}", self.findings.len(), self.findings.join("\n"))
     }
 }
 
@@ -119,14 +111,9 @@ fn run_in(
     required: &[&str],
 ) {
     let java = java_or_skip!();
-    let (config_a, config_b) = (
-        configure(config(&dir.join("a"))),
-        configure(config(&dir.join("b"))),
-    );
-    let (java_server, other) = (
-        config_a.start_java(java, "3.10.0"),
-        start_b(java, &config_b),
-    );
+    let (config_a, config_b) =
+        (configure(config(&dir.join("a"))), configure(config(&dir.join("b"))));
+    let (java_server, other) = (config_a.start_java(java, "3.10.0"), start_b(java, &config_b));
     let addrs = [java_server.addr(), other.addr()];
     run_at(addrs, name, script, (random, Generator::new), required);
 }
@@ -157,11 +144,7 @@ fn run_at(
         generator.learn(&seen);
     }
     let coverage: &Coverage = run.a.coverage();
-    println!(
-        "{name}: {} steps, {} outcomes\n{coverage}",
-        run.steps,
-        coverage.total()
-    );
+    println!("{name}: {} steps, {} outcomes\n{coverage}", run.steps, coverage.total());
     assert!(run.findings.is_empty(), "TEST_SEED={seed} {}", run.report());
     let missing = coverage.missing(required);
     assert!(missing.is_empty(), "not covered: {missing:?}");
@@ -169,16 +152,9 @@ fn run_at(
 
 #[test]
 fn every_operation_and_error_then_random_requests() {
-    let steps = std::env::var("ORACLE_STEPS").map_or(random_steps(), |text| {
-        text.parse().expect("ORACLE_STEPS is a number")
-    });
-    run(
-        "all",
-        everything_on,
-        &directed::all(),
-        steps,
-        directed::REQUIRED,
-    );
+    let steps = std::env::var("ORACLE_STEPS")
+        .map_or(random_steps(), |text| text.parse().expect("ORACLE_STEPS is a number"));
+    run("all", everything_on, &directed::all(), steps, directed::REQUIRED);
 }
 
 #[test]
@@ -213,10 +189,7 @@ fn two(java: Java, dir: &Path, kinds: [Kind; 2]) -> Ensemble {
         .line("minSessionTimeout=4000")
         .line("maxSessionTimeout=3600000")
         .line("enforceQuota=true")
-        .property(
-            "zookeeper.DigestAuthenticationProvider.superDigest",
-            SUPER_DIGEST,
-        )
+        .property("zookeeper.DigestAuthenticationProvider.superDigest", SUPER_DIGEST)
         .property("zookeeper.extendedTypesEnabled", "true")
         .property("znode.container.checkIntervalMs", "3600000");
     ensemble.start_all_led_by_highest(&kinds);
@@ -234,13 +207,7 @@ fn every_operation_through_a_follower() {
         let addrs = [javas.addr(1), other.addr(1)];
         let name = format!("{} behind {}", kinds[0], kinds[1]);
         let generator: fn(u64) -> Generator = |seed| Generator::new(seed).well_formed();
-        run_at(
-            addrs,
-            &name,
-            &directed::well_formed(),
-            (random_steps(), generator),
-            &[],
-        );
+        run_at(addrs, &name, &directed::well_formed(), (random_steps(), generator), &[]);
     }
 }
 
@@ -279,12 +246,7 @@ impl Replay for Nothing {
 fn nearly_overflown(dir: &Path) {
     let server = config(dir).start_ours();
     let mut client = ZkClient::connect(server.addr(), 10_000).expect("a session");
-    let create = CreateRequest {
-        path: "/seq",
-        data: None,
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let create = CreateRequest { path: "/seq", data: None, acl: vec![Acl::OPEN], flags: 0 };
     client.must(OpCode::Create, &create);
     client.call(OpCode::CloseSession, &[]).expect("an answer");
     drop(server);

@@ -1,10 +1,6 @@
 //! Any invalid input on a leader's quorum port is closed with one log line, and the ensemble
 //! continues.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: drives real processes"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -67,25 +63,14 @@ fn strangers_are_closed_with_one_line() {
     let dir = tempfile::tempdir().unwrap();
     let (ensemble, port) = leader(dir.path());
     for (bytes, line) in [
-        (
-            &b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"[..],
-            "it sent an HTTP request",
-        ),
+        (&b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"[..], "it sent an HTTP request"),
         (&[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0], "it sent a TLS hello"),
         // FOLLOWERINFO with 2 GB of data
-        (
-            &[0, 0, 0, 11, 0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff],
-            "unreasonable length",
-        ),
-        (
-            &[0, 0, 0, 99, 0, 0, 0, 0, 0, 0, 0, 0],
-            "99 is no packet type",
-        ),
+        (&[0, 0, 0, 11, 0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff], "unreasonable length"),
+        (&[0, 0, 0, 99, 0, 0, 0, 0, 0, 0, 0, 0], "99 is no packet type"),
     ] {
         closed_after(port, bytes);
-        wait_until("the line is in the log", || {
-            log(&ensemble).matches(line).count() == 1
-        });
+        wait_until("the line is in the log", || log(&ensemble).matches(line).count() == 1);
     }
     still_serves(&ensemble);
 }
@@ -148,9 +133,7 @@ fn silent_connections_by_the_hundred_keep_no_server_out() {
     ensemble.kill(leader);
     let newer = ensemble.wait_serving();
     for id in [leader, newer, follower] {
-        let lines = log_of(&ensemble, id)
-            .matches("Closing the connection of ")
-            .count();
+        let lines = log_of(&ensemble, id).matches("Closing the connection of ").count();
         assert!(lines < 50, "{lines} lines of member {id}");
     }
     drop((silent, half));
@@ -165,14 +148,10 @@ fn false_follower(port: SocketAddr, server: i64) -> TcpStream {
 /// As one that has accepted that epoch.
 fn false_follower_from(port: SocketAddr, server: i64, accepted: i64) -> TcpStream {
     let mut socket = TcpStream::connect(port).unwrap();
-    let who = LearnerInfo {
-        server: Some(server),
-        protocol: PROTOCOL_VERSION,
-        config_version: Some(0),
-    };
+    let who =
+        LearnerInfo { server: Some(server), protocol: PROTOCOL_VERSION, config_version: Some(0) };
     let mut hello = Vec::new();
-    who.packet(PacketType::FollowerInfo, accepted)
-        .encode(&mut hello);
+    who.packet(PacketType::FollowerInfo, accepted).encode(&mut hello);
     let ack_epoch = QuorumPacket::with_data(PacketType::AckEpoch, 0, vec![0, 0, 0, 0]);
     ack_epoch.encode(&mut hello);
     socket.write_all(&hello).unwrap();
@@ -211,12 +190,8 @@ fn acks_of_non_members_make_no_quorum() {
     ensemble.kill(third);
     ensemble.pause(other);
     let writing = std::thread::spawn(move || {
-        let request = CreateRequest {
-            path: "/x",
-            data: Some(b"x"),
-            acl: vec![Acl::OPEN],
-            flags: 0,
-        };
+        let request =
+            CreateRequest { path: "/x", data: Some(b"x"), acl: vec![Acl::OPEN], flags: 0 };
         client.must(OpCode::Create, &request);
     });
     for _ in 0..10 {
@@ -228,10 +203,7 @@ fn acks_of_non_members_make_no_quorum() {
     writing.join().unwrap();
     ensemble.start(third, Kind::Ours);
     ensemble.wait_serving();
-    let grown = ensemble
-        .process(leader)
-        .resident_kb()
-        .saturating_sub(before);
+    let grown = ensemble.process(leader).resident_kb().saturating_sub(before);
     assert!(grown < 100 << 10, "{grown} KiB more");
     for id in ensemble.ids() {
         assert!(!log_of(&ensemble, id).contains("panicked"));
@@ -284,21 +256,11 @@ fn a_false_member_from_a_later_epoch_is_closed() {
     let mut client = ensemble.connect(leader, 60_000);
     for id in ensemble.ids().filter(|&id| id != leader) {
         let _socket = false_follower_from(port, id as i64, 1 << 20);
-        let warning = format!(
-            "it says that it is server {id} and has accepted epoch {}",
-            1 << 20
-        );
-        wait_until("the line is in the log", || {
-            log_of(&ensemble, leader).contains(&warning)
-        });
+        let warning = format!("it says that it is server {id} and has accepted epoch {}", 1 << 20);
+        wait_until("the line is in the log", || log_of(&ensemble, leader).contains(&warning));
     }
     // The session is of the same leader, and the epoch is the first one.
-    let request = CreateRequest {
-        path: "/z",
-        data: Some(b"z"),
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let request = CreateRequest { path: "/z", data: Some(b"z"), acl: vec![Acl::OPEN], flags: 0 };
     client.must(OpCode::Create, &request);
     assert_eq!(ensemble.mode(leader).as_deref(), Some("leader"));
     assert!(!log_of(&ensemble, leader).contains("a new election follows"));
@@ -343,10 +305,7 @@ fn hold_port_during_election(ensemble: &mut Ensemble) -> Duration {
     let going = runtime.block_on(async {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(port).unwrap();
-        socket
-            .connect(elsewhere.local_addr().unwrap())
-            .await
-            .unwrap()
+        socket.connect(elsewhere.local_addr().unwrap()).await.unwrap()
     });
     assert!(TcpListener::bind(port).is_err(), "it is taken");
     let killed = Instant::now();

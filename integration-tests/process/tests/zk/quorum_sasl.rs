@@ -56,10 +56,7 @@ fn servers_log_in_at_each_other() {
     ensemble.stop(1);
     ensemble.own_line(1, "quorum.auth.learner.saslLoginContext=Stranger");
     ensemble.start(1, Ours);
-    ensemble.wait_log(
-        3,
-        "it cannot log in as \"zk\": DIGEST-MD5: the password is wrong",
-    );
+    ensemble.wait_log(3, "it cannot log in as \"zk\": DIGEST-MD5: the password is wrong");
     // A host has few lines a minute in the log of one process.
     ensemble.stop(1);
     ensemble.stop(3);
@@ -69,10 +66,7 @@ fn servers_log_in_at_each_other() {
         ensemble.own_line(1, line.split('=').next().unwrap());
     }
     ensemble.start(1, Ours);
-    ensemble.wait_log(
-        3,
-        "it does not log in: set quorum.auth.learnerRequireSasl=true",
-    );
+    ensemble.wait_log(3, "it does not log in: set quorum.auth.learnerRequireSasl=true");
     assert!(!ensemble.log(3).contains("secret") && !ensemble.log(3).contains("guess"));
 }
 

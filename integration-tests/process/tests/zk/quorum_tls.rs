@@ -28,10 +28,7 @@ fn ensemble(dir: &Path) -> (Ensemble, Authority) {
     let key = ca.certify("server", "/CN=server", "DNS:localhost,IP:127.0.0.1", 9);
     let ensemble = Ensemble::local(dir, 3, 0)
         .line(&format!("ssl.quorum.keyStore.location={}", key.display()))
-        .line(&format!(
-            "ssl.quorum.trustStore.location={}",
-            ca.path("ca.pem").display()
-        ));
+        .line(&format!("ssl.quorum.trustStore.location={}", ca.path("ca.pem").display()));
     (ensemble, ca)
 }
 
@@ -55,15 +52,9 @@ fn servers_connect_with_tls() {
         // A server without TLS is closed, on both ports.
         for port in &ensemble.ports(1)[2..] {
             let addr = SocketAddr::from(([127, 0, 0, 1], *port));
-            TcpStream::connect(addr)
-                .unwrap()
-                .write_all(&[0; 8])
-                .unwrap();
+            TcpStream::connect(addr).unwrap().write_all(&[0; 8]).unwrap();
         }
-        ensemble.wait_log(
-            1,
-            "it speaks without TLS: set sslQuorum=true on that server",
-        );
+        ensemble.wait_log(1, "it speaks without TLS: set sslQuorum=true on that server");
     }
 }
 
@@ -76,11 +67,7 @@ fn a_running_ensemble_moves_to_tls() {
     let kinds = [Ours, JAVA.or_ours(), Ours];
     ensemble.start_all(&kinds);
     let load = Load::start(&ensemble.addrs(), 3, SESSION_MS);
-    for line in [
-        "portUnification=true",
-        "sslQuorum=true",
-        "portUnification=false",
-    ] {
+    for line in ["portUnification=true", "sslQuorum=true", "portUnification=false"] {
         for id in ensemble.ids() {
             ensemble.own_line(id, line);
             ensemble.stop(id);
@@ -111,11 +98,7 @@ fn options_of_tls_between_servers_follow_their_keys() {
     lines(
         1,
         &mut ensemble,
-        &[
-            &location,
-            "ssl.quorum.keyStore.password=secret",
-            "ssl.quorum.clientAuth=want",
-        ],
+        &[&location, "ssl.quorum.keyStore.password=secret", "ssl.quorum.clientAuth=want"],
     );
     let trusted = ca.path("trusted.p12").display().to_string();
     let export = format!("pkcs12 -export -nokeys -in ca.pem -out {trusted} -passout pass:secret");
@@ -152,10 +135,7 @@ fn options_of_tls_between_servers_follow_their_keys() {
     let stranger = Authority::new(&dir.path().join("stranger"));
     let key = stranger.certify("server", "/CN=stranger", "DNS:localhost", 9);
     ensemble.stop(1);
-    ensemble.own_line(
-        1,
-        &format!("ssl.quorum.keyStore.location={}", key.display()),
-    );
+    ensemble.own_line(1, &format!("ssl.quorum.keyStore.location={}", key.display()));
     ensemble.start(1, Ours);
     ensemble.wait_log(3, "its certificate CN=stranger was signed by");
     assert!(!ensemble.log(1).contains("secret"));
@@ -196,10 +176,7 @@ fn observer_needs_a_certificate_for_its_host() {
         .line("sslQuorum=true")
         .line("fips-mode=true")
         .line(&key_store_line(&member))
-        .line(&format!(
-            "ssl.quorum.trustStore.location={}",
-            authority.display()
-        ));
+        .line(&format!("ssl.quorum.trustStore.location={}", authority.display()));
     let restart = |ensemble: &mut Ensemble, line: &str, observer: &Path| {
         for id in ensemble.running() {
             ensemble.stop(id);
@@ -226,10 +203,7 @@ fn observer_needs_a_certificate_for_its_host() {
     ensemble.wait_mode(follower, Some("follower"));
     assert_eq!(ensemble.mode(3), None);
     // An observer that knows its leader needs no election port. The log has one line a minute for a reason.
-    for (id, port) in [
-        (leader, ensemble.ports(leader)[1]),
-        (follower, master.number()),
-    ] {
+    for (id, port) in [(leader, ensemble.ports(leader)[1]), (follower, master.number())] {
         let name = format!("app{id}");
         let key = ca.certify(&name, &format!("/CN={name}"), "DNS:app.invalid", 9);
         let address = SocketAddr::from(([127, 0, 0, 1], port));
@@ -289,9 +263,7 @@ fn numbers_and_names_stand_for_each_other_as_in_java() {
 /// Two voters and an observer, each on a host of its own, without a name server.
 fn ensemble_on_hosts(dir: &Path) -> Ensemble {
     let ensemble = Ensemble::on_hosts(dir, 2, 1).unwrap();
-    ensemble
-        .line("sslQuorum=true")
-        .line("quorumListenOnAllIPs=true")
+    ensemble.line("sslQuorum=true").line("quorumListenOnAllIPs=true")
 }
 
 /// Calls the members `piN` in their lines `server.N`, or by their addresses. A machine's own name is 127.0.1.1, as on

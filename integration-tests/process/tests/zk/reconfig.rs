@@ -125,9 +125,7 @@ fn moved(ensemble: &mut Ensemble) {
     let refused = stays.call(OpCode::Reconfig, &wanted.to_vec()).unwrap();
     assert_eq!(refused.0, ErrorCode::NoAuth.code());
     ensemble.reconfigure(&[1], &wanted);
-    wait_until("the old client port to close", || {
-        TcpStream::connect(old).is_err()
-    });
+    wait_until("the old client port to close", || TcpStream::connect(old).is_err());
     assert_eq!(stays.create("/stays", 0), Ok(0), "old connections go on");
     let text = agreed(ensemble, "follower");
     assert!(text.contains(&joining), "{text}");
@@ -171,11 +169,8 @@ fn a_member_that_leaves_has_no_vote() {
         ensemble.start_all_led_by_highest(&kinds);
         let line = |id: usize| ensemble.joins_as(id, "participant");
         let two = format!("{},{}", line(2), line(3));
-        let mut full = ReconfigRequest {
-            new_members: Some(&two),
-            cur_config_id: 77,
-            ..reconfig(None, None)
-        };
+        let mut full =
+            ReconfigRequest { new_members: Some(&two), cur_config_id: 77, ..reconfig(None, None) };
         let mut client = connect(&ensemble, 1);
         client.authenticate("digest", b"super:secret");
         let (err, _) = client.call(OpCode::Reconfig, &full.to_vec()).unwrap();
@@ -212,16 +207,11 @@ fn members_get_groups_and_weights() {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = members(dir.path()).java(java);
         ensemble.start_all_led_by_highest(&kinds);
-        let lines: Vec<String> = ensemble
-            .ids()
-            .map(|id| ensemble.joins_as(id, "participant"))
-            .collect();
+        let lines: Vec<String> =
+            ensemble.ids().map(|id| ensemble.joins_as(id, "participant")).collect();
         let groups = "group.1=1:3,group.2=2,weight.1=1,weight.2=1,weight.3=0";
         let all = format!("{},{groups}", lines.join(","));
-        let full = ReconfigRequest {
-            new_members: Some(&all),
-            ..reconfig(None, None)
-        };
+        let full = ReconfigRequest { new_members: Some(&all), ..reconfig(None, None) };
         ensemble.reconfigure(&[1], &full);
         let text = agreed(&mut ensemble, "groups");
         assert!(text.contains("weight.3=0"), "{text}");

@@ -61,38 +61,26 @@ fn zkcli(server: &ZkServer, options: &[String], command: &[&str]) -> Finished {
 fn client(server: &ZkServer, user: &str, password: &str) -> ZkClient {
     let mut config = ClientConfig::new(&server.connect_string(), Duration::from_secs(30));
     if !user.is_empty() {
-        config.login = Some(Login {
-            user: user.to_owned(),
-            password: password.to_owned(),
-        });
+        config.login = Some(Login { user: user.to_owned(), password: password.to_owned() });
     }
     ZkClient::connect(config).unwrap().0
 }
 
 fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .unwrap()
+    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
 }
 
 #[test]
 fn clients_log_in_and_their_names_stand_in_acls() {
     let dir = tempfile::tempdir().unwrap();
-    let server = config(dir.path())
-        .line("letAnySaslUserDoX=any")
-        .start_ours();
+    let server = config(dir.path()).line("letAnySaslUserDoX=any").start_ours();
     runtime().block_on(async {
         let bob = client(&server, "bob", "builder");
         let eve = client(&server, "eve", "apple");
         let anonymous = client(&server, "", "");
         let acl = |perms, scheme, id| [OwnedAcl::new(perms, scheme, id)];
-        let (own, any, malformed) = (
-            acl(31, "auth", ""),
-            acl(1, "sasl", "any"),
-            acl(1, "sasl", "a@b@c"),
-        );
+        let (own, any, malformed) =
+            (acl(31, "auth", ""), acl(1, "sasl", "any"), acl(1, "sasl", "a@b@c"));
         let create = |path, acl| bob.create(path, Some(b"1"), acl, CreateMode::Persistent);
         create("/own", &own).await.unwrap();
         create("/any", &any).await.unwrap();
@@ -109,26 +97,15 @@ fn clients_log_in_and_their_names_stand_in_acls() {
         ] {
             let read = client.get_data(path, false).await;
             let expected = (!is_allowed).then_some(ErrorCode::NoAuth);
-            assert_eq!(
-                read.err().and_then(|error| error.code()),
-                expected,
-                "{path}"
-            );
+            assert_eq!(read.err().and_then(|error| error.code()), expected, "{path}");
         }
         let names = bob.who_am_i().await.unwrap();
-        assert!(
-            names.contains(&("sasl".to_owned(), "bob".to_owned())),
-            "{names:?}"
-        );
+        assert!(names.contains(&("sasl".to_owned(), "bob".to_owned())), "{names:?}");
     });
     let bob = options(dir.path(), "bob", "builder");
     assert!(zkcli(&server, &bob, &["get", "/own"]).stdout.contains('1'));
     let refused = zkcli(&server, &[], &["get", "/own"]);
-    assert!(
-        refused.stderr.contains("Insufficient permission"),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.contains("Insufficient permission"), "{}", refused.stderr);
 }
 
 #[test]
@@ -158,9 +135,7 @@ fn super_users_may_do_everything() {
 #[test]
 fn only_clients_that_log_in_are_served() {
     let dir = tempfile::tempdir().unwrap();
-    let server = config(dir.path())
-        .line("sessionRequireClientSASLAuth=true")
-        .start_ours();
+    let server = config(dir.path()).line("sessionRequireClientSASLAuth=true").start_ours();
     runtime().block_on(async {
         let bob = client(&server, "bob", "builder");
         assert!(bob.exists("/", false).await.unwrap().is_some());
@@ -285,16 +260,10 @@ fn a_failed_login_closes_the_connection_or_not() {
         for lines in [
             &[][..],
             &["allowSaslFailedClients=true"],
-            &[
-                "allowSaslFailedClients=true",
-                "sessionRequireClientSASLAuth=true",
-            ],
+            &["allowSaslFailedClients=true", "sessionRequireClientSASLAuth=true"],
         ] {
-            let configure = |dir: &Path| {
-                lines
-                    .iter()
-                    .fold(config(dir), |config, line| config.line(line))
-            };
+            let configure =
+                |dir: &Path| lines.iter().fold(config(dir), |config, line| config.line(line));
             let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
             let expected = apache.answer(&lines.join(" "), |&java| {
                 answers(&configure(dirs[0].path()).start_java(java, "3.9.5"))
@@ -318,8 +287,7 @@ fn apaches_clients_log_in() {
         let mut main = java.command(&peer, &options, "org.apache.zookeeper.ZooKeeperMain");
         let path = format!("/java-{version}");
         let create = ["create", &path, "data", "auth::cdrwa"];
-        main.args(["-server", &server.connect_string()])
-            .args(create);
+        main.args(["-server", &server.connect_string()]).args(create);
         run(main, b"").success();
         let acl = zkcli(&server, &bob, &["getAcl", &path]).stdout;
         assert!(acl.contains("'sasl,'bob"), "{acl}");

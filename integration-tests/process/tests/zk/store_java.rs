@@ -30,10 +30,7 @@ impl Restore {
 }
 
 fn types() -> EphemeralTypes {
-    EphemeralTypes {
-        extended: true,
-        ..EphemeralTypes::default()
-    }
+    EphemeralTypes { extended: true, ..EphemeralTypes::default() }
 }
 
 impl Replay for Restore {
@@ -90,10 +87,7 @@ fn rewritten(writer: &str, dir: &Path) {
 }
 
 fn recovered(dir: &Path, compression: Compression) -> (Store, Restore) {
-    let config = StoreConfig {
-        compression,
-        ..StoreConfig::new(dir)
-    };
+    let config = StoreConfig { compression, ..StoreConfig::new(dir) };
     let mut store = Store::open(Arc::new(RealDisk), config).unwrap();
     let mut restore = Restore::new();
     let found = store.recover(&mut restore).unwrap();
@@ -113,9 +107,7 @@ fn the_log_tool_of_java_reads_our_logs() {
         for (name, count) in [("log.1", 32), ("log.21", 32), ("log.41", 12)] {
             let path = dir.path().join("version-2").join(name);
             for peer in first_or_all(READERS) {
-                let text = java
-                    .tool(peer, TOOL, &[path.to_str().unwrap()], "")
-                    .success();
+                let text = java.tool(peer, TOOL, &[path.to_str().unwrap()], "").success();
                 let end = format!("EOF reached after {count} txns.");
                 assert!(text.contains(&end), "{peer} on {name}: {text}");
                 assert!(!text.contains("CRC ERROR"), "{text}");
@@ -146,11 +138,7 @@ fn the_snapshot_tool_of_java_reads_our_snapshots() {
             let args = ["-d", path.to_str().unwrap()];
             for peer in first_or_all(READERS) {
                 let text = java.tool(peer, TOOL, &args, "").success();
-                assert_eq!(
-                    nodes(&text),
-                    nodes(&expected),
-                    "{peer}, {writer}, {compression:?}"
-                );
+                assert_eq!(nodes(&text), nodes(&expected), "{peer}, {writer}, {compression:?}");
             }
         }
     }

@@ -50,10 +50,7 @@ fn synced_by(ensemble: &Ensemble, leader: (usize, Kind), how: [&str; 2]) -> usiz
     }
 }
 
-const CUT: [&str; 2] = [
-    "sending Trunc",
-    "Truncating log to get in sync with the leader",
-];
+const CUT: [&str; 2] = ["sending Trunc", "Truncating log to get in sync with the leader"];
 const SNAPSHOT: [&str; 2] = ["sending Snap", "Getting a snapshot from the leader"];
 const DIFF: [&str; 2] = ["sending Diff", "Getting a diff from the leader"];
 
@@ -127,12 +124,7 @@ fn a_leader_of_the_other_kind_cuts_sends_and_copies() {
     if let Some(why) = netns::unavailable() {
         return skipped(&why);
     }
-    let all = [
-        (OURS, JAVA39),
-        (JAVA39, OURS),
-        (OURS, JAVA36),
-        (JAVA36, OURS),
-    ];
+    let all = [(OURS, JAVA39), (JAVA39, OURS), (OURS, JAVA36), (JAVA36, OURS)];
     for (second, third) in leading_or_all(2, all) {
         let dir = tempfile::tempdir().unwrap();
         in_step_again(dir.path(), java, second, third);
@@ -156,12 +148,8 @@ fn a_member_notices_that_its_tree_is_not_the_leaders() {
             .line("syncLimit=200");
         ensemble.start_all_led_by_highest(&[follower, OURS, leader]);
         let changed = ensemble.through(3, |client| {
-            let create = CreateRequest {
-                path: "/told",
-                data: Some(TRUE),
-                acl: vec![Acl::OPEN],
-                flags: 0,
-            };
+            let create =
+                CreateRequest { path: "/told", data: Some(TRUE), acl: vec![Acl::OPEN], flags: 0 };
             client.must(OpCode::Create, &create);
             Ok(client.ticket().zxid())
         });
@@ -181,15 +169,8 @@ fn a_member_notices_that_its_tree_is_not_the_leaders() {
         let last = i64::from_str_radix(last.trim_start_matches("0x"), 16).unwrap();
         let since = last - changed + 1;
         assert!(since > 20);
-        assert_eq!(
-            mismatches(&ensemble, 1),
-            since,
-            "{follower} led by {leader}"
-        );
-        assert_eq!(
-            count_in_log(&ensemble, 1, "Digests are not matching. Value is Zxid."),
-            1
-        );
+        assert_eq!(mismatches(&ensemble, 1), since, "{follower} led by {leader}");
+        assert_eq!(count_in_log(&ensemble, 1, "Digests are not matching. Value is Zxid."), 1);
         for id in [2, 3] {
             assert_eq!(mismatches(&ensemble, id), 0, "member {id}");
         }

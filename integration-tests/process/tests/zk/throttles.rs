@@ -1,10 +1,6 @@
 //! Throttling of clients: the same limits on Apache's server and on ours, the same clients, and both must let
 //! in, refuse and keep waiting the same.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: drives real processes"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -40,11 +36,7 @@ impl TestServer {
             Some(java) => config.start_java_with(java, "3.9.5", &variables),
             None => config.start_ours_with(&variables),
         };
-        Self {
-            server,
-            still,
-            _dir: dir,
-        }
+        Self { server, still, _dir: dir }
     }
 
     fn set_disk_stopped(&self, stopped: bool) {
@@ -67,9 +59,7 @@ impl TestServer {
 
     #[track_caller]
     fn wait_figure(&self, name: &str, wanted: f64) {
-        wait_until(&format!("{name} to be {wanted}"), || {
-            self.figure(name) >= wanted
-        });
+        wait_until(&format!("{name} to be {wanted}"), || self.figure(name) >= wanted);
     }
 }
 
@@ -90,12 +80,7 @@ fn same<T: PartialEq + std::fmt::Debug>(
 
 fn create(path: &str, bytes: usize) -> Vec<u8> {
     let data = vec![b'x'; bytes];
-    let request = CreateRequest {
-        path,
-        data: Some(&data),
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let request = CreateRequest { path, data: Some(&data), acl: vec![Acl::OPEN], flags: 0 };
     request.to_vec()
 }
 
@@ -104,10 +89,7 @@ fn create(path: &str, bytes: usize) -> Vec<u8> {
 fn sessions_over_the_tokens_are_refused() {
     let java = java_or_skip!();
     // Nothing comes back into the bucket.
-    let bucket = [
-        "connection_throttle_tokens=3",
-        "connection_throttle_fill_time=1000000000",
-    ];
+    let bucket = ["connection_throttle_tokens=3", "connection_throttle_fill_time=1000000000"];
     let opened = |tested: &TestServer| {
         let open = |_| ZkClient::connect(tested.server.addr(), 40_000).is_ok();
         let opened = [(); 5].map(open);
@@ -157,9 +139,8 @@ fn an_empty_bucket_makes_refusals_likelier() {
         chances.dedup();
         chances
     };
-    let theirs = recorded("refusals-zookeeper-3.9.5", &lines.join("\n"), |java| {
-        chances(Some(java))
-    });
+    let theirs =
+        recorded("refusals-zookeeper-3.9.5", &lines.join("\n"), |java| chances(Some(java)));
     assert_eq!(theirs, chances(None));
 }
 
@@ -167,10 +148,7 @@ fn an_empty_bucket_makes_refusals_likelier() {
 #[test]
 fn requests_that_waited_too_long_are_answered_so() {
     let java = java_or_skip!();
-    let lines = [
-        "request_throttle_max_requests=1",
-        "throttled_op_wait_time=300",
-    ];
+    let lines = ["request_throttle_max_requests=1", "throttled_op_wait_time=300"];
     let answers = same(java, &lines, |tested| {
         let mut clients = [(); 3].map(|()| tested.client());
         tested.set_disk_stopped(true);
@@ -240,9 +218,7 @@ fn reading_stops_at_the_limit_of_requests() {
         // counts what its threads hand over to each other now in neither place.
         assert!(before <= (64 + 3 * MAX_OUTSTANDING) as f64, "{before}");
         tested.set_disk_stopped(false);
-        (0..200)
-            .filter(|_| client.receive().unwrap().0 == 0)
-            .count()
+        (0..200).filter(|_| client.receive().unwrap().0 == 0).count()
     });
     assert_eq!(done, 200);
 }
@@ -266,10 +242,7 @@ fn large_requests_share_a_byte_limit() {
         let small = clients[3].receive();
         let after = clients[4].call(OpCode::Create, &create("/third", 3000));
         let answered = [too_large, second, first, small, after].map(|answer| answer.map(|a| a.0));
-        (
-            answered.map(|answer| answer.ok()),
-            tested.figure("large_requests_rejected"),
-        )
+        (answered.map(|answer| answer.ok()), tested.figure("large_requests_rejected"))
     });
     assert_eq!(answers, ([None, None, Some(0), Some(0), Some(0)], 2.0));
 }
@@ -289,12 +262,7 @@ fn observers_wait_as_long_as_configured() {
         for id in [2, 3] {
             ensemble.own_line(id, &format!("{key}={long}"));
         }
-        let kinds = [
-            Kind::Ours,
-            Kind::Java("3.9.5").or_ours(),
-            Kind::Ours,
-            Kind::Ours,
-        ];
+        let kinds = [Kind::Ours, Kind::Java("3.9.5").or_ours(), Kind::Ours, Kind::Ours];
         for (id, kind) in (1..).zip(kinds) {
             ensemble.start(id, kind);
         }

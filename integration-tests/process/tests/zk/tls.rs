@@ -40,16 +40,8 @@ impl Secure {
         let config = ZkConfig::new(dir.path())
             .line(&format!("secureClientPort={}", port.number()))
             .line(&format!("ssl.keyStore.location={}", server.display()))
-            .line(&format!(
-                "ssl.trustStore.location={}",
-                ca.path("ca.pem").display()
-            ));
-        Self {
-            dir,
-            ca,
-            port,
-            config,
-        }
+            .line(&format!("ssl.trustStore.location={}", ca.path("ca.pem").display()));
+        Self { dir, ca, port, config }
     }
 
     fn with(mut self, line: &str) -> Self {
@@ -67,10 +59,7 @@ impl Secure {
         vec![
             "zookeeper.client.secure=true".to_owned(),
             "zookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
-            format!(
-                "zookeeper.ssl.keyStore.location={}",
-                path(&format!("{who}.pem"))
-            ),
+            format!("zookeeper.ssl.keyStore.location={}", path(&format!("{who}.pem"))),
             format!("zookeeper.ssl.trustStore.location={}", path("ca.pem")),
         ]
     }
@@ -96,11 +85,7 @@ fn connect(to: &str, settings: Settings) -> ZkClient {
 }
 
 fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .unwrap()
+    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
 }
 
 /// Waits until the client is connected, or has failed to connect for this reason.
@@ -108,10 +93,7 @@ async fn failure(client: &ZkClient, part: &str) {
     let begun = std::time::Instant::now();
     while !client.reach().describe_failures().contains(part) {
         let failures = client.reach().describe_failures();
-        assert!(
-            begun.elapsed() < TEST_TIMEOUT,
-            "waited for {part:?}: {failures}"
-        );
+        assert!(begun.elapsed() < TEST_TIMEOUT, "waited for {part:?}: {failures}");
         assert!(!client.state().is_connected(), "it was let in");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -119,11 +101,7 @@ async fn failure(client: &ZkClient, part: &str) {
 
 async fn connected(client: &ZkClient) {
     let result = client.wait_connected(TEST_TIMEOUT).await;
-    assert!(
-        result.is_ok(),
-        "{result:?}: {}",
-        client.reach().describe_failures()
-    );
+    assert!(result.is_ok(), "{result:?}: {}", client.reach().describe_failures());
 }
 
 fn zkcli(secure: &Secure, who: &str, command: &[&str]) -> String {
@@ -158,9 +136,7 @@ fn client_needs_a_certificate_for_its_host_on_request() {
             let client = secure.client(Some(who));
             wait_until("the refusal", || {
                 let log = server.process.log();
-                let mut lines = log
-                    .lines()
-                    .filter(|line| line.contains("is not for 127.0.0.1"));
+                let mut lines = log.lines().filter(|line| line.contains("is not for 127.0.0.1"));
                 lines.any(|line| line.contains(&format!("CN={who}")))
             });
             assert!(!client.state().is_connected());
@@ -182,13 +158,8 @@ fn client_accepts_the_address_or_its_name() {
         let _server = secure.config.start_ours();
         let server = format!("{host}:{}", secure.port.number());
         let mut config = ClientConfig::new(&server, Duration::from_secs(30));
-        let (settings, rule) = (
-            secure.settings(Some("client")),
-            HostRule::apache(allows_lookups),
-        );
-        config.tls = Some(Arc::new(
-            Connector::for_zookeeper("test", settings, rule).unwrap(),
-        ));
+        let (settings, rule) = (secure.settings(Some("client")), HostRule::apache(allows_lookups));
+        config.tls = Some(Arc::new(Connector::for_zookeeper("test", settings, rule).unwrap()));
         runtime.block_on(async {
             let client = ZkClient::connect(config).unwrap().0;
             match is_accepted {
@@ -212,10 +183,7 @@ fn clients_connect_with_tls() {
             let data = vec![b'x'; 900_000];
             let path = format!("/{who}");
             let open = [OwnedAcl::OPEN];
-            client
-                .create(&path, Some(&data), &open, CreateMode::Persistent)
-                .await
-                .unwrap();
+            client.create(&path, Some(&data), &open, CreateMode::Persistent).await.unwrap();
             // Replies that wait for each other.
             let reads = (0..20).map(|_| {
                 let (client, path) = (client.clone(), path.clone());
@@ -229,10 +197,7 @@ fn clients_connect_with_tls() {
     });
     assert!(zkcli(&secure, "client", &["get", "-s", "/client"]).contains("dataLength = 900000"));
     let conf = server.four_letter("conf");
-    assert!(
-        conf.contains(&format!("secureClientPort={}", secure.port.number())),
-        "{conf}"
-    );
+    assert!(conf.contains(&format!("secureClientPort={}", secure.port.number())), "{conf}");
     assert_eq!(through_openssl(&secure, "ruok"), "imok");
 }
 
@@ -265,23 +230,13 @@ fn apaches_clients_connect_with_tls() {
     let secure = Secure::new();
     let _server = secure.config.start_ours();
     for version in first_or_all(["3.9.5", "3.6.2"]) {
-        let options: Vec<String> = secure
-            .properties("client")
-            .iter()
-            .map(|p| format!("-D{p}"))
-            .collect();
+        let options: Vec<String> =
+            secure.properties("client").iter().map(|p| format!("-D{p}")).collect();
         let options: Vec<&str> = options.iter().map(String::as_str).collect();
         let peer = format!("zookeeper-{version}");
         let mut main = java.command(&peer, &options, "org.apache.zookeeper.ZooKeeperMain");
         let path = format!("/java-{version}");
-        main.args([
-            "-server",
-            &secure.name(),
-            "create",
-            &path,
-            "data",
-            "auth::cdrwa",
-        ]);
+        main.args(["-server", &secure.name(), "create", &path, "data", "auth::cdrwa"]);
         run(main, b"").success();
         let acl = zkcli(&secure, "client", &["getAcl", &path]);
         assert!(acl.contains("'x509,'CN=client,O=lab,C=DE"), "{acl}");
@@ -294,9 +249,7 @@ fn our_client_connects_to_apaches_server_with_tls() {
     for version in first_or_all(["3.9.5", "3.6.2"]) {
         let mut secure = Secure::new();
         let factory = "org.apache.zookeeper.server.NettyServerCnxnFactory";
-        secure.config = secure
-            .config
-            .property("zookeeper.serverCnxnFactory", factory);
+        secure.config = secure.config.property("zookeeper.serverCnxnFactory", factory);
         let _server = secure.config.start_java(java, version);
         let acl = ["create", "/ours", "data", "auth::cdrwa"];
         assert!(zkcli(&secure, "client", &acl).contains("Created /ours"));
@@ -316,10 +269,7 @@ fn certificates_are_identities_of_access_control_lists() {
             connected(client).await;
         }
         let own = [OwnedAcl::new(31, "x509", "CN=client,O=lab,C=DE")];
-        client
-            .create("/own", Some(b"1"), &own, CreateMode::Persistent)
-            .await
-            .unwrap();
+        client.create("/own", Some(b"1"), &own, CreateMode::Persistent).await.unwrap();
         assert!(client.get_data("/own", false).await.is_ok());
         assert!(root.get_data("/own", false).await.is_ok());
         let refused = other.get_data("/own", false).await.unwrap_err();
@@ -329,9 +279,7 @@ fn certificates_are_identities_of_access_control_lists() {
         let refused = plain.get_data("/own", false).await.unwrap_err();
         assert_eq!(refused.code(), Some(ErrorCode::NoAuth));
         let no_name = [OwnedAcl::new(31, "x509", "nobody")];
-        let refused = client
-            .create("/x", None, &no_name, CreateMode::Persistent)
-            .await;
+        let refused = client.create("/x", None, &no_name, CreateMode::Persistent).await;
         assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::InvalidAcl));
         let names = client.who_am_i().await.unwrap();
         assert!(
@@ -367,9 +315,7 @@ fn client_certificates_are_needed_wanted_or_not_asked_for() {
                     true => connected(&client).await,
                     false => {
                         failure(&client, "").await;
-                        wait_until("the reason in the log", || {
-                            server.process.log().contains(why)
-                        });
+                        wait_until("the reason in the log", || server.process.log().contains(why));
                         assert!(!client.state().is_connected());
                     }
                 }
@@ -380,9 +326,7 @@ fn client_certificates_are_needed_wanted_or_not_asked_for() {
 
 #[test]
 fn one_port_serves_tls_and_plain_text() {
-    let secure = Secure::new()
-        .with("secureClientPort")
-        .with("client.portUnification=true");
+    let secure = Secure::new().with("secureClientPort").with("client.portUnification=true");
     let server = secure.config.start_ours();
     assert_eq!(four_letter(server.addr(), "ruok"), "imok");
     runtime().block_on(async {
@@ -390,10 +334,7 @@ fn one_port_serves_tls_and_plain_text() {
         let client = connect(&to, secure.settings(Some("client")));
         connected(&client).await;
         let names = client.who_am_i().await.unwrap();
-        assert!(
-            names.iter().any(|(scheme, _)| scheme == "x509"),
-            "{names:?}"
-        );
+        assert!(names.iter().any(|(scheme, _)| scheme == "x509"), "{names:?}");
         let plain = ClientConfig::new(&server.connect_string(), Duration::from_secs(30));
         let (plain, _events) = ZkClient::connect(plain).unwrap();
         connected(&plain).await;
@@ -418,10 +359,7 @@ fn protocols_and_cipher_suites_follow_their_keys() {
     runtime().block_on(async {
         let client = secure.client(Some("client"));
         connected(&client).await;
-        let only_13 = Settings {
-            tls12: false,
-            ..secure.settings(Some("client"))
-        };
+        let only_13 = Settings { tls12: false, ..secure.settings(Some("client")) };
         let refused = connect(&secure.name(), only_13);
         failure(&refused, "the server refused the connection").await;
         let another = Settings {
@@ -432,10 +370,7 @@ fn protocols_and_cipher_suites_follow_their_keys() {
         let refused = connect(&secure.name(), another);
         failure(&refused, "the server refused the connection").await;
     });
-    for why in [
-        "served here, which is TLSv1.2 only",
-        "it offers no cipher suite that is served",
-    ] {
+    for why in ["served here, which is TLSv1.2 only", "it offers no cipher suite that is served"] {
         wait_until(why, || server.process.log().contains(why));
     }
 }
@@ -464,11 +399,7 @@ fn refused_handshakes_are_logged_once() {
         exchange(addr, &[0x16, 3, 1, 0, 4, 1, 0, 0, 0]);
         assert!(exchange(addr, &[0x16, 3, 1]).is_empty());
     }
-    for part in [
-        "it sent plain text",
-        "it sent an HTTP request",
-        "it sent nothing for 300ms",
-    ] {
+    for part in ["it sent plain text", "it sent an HTTP request", "it sent nothing for 300ms"] {
         wait_until(part, || count(part) > 0);
         assert_eq!(count(part), 1, "{part}");
     }
@@ -495,17 +426,10 @@ fn handshakes_over_the_limit_are_closed() {
     });
     wait_until("a second one to be closed", || {
         let mut second = TcpStream::connect(addr).unwrap();
-        second
-            .set_read_timeout(Some(Duration::from_millis(200)))
-            .unwrap();
+        second.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
         matches!(second.read(&mut [0]), Ok(0))
     });
-    assert!(
-        server
-            .process
-            .log()
-            .contains("too many TLS handshakes are under way")
-    );
+    assert!(server.process.log().contains("too many TLS handshakes are under way"));
     drop(first);
     runtime().block_on(async { connected(&secure.client(Some("client"))).await });
 }
@@ -519,32 +443,21 @@ fn changed_certificates_are_read_again() {
     let good = std::fs::read(&path).unwrap();
     std::fs::write(&path, &good[..good.len() / 2]).unwrap();
     let kept = "The certificates that were read before stay in use";
-    wait_until("the bad file to be named", || {
-        server.process.log().contains(kept)
-    });
+    wait_until("the bad file to be named", || server.process.log().contains(kept));
     let runtime = runtime();
     runtime.block_on(async { connected(&secure.client(Some("client"))).await });
-    secure
-        .ca
-        .certify("server", "/CN=renewed", "DNS:localhost", 20);
+    secure.ca.certify("server", "/CN=renewed", "DNS:localhost", 20);
     let renewed = "new certificate CN=renewed";
-    wait_until("the new one to be read", || {
-        server.process.log().contains(renewed)
-    });
+    wait_until("the new one to be read", || server.process.log().contains(renewed));
     runtime.block_on(async { connected(&secure.client(Some("client"))).await });
     let ends = "the certificate CN=renewed ends in 19 days";
-    wait_until("a warning of its end", || {
-        server.process.log().contains(ends)
-    });
+    wait_until("a warning of its end", || server.process.log().contains(ends));
 }
 
 fn start_fails(secure: &Secure) -> String {
     let config = secure.config.write();
     let mut server = Command::new(binary("zk-server"));
-    server
-        .env_remove("SERVER_JVMFLAGS")
-        .env_remove("JVMFLAGS")
-        .arg(config);
+    server.env_remove("SERVER_JVMFLAGS").env_remove("JVMFLAGS").arg(config);
     let finished = run(server, b"");
     assert!(!finished.status.success());
     format!("{}{}", finished.stdout, finished.stderr)

@@ -33,11 +33,7 @@ impl Simulator for Clusters {
         world.trace = trace;
         let result = world.run();
         let fingerprint = world.fingerprint();
-        Run {
-            coverage: world.coverage,
-            fingerprint,
-            result,
-        }
+        Run { coverage: world.coverage, fingerprint, result }
     }
 
     fn all() -> Coverage {

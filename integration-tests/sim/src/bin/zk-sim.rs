@@ -43,11 +43,7 @@ impl Simulator for Ensembles {
             })
         });
         let fingerprint = world.fingerprint();
-        Run {
-            coverage: world.coverage,
-            fingerprint,
-            result,
-        }
+        Run { coverage: world.coverage, fingerprint, result }
     }
 
     fn has_happened(scenario: &Scenario, coverage: &Coverage) -> bool {

@@ -127,12 +127,7 @@ pub(super) enum Appender {
 }
 
 pub(super) fn to_append(partition: TopicPartition, records: Bytes) -> AppendItem {
-    AppendItem {
-        partition,
-        records,
-        checked: None,
-        provided: AppendCondition::Nothing,
-    }
+    AppendItem { partition, records, checked: None, provided: AppendCondition::Nothing }
 }
 
 /// Sender of a request to the controller.
@@ -162,9 +157,7 @@ impl World {
     /// The broker that rules in the latest epoch.
     pub(super) fn controller(&self) -> Option<usize> {
         let rules = |node: &usize| self.nodes[*node].process.as_ref()?.rules;
-        (0..self.nodes.len())
-            .filter(|node| rules(node).is_some())
-            .max_by_key(rules)
+        (0..self.nodes.len()).filter(|node| rules(node).is_some()).max_by_key(rules)
     }
 
     pub(super) fn start(&mut self, index: usize) {
@@ -230,10 +223,7 @@ impl World {
         self.load_logs(index);
         self.check_space(index);
         let every = (self.plan.max_lag_ms * MS / 8).max(MS);
-        self.schedule(
-            self.now + every,
-            Event::CheckFollowers { node: index, life },
-        );
+        self.schedule(self.now + every, Event::CheckFollowers { node: index, life });
         self.schedule(self.now + SECOND, Event::Checkpoint { node: index, life });
         self.settle(index);
     }
@@ -288,11 +278,7 @@ impl World {
         match id.and_then(|id| usize::try_from(id - 1).ok()) {
             Some(controller) => {
                 let purpose = Purpose::Stop;
-                let client = Party::Broker {
-                    node,
-                    life,
-                    purpose,
-                };
+                let client = Party::Broker { node, life, purpose };
                 self.dial(client, controller);
             }
             None => self.schedule(self.now + 500 * MS, Event::AskToStop { node, life }),
@@ -477,11 +463,7 @@ impl World {
         let (done, partition) = (process.appended.clone(), item.partition.clone());
         let when = move |appended: Vec<Appended>| {
             let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
-            done.extend(
-                appended
-                    .into_iter()
-                    .map(|one| (who, partition.clone(), one)),
-            );
+            done.extend(appended.into_iter().map(|one| (who, partition.clone(), one)));
         };
         let shard = &mut process.shard;
         shard.append(item, origin, needs_all, Box::new(when));

@@ -48,9 +48,7 @@ impl World {
 
     pub(super) fn close_channel(&mut self, node: usize, id: BrokerId) {
         self.unwatch(node, |of, watcher| of == id && !watcher.is_of_controller);
-        let closed = self
-            .at(node)
-            .and_then(|process| process.channels.remove(&id));
+        let closed = self.at(node).and_then(|process| process.channels.remove(&id));
         if let Some(conn) = closed.and_then(|channel| channel.conn) {
             self.hang_up(conn);
         }
@@ -64,11 +62,7 @@ impl World {
             return;
         }
         let purpose = Purpose::Channel(id);
-        let client = Party::Broker {
-            node,
-            life,
-            purpose,
-        };
+        let client = Party::Broker { node, life, purpose };
         let conn = self.dial(client, node_of(id));
         if let Some(channel) = self.at(node).and_then(|p| p.channels.get_mut(&id)) {
             channel.conn = Some(conn);
@@ -86,11 +80,7 @@ impl World {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
-        let Some(channel) = process
-            .channels
-            .get_mut(&id)
-            .filter(|c| c.conn == Some(conn))
-        else {
+        let Some(channel) = process.channels.get_mut(&id).filter(|c| c.conn == Some(conn)) else {
             return;
         };
         if tried == ConnectOutcome::Connected {
@@ -105,11 +95,7 @@ impl World {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
-        let Some(channel) = process
-            .channels
-            .get_mut(&id)
-            .filter(|c| c.conn == Some(conn))
-        else {
+        let Some(channel) = process.channels.get_mut(&id).filter(|c| c.conn == Some(conn)) else {
             return;
         };
         (channel.conn, channel.is_connected, channel.is_asked) = (None, false, false);
@@ -187,12 +173,7 @@ impl World {
         if wait_ms == 0 {
             return self.answer_control(node, asker, request);
         }
-        let event = Event::Obey {
-            node,
-            life: process.life,
-            asker,
-            request: Box::new(request),
-        };
+        let event = Event::Obey { node, life: process.life, asker, request: Box::new(request) };
         self.coverage.happened("successor waited for its vouch");
         self.schedule(self.now + wait_ms * MS, event);
     }
@@ -218,8 +199,7 @@ impl World {
             return Vec::new();
         }
         if !process.fence.accept_controller(controller_epoch) {
-            self.coverage
-                .happened("request of a former controller refused");
+            self.coverage.happened("request of a former controller refused");
             return Vec::new();
         }
         self.see(&Seen::Obeys {
@@ -288,9 +268,7 @@ impl World {
             return Ok(());
         }
         let state = assigned.state.clone();
-        let led = process
-            .shard
-            .run_on(&partition, move |hosted| apply_role(hosted, id, &state));
+        let led = process.shard.run_on(&partition, move |hosted| apply_role(hosted, id, &state));
         let led = led.map_err(|e| e.code())?;
         process.fence.record_role(&assigned);
         let leads = assigned.state.leader == id;
@@ -308,11 +286,7 @@ impl World {
         if leads {
             self.begins_to_lead(node, &partition, epoch);
         }
-        let leader = if leads {
-            BrokerId::NONE
-        } else {
-            assigned.state.leader
-        };
+        let leader = if leads { BrokerId::NONE } else { assigned.state.leader };
         self.follow(node, &partition, leader, epoch);
         Ok(())
     }
@@ -353,9 +327,7 @@ impl World {
         let all: BTreeSet<usize> = (0..self.nodes.len()).collect();
         for node in all {
             if let Some(process) = self.at(node).filter(|process| process.rules.is_some()) {
-                process
-                    .shared
-                    .push(Input::Controller(Happened::BalanceLeaders));
+                process.shared.push(Input::Controller(Happened::BalanceLeaders));
                 self.settle(node);
             }
         }

@@ -120,11 +120,7 @@ impl Client {
         };
         let consumer = |isolation| {
             move |n: usize| {
-                let role = Role::Consumer {
-                    offset: 0,
-                    last: None,
-                    isolation,
-                };
+                let role = Role::Consumer { offset: 0, last: None, isolation };
                 Self::new(role, data(n))
             }
         };
@@ -178,11 +174,7 @@ impl Client {
     /// The records that a producer with acks=1 has sent.
     pub(super) fn sent_with_acks_one(&self) -> &[u64] {
         match &self.role {
-            Role::Producer {
-                needs_all: false,
-                batch: Some(batch),
-                ..
-            } => &batch.values,
+            Role::Producer { needs_all: false, batch: Some(batch), .. } => &batch.values,
             _ => &[],
         }
     }
@@ -204,10 +196,7 @@ impl Client {
     /// Whether this is the leader epoch of its partition, as far as it knows. The producer with acks=1 believes any broker,
     /// as clients before Kafka 2.1 do.
     fn learns(&mut self, epoch: i32) -> bool {
-        if let Role::Producer {
-            needs_all: false, ..
-        } = self.role
-        {
+        if let Role::Producer { needs_all: false, .. } = self.role {
             return true;
         }
         let known = self.epochs.entry(self.partition.clone()).or_insert(epoch);
@@ -270,12 +259,7 @@ impl World {
         let client = &mut self.clients[at];
         let partition = client.partition.clone();
         match &mut client.role {
-            Role::Producer {
-                needs_all,
-                id,
-                sequence,
-                batch,
-            } => {
+            Role::Producer { needs_all, id, sequence, batch } => {
                 let needs_all = *needs_all;
                 let batch = batch.get_or_insert_with(|| {
                     let id = needs_all.then_some(*id);
@@ -291,24 +275,14 @@ impl World {
             Role::Transactional(producer) => producer.ask(),
             Role::Subscriber(_) => self.subscribers_request(at, self.clients[at].to),
             Role::Worker(_) => self.workers_request(at),
-            Role::Consumer {
-                offset,
-                last,
-                isolation,
-            } => Ask::Read {
+            Role::Consumer { offset, last, isolation } => Ask::Read {
                 partition,
                 offset: *offset,
                 leader_epoch,
                 last_epoch: last.map_or(-1, |last| last.epoch),
                 isolation: *isolation,
             },
-            Role::Member {
-                member_id,
-                generation,
-                step,
-                sent,
-                done_before,
-            } => match step {
+            Role::Member { member_id, generation, step, sent, done_before } => match step {
                 Step::Join => Ask::Join(join(member_id)),
                 Step::Sync(members) => Ask::Sync(sync(member_id, *generation, members)),
                 Step::Ask => {
@@ -319,10 +293,7 @@ impl World {
                 Step::Commit => {
                     *sent = next;
                     let request = commit(member_id, *generation, next);
-                    self.see(&Seen::Commit {
-                        offset: next,
-                        is_done: false,
-                    });
+                    self.see(&Seen::Commit { offset: next, is_done: false });
                     Ask::Commit(request)
                 }
             },
@@ -347,12 +318,7 @@ impl World {
     pub(super) fn restart_session(&mut self, at: usize) {
         let client = &mut self.clients[at];
         (client.leader, client.is_connected, client.is_waiting) = (None, false, false);
-        if let Role::Producer {
-            needs_all: false,
-            batch,
-            ..
-        } = &mut client.role
-        {
+        if let Role::Producer { needs_all: false, batch, .. } = &mut client.role {
             *batch = None; // it may or may not have been appended
         }
         // The member asks the current coordinator what it knows. Only after it has let the member in: one that is cut off
@@ -418,10 +384,7 @@ impl World {
             }
             Answer::Offset(Ok(offset)) => {
                 if let Role::Member { done_before, .. } = self.clients[at].role {
-                    self.see(&Seen::Offset {
-                        offset,
-                        done_before,
-                    });
+                    self.see(&Seen::Offset { offset, done_before });
                 }
                 self.goes_on(at, ErrorCode::NONE, Step::Live);
             }
@@ -434,13 +397,7 @@ impl World {
         let (now, pause) = (self.now, self.plan.pause);
         let client = &mut self.clients[at];
         let partition = client.partition.clone();
-        let Role::Producer {
-            needs_all,
-            id,
-            sequence,
-            batch,
-        } = &mut client.role
-        else {
+        let Role::Producer { needs_all, id, sequence, batch } = &mut client.role else {
             return;
         };
         let offset = match result {
@@ -463,11 +420,7 @@ impl World {
         *sequence += done.values.len() as i32;
         if needs_all {
             for (offset, value) in (offset..).zip(done.values) {
-                self.see(&Seen::Acknowledged {
-                    partition: &partition,
-                    offset,
-                    value,
-                });
+                self.see(&Seen::Acknowledged { partition: &partition, offset, value });
             }
         } else if self.rng.chance(15) {
             // its metadata has expired, and the next may come from a broker that was replaced
@@ -480,12 +433,7 @@ impl World {
         let now = self.now;
         let client = &mut self.clients[at];
         let partition = client.partition.clone();
-        let Role::Consumer {
-            offset,
-            last,
-            isolation,
-        } = &mut client.role
-        else {
+        let Role::Consumer { offset, last, isolation } = &mut client.role else {
             return;
         };
         let diverges = match &result {
@@ -516,23 +464,14 @@ impl World {
         let is_empty = records.is_empty();
         if let Some((end, entry)) = records.last() {
             (*offset, *last) = (*end + 1, Some(*entry));
-            self.see(&Seen::Read {
-                partition: &partition,
-                records: &records,
-            });
+            self.see(&Seen::Read { partition: &partition, records: &records });
         }
         self.plan_turn(at, if is_empty { 200 * MS } else { 20 * MS });
     }
 
     fn joined(&mut self, at: usize, reply: &JoinReply) {
         let client = &mut self.clients[at];
-        let Role::Member {
-            member_id,
-            generation,
-            step,
-            ..
-        } = &mut client.role
-        else {
+        let Role::Member { member_id, generation, step, .. } = &mut client.role else {
             return;
         };
         match reply.error {
@@ -564,20 +503,13 @@ impl World {
     fn goes_on(&mut self, at: usize, error: ErrorCode, next: Step) {
         let now = self.now;
         let client = &mut self.clients[at];
-        let Role::Member {
-            member_id, step, ..
-        } = &mut client.role
-        else {
+        let Role::Member { member_id, step, .. } = &mut client.role else {
             return;
         };
         match error {
             ErrorCode::NONE => {
                 client.progress_at = now;
-                let pause = if next == Step::Commit {
-                    200 * MS
-                } else {
-                    100 * MS
-                };
+                let pause = if next == Step::Commit { 200 * MS } else { 100 * MS };
                 *step = next;
                 self.plan_turn(at, pause);
             }
@@ -615,10 +547,7 @@ fn build(at: usize, producer: Option<i64>, sequence: i32, count: usize, now: u64
         Entry::hash(Some(&key), Some(&value))
     });
     let values = values.collect();
-    Batch {
-        values,
-        records: builder.build().unwrap_or_default().into(),
-    }
+    Batch { values, records: builder.build().unwrap_or_default().into() }
 }
 
 fn join(member_id: &str) -> JoinRequest {
@@ -659,10 +588,7 @@ fn commit(member_id: &str, generation: i32, offset: i64) -> CommitRequest {
     CommitRequest {
         group_id: GROUP.into(),
         generation,
-        member: Identity {
-            member_id: member_id.into(),
-            group_instance_id: None,
-        },
+        member: Identity { member_id: member_id.into(), group_instance_id: None },
         producer: None,
         offsets: vec![(partition, CommittedOffset::from_offset(offset))],
     }

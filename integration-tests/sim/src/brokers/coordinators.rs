@@ -39,12 +39,7 @@ pub(super) struct Coordinator<M> {
 impl<M: Machine> Coordinator<M> {
     pub(super) fn new(mut machine: M) -> Self {
         machine.set_partition_count(1);
-        Self {
-            machine,
-            waiting: BTreeMap::new(),
-            next_token: 0,
-            due: u64::MAX,
-        }
+        Self { machine, waiting: BTreeMap::new(), next_token: 0, due: u64::MAX }
     }
 
     /// Returns the token by which the machine's reply reaches the sender.
@@ -71,10 +66,7 @@ pub(super) trait Simulated: Machine {
 }
 
 pub(super) fn at(now: u64) -> Now {
-    Now {
-        mono_ms: now / MS,
-        wall_ms: MORNING_MS + (now / MS) as i64,
-    }
+    Now { mono_ms: now / MS, wall_ms: MORNING_MS + (now / MS) as i64 }
 }
 
 impl World {
@@ -103,13 +95,7 @@ impl World {
             return machine.unload(partition);
         }
         machine.begin_load(partition, epoch);
-        let loaded = Event::CoordinatorLoaded {
-            node,
-            life,
-            which: M::WHICH,
-            partition,
-            epoch,
-        };
+        let loaded = Event::CoordinatorLoaded { node, life, which: M::WHICH, partition, epoch };
         self.schedule(self.now + delay, loaded);
     }
 
@@ -124,12 +110,7 @@ impl World {
         let now = at(self.now);
         let Some(process) = self.at(node) else { return };
         let name = TopicPartition::new(M::TOPIC, partition);
-        let offsets = process
-            .shard
-            .offsets()
-            .get(&name)
-            .copied()
-            .unwrap_or_default();
+        let offsets = process.shard.offsets().get(&name).copied().unwrap_or_default();
         if M::of(process).machine.epoch_of(partition) != Some(epoch) {
             return; // a later epoch loads for itself
         }
@@ -210,14 +191,8 @@ impl World {
             is_busy = true;
             match effect {
                 Effect::Reply { token, reply } => replies.push((token, reply)),
-                Effect::Append {
-                    id,
-                    partition,
-                    content,
-                } => {
-                    let epoch = self
-                        .at(node)
-                        .and_then(|p| M::of(p).machine.epoch_of(partition));
+                Effect::Append { id, partition, content } => {
+                    let epoch = self.at(node).and_then(|p| M::of(p).machine.epoch_of(partition));
                     let wall_ms = at(now).wall_ms;
                     match batches::encode::<M>(&content, wall_ms, Compression::None) {
                         Ok(batch) => {

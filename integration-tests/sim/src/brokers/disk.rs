@@ -51,10 +51,7 @@ pub(super) fn read_log(
         let Some(file) = plan.file else { break };
         let begin = bytes.len();
         bytes.resize(begin + plan.len, 0);
-        if file
-            .read_exact_at(&mut bytes[begin..], plan.position)
-            .is_err()
-        {
+        if file.read_exact_at(&mut bytes[begin..], plan.position).is_err() {
             bytes.truncate(begin);
             break;
         }
@@ -139,9 +136,7 @@ impl World {
                 Ok(mut log) => {
                     log.set_sole_isr_epoch(checkpoint.sole_isr_epoch);
                     if let Some(process) = self.at(index) {
-                        process
-                            .shard
-                            .add_partition(partition, log, checkpoint.high_watermark);
+                        process.shard.add_partition(partition, log, checkpoint.high_watermark);
                     }
                 }
                 Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
@@ -200,18 +195,12 @@ impl World {
         };
         for (partition, job) in process.shard.take_flushes() {
             let result = job.run();
-            process
-                .shard
-                .on_flush_done(&partition, job.ticket(), result);
+            process.shard.on_flush_done(&partition, job.ticket(), result);
         }
         for (partition, offsets) in process.shard.offsets() {
             let sole_isr_epoch = |hosted: &mut Partition| Ok(hosted.log.sole_isr_epoch());
             let checkpoint = Checkpoint {
-                sole_isr_epoch: process
-                    .shard
-                    .run_on(&partition, sole_isr_epoch)
-                    .ok()
-                    .flatten(),
+                sole_isr_epoch: process.shard.run_on(&partition, sole_isr_epoch).ok().flatten(),
                 recovery_point: offsets.recovery_point,
                 high_watermark: offsets.high_watermark,
                 log_start: offsets.log_start,
@@ -231,12 +220,7 @@ impl World {
         };
         let life = process.life;
         for (partition, job) in process.shard.take_flushes() {
-            let synced = Event::Synced {
-                node,
-                life,
-                partition,
-                job,
-            };
+            let synced = Event::Synced { node, life, partition, job };
             self.schedule(self.now + TAKES, synced);
         }
     }
@@ -322,10 +306,7 @@ impl World {
             }
         }
         // indexes and producer snapshots are rebuilt
-        for path in files
-            .iter()
-            .filter(|path| has(path, "index") || has(path, "snapshot"))
-        {
+        for path in files.iter().filter(|path| has(path, "index") || has(path, "snapshot")) {
             if self.rng.chance(50) {
                 let _ = fs::remove_file(path);
             }

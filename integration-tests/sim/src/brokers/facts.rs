@@ -21,12 +21,9 @@ impl Entry {
     /// FNV-1a over key and value.
     pub fn hash(key: Option<&[u8]>, value: Option<&[u8]>) -> u64 {
         let parts = [key.unwrap_or_default(), &[0xff], value.unwrap_or_default()];
-        parts
-            .iter()
-            .flat_map(|part| part.iter())
-            .fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-                (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)
-            })
+        parts.iter().flat_map(|part| part.iter()).fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+            (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)
+        })
     }
 }
 
@@ -34,11 +31,7 @@ impl Entry {
 #[derive(Debug, Clone)]
 pub enum Seen<'a> {
     /// a leader's high watermark has passed these
-    Commits {
-        broker: usize,
-        partition: &'a TopicPartition,
-        records: &'a [(i64, Entry)],
-    },
+    Commits { broker: usize, partition: &'a TopicPartition, records: &'a [(i64, Entry)] },
     /// a broker begins to lead, with a log that ends there
     Leads {
         broker: usize,
@@ -62,31 +55,13 @@ pub enum Seen<'a> {
         there: Option<Entry>,
     },
     /// a replica has these in its log
-    Has {
-        broker: usize,
-        partition: &'a TopicPartition,
-        records: &'a [(i64, Entry)],
-    },
+    Has { broker: usize, partition: &'a TopicPartition, records: &'a [(i64, Entry)] },
     /// a producer's record was acknowledged by the whole ISR
-    Acknowledged {
-        partition: &'a TopicPartition,
-        offset: i64,
-        value: u64,
-    },
+    Acknowledged { partition: &'a TopicPartition, offset: i64, value: u64 },
     /// a leader acknowledges a record with acks=1
-    Appended {
-        broker: usize,
-        partition: &'a TopicPartition,
-        offset: i64,
-        value: u64,
-    },
+    Appended { broker: usize, partition: &'a TopicPartition, offset: i64, value: u64 },
     /// a broker answers a client with success, as the leader or the coordinator of this partition
-    Serves {
-        broker: usize,
-        partition: &'a TopicPartition,
-        is_coordinator: bool,
-        now: u64,
-    },
+    Serves { broker: usize, partition: &'a TopicPartition, is_coordinator: bool, now: u64 },
     /// a broker is to hand over all that it leads
     Stops { broker: usize },
     /// a broker's process or its session ends
@@ -98,29 +73,13 @@ pub enum Seen<'a> {
     /// ZooKeeper has ended the session of a running broker that has the default timeout
     DefaultSessionExpired { broker: usize, silent_for: u64 },
     /// a full disk is the only fault, and a producer has had no acknowledgement for this time
-    ProducesBesideFullDisk {
-        full: usize,
-        partition: &'a TopicPartition,
-        stalled_for: u64,
-    },
+    ProducesBesideFullDisk { full: usize, partition: &'a TopicPartition, stalled_for: u64 },
     /// a full disk is the only fault, and all records on it have expired
-    RetainsOnFullDisk {
-        broker: usize,
-        partition: &'a TopicPartition,
-        bytes: u64,
-    },
+    RetainsOnFullDisk { broker: usize, partition: &'a TopicPartition, bytes: u64 },
     /// a consumer got these
-    Read {
-        partition: &'a TopicPartition,
-        records: &'a [(i64, Entry)],
-    },
+    Read { partition: &'a TopicPartition, records: &'a [(i64, Entry)] },
     /// a consumer gets records from this offset on, has read this one before, and the log has that one there
-    ReadsOn {
-        partition: &'a TopicPartition,
-        offset: i64,
-        before: Entry,
-        now: Option<Entry>,
-    },
+    ReadsOn { partition: &'a TopicPartition, offset: i64, before: Entry, now: Option<Entry> },
     /// a consumer was notified that its log has diverged
     Diverges { partition: &'a TopicPartition },
     /// a producer's record was refused as out of order
@@ -134,10 +93,7 @@ pub enum Seen<'a> {
         writer: Option<i32>,
     },
     /// a controller was elected
-    Elected {
-        epoch: ControllerEpoch,
-        session: i64,
-    },
+    Elected { epoch: ControllerEpoch, session: i64 },
     /// a broker does what a controller sends, for a registration of this epoch
     Obeys {
         broker: usize,
@@ -155,28 +111,15 @@ pub enum Seen<'a> {
     /// a commit was sent, and then perhaps answered
     Commit { offset: i64, is_done: bool },
     /// the committed offset that a group has fetched, and the last commit that was answered before it asked
-    Offset {
-        offset: Option<i64>,
-        done_before: i64,
-    },
+    Offset { offset: Option<i64>, done_before: i64 },
     /// a producer begins a transaction that is to have these records
     Begins { number: u64, values: &'a [u64] },
     /// a producer is notified that its transaction is committed, or aborted
     Decided { number: u64, commit: bool, now: u64 },
     /// records of a transaction are committed as any are: whether they count is open
-    Writes {
-        partition: &'a TopicPartition,
-        producer: i64,
-        records: &'a [(i64, Entry)],
-        now: u64,
-    },
+    Writes { partition: &'a TopicPartition, producer: i64, records: &'a [(i64, Entry)], now: u64 },
     /// a producer's transaction is over here
-    Ends {
-        partition: &'a TopicPartition,
-        producer: i64,
-        offset: i64,
-        commit: bool,
-    },
+    Ends { partition: &'a TopicPartition, producer: i64, offset: i64, commit: bool },
     /// a consumer that reads committed records alone got these of what lies there
     ReadsCommitted {
         partition: &'a TopicPartition,
@@ -184,11 +127,7 @@ pub enum Seen<'a> {
         records: &'a [(i64, Entry)],
     },
     /// a cluster without faults: such a reader gets this far
-    Stable {
-        partition: &'a TopicPartition,
-        last_stable: i64,
-        now: u64,
-    },
+    Stable { partition: &'a TopicPartition, last_stable: i64, now: u64 },
     /// a cluster without faults: what has become of this transaction?
     Rests { number: u64 },
     /// in the consumer group or the share group
@@ -273,30 +212,18 @@ impl Facts {
                 let values = values.iter().map(|value| (*value, *number));
                 self.numbers.extend(values);
             }
-            Seen::Decided {
-                number,
-                commit,
-                now,
-            } => {
+            Seen::Decided { number, commit, now } => {
                 let transaction = self.transactions.entry(*number).or_default();
                 transaction.outcome = Some((*commit, *now));
             }
-            Seen::Acknowledged {
-                partition,
-                offset,
-                value,
-            } => {
+            Seen::Acknowledged { partition, offset, value } => {
                 if let Some(number) = self.numbers.get(value) {
                     let transaction = self.transactions.entry(*number).or_default();
                     let place = ((*partition).clone(), *offset);
                     transaction.acknowledged.push(place);
                 }
             }
-            Seen::ReadsCommitted {
-                partition,
-                offsets,
-                records,
-            } => {
+            Seen::ReadsCommitted { partition, offsets, records } => {
                 let open =
                     |offset: &i64| self.record_state(partition, *offset) == Some(RecordState::Open);
                 let is_read = |offset| records.iter().any(|(read, _)| *read == offset);
@@ -305,12 +232,7 @@ impl Facts {
                 let known = self.read_early.entry((*partition).clone()).or_default();
                 known.extend(early);
             }
-            Seen::Writes {
-                partition,
-                producer,
-                records,
-                now,
-            } => {
+            Seen::Writes { partition, producer, records, now } => {
                 let place = ((*partition).clone(), *producer);
                 let open = self.open.entry(place).or_insert_with(|| Open {
                     offsets: Vec::new(),
@@ -324,12 +246,7 @@ impl Facts {
                     record_states.insert(*offset, RecordState::Open);
                 }
             }
-            Seen::Ends {
-                partition,
-                producer,
-                offset,
-                commit,
-            } => {
+            Seen::Ends { partition, producer, offset, commit } => {
                 let record_states = self.record_states.entry((*partition).clone()).or_default();
                 record_states.insert(*offset, RecordState::Marker);
                 let place = ((*partition).clone(), *producer);
@@ -354,9 +271,7 @@ impl Facts {
     pub fn learn(&mut self, seen: &Seen<'_>) {
         self.leaders.learn(seen, &self.states, &self.committed);
         match seen {
-            Seen::Commits {
-                partition, records, ..
-            } => {
+            Seen::Commits { partition, records, .. } => {
                 let committed = self.committed.entry((*partition).clone()).or_default();
                 for (offset, entry) in *records {
                     if *offset == committed.len() as i64 {
@@ -364,29 +279,20 @@ impl Facts {
                     }
                 }
             }
-            Seen::Has {
-                partition, records, ..
-            } => {
+            Seen::Has { partition, records, .. } => {
                 for (offset, entry) in *records {
                     let place = ((*partition).clone(), *offset, entry.epoch);
                     self.records.insert(place, entry.value);
                 }
             }
-            Seen::Written {
-                partition, state, ..
-            } => {
+            Seen::Written { partition, state, .. } => {
                 self.states.insert((*partition).clone(), (*state).clone());
             }
             Seen::Elected { epoch, session } => {
                 (self.controller_epoch, self.controller_session) = (*epoch, *session);
                 self.handed_over.clear();
             }
-            Seen::Obeys {
-                broker,
-                life,
-                controller_epoch,
-                ..
-            } => {
+            Seen::Obeys { broker, life, controller_epoch, .. } => {
                 let last = self.obeyed.entry((*broker, *life)).or_default();
                 *last = (*last).max(*controller_epoch);
             }

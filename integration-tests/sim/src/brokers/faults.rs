@@ -301,10 +301,6 @@ impl World {
             && self.may_lose_power()
             && self.controller().is_some()
             && self.nodes.iter().all(stays)
-            && self
-                .clients
-                .iter()
-                .filter(|one| one.is_producer())
-                .all(serves)
+            && self.clients.iter().filter(|one| one.is_producer()).all(serves)
     }
 }

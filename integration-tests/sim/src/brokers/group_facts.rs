@@ -9,47 +9,23 @@ use broker_common::share_state::ShareState;
 #[derive(Debug, Clone)]
 pub enum GroupEvent<'a> {
     /// a member of the consumer group has other partitions, or may rely on them for longer
-    Owns {
-        client: usize,
-        claim: &'a Claim,
-        now: u64,
-    },
+    Owns { client: usize, claim: &'a Claim, now: u64 },
     /// a member has prepared a commit; its offset is higher than all earlier ones
     PreparesCommit { index: i32, offset: i64 },
     /// a commit has succeeded; `done_before` is the highest that had succeeded when it was sent
-    Committed {
-        index: i32,
-        offset: i64,
-        done_before: i64,
-    },
+    Committed { index: i32, offset: i64, done_before: i64 },
     /// the new owner of a partition has fetched its committed offset
-    Resumes {
-        index: i32,
-        offset: Option<i64>,
-        done_before: i64,
-    },
+    Resumes { index: i32, offset: Option<i64>, done_before: i64 },
     /// a cluster without faults: the consumer group has to read this many partitions
     Settled { partitions: i32, now: u64 },
     /// a leader may send these records to a worker
-    Delivers {
-        index: i32,
-        offsets: &'a [i64],
-        acquired_at: u64,
-    },
+    Delivers { index: i32, offsets: &'a [i64], acquired_at: u64 },
     /// a worker sends an accept or a reject for these records
     Finishes { index: i32, offsets: &'a [i64] },
     /// a leader confirms such an acknowledgement
-    Confirms {
-        index: i32,
-        offsets: &'a [i64],
-        now: u64,
-    },
+    Confirms { index: i32, offsets: &'a [i64], now: u64 },
     /// a leader begins to write this state
-    Stores {
-        partition: &'a TopicPartition,
-        state: &'a ShareState,
-        delivery_count_limit: u8,
-    },
+    Stores { partition: &'a TopicPartition, state: &'a ShareState, delivery_count_limit: u8 },
     /// the coordinator has committed a state with this start offset
     Stored { index: i32, start_offset: i64 },
     /// a cluster without faults: the records before `end` were committed when the faults ended
@@ -122,11 +98,7 @@ impl GroupFacts {
                 let commits = self.commits.entry(index).or_default();
                 commits.done = commits.done.max(offset);
             }
-            GroupEvent::Delivers {
-                index,
-                offsets,
-                acquired_at,
-            } => {
+            GroupEvent::Delivers { index, offsets, acquired_at } => {
                 let is_retried = |offset: &i64| self.deliveries(index, *offset).count >= 2;
                 if offsets.iter().any(is_retried) {
                     self.retried_at.insert(index, acquired_at);
@@ -136,17 +108,10 @@ impl GroupFacts {
             GroupEvent::Finishes { index, offsets } => {
                 self.update(index, offsets, |record| record.is_finished = true);
             }
-            GroupEvent::Confirms {
-                index,
-                offsets,
-                now,
-            } => self.update(index, offsets, |record| {
+            GroupEvent::Confirms { index, offsets, now } => self.update(index, offsets, |record| {
                 record.confirmed_at.get_or_insert(now);
             }),
-            GroupEvent::Stored {
-                index,
-                start_offset,
-            } => {
+            GroupEvent::Stored { index, start_offset } => {
                 let highest = self.start_offset(index).max(start_offset);
                 self.start_offsets.insert(index, highest);
             }

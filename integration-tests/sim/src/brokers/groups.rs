@@ -81,10 +81,7 @@ impl World {
         generation: i32,
     ) -> ErrorCode {
         let (now, group_instance_id) = (at(self.now), None);
-        let member = Identity {
-            member_id,
-            group_instance_id,
-        };
+        let member = Identity { member_id, group_instance_id };
         let asked = self.at(node).map(|process| {
             let machine = &mut process.groups.machine;
             machine.heartbeat(now, group, &member, generation)

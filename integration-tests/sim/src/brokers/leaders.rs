@@ -63,8 +63,7 @@ impl Leaders {
     /// Apache's brokers too may lose what this broker alone has of one partition, or of all.
     fn release(&mut self, broker: usize, only: Option<&TopicPartition>) {
         let is_meant = |partition: &TopicPartition| only.is_none_or(|only| only == partition);
-        self.entitled
-            .retain(|(partition, leader)| *leader != broker || !is_meant(partition));
+        self.entitled.retain(|(partition, leader)| *leader != broker || !is_meant(partition));
         for (partition, records) in &mut self.unreplicated {
             records.retain(|record| record.broker != broker || !is_meant(partition));
         }
@@ -82,10 +81,7 @@ impl Leaders {
             self.release(former, Some(partition));
         } else if !self.stopping.contains(&former) {
             let deposed = self.deposed.entry((partition.clone(), former));
-            deposed.or_insert(Deposed {
-                epoch: state.leader_epoch,
-                successor: None,
-            });
+            deposed.or_insert(Deposed { epoch: state.leader_epoch, successor: None });
         }
     }
 
@@ -112,20 +108,8 @@ impl Leaders {
         committed: &BTreeMap<TopicPartition, Vec<Entry>>,
     ) {
         match *seen {
-            Seen::Leads {
-                broker,
-                partition,
-                epoch,
-                is_registered,
-                started_at,
-                now,
-                ..
-            } => {
-                let leader = Successor {
-                    broker,
-                    started_at,
-                    leads_since: now,
-                };
+            Seen::Leads { broker, partition, epoch, is_registered, started_at, now, .. } => {
+                let leader = Successor { broker, started_at, leads_since: now };
                 self.learn_of_leader(partition, epoch, leader);
                 let is_latest = states.get(partition).map(|one| one.leader_epoch) == Some(epoch);
                 if is_latest && is_registered && !self.stopping.contains(&broker) {
@@ -148,31 +132,18 @@ impl Leaders {
                     records.retain(|record| record.broker != broker);
                 }
             }
-            Seen::Written {
-                partition, state, ..
-            } => {
+            Seen::Written { partition, state, .. } => {
                 let before = states.get(partition).map_or(-1, |before| before.leader);
                 self.learn_of_state(partition, before, state);
             }
-            Seen::Appended {
-                broker,
-                partition,
-                offset,
-                value,
-            } => {
+            Seen::Appended { broker, partition, offset, value } => {
                 let is_open = offset >= committed.get(partition).map_or(0, Vec::len) as i64;
                 if is_open && self.keeps_records(partition, broker) {
                     let records = self.unreplicated.entry(partition.clone()).or_default();
-                    records.push(Unreplicated {
-                        broker,
-                        offset,
-                        value,
-                    });
+                    records.push(Unreplicated { broker, offset, value });
                 }
             }
-            Seen::Commits {
-                partition, records, ..
-            } => {
+            Seen::Commits { partition, records, .. } => {
                 let open = self.unreplicated.get_mut(partition);
                 if let (Some(open), Some((last, _))) = (open, records.last()) {
                     open.retain(|record| record.offset > *last);

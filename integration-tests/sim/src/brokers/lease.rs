@@ -190,20 +190,13 @@ impl World {
             }
             None => {
                 let purpose = Purpose::Vouch(peer);
-                let client = Party::Broker {
-                    node,
-                    life,
-                    purpose,
-                };
+                let client = Party::Broker { node, life, purpose };
                 self.dial(client, node_of(peer))
             }
         };
         if let Some(process) = self.at(node) {
             let busy_since_ms = Some(now_ms);
-            let voucher = Voucher {
-                conn,
-                busy_since_ms,
-            };
+            let voucher = Voucher { conn, busy_since_ms };
             process.vouchers.insert(peer, voucher);
         }
     }

@@ -103,11 +103,7 @@ pub(super) struct Conn {
 impl Conn {
     /// Where something arrives.
     pub(super) fn end(&self, to_server: bool) -> Place {
-        if to_server {
-            self.server
-        } else {
-            self.client.place()
-        }
+        if to_server { self.server } else { self.client.place() }
     }
 }
 
@@ -136,11 +132,7 @@ impl World {
     pub(super) fn unblock(&mut self) {
         for ((conn, to_server), message) in self.cuts.release(self.now) {
             // a paused process gets it later
-            self.handle(Event::Arrive {
-                conn,
-                to_server,
-                message,
-            });
+            self.handle(Event::Arrive { conn, to_server, message });
         }
     }
 
@@ -205,11 +197,7 @@ impl World {
             self.zookeeper_did(done);
         }
         match client {
-            Party::Broker {
-                node,
-                life,
-                purpose,
-            } => {
+            Party::Broker { node, life, purpose } => {
                 if self.process(node, life).is_some() {
                     self.broker_dialled(node, purpose, conn, tried);
                     self.settle(node);
@@ -246,11 +234,7 @@ impl World {
             return;
         };
         let at = known.lanes[usize::from(to_server)].arrival(at);
-        let event = Event::Arrive {
-            conn,
-            to_server,
-            message,
-        };
+        let event = Event::Arrive { conn, to_server, message };
         self.schedule(at, event);
     }
 
@@ -306,11 +290,7 @@ impl World {
             self.conns.remove(&conn);
         }
         match client {
-            Party::Broker {
-                node,
-                life,
-                purpose,
-            } if self.process(node, life).is_some() => {
+            Party::Broker { node, life, purpose } if self.process(node, life).is_some() => {
                 match message {
                     Message::Answer(number, answer) => {
                         self.broker_answered(node, purpose, (conn, number), *answer);
@@ -341,19 +321,12 @@ impl World {
     /// Ends a request whose sender has waited long enough: it gives the connection up.
     pub(super) fn asked_without_success(&mut self, conn: u64, number: u64) {
         let known = self.conns.get(&conn);
-        let Some(client) = known
-            .filter(|c| c.asked.contains(&number))
-            .map(|c| c.client)
-        else {
+        let Some(client) = known.filter(|c| c.asked.contains(&number)).map(|c| c.client) else {
             return;
         };
         self.leave(conn);
         match client {
-            Party::Broker {
-                node,
-                life,
-                purpose,
-            } => {
+            Party::Broker { node, life, purpose } => {
                 if self.process(node, life).is_some() {
                     self.broker_disconnected(node, purpose, conn, false);
                     self.settle(node);
@@ -440,11 +413,7 @@ impl World {
             let message = bytes.map_or(Message::Closed, Message::Bytes);
             self.send(conn, false, message);
         }
-        if let Some(due) = self
-            .zookeeper
-            .next()
-            .filter(|due| *due < self.zookeeper_due)
-        {
+        if let Some(due) = self.zookeeper.next().filter(|due| *due < self.zookeeper_due) {
             self.zookeeper_due = due;
             self.schedule(due.max(self.now + MS), Event::ZooKeeperTick);
         }

@@ -117,12 +117,7 @@ impl World {
             let record = record.and_then(|mut all| all.next()?.ok());
             let marker = record.and_then(|record| EndTxnMarker::from_record(&record).ok()?);
             if let Some(EndTxnMarker { commit, .. }) = marker {
-                self.see(&Seen::Ends {
-                    partition,
-                    producer,
-                    offset,
-                    commit,
-                });
+                self.see(&Seen::Ends { partition, producer, offset, commit });
             }
         }
     }
@@ -190,17 +185,9 @@ impl World {
         let Some(client) = self.client_at(conn).map(|at| &self.clients[at]) else {
             return;
         };
-        let (partition, values) = (
-            client.partition.clone(),
-            client.sent_with_acks_one().to_vec(),
-        );
+        let (partition, values) = (client.partition.clone(), client.sent_with_acks_one().to_vec());
         for (offset, value) in (first..).zip(values) {
-            self.see(&Seen::Appended {
-                broker,
-                partition: &partition,
-                offset,
-                value,
-            });
+            self.see(&Seen::Appended { broker, partition: &partition, offset, value });
         }
     }
 
@@ -241,29 +228,20 @@ impl World {
 
     /// Something was written in ZooKeeper.
     pub(super) fn written(&mut self, change: &Change) {
-        let Change {
-            session,
-            path,
-            data,
-            ..
-        } = change;
+        let Change { session, path, data, .. } = change;
         if let Some(broker) = paths::broker_of(path) {
             return self.observe_registration(broker, change);
         }
         let Some(data) = data else { return };
         if path == paths::CONTROLLER_EPOCH {
-            let epoch = std::str::from_utf8(data)
-                .ok()
-                .and_then(|text| text.parse().ok());
+            let epoch = std::str::from_utf8(data).ok().and_then(|text| text.parse().ok());
             if let Some(epoch) = epoch.filter(|epoch| *epoch > ControllerEpoch(0)) {
                 let session = *session;
                 self.see(&Seen::Elected { epoch, session });
             }
             return;
         }
-        let below = path
-            .strip_prefix(paths::TOPICS)
-            .and_then(|path| path.strip_suffix("/state"));
+        let below = path.strip_prefix(paths::TOPICS).and_then(|path| path.strip_suffix("/state"));
         let mut parts = below.unwrap_or_default().split('/').skip(1);
         let (Some(topic), _, Some(index)) = (parts.next(), parts.next(), parts.next()) else {
             return;
@@ -274,11 +252,7 @@ impl World {
         let partition = TopicPartition::new(topic, index);
         self.log(|| format!("{partition}: {state:?}"));
         self.facts.written.insert(partition.clone(), self.now);
-        let before = self
-            .facts
-            .states
-            .get(&partition)
-            .map_or(0, |before| before.isr.len());
+        let before = self.facts.states.get(&partition).map_or(0, |before| before.isr.len());
         let what = match state.isr.len().cmp(&before) {
             std::cmp::Ordering::Less => "ISR shrunk",
             _ if before == 0 => "partition created",
@@ -310,10 +284,7 @@ impl World {
     fn is_registered(&self, broker: usize) -> bool {
         let node = &self.nodes[broker];
         // a process that has just started knows the session of the last one
-        let has_registered = node
-            .process
-            .as_ref()
-            .is_some_and(|one| one.epoch.known().is_some());
+        let has_registered = node.process.as_ref().is_some_and(|one| one.epoch.known().is_some());
         let own = node.former.as_ref().filter(|_| has_registered);
         own.is_some_and(|own| Some(own.id) == node.registered_by)
     }
@@ -323,10 +294,7 @@ impl World {
         let broker = id as usize - 1;
         let lives = self.is_registered(broker);
         if change.op == Op::Set {
-            let info = change
-                .data
-                .as_ref()
-                .and_then(|data| BrokerInfo::decode(data).ok());
+            let info = change.data.as_ref().and_then(|data| BrokerInfo::decode(data).ok());
             let mark = info.map(|info| info.mark());
             self.log(|| format!("broker {id} is marked as {mark:?}"));
             match mark {
@@ -351,8 +319,7 @@ impl World {
     }
 
     fn observe_replacement(&mut self, broker: usize, lives: bool) {
-        self.coverage
-            .happened("death noticed before the session ended");
+        self.coverage.happened("death noticed before the session ended");
         if self.plan.lease_ms == 0 {
             let broker = broker as i32 + 1;
             return self.see(&Seen::TakenForDead { broker, lives });
@@ -389,11 +356,7 @@ impl World {
             for (partition, offsets) in offsets.unwrap_or_default() {
                 let from = (offsets.log_end - 200).max(0);
                 let records = self.records(node, &partition, from, offsets.log_end);
-                self.see(&Seen::Has {
-                    broker: node,
-                    partition: &partition,
-                    records: &records,
-                });
+                self.see(&Seen::Has { broker: node, partition: &partition, records: &records });
             }
         }
         if self.now < self.plan.heal_at {
@@ -435,10 +398,7 @@ impl World {
             _ => longer + GROUPS_SETTLE_WITHIN,
         };
         for index in 0..self.plan.partitions {
-            let committed = self
-                .facts
-                .committed
-                .get(&TopicPartition::new(self.plan.topic, index));
+            let committed = self.facts.committed.get(&TopicPartition::new(self.plan.topic, index));
             self.backlog.push(committed.map_or(0, Vec::len) as i64);
         }
         self.plan.end_at += longer;
@@ -456,18 +416,11 @@ impl World {
             let node = state.leader as usize - 1;
             let leads = self.at(node).and_then(|process| {
                 let leads = process.fence.get(&partition).is_some_and(|one| one.leads);
-                process
-                    .shard
-                    .offsets()
-                    .get(&partition)
-                    .copied()
-                    .filter(|_| leads)
+                process.shard.offsets().get(&partition).copied().filter(|_| leads)
             });
             let Some(offsets) = leads else {
-                return self.fail(
-                    "Heals",
-                    format!("broker {} does not lead {partition}", node + 1),
-                );
+                return self
+                    .fail("Heals", format!("broker {} does not lead {partition}", node + 1));
             };
             let committed = self.facts.committed.get(&partition).map_or(0, Vec::len) as i64;
             // producers go on, and their last records are on their way
@@ -512,10 +465,8 @@ impl World {
         }
         for at in 0..self.clients.len() {
             if let Some(stuck) = self.clients[at].stuck_since(self.now) {
-                return self.fail(
-                    "Heals",
-                    format!("client {at} got nothing done since {stuck} us"),
-                );
+                return self
+                    .fail("Heals", format!("client {at} got nothing done since {stuck} us"));
             }
         }
     }

@@ -24,14 +24,7 @@ pub(super) async fn operator(shared: Shared, plan: Plan) {
         }
         pause(Duration::from_millis(50)).await;
     }
-    create(
-        &client,
-        plan.topic,
-        plan.partitions,
-        plan.replicas,
-        plan.brokers,
-    )
-    .await;
+    create(&client, plan.topic, plan.partitions, plan.replicas, plan.brokers).await;
     create(&client, OFFSETS, 1, 3, plan.brokers).await;
     if plan.transactional > 0 {
         create(&client, TRANSACTIONS, 1, 3, plan.brokers).await;
@@ -41,9 +34,7 @@ pub(super) async fn operator(shared: Shared, plan: Plan) {
             let (data, acl) = (encode_reassignment(&moves), [OwnedAcl::OPEN]);
             // one at a time: the znode is there while the last is under way
             let path = paths::REASSIGN_PARTITIONS;
-            let _ = client
-                .create(path, Some(&data), &acl, CreateMode::Persistent)
-                .await;
+            let _ = client.create(path, Some(&data), &acl, CreateMode::Persistent).await;
         }
     }
 }
@@ -57,10 +48,7 @@ pub(super) fn topic_id(topic: &str) -> Uuid {
 async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, brokers: usize) {
     let replicas = |index: i32| {
         let ids = (0..copies as i32).map(|n| (index + n) % brokers as i32 + 1);
-        let assignment = Assignment {
-            replicas: ids.collect(),
-            ..Assignment::default()
-        };
+        let assignment = Assignment { replicas: ids.collect(), ..Assignment::default() };
         (index, assignment)
     };
     let assignment = TopicAssignment {
@@ -70,9 +58,7 @@ async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, 
     let (data, acl) = (assignment.encode(), [OwnedAcl::OPEN]);
     let path = paths::topic(topic);
     loop {
-        let made = client
-            .create(&path, Some(&data), &acl, CreateMode::Persistent)
-            .await;
+        let made = client.create(&path, Some(&data), &acl, CreateMode::Persistent).await;
         match made {
             Err(e) if e.is_connection_loss() => pause(Duration::from_millis(50)).await,
             _ => return,

@@ -27,9 +27,7 @@ static DEFAULT_SESSION_MS: LazyLock<u64> = LazyLock::new(|| {
     let overrides = ["zookeeper.connect=zookeeper:2181".to_owned()];
     let settings = Settings::new(Properties::new("server.properties"), &overrides);
     let config = settings.and_then(KafkaConfig::new);
-    config.map_or(0, |config| {
-        config.zookeeper_session_timeout().as_millis() as u64
-    })
+    config.map_or(0, |config| config.zookeeper_session_timeout().as_millis() as u64)
 });
 
 #[derive(Debug, Clone)]
@@ -120,23 +118,14 @@ impl Plan {
 
     /// Over several partitions.
     pub fn with_transactions(self) -> Self {
-        Self {
-            partitions: 3,
-            transactional: 3,
-            ..self
-        }
+        Self { partitions: 3, transactional: 3, ..self }
     }
 
     /// With a consumer group, which has classic members in half of the runs.
     pub fn with_consumer_group(self) -> Self {
         let mut rng = Rng::new(self.seed ^ 0x848);
         let (subscribers, classic_subscribers) = *rng.pick(&[(3, 0), (3, 0), (2, 1), (1, 2)]);
-        Self {
-            partitions: 3,
-            subscribers,
-            classic_subscribers,
-            ..self
-        }
+        Self { partitions: 3, subscribers, classic_subscribers, ..self }
     }
 
     /// With a share group. Its members share partitions if the topic has fewer than three.
@@ -161,11 +150,7 @@ impl Plan {
 
     /// Records expire during the run. Consumers of transactions could not tell what they have missed.
     pub fn with_retention(self) -> Self {
-        Self {
-            retention_ms: Some(2000),
-            transactional: 0,
-            ..self
-        }
+        Self { retention_ms: Some(2000), transactional: 0, ..self }
     }
 
     /// Each limit has its smallest value with a chance of `percent`.
@@ -206,14 +191,8 @@ impl Plan {
             0..4 => plan.with_default_session(),
             4..6 => plan.with_retention(),
             6 => plan.with_small_limits(&mut rng, 25),
-            7 => Self {
-                commits: false,
-                ..plan
-            },
-            8 => Self {
-                replicas: 1,
-                ..plan
-            },
+            7 => Self { commits: false, ..plan },
+            8 => Self { replicas: 1, ..plan },
             _ if Rng::new(seed ^ 0x859).chance(25) => plan.with_consumer_group().with_share_group(),
             _ => plan,
         };
@@ -232,11 +211,7 @@ impl Plan {
 
     pub fn add(&mut self, at: u64, kind: Kind, rng: &mut Rng) {
         let lasts = *rng.pick(&[100 * MS, 700 * MS, 2 * SECOND, 8 * SECOND]);
-        let fault = Fault {
-            kind,
-            pick: rng.next_u64(),
-            lasts: lasts + rng.next_u64() % lasts,
-        };
+        let fault = Fault { kind, pick: rng.next_u64(), lasts: lasts + rng.next_u64() % lasts };
         self.faults.push(Planned { at, fault });
     }
 }

@@ -72,34 +72,25 @@ impl World {
         leader: BrokerId,
         epoch: LeaderEpoch,
     ) {
-        let abilities = LeaderFeatures {
-            compares_on_fetch: !self.plan.asks_epochs,
-            knows_epochs: true,
-        };
+        let abilities =
+            LeaderFeatures { compares_on_fetch: !self.plan.asks_epochs, knows_epochs: true };
         let backoff = Duration::from_millis(self.plan.limits.replica_fetch_backoff_ms);
         let Some(process) = self.at(node) else { return };
         let life = process.life;
-        for (_, following) in process
-            .following
-            .iter_mut()
-            .filter(|(id, _)| **id != leader)
-        {
+        for (_, following) in process.following.iter_mut().filter(|(id, _)| **id != leader) {
             following.fetcher.leave(partition);
         }
         if leader.known().is_none() {
             return;
         }
         let id = id_of(node);
-        let following = process
-            .following
-            .entry(leader)
-            .or_insert_with(|| Following {
-                fetcher: SimFetcher::new(id, abilities, backoff),
-                conn: None,
-                is_connected: false,
-                asked: BTreeSet::new(),
-                failures: 0,
-            });
+        let following = process.following.entry(leader).or_insert_with(|| Following {
+            fetcher: SimFetcher::new(id, abilities, backoff),
+            conn: None,
+            is_connected: false,
+            asked: BTreeSet::new(),
+            failures: 0,
+        });
         following.fetcher.follow(partition.clone(), epoch);
         if following.asked.is_empty() {
             self.schedule(self.now, Event::Fetch { node, life, leader });
@@ -149,11 +140,7 @@ impl World {
             }
             following.is_connected = false;
             let purpose = Purpose::Fetcher(leader);
-            let client = Party::Broker {
-                node,
-                life,
-                purpose,
-            };
+            let client = Party::Broker { node, life, purpose };
             let conn = self.dial(client, node_of(leader));
             if let Some(following) = self.at(node).and_then(|p| p.following.get_mut(&leader)) {
                 following.conn = Some(conn);
@@ -163,14 +150,9 @@ impl World {
         if !following.is_connected {
             return;
         }
-        let requests = following
-            .fetcher
-            .next_requests(&mut process.shard, now / MS);
+        let requests = following.fetcher.next_requests(&mut process.shard, now / MS);
         if requests.is_empty() {
-            let resumes = following
-                .fetcher
-                .resumes_ms()
-                .map(|ms| (ms * MS).max(now + MS));
+            let resumes = following.fetcher.resumes_ms().map(|ms| (ms * MS).max(now + MS));
             if let Some(at) = resumes {
                 self.schedule(at, Event::Fetch { node, life, leader });
             }
@@ -179,11 +161,7 @@ impl World {
         let mut asked = BTreeSet::new();
         for request in requests {
             let ask = match request {
-                Request::EndOfEpoch {
-                    partition,
-                    leader_epoch,
-                    asked,
-                } => {
+                Request::EndOfEpoch { partition, leader_epoch, asked } => {
                     self.coverage.happened("follower asked where an epoch ends");
                     Ask::EndOfEpoch(partition, leader_epoch, asked)
                 }
@@ -250,9 +228,7 @@ impl World {
         match answer {
             Answer::Fetched(answer) => following.fetcher.on_fetch_response(answer, shard, now_ms),
             Answer::ToFollower(partition, answer) => {
-                following
-                    .fetcher
-                    .on_offset_answer(partition, answer, shard, now_ms);
+                following.fetcher.on_offset_answer(partition, answer, shard, now_ms);
             }
             _ => {}
         }
@@ -269,11 +245,7 @@ impl World {
         broker_epoch: BrokerEpoch,
     ) {
         // those that do not compare epochs have none either
-        let epoch = if self.plan.asks_epochs {
-            BrokerEpoch::NONE
-        } else {
-            broker_epoch
-        };
+        let epoch = if self.plan.asks_epochs { BrokerEpoch::NONE } else { broker_epoch };
         // producers may be faster than such a follower
         let max_bytes = match self.is_healing {
             true => 1 << 20,
@@ -307,14 +279,8 @@ impl World {
         let fetch = process.sessions.begin(now_ms, conditions, request, image);
         let items = fetch.wanted.iter().map(|one| (one.slot, item(one)));
         let min_bytes = usize::from(fetch.wanted.len() + fetch.idle > 0);
-        process
-            .shard
-            .subscribe(&fetch.round, items.collect(), min_bytes);
-        let parked = Parked {
-            asker,
-            fetch,
-            until,
-        };
+        process.shard.subscribe(&fetch.round, items.collect(), min_bytes);
+        let parked = Parked { asker, fetch, until };
         if !self.answer_fetch(node, parked) {
             self.schedule(until, Event::Parked { node, life });
         }
@@ -335,9 +301,7 @@ impl World {
             return false;
         };
         let Parked { asker, fetch, .. } = parked;
-        let found = fetch
-            .context
-            .order_results(fetch.wanted, found.unwrap_or_default());
+        let found = fetch.context.order_results(fetch.wanted, found.unwrap_or_default());
         let answers = found.into_iter().map(|(wanted, found)| Answered {
             data: data_of(wanted.partition, found.result),
             is_idle: found.is_idle,
@@ -345,14 +309,11 @@ impl World {
         });
         let sessions = &process.sessions;
         let outcome = sessions.finish(now / MS, fetch.context, answers.collect());
-        let responses = outcome
-            .answers
-            .into_iter()
-            .map(|one| FetchableTopicResponse {
-                topic: one.wanted.topic.unwrap_or_default(),
-                partitions: vec![one.data],
-                ..FetchableTopicResponse::default()
-            });
+        let responses = outcome.answers.into_iter().map(|one| FetchableTopicResponse {
+            topic: one.wanted.topic.unwrap_or_default(),
+            partitions: vec![one.data],
+            ..FetchableTopicResponse::default()
+        });
         let answer = FetchResponse {
             error_code: outcome.error,
             session_id: outcome.session_id,
@@ -386,10 +347,7 @@ impl World {
     ) -> Result<Records, ErrorCode> {
         let process = self.at(node).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         // as with auto.offset.reset=earliest
-        let start = process
-            .shard
-            .log_mut(&partition)
-            .map_or(0, |log| log.log_start());
+        let start = process.shard.log_mut(&partition).map_or(0, |log| log.log_start());
         let (offset, last_epoch) = match offset <= start {
             true => (start, -1),
             false => (offset, last_epoch),
@@ -451,11 +409,7 @@ impl World {
             // nothing else is begun meanwhile
             sender.paused_until = u64::MAX;
             let purpose = Purpose::Isr;
-            let client = Party::Broker {
-                node,
-                life,
-                purpose,
-            };
+            let client = Party::Broker { node, life, purpose };
             let conn = self.dial(client, node_of(controller));
             if let Some(process) = self.at(node) {
                 process.isr.conn = Some(conn);
@@ -475,11 +429,7 @@ impl World {
         let proposals: Vec<SubmittedIsrChange> = proposals.collect();
         match sender.conn.filter(|_| !is_here) {
             Some(conn) => {
-                let ask = Ask::Isr {
-                    leader: id,
-                    broker_epoch: epoch,
-                    proposals,
-                };
+                let ask = Ask::Isr { leader: id, broker_epoch: epoch, proposals };
                 self.ask(conn, ask);
             }
             None => self.command(node, Commander::Own, |ask| Input::ChangeIsr {
@@ -523,27 +473,18 @@ impl World {
         let Some(process) = self.at(node) else { return };
         let life = process.life;
         let mut again = Vec::new();
-        for (one, answer) in std::mem::take(&mut process.isr.asked)
-            .into_iter()
-            .zip(answers)
-        {
-            let RequestedIsrChange {
-                partition,
-                proposal,
-            } = one;
+        for (one, answer) in std::mem::take(&mut process.isr.asked).into_iter().zip(answers) {
+            let RequestedIsrChange { partition, proposal } = one;
             let answer = answer.map(|(state, version)| ConfirmedIsr {
                 leader_epoch: state.leader_epoch,
                 partition_epoch: version,
                 isr: state.isr,
             });
-            let outcome = process.shard.run_on(&partition, move |hosted| {
-                Ok(hosted.on_isr_answer(&proposal, answer))
-            });
+            let outcome = process
+                .shard
+                .run_on(&partition, move |hosted| Ok(hosted.on_isr_answer(&proposal, answer)));
             if let Ok(IsrChangeResult::Again(proposal)) = outcome {
-                again.push(RequestedIsrChange {
-                    partition,
-                    proposal,
-                });
+                again.push(RequestedIsrChange { partition, proposal });
             }
         }
         if !again.is_empty() {
@@ -559,10 +500,7 @@ impl World {
 
 pub(super) fn bytes_of(plan: &ReadPlan) -> Vec<u8> {
     let mut bytes = vec![0; plan.len];
-    let read = plan
-        .file
-        .as_ref()
-        .map(|file| file.read_exact_at(&mut bytes, plan.position));
+    let read = plan.file.as_ref().map(|file| file.read_exact_at(&mut bytes, plan.position));
     if read.is_none_or(|read| read.is_err()) {
         bytes.clear();
     }
@@ -590,13 +528,11 @@ fn data_of(partition_index: i32, result: Result<ReadPlan, LogError>) -> Partitio
         high_watermark: plan.offsets.high_watermark,
         log_start_offset: plan.offsets.log_start,
         records: Bytes::from(bytes_of(&plan)).into(),
-        diverging_epoch: plan
-            .diverging
-            .map_or_else(Default::default, |end| EpochEndOffset {
-                epoch: end.epoch.get(),
-                end_offset: end.end_offset,
-                ..EpochEndOffset::default()
-            }),
+        diverging_epoch: plan.diverging.map_or_else(Default::default, |end| EpochEndOffset {
+            epoch: end.epoch.get(),
+            end_offset: end.end_offset,
+            ..EpochEndOffset::default()
+        }),
         ..PartitionData::default()
     }
 }

@@ -53,15 +53,10 @@ impl World {
             Ask::EndOfEpoch(partition, current, epoch) => {
                 let end = process.shard.run_on(&partition, move |hosted| {
                     hosted.check_leader(Some(current))?;
-                    Ok(hosted
-                        .log
-                        .end_offset_for_epoch(epoch)
-                        .unwrap_or((LeaderEpoch::NONE, -1)))
+                    Ok(hosted.log.end_offset_for_epoch(epoch).unwrap_or((LeaderEpoch::NONE, -1)))
                 });
-                let end = end.map(|(epoch, end)| LeaderAnswer::EndOfEpoch {
-                    epoch: epoch.get(),
-                    end,
-                });
+                let end =
+                    end.map(|(epoch, end)| LeaderAnswer::EndOfEpoch { epoch: epoch.get(), end });
                 Answer::ToFollower(partition, end.map_err(|e| e.code()))
             }
             Ask::Bounds(partition, current) => {
@@ -72,11 +67,7 @@ impl World {
                 });
                 Answer::ToFollower(partition, bounds.map_err(|e| e.code()))
             }
-            Ask::Isr {
-                leader,
-                broker_epoch,
-                proposals,
-            } => {
+            Ask::Isr { leader, broker_epoch, proposals } => {
                 return self.command(node, Commander::Asker(asker), |ask| Input::ChangeIsr {
                     leader,
                     broker_epoch,
@@ -84,43 +75,23 @@ impl World {
                     ask,
                 });
             }
-            Ask::ControlledShutdown {
-                broker,
-                broker_epoch,
-            } => {
+            Ask::ControlledShutdown { broker, broker_epoch } => {
                 return self.command(node, Commander::Asker(asker), |ask| {
-                    Input::ControlledShutdown {
-                        broker,
-                        broker_epoch,
-                        ask,
-                    }
+                    Input::ControlledShutdown { broker, broker_epoch, ask }
                 });
             }
             Ask::Leader(partition) => {
-                let known = process
-                    .image
-                    .partition(&partition.topic, partition.partition);
+                let known = process.image.partition(&partition.topic, partition.partition);
                 Answer::Leader(known.map(|known| (known.leader, known.leader_epoch)))
             }
-            Ask::Produce {
-                partition,
-                records,
-                needs_all,
-                transactional_id,
-            } => {
+            Ask::Produce { partition, records, needs_all, transactional_id } => {
                 let item = to_append(partition, records);
                 return match transactional_id {
                     Some(id) => self.take_transactional(node, asker, id, item),
                     None => self.append(node, item, needs_all, Appender::Client(asker)),
                 };
             }
-            Ask::Read {
-                partition,
-                offset,
-                leader_epoch,
-                last_epoch,
-                isolation,
-            } => {
+            Ask::Read { partition, offset, leader_epoch, last_epoch, isolation } => {
                 let epochs = (leader_epoch, last_epoch);
                 let read = self.read(node, partition.clone(), offset, epochs, isolation);
                 if read.as_ref().is_ok_and(|read| !read.bytes.is_empty()) {
@@ -173,10 +144,7 @@ impl World {
                 let Some(process) = self.at(node) else { return };
                 let (id, epoch, life) = (id_of(node), process.epoch, process.life);
                 if tried == ConnectOutcome::Connected {
-                    let ask = Ask::ControlledShutdown {
-                        broker: id,
-                        broker_epoch: epoch,
-                    };
+                    let ask = Ask::ControlledShutdown { broker: id, broker_epoch: epoch };
                     self.ask(conn, ask);
                 } else {
                     self.schedule(self.now + 500 * MS, Event::AskToStop { node, life });

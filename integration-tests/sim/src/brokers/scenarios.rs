@@ -23,12 +23,7 @@ pub const SCENARIOS: &[Scenario] = &[
             often(
                 plan,
                 rng,
-                &[
-                    Kind::Kill,
-                    Kind::Balance,
-                    Kind::KillNextLeader,
-                    Kind::OneWay,
-                ],
+                &[Kind::Kill, Kind::Balance, Kind::KillNextLeader, Kind::OneWay],
                 SECOND,
             );
         },
@@ -38,12 +33,7 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &["KIP-279", "KAFKA-6361"],
         prepare: |plan, rng| {
             plan.asks_epochs = true;
-            often(
-                plan,
-                rng,
-                &[Kind::Kill, Kind::Balance, Kind::KillNextLeader],
-                SECOND,
-            );
+            often(plan, rng, &[Kind::Kill, Kind::Balance, Kind::KillNextLeader], SECOND);
         },
     },
     Scenario {
@@ -55,12 +45,7 @@ pub const SCENARIOS: &[Scenario] = &[
             often(
                 plan,
                 rng,
-                &[
-                    Kind::PauseController,
-                    Kind::CutFromZooKeeper,
-                    Kind::MuteController,
-                    Kind::Kill,
-                ],
+                &[Kind::PauseController, Kind::CutFromZooKeeper, Kind::MuteController, Kind::Kill],
                 2 * SECOND,
             );
         },
@@ -78,12 +63,7 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &["KAFKA-9491", "KIP-497"],
         prepare: |plan, rng| {
             plan.max_lag_ms = 500;
-            often(
-                plan,
-                rng,
-                &[Kind::OneWay, Kind::Pause, Kind::CutOff],
-                SECOND,
-            );
+            often(plan, rng, &[Kind::OneWay, Kind::Pause, Kind::CutOff], SECOND);
         },
     },
     Scenario {
@@ -96,12 +76,7 @@ pub const SCENARIOS: &[Scenario] = &[
             plan.limits.min_insync_replicas = 1;
             plan.session_ms = Some(MIN_SESSION_MS);
             cut_last_replica(plan, rng, &[Kind::CutOff, Kind::Unplug], 9 * SECOND);
-            often(
-                plan,
-                rng,
-                &[Kind::Kill, Kind::CutOff, Kind::Kill],
-                3 * SECOND,
-            );
+            often(plan, rng, &[Kind::Kill, Kind::CutOff, Kind::Kill], 3 * SECOND);
         },
     },
     Scenario {
@@ -109,13 +84,8 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &["KIP-966", "KAFKA-16541"],
         prepare: |plan, rng| {
             plan.flushes = rng.chance(25);
-            let kinds = [
-                Kind::PowerCut,
-                Kind::Blackout,
-                Kind::Balance,
-                Kind::CutFromZooKeeper,
-                Kind::Kill,
-            ];
+            let kinds =
+                [Kind::PowerCut, Kind::Blackout, Kind::Balance, Kind::CutFromZooKeeper, Kind::Kill];
             often(plan, rng, &kinds, 2 * SECOND);
         },
     },
@@ -126,13 +96,7 @@ pub const SCENARIOS: &[Scenario] = &[
             *plan = plan.clone().with_transactions();
             // with a short lease a short cut moves the coordinator
             plan.lease_ms = *rng.pick(&[0, 1000, 1000]);
-            let kinds = [
-                Kind::Kill,
-                Kind::Balance,
-                Kind::PowerCut,
-                Kind::Stop,
-                Kind::CutOff,
-            ];
+            let kinds = [Kind::Kill, Kind::Balance, Kind::PowerCut, Kind::Stop, Kind::CutOff];
             often(plan, rng, &kinds, 2 * SECOND);
         },
     },
@@ -152,9 +116,7 @@ pub const SCENARIOS: &[Scenario] = &[
             in_turn(plan, rng, &[Kind::CutOff], 10 * SECOND);
             // ZooKeeper is back before the peers
             let cuts = plan.faults.clone();
-            precede(plan, &cuts, 0, |node| {
-                aimed(Kind::CutFromPeers, node, 13 * SECOND, rng)
-            });
+            precede(plan, &cuts, 0, |node| aimed(Kind::CutFromPeers, node, 13 * SECOND, rng));
         },
     },
     Scenario {
@@ -205,12 +167,7 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "firewalls reject",
         issues: &["firewall"],
         prepare: |plan, rng| {
-            let kinds = [
-                Kind::Reject,
-                Kind::Reject,
-                Kind::CutFromZooKeeper,
-                Kind::Pause,
-            ];
+            let kinds = [Kind::Reject, Kind::Reject, Kind::CutFromZooKeeper, Kind::Pause];
             often(plan, rng, &kinds, SECOND);
         },
     },
@@ -234,12 +191,7 @@ pub const SCENARIOS: &[Scenario] = &[
             precede(plan, &fills, 300 * MS, |node| {
                 aimed(Kind::CutFromPeers, node, 2 * SECOND, rng)
             });
-            let kinds = [
-                Kind::FillDisk,
-                Kind::CutFromZooKeeper,
-                Kind::SlowNet,
-                Kind::Kill,
-            ];
+            let kinds = [Kind::FillDisk, Kind::CutFromZooKeeper, Kind::SlowNet, Kind::Kill];
             often(plan, rng, &kinds, 4 * SECOND);
         },
     },
@@ -319,9 +271,7 @@ fn cut_last_replica(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) 
     in_turn(plan, rng, kinds, lasts);
     let cuts = plan.faults.clone();
     for other in 1..3 {
-        precede(plan, &cuts, 1500 * MS, |node| {
-            aimed(Kind::Kill, node + other, 1600 * MS, rng)
-        });
+        precede(plan, &cuts, 1500 * MS, |node| aimed(Kind::Kill, node + other, 1600 * MS, rng));
     }
 }
 

@@ -163,10 +163,7 @@ impl Shared {
         let mut line = self.0.borrow_mut();
         line.sessions += 1;
         let config = Config {
-            servers: vec![Server {
-                host: "zookeeper".into(),
-                port: 2181,
-            }],
+            servers: vec![Server { host: "zookeeper".into(), port: 2181 }],
             chroot: Chroot::default(),
             timeout_ms: timeout_ms as _,
             session,
@@ -182,13 +179,9 @@ impl Shared {
         let (client, by_hand) = ByHand::new(&session);
         line.client = Some(client.clone());
         line.inputs.retain(|input| {
-            matches!(
-                input,
-                Input::ChangeIsr { .. } | Input::ControlledShutdown { .. }
-            )
+            matches!(input, Input::ChangeIsr { .. } | Input::ControlledShutdown { .. })
         });
-        line.outputs
-            .push(Output::Opened(Box::new(session), by_hand));
+        line.outputs.push(Output::Opened(Box::new(session), by_hand));
         client
     }
 }
@@ -333,10 +326,7 @@ impl Member {
     }
 
     async fn register(&self, client: &ZkClient) -> Seen {
-        let taken = |by: &str| Seen::Taken {
-            by: by.into(),
-            lives: false,
-        };
+        let taken = |by: &str| Seen::Taken { by: by.into(), lives: false };
         if self.may_lack_records.get() {
             let last_epochs = self.shared.0.borrow().last_epochs.clone();
             let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = LeaderEpoch> + Send>> {
@@ -444,12 +434,7 @@ impl Member {
             _ => None,
         };
         match command {
-            Input::ChangeIsr {
-                leader,
-                broker_epoch,
-                proposals,
-                ask,
-            } => {
+            Input::ChangeIsr { leader, broker_epoch, proposals, ask } => {
                 let changed = match rule {
                     Some(rule) => rule.change_isr(leader, broker_epoch, proposals).await,
                     None => Ok(Err(ErrorCode::NOT_CONTROLLER)),
@@ -458,11 +443,7 @@ impl Member {
                 self.shared.out(Output::IsrChanged(ask, answer));
                 lost
             }
-            Input::ControlledShutdown {
-                broker,
-                broker_epoch,
-                ask,
-            } => {
+            Input::ControlledShutdown { broker, broker_epoch, ask } => {
                 let left = match rule {
                     Some(rule) => rule.controlled_shutdown(broker, broker_epoch).await,
                     None => Ok(Err(ErrorCode::NOT_CONTROLLER)),
@@ -482,20 +463,13 @@ impl Member {
     ) -> Result<Controllership, ControlLoss> {
         let elected =
             election::try_become_controller(client, self.id, self.wall_ms(), dead).await?;
-        let ElectionResult::Here {
-            epoch,
-            epoch_version,
-        } = elected
-        else {
+        let ElectionResult::Here { epoch, epoch_version } = elected else {
             let controller = look_up_controller(client).await;
             self.shared.out(Output::Watch(controller.ok().flatten()));
             return Ok(Controllership::Elsewhere);
         };
         self.shared.out(Output::Elected(epoch));
-        let ways = SimWays {
-            shared: self.shared.clone(),
-            open: BTreeSet::new(),
-        };
+        let ways = SimWays { shared: self.shared.clone(), open: BTreeSet::new() };
         let active = ActiveController::take_control(
             client.clone(),
             (rules(self.id, epoch), epoch_version),

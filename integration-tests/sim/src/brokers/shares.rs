@@ -123,10 +123,7 @@ pub(super) fn finished_offsets(acks: &[AckBatch]) -> Vec<i64> {
 
 fn key_of(partition: i32) -> PartitionKey {
     let topic_id = topic_id(TOPIC);
-    PartitionKey {
-        topic_id,
-        partition,
-    }
+    PartitionKey { topic_id, partition }
 }
 
 impl Process {
@@ -194,10 +191,7 @@ impl Process {
         };
         let scanned = scan(&plan, limit, |position, len| Ok(slice(position, len)));
         let scanned = scanned.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
-        let limit = AcquireLimit {
-            max_records: request.max_records,
-            is_exact: request.is_exact,
-        };
+        let limit = AcquireLimit { max_records: request.max_records, is_exact: request.is_exact };
         let acquired = leader.acquire(now_ms, session, key, &scanned.slice, limit);
         Ok(acquired.map(|(acquired, ticket)| {
             let range = scanned.bytes_of(&acquired);
@@ -333,11 +327,7 @@ impl World {
         }
         if let Some(offsets) = &acknowledged {
             self.log(|| format!("broker {}: {offsets:?} of {index} acknowledged", node + 1));
-            self.see(&Seen::Group(GroupEvent::Confirms {
-                index,
-                offsets,
-                now,
-            }));
+            self.see(&Seen::Group(GroupEvent::Confirms { index, offsets, now }));
         }
         if let Some((offsets, acquired_at)) = &delivered {
             self.log(|| format!("broker {}: {offsets:?} of {index} delivered", node + 1));
@@ -355,11 +345,7 @@ impl World {
         let Some(process) = self.at(node) else { return };
         let known = process.image.partition(OFFSETS, 0);
         let coordinator = known.and_then(|known| usize::try_from(known.leader - 1).ok());
-        let client = Party::Broker {
-            node,
-            life: process.life,
-            purpose: Purpose::ShareState,
-        };
+        let client = Party::Broker { node, life: process.life, purpose: Purpose::ShareState };
         // without a known coordinator the broker's own refuses the call
         let conn = self.dial(client, coordinator.unwrap_or(node));
         if let Some(process) = self.at(node) {
@@ -421,8 +407,7 @@ impl World {
         if let Some(process) = self.at(node).filter(|_| result.is_ok()) {
             let previous = std::mem::replace(&mut process.shares.coordinator, from);
             if previous.is_some() && previous != from {
-                self.coverage
-                    .happened("queue continued at another coordinator");
+                self.coverage.happened("queue continued at another coordinator");
             }
         }
         self.end_state_call(node, conn, result);

@@ -91,12 +91,7 @@ impl World {
         let (id, is_filled) = (id_of(node), self.nodes[node].space.is_filled);
         let Some(process) = self.at(node) else { return };
         process.withdrawals.is_planned = false;
-        if process
-            .withdrawals
-            .task
-            .as_ref()
-            .is_some_and(|task| !task.is_over())
-        {
+        if process.withdrawals.task.as_ref().is_some_and(|task| !task.is_over()) {
             return self.plan_withdrawal(node);
         }
         let offers = process.shard.withdrawals();
@@ -152,11 +147,7 @@ impl World {
             let partition = TopicPartition::new(self.plan.topic, index);
             let log = self.at(node).and_then(|one| one.shard.log_mut(&partition));
             let bytes = log.map_or(0, |log| log.size());
-            self.see(&Seen::RetainsOnFullDisk {
-                broker: node,
-                partition: &partition,
-                bytes,
-            });
+            self.see(&Seen::RetainsOnFullDisk { broker: node, partition: &partition, bytes });
         }
     }
 }

@@ -113,10 +113,7 @@ impl Subscriber {
 
     /// Gives up all partitions, and joins again.
     fn rejoin(&mut self) {
-        *self = Self {
-            id: std::mem::take(&mut self.id),
-            ..Self::new(self.kind, String::new())
-        };
+        *self = Self { id: std::mem::take(&mut self.id), ..Self::new(self.kind, String::new()) };
     }
 
     /// The request in flight has failed, and may or may not have taken effect.
@@ -151,10 +148,8 @@ impl Subscriber {
     }
 
     fn join(&self) -> JoinRequest {
-        let subscription = ConsumerProtocolSubscription {
-            topics: vec![TOPIC.into()],
-            ..Default::default()
-        };
+        let subscription =
+            ConsumerProtocolSubscription { topics: vec![TOPIC.into()], ..Default::default() };
         let subscription = to_versioned(&subscription, 1).unwrap_or_default();
         JoinRequest {
             group_id: CONSUMER_GROUP.into(),
@@ -193,10 +188,7 @@ impl Subscriber {
         CommitRequest {
             group_id: CONSUMER_GROUP.into(),
             generation: self.epoch,
-            member: Identity {
-                member_id: self.id.clone(),
-                group_instance_id: None,
-            },
+            member: Identity { member_id: self.id.clone(), group_instance_id: None },
             producer: None,
             offsets: vec![(partition, CommittedOffset::from_offset(offset))],
         }
@@ -355,8 +347,7 @@ impl World {
         }
         let previous = member.coordinator.replace(from);
         if previous.is_some_and(|previous| previous != from) {
-            self.coverage
-                .happened("member continued at another coordinator");
+            self.coverage.happened("member continued at another coordinator");
         }
     }
 
@@ -406,11 +397,7 @@ impl World {
         if let Some(offset) = result.ok().filter(|_| member.asks_current) {
             member.unfetched.remove(&index);
             let done_before = member.done_before;
-            self.see(&Seen::Group(GroupEvent::Resumes {
-                index,
-                offset,
-                done_before,
-            }));
+            self.see(&Seen::Group(GroupEvent::Resumes { index, offset, done_before }));
         }
         self.plan_turn(at, HEARTBEAT_INTERVAL / 2);
     }
@@ -421,11 +408,7 @@ impl World {
         member.step = Step::Heartbeat;
         let done_before = member.done_before;
         if errors == [ErrorCode::NONE] {
-            self.see(&Seen::Group(GroupEvent::Committed {
-                index,
-                offset,
-                done_before,
-            }));
+            self.see(&Seen::Group(GroupEvent::Committed { index, offset, done_before }));
         } else if errors == [ErrorCode::UNKNOWN_MEMBER_ID] {
             self.coverage.happened("commit of a removed member refused");
         }

@@ -165,11 +165,7 @@ impl World {
         let batch = self.transactional(at).and_then(|p| p.batches.pop_front());
         if let Some(batch) = batch {
             for (offset, value) in (offset..).zip(batch.values) {
-                self.see(&Seen::Acknowledged {
-                    partition: &batch.partition,
-                    offset,
-                    value,
-                });
+                self.see(&Seen::Acknowledged { partition: &batch.partition, offset, value });
             }
         }
         self.transaction_goes_on(at, ErrorCode::NONE);
@@ -211,11 +207,7 @@ impl World {
         let begins = producer.step == Step::Add;
         if is_over {
             let now = self.now;
-            self.see(&Seen::Decided {
-                number,
-                commit,
-                now,
-            });
+            self.see(&Seen::Decided { number, commit, now });
         }
         if begins {
             self.begin_transaction(at);
@@ -255,10 +247,7 @@ impl World {
         producer.write(partitions.collect(), timestamp);
         let values = producer.batches.iter().flat_map(|batch| &batch.values);
         let values: Vec<u64> = values.copied().collect();
-        self.see(&Seen::Begins {
-            number,
-            values: &values,
-        });
+        self.see(&Seen::Begins { number, values: &values });
     }
 }
 

@@ -89,14 +89,9 @@ impl World {
         let coordinator = &mut process.transactions;
         match asked {
             Asked::Init(request) => {
-                let new_id = coordinator
-                    .machine
-                    .needs_producer_id(&request)
-                    .then_some(new_id);
+                let new_id = coordinator.machine.needs_producer_id(&request).then_some(new_id);
                 let token = coordinator.token_of(asker);
-                coordinator
-                    .machine
-                    .init_producer(now, token, &request, new_id);
+                coordinator.machine.init_producer(now, token, &request, new_id);
                 self.next_producer += i64::from(new_id.is_some());
             }
             Asked::Add(id, producer, partitions) => {
@@ -106,9 +101,7 @@ impl World {
             }
             Asked::End(id, producer, commit) => {
                 let token = coordinator.token_of(asker);
-                coordinator
-                    .machine
-                    .end_transaction(now, token, &id, producer, commit);
+                coordinator.machine.end_transaction(now, token, &id, producer, commit);
             }
             Asked::Verify(id, producer, partition) => {
                 let machine = &coordinator.machine;
@@ -138,9 +131,7 @@ impl World {
         let (leaders, mut failed) = group_by_leader(&process.image, markers);
         // a broker that has just started knows no partitions, and none of them is deleted
         if process.image.nodes.is_empty() {
-            failed
-                .iter_mut()
-                .for_each(|one| one.1 = MarkerResult::Unanswered);
+            failed.iter_mut().for_each(|one| one.1 = MarkerResult::Unanswered);
         }
         if !failed.is_empty() {
             self.marked(node, markers, failed);
@@ -160,10 +151,7 @@ impl World {
     ) {
         let now = at(self.now);
         if let Some(process) = self.at(node) {
-            process
-                .transactions
-                .machine
-                .on_markers_written(now, markers, results);
+            process.transactions.machine.on_markers_written(now, markers, results);
         }
     }
 
@@ -180,10 +168,7 @@ impl World {
         let Ok(Some(header)) = BatchHeader::parse(&item.records) else {
             return;
         };
-        let producer = Producer {
-            id: header.producer_id,
-            epoch: header.producer_epoch,
-        };
+        let producer = Producer { id: header.producer_id, epoch: header.producer_epoch };
         let begin_verification =
             move |hosted: &mut Partition| Ok(hosted.log.begin_verification(&header));
         let status = process.shard.run_on(&item.partition, begin_verification);
@@ -219,11 +204,7 @@ impl World {
             return self.ask_errands(node, to);
         }
         let purpose = Purpose::Transactions(to);
-        let client = Party::Broker {
-            node,
-            life,
-            purpose,
-        };
+        let client = Party::Broker { node, life, purpose };
         let conn = self.dial(client, to as usize - 1);
         if let Some(errands) = self.at(node).and_then(|p| p.errands.get_mut(&to)) {
             (errands.conn, errands.is_connected) = (Some(conn), false);
@@ -312,8 +293,7 @@ impl World {
                     | ErrorCode::INVALID_PRODUCER_ID_MAPPING
                     | ErrorCode::TRANSACTION_ABORTABLE),
                 )) => {
-                    self.coverage
-                        .happened("record outside a transaction refused");
+                    self.coverage.happened("record outside a transaction refused");
                     self.refuse(asker, code);
                 }
                 // clients try again after this one

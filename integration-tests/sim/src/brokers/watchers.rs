@@ -117,12 +117,7 @@ impl World {
 
     fn plan_watch(&mut self, node: usize, id: BrokerId, conn: u64, after: u64) {
         let life = self.nodes[node].lives;
-        let event = Event::Watch {
-            node,
-            life,
-            id,
-            conn,
-        };
+        let event = Event::Watch { node, life, id, conn };
         self.schedule(self.now + after, event);
     }
 
@@ -135,11 +130,8 @@ impl World {
             self.ask(conn, Ask::Ping);
             return;
         }
-        let client = Party::Broker {
-            node,
-            life: self.nodes[node].lives,
-            purpose: Purpose::Watch(id),
-        };
+        let client =
+            Party::Broker { node, life: self.nodes[node].lives, purpose: Purpose::Watch(id) };
         let next = self.dial(client, node_of(id));
         if let Some(watcher) = self.watcher(node, id, conn) {
             watcher.conn = next;

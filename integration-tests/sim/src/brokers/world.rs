@@ -271,13 +271,9 @@ pub(super) fn node_of(id: BrokerId) -> usize {
 
 impl World {
     pub fn new(plan: Plan) -> Self {
-        let dir = tempfile::Builder::new()
-            .prefix("broker-sim")
-            .tempdir_in(super::disk::place());
+        let dir = tempfile::Builder::new().prefix("broker-sim").tempdir_in(super::disk::place());
         let dir = dir.ok();
-        let place = dir
-            .as_ref()
-            .map_or_else(PathBuf::new, |dir| dir.path().to_owned());
+        let place = dir.as_ref().map_or_else(PathBuf::new, |dir| dir.path().to_owned());
         let node = |index: usize| Node {
             process: None::<Process>,
             lives: 0,
@@ -366,16 +362,9 @@ impl World {
         let Some((at, event)) = self.queue.next_until(self.plan.end_at) else {
             return false;
         };
-        self.events_now = if at > self.now {
-            0
-        } else {
-            self.events_now + 1
-        };
+        self.events_now = if at > self.now { 0 } else { self.events_now + 1 };
         if self.events_now > MAX_EVENTS_AT_ONCE {
-            self.fail(
-                "TimePasses",
-                format!("{event:?} comes again without a pause"),
-            );
+            self.fail("TimePasses", format!("{event:?} comes again without a pause"));
         }
         self.now = self.now.max(at);
         self.fingerprint.number(self.now);
@@ -409,11 +398,7 @@ impl World {
             Event::Resume { node } => self.resume(node),
             Event::Dial { conn } => self.try_to_connect(conn),
             Event::Dialled { conn, tried } => self.dialled(conn, tried),
-            Event::Arrive {
-                conn,
-                to_server,
-                message,
-            } => self.arrive(conn, to_server, message),
+            Event::Arrive { conn, to_server, message } => self.arrive(conn, to_server, message),
             Event::AskedInVain { conn, number } => self.asked_without_success(conn, number),
             Event::ZooKeeperTick => {
                 self.zookeeper_due = u64::MAX;
@@ -468,12 +453,9 @@ impl World {
             }
             Event::Synced { partition, job, .. } => self.disk_has_synced(node, &partition, &job),
             Event::Coordinator { which, .. } => self.coordinator_tick(node, which),
-            Event::CoordinatorLoaded {
-                which,
-                partition,
-                epoch,
-                ..
-            } => self.load(node, which, partition, epoch),
+            Event::CoordinatorLoaded { which, partition, epoch, .. } => {
+                self.load(node, which, partition, epoch)
+            }
             Event::Shares { .. } => {
                 let now = self.now;
                 if let Some(process) = self.at(node) {
@@ -490,9 +472,7 @@ impl World {
     /// Defers an event for a paused process until it continues.
     fn defer(&mut self, event: Event) -> Option<Event> {
         let node = match &event {
-            Event::Arrive {
-                conn, to_server, ..
-            } => self.conns.get(conn)?.end(*to_server),
+            Event::Arrive { conn, to_server, .. } => self.conns.get(conn)?.end(*to_server),
             Event::Dialled { conn, .. } => self.conns.get(conn)?.end(false),
             Event::AskedInVain { conn, .. } => match self.conns.get(conn) {
                 Some(conn) => conn.end(false),
@@ -553,10 +533,7 @@ impl World {
     }
 
     fn drive_operators(&mut self) {
-        let all = self
-            .sessions
-            .iter()
-            .filter(|(_, link)| link.owner.is_none());
+        let all = self.sessions.iter().filter(|(_, link)| link.owner.is_none());
         let all: Vec<u64> = all.map(|(id, _)| *id).collect();
         for id in all {
             self.drive(id);
@@ -589,18 +566,10 @@ impl World {
     pub(super) fn fail(&mut self, property: &'static str, what: String) {
         self.log(|| format!("FAILED {property}: {what}"));
         let (seed, at_us) = (self.plan.seed, self.now);
-        self.failure.get_or_insert(Failure {
-            seed,
-            at_us,
-            property,
-            what,
-        });
+        self.failure.get_or_insert(Failure { seed, at_us, property, what });
     }
 
-    #[allow(
-        clippy::print_stdout,
-        reason = "the trace of one run, when it is asked for"
-    )]
+    #[allow(clippy::print_stdout, reason = "the trace of one run, when it is asked for")]
     pub(super) fn log(&self, text: impl FnOnce() -> String) {
         if self.trace {
             println!("{:>12} {}", self.now, text());

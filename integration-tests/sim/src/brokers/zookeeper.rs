@@ -53,10 +53,7 @@ pub(super) struct ZooKeeper {
 }
 
 fn at(now: u64) -> Now {
-    Now {
-        mono_us: now,
-        wall_ms: MORNING_MS + (now / MS) as i64,
-    }
+    Now { mono_us: now, wall_ms: MORNING_MS + (now / MS) as i64 }
 }
 
 impl ZooKeeper {
@@ -69,9 +66,7 @@ impl ZooKeeper {
             ..Settings::default()
         };
         let database = Database::new(EphemeralTypes::default(), false);
-        Self {
-            server: Server::new(settings, database, at(0)),
-        }
+        Self { server: Server::new(settings, database, at(0)) }
     }
 
     /// When it wants to be woken. With any input it does what is due, too: sessions end, and others hear of it.
@@ -158,14 +153,8 @@ impl World {
         by_hand: ByHand,
     ) -> u64 {
         self.next_session += 1;
-        let link = Link {
-            session,
-            by_hand,
-            owner,
-            conn: None,
-            input: BytesMut::new(),
-            due: u64::MAX,
-        };
+        let link =
+            Link { session, by_hand, owner, conn: None, input: BytesMut::new(), due: u64::MAX };
         self.sessions.insert(self.next_session, link);
         self.next_session
     }
@@ -204,10 +193,7 @@ impl World {
             }
         }
         let (owner, bytes) = (link.owner, link.session.poll_transmit());
-        let due = link
-            .session
-            .poll_timeout()
-            .map(|due| (due * MS).max(self.now));
+        let due = link.session.poll_timeout().map(|due| (due * MS).max(self.now));
         let wakes = due.filter(|due| *due < link.due || link.due <= self.now);
         if let Some(due) = wakes {
             link.due = due;
@@ -232,11 +218,7 @@ impl World {
         }
         if dials {
             let client = match owner {
-                Some((node, life)) => Party::Broker {
-                    node,
-                    life,
-                    purpose: Purpose::ZooKeeper(id),
-                },
+                Some((node, life)) => Party::Broker { node, life, purpose: Purpose::ZooKeeper(id) },
                 None => Party::Operator(id),
             };
             let conn = self.dial(client, ZOOKEEPER);
@@ -336,9 +318,8 @@ fn changes_of(record: &[u8]) -> Vec<Change> {
     };
     match &record.body {
         Body::Multi(txns) => {
-            let bodies = txns
-                .iter()
-                .filter_map(|(op, body)| Body::read(*op, &mut Reader::new(body)).ok());
+            let bodies =
+                txns.iter().filter_map(|(op, body)| Body::read(*op, &mut Reader::new(body)).ok());
             let bodies: Vec<Body<'_>> = bodies.collect();
             // one that failed takes all others along, and those before it are in the log as they were wanted
             match bodies.iter().any(|body| matches!(body, Body::Error(_))) {

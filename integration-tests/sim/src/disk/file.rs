@@ -58,10 +58,7 @@ impl DiskFile for SimFile {
         let grows = (offset + bytes.len()).saturating_sub(self.size()? as usize);
         let room = self.with(|world, _| Ok(world.room(grows)))?;
         let fits = bytes.len() - (grows - room).min(bytes.len());
-        self.push(Change::Write {
-            offset,
-            bytes: bytes[..fits].to_vec(),
-        })?;
+        self.push(Change::Write { offset, bytes: bytes[..fits].to_vec() })?;
         if fits < bytes.len() {
             return Err(self.disk.world().no_room());
         }

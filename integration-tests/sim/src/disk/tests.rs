@@ -33,10 +33,7 @@ fn a_sector_that_is_kept_has_all_that_was_written_to_it() {
         seen.insert((bytes[..6].to_vec(), bytes[1024..1027].to_vec()));
     }
     let firsts: BTreeSet<&[u8]> = seen.iter().map(|(first, _)| &first[..]).collect();
-    assert_eq!(
-        firsts,
-        BTreeSet::from([&[0; 6][..], b"one\0\0\0", b"onetwo"])
-    );
+    assert_eq!(firsts, BTreeSet::from([&[0; 6][..], b"one\0\0\0", b"onetwo"]));
     assert!(seen.contains(&(vec![0; 6], b"far".to_vec())), "other order");
 }
 

@@ -22,20 +22,12 @@ impl World {
             }
             2 | 3 => {
                 let child = self.rng.below(2);
-                return Operation::Delete {
-                    path: format!("/k{n}/c{child}"),
-                    version: -1,
-                };
+                return Operation::Delete { path: format!("/k{n}/c{child}"), version: -1 };
             }
             4 => (format!("/t{n}"), CreateMode::PersistentWithTtl),
             _ => return self.quota(),
         };
-        Operation::Create {
-            path,
-            data,
-            mode,
-            acl,
-        }
+        Operation::Create { path, data, mode, acl }
     }
 
     /// A quota for one of the busy places. Follows the order of Java's `setquota`. A server counts a subtree when its stats
@@ -49,10 +41,7 @@ impl World {
         let (path, data) = match self.rng.below(3) {
             0 => (path, &b""[..]),
             1 if limited => (path + "/zookeeper_stats", &b""[..]),
-            _ => (
-                limits,
-                &b"count=9,bytes=300=;countHardLimit=12;byteHardLimit=400"[..],
-            ),
+            _ => (limits, &b"count=9,bytes=300=;countHardLimit=12;byteHardLimit=400"[..]),
         };
         Operation::Create {
             path,
@@ -75,23 +64,13 @@ impl World {
 
     /// Several writes in one, of which any may fail.
     fn multi(&mut self, path: &str, data: &[u8], version: i32) -> Operation {
-        let mut parts = vec![Operation::Check {
-            path: path.to_owned(),
-            version,
-        }];
+        let mut parts = vec![Operation::Check { path: path.to_owned(), version }];
         for _ in 0..1 + self.rng.below(3) {
             let child = format!("{path}/m{}", self.rng.below(3));
             let (path, data) = (path.to_owned(), data.to_vec());
             parts.push(match self.rng.below(8) {
-                0..3 => Operation::Set {
-                    path,
-                    data,
-                    version: -1,
-                },
-                3 => Operation::Delete {
-                    path: child,
-                    version: -1,
-                },
+                0..3 => Operation::Set { path, data, version: -1 },
+                3 => Operation::Delete { path: child, version: -1 },
                 4 => Operation::Create {
                     path: format!("/e{}", self.rng.below(5)),
                     data,
@@ -151,47 +130,22 @@ impl World {
         let watch = self.rng.chance(50) && !self.clients[index].view.read_only;
         let version = self.version(&path);
         if self.owes_write(index) {
-            return Operation::Set {
-                path,
-                data,
-                version: -1,
-            };
+            return Operation::Set { path, data, version: -1 };
         }
         // All of them let every client read and write.
-        let acl = *self
-            .rng
-            .pick(&[Acls::Open, Acls::Open, Acls::NoAdmin, Acls::Duplicates]);
+        let acl = *self.rng.pick(&[Acls::Open, Acls::Open, Acls::NoAdmin, Acls::Duplicates]);
         match self.rng.below(100) {
-            0..25 => Operation::Set {
-                path,
-                data,
-                version,
-            },
+            0..25 => Operation::Set { path, data, version },
             25..35 => self.special(data, acl),
-            35..43 => Operation::Create {
-                path,
-                data,
-                mode: CreateMode::Persistent,
-                acl,
-            },
+            35..43 => Operation::Create { path, data, mode: CreateMode::Persistent, acl },
             43..46 => Operation::Delete { path, version },
             46..52 => {
                 let path = format!("{path}-");
-                Operation::Create {
-                    path,
-                    data,
-                    mode: CreateMode::PersistentSequential,
-                    acl,
-                }
+                Operation::Create { path, data, mode: CreateMode::PersistentSequential, acl }
             }
             52..59 => {
                 let path = format!("/e{}", self.rng.below(5));
-                Operation::Create {
-                    path,
-                    data,
-                    mode: CreateMode::Ephemeral,
-                    acl,
-                }
+                Operation::Create { path, data, mode: CreateMode::Ephemeral, acl }
             }
             59..63 => self.multi(&path, &data, version),
             63 => {
@@ -205,10 +159,7 @@ impl World {
             98 if n % 4 == 0 => Operation::Check { path, version },
             98 => Operation::Sync,
             _ if self.rng.chance(30) => Operation::Close,
-            _ => Operation::Delete {
-                path: format!("/e{}", n % 5),
-                version,
-            },
+            _ => Operation::Delete { path: format!("/e{}", n % 5), version },
         }
     }
 }

@@ -142,13 +142,7 @@ impl World {
         }
         let think = self.plan.think_us / 2 + self.rng.next_u64() % self.plan.think_us;
         let at = self.now + think;
-        self.schedule(
-            at,
-            Event::Act {
-                client: index,
-                turn,
-            },
-        );
+        self.schedule(at, Event::Act { client: index, turn });
     }
 
     fn connect(&mut self, index: usize) {
@@ -162,10 +156,7 @@ impl World {
         if client.view.cut_off {
             // A session of a server that was cut off is worth nothing elsewhere (Java's clients too
             // ask for a new one).
-            client.view = SessionView {
-                seen: client.view.seen,
-                ..SessionView::default()
-            };
+            client.view = SessionView { seen: client.view.seen, ..SessionView::default() };
             client.password = vec![0; 16];
         }
         let number = self.next_conn;
@@ -268,20 +259,14 @@ impl World {
                 self.judge([judged]);
             }
             _ if client.pending.is_empty() => {
-                self.fail(
-                    super::history::SESSION_ORDER,
-                    "a reply to no request".to_owned(),
-                );
+                self.fail(super::history::SESSION_ORDER, "a reply to no request".to_owned());
             }
             _ => {
                 let pending = client.pending.remove(0);
-                let judged = self
-                    .history
-                    .reply(&mut self.facts, &mut client.view, &pending, frame);
+                let judged = self.history.reply(&mut self.facts, &mut client.view, &pending, frame);
                 let writes = pending.operation.is_write();
                 if client.view.read_only && writes {
-                    self.coverage
-                        .happened("write refused by a read-only server");
+                    self.coverage.happened("write refused by a read-only server");
                 } else if writes && judged.iter().all(|(_, result)| result.is_ok()) {
                     client.last_write = self.now;
                 }
@@ -314,10 +299,9 @@ impl World {
             _ if err == ErrorCode::QuotaExceeded as i32 => {
                 self.coverage.happened("write over its quota");
             }
-            Operation::Create {
-                mode: CreateMode::Ephemeral,
-                ..
-            } if self.plan.local_sessions && err == 0 => {
+            Operation::Create { mode: CreateMode::Ephemeral, .. }
+                if self.plan.local_sessions && err == 0 =>
+            {
                 self.coverage.happened("local session upgraded");
             }
             _ => {}
@@ -326,10 +310,7 @@ impl World {
 
     fn connected(&mut self, index: usize, frame: &Bytes, sent_at: u64) {
         let Ok(response) = ConnectResponse::from_bytes(frame) else {
-            return self.fail(
-                EXPIRY_IS_REAL,
-                "a connect response that can't be read".to_owned(),
-            );
+            return self.fail(EXPIRY_IS_REAL, "a connect response that can't be read".to_owned());
         };
         if response.timeout == 0 {
             self.look_at_loss(index);
@@ -450,20 +431,13 @@ impl World {
         client.next_xid += 1;
         client.last_sent = self.now;
         let request = operation.request();
-        client.pending.push(Pending {
-            xid,
-            operation,
-            floor,
-        });
+        client.pending.push(Pending { xid, operation, floor });
         frame(xid, request.op, &request.body)
     }
 
     pub(super) fn can_ask(&self, index: usize) -> bool {
         let client = &self.clients[index];
-        let closes = client
-            .pending
-            .iter()
-            .any(|p| p.operation == Operation::Close);
+        let closes = client.pending.iter().any(|p| p.operation == Operation::Close);
         client.phase == Phase::Connected && !client.view.read_only && !closes
     }
 

@@ -96,8 +96,7 @@ impl World {
             FromClient::Frames(frames) => {
                 conn.unread.push_back(frames);
                 if conn.is_paused {
-                    self.coverage
-                        .happened("request waited in a paused connection");
+                    self.coverage.happened("request waited in a paused connection");
                 }
                 return self.read_unread(number);
             }

@@ -11,9 +11,7 @@ use crate::disk::DEEDS;
 /// Every fault, deed of a disk, invariant, event and scenario.
 pub fn all() -> Coverage {
     let invariants = INVARIANTS.iter().map(|&(name, _)| name);
-    let checks = invariants
-        .chain(PROPERTIES.iter().copied())
-        .chain([SERVES_SOON]);
+    let checks = invariants.chain(PROPERTIES.iter().copied()).chain([SERVES_SOON]);
     Coverage {
         faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name())),
         deeds: Coverage::names(DEEDS.iter().copied()),

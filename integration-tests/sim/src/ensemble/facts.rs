@@ -36,72 +36,28 @@ pub struct Proposal {
 #[derive(Debug, Clone, Copy)]
 pub enum Seen {
     /// A leader broadcasts.
-    Broadcast {
-        node: ServerId,
-        zxid: i64,
-        prev: i64,
-    },
+    Broadcast { node: ServerId, zxid: i64, prev: i64 },
     /// A learner takes a transaction into its log, after this other one.
-    Accepted {
-        node: ServerId,
-        zxid: i64,
-        prev: i64,
-        same: bool,
-    },
+    Accepted { node: ServerId, zxid: i64, prev: i64, same: bool },
     /// A server that serves has applied everything up to `to`.
-    Delivered {
-        node: ServerId,
-        from: i64,
-        to: i64,
-        digest: Option<i64>,
-    },
+    Delivered { node: ServerId, from: i64, to: i64, digest: Option<i64> },
     /// A leader serves: a quorum has its history, which ends at `zxid`.
-    Established {
-        node: ServerId,
-        epoch: Epoch,
-        zxid: i64,
-    },
+    Established { node: ServerId, epoch: Epoch, zxid: i64 },
     /// A learner acknowledges that it has logged this.
     Acked { node: ServerId, zxid: i64 },
     /// A learner's disk has this as its `currentEpoch`; its leader's history ends at `zxid`.
-    EpochWritten {
-        node: ServerId,
-        epoch: Epoch,
-        zxid: i64,
-    },
+    EpochWritten { node: ServerId, epoch: Epoch, zxid: i64 },
     /// A learner acknowledges the leader's history, up to `zxid`, and its epoch.
-    AckedLeader {
-        node: ServerId,
-        epoch: Epoch,
-        zxid: i64,
-    },
+    AckedLeader { node: ServerId, epoch: Epoch, zxid: i64 },
     /// No role: the database is what the files would give.
-    Idle {
-        node: ServerId,
-        zxid: i64,
-        logged: i64,
-        digest: Option<i64>,
-    },
+    Idle { node: ServerId, zxid: i64, logged: i64, digest: Option<i64> },
     /// An ephemeral znode whose session is not in the same database; or none was found.
-    Ephemerals {
-        node: ServerId,
-        zxid: i64,
-        orphan: Option<SessionId>,
-    },
+    Ephemerals { node: ServerId, zxid: i64, orphan: Option<SessionId> },
     /// A server's history ended at `from`; what its files hold now ends at `to`. `sync_target`:
     /// the end of the history that its leader began to send it.
-    Cut {
-        node: ServerId,
-        from: i64,
-        to: i64,
-        sync_target: i64,
-    },
+    Cut { node: ServerId, from: i64, to: i64, sync_target: i64 },
     /// All faults are over and everything is quiet: this is the end of a server's history.
-    Settled {
-        node: ServerId,
-        zxid: i64,
-        digest: Option<i64>,
-    },
+    Settled { node: ServerId, zxid: i64, digest: Option<i64> },
 }
 
 #[derive(Debug, Default)]
@@ -254,9 +210,7 @@ impl Facts {
 
     /// Of the epochs before this one.
     pub fn last_committed_before(&self, epoch: Epoch) -> i64 {
-        let n = self
-            .committed
-            .partition_point(|&zxid| epoch_of(zxid) < epoch);
+        let n = self.committed.partition_point(|&zxid| epoch_of(zxid) < epoch);
         n.checked_sub(1).map_or(0, |last| self.committed[last])
     }
 

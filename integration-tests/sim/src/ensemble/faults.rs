@@ -109,11 +109,7 @@ impl Fault {
         } else if !reconfig && kind == Kind::Members {
             kind = Kind::Reconfigured;
         }
-        Self {
-            kind,
-            pick: rng.next_u64(),
-            lasts,
-        }
+        Self { kind, pick: rng.next_u64(), lasts }
     }
 }
 
@@ -260,25 +256,17 @@ impl World {
         }
         let server = &mut self.servers[index];
         let mut files = server.disk.files();
-        let newest = files
-            .iter()
-            .filter_map(|(path, _)| zxid_in(path, "log."))
-            .max();
+        let newest = files.iter().filter_map(|(path, _)| zxid_in(path, "log.")).max();
         files.retain(|(path, len)| {
             let log = zxid_in(path, "log.");
-            let name = path
-                .file_name()
-                .and_then(|name| name.to_str())
-                .unwrap_or_default();
+            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             *len > 0 && (log.is_some() && log != newest || name.starts_with("snapshot."))
         });
         if files.is_empty() {
             return;
         }
         let (path, len) = rng.pick(&files).clone();
-        server
-            .disk
-            .flip_bit(&path, rng.below(len), rng.below(8) as u8);
+        server.disk.flip_bit(&path, rng.below(len), rng.below(8) as u8);
         server.damaged = true;
     }
 }

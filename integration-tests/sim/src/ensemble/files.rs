@@ -89,20 +89,9 @@ impl World {
 
     pub(super) fn report_disk_space(&mut self, index: usize) {
         if self.plan.waits_for_room {
-            let Server {
-                life, full_until, ..
-            } = self.servers[index];
-            let input = PeerInput::DiskSpace {
-                is_full: self.now < full_until,
-            };
-            self.schedule(
-                self.now,
-                Event::Input {
-                    server: index,
-                    life,
-                    input,
-                },
-            );
+            let Server { life, full_until, .. } = self.servers[index];
+            let input = PeerInput::DiskSpace { is_full: self.now < full_until };
+            self.schedule(self.now, Event::Input { server: index, life, input });
         }
     }
 
@@ -127,13 +116,7 @@ impl World {
         if (server.hangs.0..server.hangs.1).contains(&self.now) {
             at = at.max(server.hangs.1);
         }
-        self.schedule(
-            at,
-            Event::Disk {
-                server: index,
-                life,
-            },
-        );
+        self.schedule(at, Event::Disk { server: index, life });
     }
 
     pub(super) fn disk(&mut self, index: usize, life: u64) {
@@ -197,25 +180,11 @@ impl World {
             let at = done_at + 1 + self.rng.next_u64() % 200;
             let at = self.servers[index].in_order(at);
             let input = PeerInput::Disk(done);
-            self.schedule(
-                at,
-                Event::Input {
-                    server: index,
-                    life,
-                    input,
-                },
-            );
+            self.schedule(at, Event::Input { server: index, life, input });
         }
         for job in later.jobs {
             let at = done_at + MS + self.rng.next_u64() % (50 * MS);
-            self.schedule(
-                at,
-                Event::Job {
-                    server: index,
-                    life,
-                    job,
-                },
-            );
+            self.schedule(at, Event::Job { server: index, life, job });
         }
         self.begin_disk(index);
     }
@@ -308,18 +277,11 @@ impl World {
                 let zxid = self.facts.real(zxid.0);
                 self.facts.durable.insert(id, zxid);
             }
-            DiskDone::EpochWritten {
-                which: EpochFile::Current,
-                value,
-            } => {
+            DiskDone::EpochWritten { which: EpochFile::Current, value } => {
                 let (epoch, zxid) = (*value, self.servers[index].sync_target);
                 self.facts.epochs.insert(id, epoch);
                 if self.servers[index].learns() {
-                    self.see(Seen::EpochWritten {
-                        node: id,
-                        epoch,
-                        zxid,
-                    });
+                    self.see(Seen::EpochWritten { node: id, epoch, zxid });
                 }
             }
             DiskDone::Reloaded { database } => {
@@ -329,12 +291,7 @@ impl World {
                 if let Some(live) = &mut self.servers[index].live {
                     let from = std::mem::replace(&mut live.tail, to);
                     let sync_target = self.servers[index].can_keep();
-                    self.see(Seen::Cut {
-                        node: id,
-                        from,
-                        to,
-                        sync_target,
-                    });
+                    self.see(Seen::Cut { node: id, from, to, sync_target });
                 }
             }
             _ => {}

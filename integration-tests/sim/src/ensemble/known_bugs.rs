@@ -41,42 +41,28 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     ),
     (
         "4685 3023: acknowledgements out of order at NEWLEADER",
-        &[In(
-            "all lose power when a quorum has acknowledged the leader",
-        )],
+        &[In("all lose power when a quorum has acknowledged the leader")],
     ),
     (
         "4394: uncommitted requests applied while syncing",
         &[In("proposals come while a learner is synchronised")],
     ),
-    (
-        "4925: a hole in the committed log",
-        &[In("a follower with old history leads next")],
-    ),
+    ("4925: a hole in the committed log", &[In("a follower with old history leads next")]),
     (
         "5094: an interrupted TRUNC leaves memory ahead of the disk",
         &[In("TRUNC breaks off"), In("power is lost during TRUNC")],
     ),
-    (
-        "2872 3642: DIFF upon a broken SNAP",
-        &[In("SNAP breaks off")],
-    ),
+    ("2872 3642: DIFF upon a broken SNAP", &[In("SNAP breaks off")]),
     (
         "2845: an uncommitted tail is kept or forgotten in memory",
         &[In("a leader alone has logged what nobody else has")],
     ),
-    (
-        "3104: NEWLEADER too early during SNAP",
-        &[In("writes go on during SNAP")],
-    ),
+    ("3104: NEWLEADER too early during SNAP", &[In("writes go on during SNAP")]),
     (
         "2418 2846: DIFF from the log on disk skips or mixes transactions",
         &[In("a learner is synchronised from the log on disk")],
     ),
-    (
-        "3526: mistaken TRUNC after read-only mode",
-        &[In("read-only mode and back")],
-    ),
+    ("3526: mistaken TRUNC after read-only mode", &[In("read-only mode and back")]),
     (
         "1154 1156: an election without the highest zxid, a log cut too far",
         &[
@@ -84,24 +70,15 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
             In("a leader alone has logged what nobody else has"),
         ],
     ),
-    (
-        "1277: the counter of the zxids runs over",
-        &[In("the zxids of an epoch are used up")],
-    ),
+    ("1277: the counter of the zxids runs over", &[In("the zxids of an epoch are used up")]),
     (
         "1489: data after a truncation lost",
         &[In("a log that was cut is written to and read again")],
     ),
-    (
-        "2623: a check outside of a multi spoils the log",
-        &[In("a check is outside of a multi")],
-    ),
+    ("2623: a check outside of a multi spoils the log", &[In("a check is outside of a multi")]),
     (
         "3701: the disk is full during TRUNC",
-        &[
-            In("the disk is full during TRUNC"),
-            In("power is lost during TRUNC"),
-        ],
+        &[In("the disk is full during TRUNC"), In("power is lost during TRUNC")],
     ),
     (
         "3127 3144 3145 1367 1208: fuzzy snapshots and replay",
@@ -119,10 +96,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     ),
     (
         "2355 3471: an ephemeral that stays for ever",
-        &[
-            In("sessions end while the leader changes"),
-            In("local sessions become global"),
-        ],
+        &[In("sessions end while the leader changes"), In("local sessions become global")],
     ),
     (
         "3231 2325 3644: purge or missing snapshots lose data",
@@ -132,10 +106,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         "3056: logs without a snapshot",
         &[
             In("old snapshots and logs are purged"),
-            Test(
-                "zk-server/src/store/tests/mod.rs",
-                "logs_without_a_snapshot_are_not_trusted",
-            ),
+            Test("zk-server/src/store/tests/mod.rs", "logs_without_a_snapshot_are_not_trusted"),
         ],
     ),
     (
@@ -152,14 +123,8 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     (
         "4787: election messages of other versions and charsets",
         &[
-            Test(
-                "proto/wire/src/quorum/election.rs",
-                "messages_of_all_ages_are_read",
-            ),
-            Test(
-                "proto/wire/src/quorum/tests/golden.rs",
-                "notifications_are_javas",
-            ),
+            Test("proto/wire/src/quorum/election.rs", "messages_of_all_ages_are_read"),
+            Test("proto/wire/src/quorum/tests/golden.rs", "notifications_are_javas"),
             Test(
                 "integration-tests/process/tests/zk/election.rs",
                 "votes_are_counted_by_apaches_servers_and_theirs_by_ours",
@@ -212,17 +177,11 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     ),
     (
         "ClickHouse#65198: requests behind a close applied on one replica alone",
-        &[
-            In("sessions end while the leader changes"),
-            In("local sessions become global"),
-        ],
+        &[In("sessions end while the leader changes"), In("local sessions become global")],
     ),
     (
         "ClickHouse#54572: more of the log applied than a snapshot lacks",
-        &[
-            In("writes go on during SNAP"),
-            In("access control lists after SNAP"),
-        ],
+        &[In("writes go on during SNAP"), In("access control lists after SNAP")],
     ),
     (
         "ClickHouse#102629: what is durable not taken back at a leader change",
@@ -272,9 +231,7 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &[4925],
         premise: &["trigger", DIFF],
         build: |plan, rng| {
-            always(plan, rng, Point::Sent(PacketType::UpToDate), |_| {
-                Action::LeaderCutOff
-            });
+            always(plan, rng, Point::Sent(PacketType::UpToDate), |_| Action::LeaderCutOff);
             often(plan, rng, Kind::Kill, 800 * MS);
         },
     },
@@ -456,9 +413,7 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &[],
         premise: &["session moved to another server", "trigger"],
         build: |plan, rng| {
-            always(plan, rng, Point::Sent(PacketType::Commit), |_| {
-                Action::Pause
-            });
+            always(plan, rng, Point::Sent(PacketType::Commit), |_| Action::Pause);
             often(plan, rng, Kind::ClientSilent, 700 * MS);
             often(plan, rng, Kind::ClientCut, 0);
             often(plan, rng, Kind::Partition, SECOND);
@@ -523,9 +478,7 @@ pub const SCENARIOS: &[Scenario] = &[
             plan.reconfig = true;
             plan.spares = 1;
             plan.clients = 6;
-            always(plan, rng, Point::Sent(PacketType::NewLeader), |_| {
-                Action::Members
-            });
+            always(plan, rng, Point::Sent(PacketType::NewLeader), |_| Action::Members);
             often(plan, rng, Kind::Members, 0);
             often(plan, rng, Kind::Kill, SECOND);
             often(plan, rng, Kind::SlowDisk, 2 * SECOND);
@@ -580,10 +533,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "snapshots are restored",
         issues: &[],
-        premise: &[
-            "snapshot restored",
-            "history replaced by a restored snapshot",
-        ],
+        premise: &["snapshot restored", "history replaced by a restored snapshot"],
         build: |plan, rng| {
             plan.observers = 1;
             often(plan, rng, Kind::Restore, 0);

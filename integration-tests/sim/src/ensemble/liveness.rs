@@ -111,20 +111,10 @@ impl World {
             Kind::PortClosed => {
                 let slow = Dial::Slow(100 * MS + rng.next_u64() % (900 * MS));
                 let dial = *rng.pick(&[Dial::Fails, Dial::Unanswered, Dial::Ends, slow]);
-                let server = if rng.chance(50) {
-                    voters - 1
-                } else {
-                    rng.below(voters)
-                };
-                let only_for = rng
-                    .chance(30)
-                    .then(|| (server + 1 + rng.below(voters - 1)) % voters);
-                self.closed_port = Some(ClosedPort {
-                    server,
-                    only_for,
-                    dial,
-                    until,
-                });
+                let server = if rng.chance(50) { voters - 1 } else { rng.below(voters) };
+                let only_for =
+                    rng.chance(30).then(|| (server + 1 + rng.below(voters - 1)) % voters);
+                self.closed_port = Some(ClosedPort { server, only_for, dial, until });
                 if rng.chance(50) && server != leader {
                     self.kill(leader);
                     self.schedule(until, Event::Start { server: leader });
@@ -180,18 +170,8 @@ impl World {
         let acknowledged_at = self.now + self.retransmission_delay(&[from, to], SEGMENT_RTO);
         if acknowledged_at > at {
             for (at, gone) in [(at, true), (acknowledged_at, false)] {
-                let input = PeerInput::OutOfReach {
-                    server: id_of(to),
-                    gone,
-                };
-                self.schedule(
-                    at,
-                    Event::Input {
-                        server,
-                        life,
-                        input,
-                    },
-                );
+                let input = PeerInput::OutOfReach { server: id_of(to), gone };
+                self.schedule(at, Event::Input { server, life, input });
             }
         }
     }
@@ -202,10 +182,7 @@ impl World {
 
     pub(super) fn unanswered(&mut self, from: usize, life: u64, to: usize) {
         if !self.answers(from, to) {
-            let input = PeerInput::OutOfReach {
-                server: id_of(to),
-                gone: true,
-            };
+            let input = PeerInput::OutOfReach { server: id_of(to), gone: true };
             self.input(from, life, input);
         }
     }
@@ -217,9 +194,7 @@ impl World {
         }
         let since = self.served_at;
         let result = match self.now > since + SERVES_WITHIN {
-            true => Err(format!(
-                "a quorum can talk, and nobody serves since {since} us"
-            )),
+            true => Err(format!("a quorum can talk, and nobody serves since {since} us")),
             false => Ok(()),
         };
         self.judge([(SERVES_SOON, result)]);
@@ -234,9 +209,7 @@ impl World {
 
     /// A quorum of healthy servers follows a leader.
     fn is_served(&self) -> bool {
-        let Some(leader) = self
-            .leader()
-            .filter(|&l| self.now >= self.servers[l].paused_until)
+        let Some(leader) = self.leader().filter(|&l| self.now >= self.servers[l].paused_until)
         else {
             return false;
         };
@@ -250,9 +223,7 @@ impl World {
 
     /// A server that has all that others have is reached by a healthy quorum.
     fn could_serve(&self) -> bool {
-        let healthy: Vec<usize> = (0..self.plan.voters)
-            .filter(|&i| self.is_healthy(i))
-            .collect();
+        let healthy: Vec<usize> = (0..self.plan.voters).filter(|&i| self.is_healthy(i)).collect();
         let history = |index: usize| {
             let status = self.servers[index].status();
             status.map(|status| (status.current_epoch, status.last_appended))
@@ -264,10 +235,7 @@ impl World {
             from == to || dial.is_none_or(|dial| matches!(dial, Dial::Slow(_)))
         };
         healthy.iter().any(|&leader| {
-            let followers = healthy
-                .iter()
-                .copied()
-                .filter(|&from| reaches(from, leader));
+            let followers = healthy.iter().copied().filter(|&from| reaches(from, leader));
             history(leader) == longest && self.is_quorum(followers)
         })
     }

@@ -52,11 +52,7 @@ struct Change {
 
 impl Change {
     fn of(joining: Vec<(ServerId, String)>, leaving: Option<ServerId>) -> Option<Self> {
-        Some(Self {
-            joining,
-            leaving,
-            members: None,
-        })
+        Some(Self { joining, leaving, members: None })
     }
 }
 
@@ -90,14 +86,7 @@ impl World {
             members: change.members,
         };
         let config = self.facts.config_of(self.facts.last_committed());
-        self.schedule(
-            at,
-            Event::Ask {
-                operation,
-                config,
-                tries: TRIES,
-            },
-        );
+        self.schedule(at, Event::Ask { operation, config, tries: TRIES });
     }
 
     fn choose_change(&self, rng: &mut Rng) -> Option<Change> {
@@ -113,9 +102,7 @@ impl World {
         };
         let member_id = ServerId(member.id);
         let machines = (0..self.servers.len()).map(id_of);
-        let outside: Vec<ServerId> = machines
-            .filter(|&id| config.server(id.0).is_none())
-            .collect();
+        let outside: Vec<ServerId> = machines.filter(|&id| config.server(id.0).is_none()).collect();
         let newcomer = (!outside.is_empty()).then(|| *rng.pick(&outside));
         let votes = member.role == Role::Participant;
         // One damaged server must not be too much.
@@ -143,11 +130,7 @@ impl World {
                     joining.push(participant(id));
                     text = format!("{text}\n{}", joining[0].1);
                 }
-                Some(Change {
-                    joining,
-                    leaving: None,
-                    members: Some(text),
-                })
+                Some(Change { joining, leaving: None, members: Some(text) })
             }
             _ => {
                 let moved = line(member_id, port(member) + 1, role_name(member.role));
@@ -203,8 +186,7 @@ impl World {
 
     /// Whether a request for other members may still be on its way.
     pub(super) fn members_may_change(&self) -> bool {
-        self.asked_at
-            .is_some_and(|at| self.now < at + ANSWERED_WITHIN)
+        self.asked_at.is_some_and(|at| self.now < at + ANSWERED_WITHIN)
     }
 
     /// A client asks for it, as soon as one is connected. With a damaged server, the operator makes one change at a time,
@@ -215,10 +197,7 @@ impl World {
         let changed = config != self.facts.config_of(self.facts.last_committed());
         // The server may have been damaged since the change was chosen.
         let needs_damaged = match &operation {
-            Operation::Reconfig {
-                members: Some(text),
-                ..
-            } => {
+            Operation::Reconfig { members: Some(text), .. } => {
                 let config = QuorumConfig::from_text("a request", text.as_bytes(), false);
                 config.is_ok_and(|config| !self.has_whole_quorum(config))
             }
@@ -233,11 +212,7 @@ impl World {
             if tries > 0 {
                 let tries = tries - 1;
                 let at = self.now + 300 * MS;
-                let event = Event::Ask {
-                    operation,
-                    config,
-                    tries,
-                };
+                let event = Event::Ask { operation, config, tries };
                 self.schedule(at, event);
             }
             return;
@@ -299,7 +274,5 @@ impl World {
 
 fn by_id(view: &View) -> BTreeMap<ServerId, QuorumServer> {
     let servers = view.config().servers.iter();
-    servers
-        .map(|server| (ServerId(server.id), server.clone()))
-        .collect()
+    servers.map(|server| (ServerId(server.id), server.clone())).collect()
 }

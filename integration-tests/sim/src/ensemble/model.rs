@@ -82,23 +82,15 @@ impl Model {
                 self.put(create.path, zxid, Some(znode), Change::Created);
             }
             Body::Delete { path } => self.delete(path, zxid)?,
-            Body::SetData {
-                path,
-                data,
-                version,
-            } => {
+            Body::SetData { path, data, version } => {
                 if path.starts_with("/zookeeper") {
                     return Ok(());
                 }
                 let Some(old) = self.at(path, zxid).cloned() else {
                     return Err(format!("0x{zxid:x} sets {path}, which is not there"));
                 };
-                let znode = Znode {
-                    data: data.map(<[u8]>::to_vec),
-                    version: *version,
-                    mzxid: zxid,
-                    ..old
-                };
+                let znode =
+                    Znode { data: data.map(<[u8]>::to_vec), version: *version, mzxid: zxid, ..old };
                 self.put(path, zxid, Some(znode), Change::Data);
             }
             Body::CreateSession { .. } => {
@@ -171,9 +163,7 @@ impl Model {
         if owner < 0 && empty {
             Ok(())
         } else {
-            Err(format!(
-                "0x{zxid:x} removes {path} (owner 0x{owner:x}, empty: {empty})"
-            ))
+            Err(format!("0x{zxid:x} removes {path} (owner 0x{owner:x}, empty: {empty})"))
         }
     }
 

@@ -65,11 +65,7 @@ impl World {
     /// Delay of a message: mostly short, now and then not.
     pub(super) fn delay(&mut self) -> u64 {
         let base = 100 + self.rng.next_u64() % 900;
-        let slow = if self.rng.chance(1) {
-            self.rng.next_u64() % (80 * MS)
-        } else {
-            0
-        };
+        let slow = if self.rng.chance(1) { self.rng.next_u64() % (80 * MS) } else { 0 };
         (base + slow) * self.slowness
     }
 
@@ -116,14 +112,7 @@ impl World {
         if target >= self.servers.len() || target == server {
             let reason = "no such server".to_owned();
             let input = PeerInput::Gone { link, reason };
-            self.schedule(
-                self.now,
-                Event::Input {
-                    server,
-                    life,
-                    input,
-                },
-            );
+            self.schedule(self.now, Event::Input { server, life, input });
             return;
         }
         let mut at =
@@ -131,16 +120,7 @@ impl World {
         if let Some(Dial::Slow(us)) = self.dial_from(server, target) {
             at += us;
         }
-        self.schedule(
-            at,
-            Event::Dialled {
-                server,
-                life,
-                link,
-                target,
-                port,
-            },
-        );
+        self.schedule(at, Event::Dialled { server, life, link, target, port });
     }
 
     /// A dial has got to its target.
@@ -156,10 +136,7 @@ impl World {
         }
         let mut stranger = self.stranger_at(target, port);
         let failed = self.failed_dial(server, target);
-        let listens = self.servers[target]
-            .live
-            .as_ref()
-            .is_some_and(|l| l.listens == Some(port));
+        let listens = self.servers[target].live.as_ref().is_some_and(|l| l.listens == Some(port));
         let ends = self.dial_from(server, target) == Some(Dial::Ends);
         if ends || self.plan.proxies && !listens {
             let until = self.now;
@@ -168,30 +145,15 @@ impl World {
         }
         if failed.is_some() || (!listens && stranger.is_none()) {
             let (after, reason) = failed.unwrap_or((MS, "connection refused"));
-            let input = PeerInput::Gone {
-                link: id,
-                reason: reason.to_owned(),
-            };
+            let input = PeerInput::Gone { link: id, reason: reason.to_owned() };
             let at = self.now + after;
-            return self.schedule(
-                at,
-                Event::Input {
-                    server,
-                    life,
-                    input,
-                },
-            );
+            return self.schedule(at, Event::Input { server, life, input });
         }
         let number = self.next_link;
         self.next_link += 1;
         let accepted = LinkId(number);
-        let end = |server, life, id| End {
-            server,
-            life,
-            id,
-            incoming: Lane::default(),
-            open: true,
-        };
+        let end =
+            |server, life, id| End { server, life, id, incoming: Lane::default(), open: true };
         let their_life = self.servers[target].life;
         let ends = [end(server, life, id), end(target, their_life, accepted)];
         self.links.insert(number, Link { ends });
@@ -205,10 +167,7 @@ impl World {
             self.coverage.happened("observer served by a follower");
         }
         let peer = super::server::address(server);
-        let input = PeerInput::Accepted {
-            link: accepted,
-            peer,
-        };
+        let input = PeerInput::Accepted { link: accepted, peer };
         self.input(target, their_life, input);
     }
 
@@ -227,14 +186,7 @@ impl World {
             at = link.ends[to].incoming.arrival(at);
         }
         self.note_order(pair, at);
-        self.schedule(
-            at,
-            Event::Arrive {
-                link: number,
-                end: to,
-                message,
-            },
-        );
+        self.schedule(at, Event::Arrive { link: number, end: to, message });
     }
 
     pub(super) fn arrive(&mut self, number: u64, end: usize, message: Message) {
@@ -243,11 +195,7 @@ impl World {
         };
         let (to, from) = (link.ends[end], link.ends[1 - end]);
         if self.is_blocked(from.server, to.server) {
-            let event = Event::Arrive {
-                link: number,
-                end,
-                message,
-            };
+            let event = Event::Arrive { link: number, end, message };
             return self.hold(Way::Link(number, end), event);
         }
         if !to.open || self.servers[to.server].life != to.life {
@@ -259,8 +207,7 @@ impl World {
             Message::Packet(packet) => {
                 self.fingerprint.number(packet.kind as u64);
                 self.fingerprint.number(packet.zxid as u64);
-                self.fingerprint
-                    .bytes(packet.data.as_deref().unwrap_or(&[]));
+                self.fingerprint.bytes(packet.data.as_deref().unwrap_or(&[]));
                 // A paused leader reads old reports of learners that have left it.
                 if from.open {
                     self.look_at_touches(to.server, &packet);
@@ -269,17 +216,13 @@ impl World {
             }
             Message::Snapshot(bytes) => match self.servers[to.server].receive(link, &bytes) {
                 Some(database) => PeerInput::Snapshot { link, database },
-                None => PeerInput::Gone {
-                    link,
-                    reason: "a snapshot that nobody asked for".to_owned(),
-                },
+                None => {
+                    PeerInput::Gone { link, reason: "a snapshot that nobody asked for".to_owned() }
+                }
             },
             Message::Closed => {
                 self.shut(number, end);
-                PeerInput::Gone {
-                    link,
-                    reason: "connection closed".to_owned(),
-                }
+                PeerInput::Gone { link, reason: "connection closed".to_owned() }
             }
         };
         self.input(to.server, to.life, input);
@@ -363,33 +306,19 @@ impl World {
         }
         let at = self.notes[from][to].arrival(self.now + delay);
         self.note_order((from, to), at);
-        self.schedule(
-            at,
-            Event::Note {
-                from,
-                to,
-                notification,
-            },
-        );
+        self.schedule(at, Event::Note { from, to, notification });
     }
 
     pub(super) fn note(&mut self, from: usize, to: usize, notification: Notification) {
         if from != to && self.is_blocked(from, to) {
-            let event = Event::Note {
-                from,
-                to,
-                notification,
-            };
+            let event = Event::Note { from, to, notification };
             return self.hold(Way::Votes(from, to), event);
         }
         self.fingerprint.number(notification.leader as u64);
         self.fingerprint.number(notification.zxid as u64);
         self.fingerprint.number(notification.round as u64);
         let life = self.servers[to].life;
-        let input = PeerInput::Notification {
-            from: id_of(from),
-            notification,
-        };
+        let input = PeerInput::Notification { from: id_of(from), notification };
         self.input(to, life, input);
     }
 

@@ -45,11 +45,7 @@ impl World {
                 PeerEvent::Serving { .. } if self.facts.active().is_observer(id_of(index)) => {
                     self.coverage.happened("observer served");
                 }
-                PeerEvent::Zab(zab::Event::Synchronizing {
-                    server,
-                    leader_zxid,
-                    ..
-                }) => {
+                PeerEvent::Zab(zab::Event::Synchronizing { server, leader_zxid, .. }) => {
                     let sync_target = self.facts.real(leader_zxid.0);
                     if let Some(server) = self.servers.get_mut(index_of(server)) {
                         server.sync_target = sync_target;
@@ -69,12 +65,10 @@ impl World {
                 PeerEvent::Restored(restored) => self.restored(restored.at),
                 PeerEvent::NotRestored { .. } => self.coverage.happened("restore given up"),
                 PeerEvent::Replaced(_) => {
-                    self.coverage
-                        .happened("history replaced by a restored snapshot");
+                    self.coverage.happened("history replaced by a restored snapshot");
                 }
                 PeerEvent::RestoreUndone { .. } => {
-                    self.coverage
-                        .happened("restored snapshot given up by a member");
+                    self.coverage.happened("restored snapshot given up by a member");
                 }
                 PeerEvent::Server(zk_server::core::Event::SessionExpired { session }) => {
                     self.coverage.happened("session expired");
@@ -91,14 +85,9 @@ impl World {
     /// Checks that no connected client's session expires long after the last fault.
     fn look_at_expiry(&mut self, session: SessionId) {
         if self.now > self.plan.heal_at + HEALS_WITHIN {
-            let connected = self
-                .clients
-                .iter()
-                .any(|client| client.is_connected_as(session));
+            let connected = self.clients.iter().any(|client| client.is_connected_as(session));
             let result = if connected {
-                Err(format!(
-                    "session 0x{session:x} expires, and its client is connected"
-                ))
+                Err(format!("session 0x{session:x} expires, and its client is connected"))
             } else {
                 Ok(())
             };
@@ -163,12 +152,7 @@ impl World {
                 }
                 let known = self.facts.proposals.get(&zxid);
                 let same = known.is_some_and(|p| p.record == record);
-                self.see(Seen::Accepted {
-                    node,
-                    zxid,
-                    prev,
-                    same,
-                });
+                self.see(Seen::Accepted { node, zxid, prev, same });
             }
             DiskOrder::SaveSnapshot(image) => {
                 let zxid = self.facts.real(image.0.zxid().0);
@@ -186,11 +170,7 @@ impl World {
         let seen = if zxid & 0xffff_ffff == 0 {
             self.reached(Point::AckedLeader, index);
             let epoch = epoch_of(zxid);
-            Seen::AckedLeader {
-                node,
-                epoch,
-                zxid: sync_target,
-            }
+            Seen::AckedLeader { node, epoch, zxid: sync_target }
         } else {
             Seen::Acked { node, zxid }
         };
@@ -216,23 +196,13 @@ impl World {
         let serves = has_served || zab == Some(ZabState::Broadcast);
         if live.idle && !was_idle {
             let logged = live.tail;
-            return self.see(Seen::Idle {
-                node,
-                zxid,
-                logged,
-                digest,
-            });
+            return self.see(Seen::Idle { node, zxid, logged, digest });
         }
         if !serves || zxid == live.delivered {
             return;
         }
         let from = std::mem::replace(&mut live.delivered, zxid);
-        self.see(Seen::Delivered {
-            node,
-            from,
-            to: zxid,
-            digest,
-        });
+        self.see(Seen::Delivered { node, from, to: zxid, digest });
         let before = self.facts.last_committed();
         let restored = self.facts.restored;
         match self.facts.commit(zxid) {
@@ -255,11 +225,7 @@ impl World {
         let next = self.facts.config_of(self.facts.last_committed());
         if next != config {
             let before = self.facts.configs[&config].clone();
-            let leader = self
-                .facts
-                .proposals
-                .get(&next)
-                .map_or(ServerId(0), |p| p.leader);
+            let leader = self.facts.proposals.get(&next).map_or(ServerId(0), |p| p.leader);
             self.members_changed(&before, leader);
         }
     }
@@ -275,8 +241,7 @@ impl World {
         let timed_out = (closes && proposal.cxid == 0).then_some(proposal.session);
         match Record::read(&proposal.record).map(|record| record.body) {
             Ok(Body::CloseSession(None)) => {
-                self.coverage
-                    .happened("session closed without a list of paths");
+                self.coverage.happened("session closed without a list of paths");
             }
             Ok(Body::Delete { path }) => {
                 let was = self.facts.model.at(path, zxid - 1);
@@ -372,14 +337,9 @@ impl World {
         let result = if idle.is_empty() {
             Ok(())
         } else {
-            let states: Vec<_> = self
-                .servers
-                .iter()
-                .map(|s| s.status().map(|s| (s.state, s.zab)))
-                .collect();
-            Err(format!(
-                "without faults for {HEALS_WITHIN} us, {idle:?} do not serve: {states:?}"
-            ))
+            let states: Vec<_> =
+                self.servers.iter().map(|s| s.status().map(|s| (s.state, s.zab))).collect();
+            Err(format!("without faults for {HEALS_WITHIN} us, {idle:?} do not serve: {states:?}"))
         };
         self.judge([("Heals", result)]);
         self.left_sessions = self.sessions_of_nobody();
@@ -429,10 +389,7 @@ impl World {
             self.see(Seen::Settled { node, zxid, digest });
             let last = self.facts.last_committed();
             if zxid != last {
-                self.fail(
-                    "Heals",
-                    format!("{node} ends at 0x{zxid:x}, others at 0x{last:x}"),
-                );
+                self.fail("Heals", format!("{node} ends at 0x{zxid:x}, others at 0x{last:x}"));
             }
         }
         self.compare_trees();
@@ -496,10 +453,7 @@ fn describe(db: &Database) -> Vec<Entry> {
     });
     let mut entries = Vec::new();
     image.0.sessions(&mut |id, timeout| {
-        entries.push(Entry {
-            name: format!("session 0x{id:x} {timeout}"),
-            ..Entry::default()
-        });
+        entries.push(Entry { name: format!("session 0x{id:x} {timeout}"), ..Entry::default() });
     });
     image.0.nodes(&mut |mut node| {
         // Every server writes this one by itself when it starts.
@@ -526,11 +480,9 @@ fn same_trees<T: PartialEq + Debug>(
     let differing = ours.iter().zip(theirs).find(|(x, y)| x != y);
     match differing {
         Some((x, y)) => Err(format!("{a} has {x:?}; {b} has {y:?}")),
-        None if ours.len() != theirs.len() => Err(format!(
-            "{a} has {} entries, {b} {}",
-            ours.len(),
-            theirs.len()
-        )),
+        None if ours.len() != theirs.len() => {
+            Err(format!("{a} has {} entries, {b} {}", ours.len(), theirs.len()))
+        }
         None => Ok(()),
     }
 }

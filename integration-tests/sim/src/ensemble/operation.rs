@@ -78,12 +78,7 @@ impl Operation {
 
     pub fn request(&self) -> Request {
         match self {
-            Self::Create {
-                path,
-                data,
-                mode,
-                acl,
-            } => match mode {
+            Self::Create { path, data, mode, acl } => match mode {
                 CreateMode::PersistentWithTtl => {
                     Request::create_ttl(path, Some(data), *acl, mode.flag(), TTL_MS)
                 }
@@ -92,11 +87,7 @@ impl Operation {
                 }
                 _ => Request::create(OpCode::Create, path, Some(data), *acl, mode.flag()),
             },
-            Self::Set {
-                path,
-                data,
-                version,
-            } => Request::set(path, Some(data), *version),
+            Self::Set { path, data, version } => Request::set(path, Some(data), *version),
             Self::Delete { path, version } => Request::delete(path, *version),
             Self::Multi { parts } => {
                 let parts: Vec<Request> = parts.iter().map(Self::request).collect();
@@ -110,11 +101,7 @@ impl Operation {
                 };
                 Request::watches(OpCode::RemoveWatches, path, kind)
             }
-            Self::Reconfig {
-                joining,
-                leaving,
-                members,
-            } => Request::raw(
+            Self::Reconfig { joining, leaving, members } => Request::raw(
                 OpCode::Reconfig.code(),
                 ReconfigRequest {
                     joining_servers: Some(joining),

@@ -145,11 +145,7 @@ impl Plan {
         if rng.chance(20) {
             for _ in 0..3 + rng.below(4) {
                 let at = 2 * SECOND + rng.next_u64() % (self.heal_at - 3 * SECOND);
-                let fault = Fault {
-                    kind: Kind::Restore,
-                    pick: 0,
-                    lasts: 0,
-                };
+                let fault = Fault { kind: Kind::Restore, pick: 0, lasts: 0 };
                 self.faults.push(Planned { at, fault });
             }
         }
@@ -247,11 +243,7 @@ impl Plan {
     pub fn view(&self) -> View {
         let mut text = String::new();
         for id in 1..=self.members() {
-            let role = if id <= self.voters {
-                "participant"
-            } else {
-                "observer"
-            };
+            let role = if id <= self.voters { "participant" } else { "observer" };
             text += &super::members::line(ServerId(id as i64), 2888, role);
             text.push('\n');
         }

@@ -66,17 +66,10 @@ impl World {
             return;
         }
         let (at, event) = if taken {
-            let event = Event::NotBound {
-                server: index,
-                life,
-            };
+            let event = Event::NotBound { server: index, life };
             (self.now + BIND_TIMEOUT, event)
         } else {
-            let event = Event::Input {
-                server: index,
-                life,
-                input: PeerInput::Listening,
-            };
+            let event = Event::Input { server: index, life, input: PeerInput::Listening };
             (self.now, event)
         };
         self.schedule(at, event);

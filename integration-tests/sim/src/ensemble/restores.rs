@@ -30,10 +30,7 @@ impl Kept {
             Ok(())
         });
         debug_assert!(sent.is_ok());
-        Self {
-            zxid: database.last_zxid(),
-            bytes: bytes.into(),
-        }
+        Self { zxid: database.last_zxid(), bytes: bytes.into() }
     }
 }
 

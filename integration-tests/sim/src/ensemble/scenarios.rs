@@ -72,12 +72,7 @@ pub(super) fn always(plan: &mut Plan, rng: &mut Rng, point: Point, action: fn(&m
     for nth in (first..first + 30).step_by(2) {
         let action = action(rng);
         let after_us = *rng.pick(&[0, 0, 500, 5000]);
-        plan.triggers.push(Trigger {
-            point,
-            nth,
-            after_us,
-            action,
-        });
+        plan.triggers.push(Trigger { point, nth, after_us, action });
     }
 }
 

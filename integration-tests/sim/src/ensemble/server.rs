@@ -154,11 +154,9 @@ impl Server {
     /// within a snapshot nothing can be cut, and the learner asks for the rest again.
     pub fn can_keep(&self) -> i64 {
         let received = self.received.iter().rev();
-        received.fold(self.sync_target, |end, &(before, after)| {
-            match end < after {
-                true => end.min(before),
-                false => end,
-            }
+        received.fold(self.sync_target, |end, &(before, after)| match end < after {
+            true => end.min(before),
+            false => end,
         })
     }
 
@@ -175,17 +173,11 @@ impl Server {
     }
 
     pub fn leads(&self) -> bool {
-        self.serves()
-            && self
-                .live
-                .as_ref()
-                .is_some_and(|l| l.peer.leader().is_some())
+        self.serves() && self.live.as_ref().is_some_and(|l| l.peer.leader().is_some())
     }
 
     pub fn learns(&self) -> bool {
-        self.live
-            .as_ref()
-            .is_some_and(|l| l.peer.learner().is_some())
+        self.live.as_ref().is_some_and(|l| l.peer.learner().is_some())
     }
 
     pub fn epoch(&self) -> Epoch {
@@ -338,10 +330,7 @@ impl World {
         self.judge([(
             START_IS_DURABLE,
             lost.map_or(Ok(()), |path| {
-                Err(format!(
-                    "{id} has read {}, which a power cut takes away",
-                    path.display()
-                ))
+                Err(format!("{id} has read {}, which a power cut takes away", path.display()))
             }),
         )]);
         self.log(|| {
@@ -365,14 +354,7 @@ impl World {
             let life = self.servers[server].life;
             let gone = false;
             let input = PeerInput::OutOfReach { server: back, gone };
-            self.schedule(
-                at,
-                Event::Input {
-                    server,
-                    life,
-                    input,
-                },
-            );
+            self.schedule(at, Event::Input { server, life, input });
         }
     }
 
@@ -454,13 +436,7 @@ impl World {
             let at = deadline.saturating_sub(1_000_000).max(self.now + 100);
             if at < live.tick_at {
                 live.tick_at = at;
-                self.schedule(
-                    at,
-                    Event::Tick {
-                        server: index,
-                        life,
-                    },
-                );
+                self.schedule(at, Event::Tick { server: index, life });
             }
         }
         self.begin_disk(index);
@@ -470,10 +446,7 @@ impl World {
         match output {
             PeerOutput::Client(output) => self.client_output(index, output),
             PeerOutput::Notify { to, notification } => self.notify(index, to, notification),
-            PeerOutput::Probe {
-                server,
-                notification,
-            } => {
+            PeerOutput::Probe { server, notification } => {
                 self.notify(index, server, notification);
                 self.probe(index, server);
             }
@@ -494,14 +467,7 @@ impl World {
                     let life = self.servers[index].life;
                     let input = PeerInput::SnapshotSent { link };
                     let at = self.now + MS;
-                    self.schedule(
-                        at,
-                        Event::Input {
-                            server: index,
-                            life,
-                            input,
-                        },
-                    );
+                    self.schedule(at, Event::Input { server: index, life, input });
                 }
             }
             PeerOutput::ReceiveSnapshot { link, zxid } => {
@@ -544,14 +510,7 @@ impl World {
             Output::Choke { conn } => {
                 let input = PeerInput::Client(Input::Drained { conn });
                 let at = self.now + 50;
-                self.schedule(
-                    at,
-                    Event::Input {
-                        server: index,
-                        life,
-                        input,
-                    },
-                );
+                self.schedule(at, Event::Input { server: index, life, input });
             }
             Output::Append { .. }
             | Output::CheckTicket(_)

@@ -11,10 +11,7 @@ use super::plan::{MS, Plan};
 use super::server::Server;
 
 /// `extendedTypesEnabled`: there are nodes with a TTL.
-const TYPES: EphemeralTypes = EphemeralTypes {
-    extended: true,
-    emulate_353: false,
-};
+const TYPES: EphemeralTypes = EphemeralTypes { extended: true, emulate_353: false };
 
 /// A limit that a run can set to its smallest legal value. Limits whose smallest value refuses every client are left out:
 /// `tickTime`, `jute.maxbuffer`, `largeRequestMaxBytes`.
@@ -97,11 +94,7 @@ impl Plan {
 
 impl Server {
     pub(super) fn database_settings(&self) -> DatabaseSettings {
-        DatabaseSettings {
-            types: TYPES,
-            digest: true,
-            commit_log: self.commit_log_count,
-        }
+        DatabaseSettings { types: TYPES, digest: true, commit_log: self.commit_log_count }
     }
 
     pub(super) fn peer_settings(&self, plan: &Plan) -> PeerSettings {

@@ -130,12 +130,7 @@ impl Trigger {
             Point::Sent(PacketType::Ack | PacketType::Commit | PacketType::Proposal)
         );
         let nth = 1 + rng.below(if often { 500 } else { 8 }) as u32;
-        Self {
-            point,
-            nth,
-            after_us: *rng.pick(&[0, 0, 300, 3000]),
-            action: Action::random(rng),
-        }
+        Self { point, nth, after_us: *rng.pick(&[0, 0, 300, 3000]), action: Action::random(rng) }
     }
 }
 

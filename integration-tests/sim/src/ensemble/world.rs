@@ -228,10 +228,7 @@ impl World {
             clients: habits.map(Client::new).collect(),
             conns: BTreeMap::new(),
             next_conn: 1,
-            facts: Facts {
-                configs: BTreeMap::from([(0, plan.view())]),
-                ..Facts::default()
-            },
+            facts: Facts { configs: BTreeMap::from([(0, plan.view())]), ..Facts::default() },
             history: History::default(),
             kept: None,
             asked_at: None,
@@ -329,24 +326,12 @@ impl World {
             Event::Tick { server, life } => self.tick(server, life),
             Event::Disk { server, life } => self.disk(server, life),
             Event::Job { server, life, job } => self.job(server, life, job),
-            Event::Input {
-                server,
-                life,
-                input,
-            } => self.input(server, life, input),
+            Event::Input { server, life, input } => self.input(server, life, input),
             Event::Arrive { link, end, message } => self.arrive(link, end, message),
-            Event::Note {
-                from,
-                to,
-                notification,
-            } => self.note(from, to, notification),
-            Event::Dialled {
-                server,
-                life,
-                link,
-                target,
-                port,
-            } => self.dialled(server, life, link, (target, port)),
+            Event::Note { from, to, notification } => self.note(from, to, notification),
+            Event::Dialled { server, life, link, target, port } => {
+                self.dialled(server, life, link, (target, port))
+            }
             Event::ToServer { conn, what } => self.reach_server(conn, what),
             Event::ToClient { conn, what } => self.reach_client(conn, what),
             Event::Read { conn } => self.read_unread(conn),
@@ -364,11 +349,7 @@ impl World {
             Event::DiskFast { server } => self.servers[server].disk_us = 0,
             Event::NotBound { server, life } => self.not_bound(server, life),
             Event::PortFree { server } => self.port_free(server),
-            Event::Ask {
-                operation,
-                config,
-                tries,
-            } => self.ask(operation, config, tries),
+            Event::Ask { operation, config, tries } => self.ask(operation, config, tries),
             Event::Discharge { server } => self.discharge(server),
             Event::Restart { server } => {
                 self.kill(server);
@@ -443,18 +424,10 @@ impl World {
     pub(super) fn fail(&mut self, property: &'static str, what: String) {
         self.log(|| format!("FAILED {property}: {what}"));
         let (seed, at_us) = (self.plan.seed, self.now);
-        self.failure.get_or_insert(Failure {
-            seed,
-            at_us,
-            property,
-            what,
-        });
+        self.failure.get_or_insert(Failure { seed, at_us, property, what });
     }
 
-    #[allow(
-        clippy::print_stdout,
-        reason = "the trace of one run, when it is asked for"
-    )]
+    #[allow(clippy::print_stdout, reason = "the trace of one run, when it is asked for")]
     pub(super) fn log(&self, text: impl FnOnce() -> String) {
         if self.trace {
             println!("{:>12} {}", self.now, text());

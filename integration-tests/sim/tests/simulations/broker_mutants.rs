@@ -34,10 +34,7 @@ fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), pro
     match found(mutant, plan) {
         Some(failure) => {
             println!("{mutant:?}: {failure}");
-            assert!(
-                properties.contains(&failure.property),
-                "{mutant:?}: {failure}"
-            );
+            assert!(properties.contains(&failure.property), "{mutant:?}: {failure}");
         }
         None => panic!("{mutant:?} was not found in {SEEDS} seeds"),
     }
@@ -72,11 +69,7 @@ fn a_follower_that_is_about_to_cut_its_log_and_counts() {
 #[test]
 #[ignore = "further seeds"]
 fn an_isr_that_is_smaller_before_it_is_written() {
-    is_found(
-        Mutant::ShrinkAtOnce,
-        "KIP-497",
-        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
-    );
+    is_found(Mutant::ShrinkAtOnce, "KIP-497", &["InSyncHasAll", "OneHistory", "LeaderHasAll"]);
 }
 
 #[test]
@@ -88,21 +81,13 @@ fn a_controller_that_writes_after_its_time() {
 #[test]
 #[ignore = "further seeds"]
 fn a_broker_that_obeys_the_last_controller() {
-    is_found(
-        Mutant::ObeyFormerController,
-        "KAFKA-3083",
-        &["OneController"],
-    );
+    is_found(Mutant::ObeyFormerController, "KAFKA-3083", &["OneController"]);
 }
 
 #[test]
 #[ignore = "further seeds"]
 fn a_broker_that_obeys_what_its_last_run_was_sent() {
-    is_found(
-        Mutant::ObeyForFormerRun,
-        "KAFKA-7235",
-        &["FormerRunsAreOver"],
-    );
+    is_found(Mutant::ObeyForFormerRun, "KAFKA-7235", &["FormerRunsAreOver"]);
 }
 
 #[test]
@@ -124,22 +109,14 @@ fn a_silent_broker_that_is_taken_for_dead() {
         Some(Mutant::SilenceIsDeath),
         "replaced-leader",
         |plan| plan.lease_ms = 3000,
-        &[
-            "ReplacedLeaderIsSilent",
-            "ReplacedCoordinatorIsSilent",
-            "LiveLeaderLosesNothing",
-        ],
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent", "LiveLeaderLosesNothing"],
     );
 }
 
 #[test]
 #[ignore = "further seeds"]
 fn an_append_that_is_acknowledged_too_early() {
-    is_found(
-        Mutant::AcknowledgeAtOnce,
-        "KIP-101",
-        &["AcknowledgedIsCommitted"],
-    );
+    is_found(Mutant::AcknowledgeAtOnce, "KIP-101", &["AcknowledgedIsCommitted"]);
 }
 
 #[test]
@@ -238,11 +215,7 @@ fn lost_packets_are_taken_for_death() {
         Some(Mutant::ReplaceWithoutChallenge),
         "packet-loss",
         |plan| plan.lease_ms = 1000,
-        &[
-            "ReplacedLeaderIsSilent",
-            "ReplacedCoordinatorIsSilent",
-            "LiveLeaderLosesNothing",
-        ],
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent", "LiveLeaderLosesNothing"],
     );
 }
 
@@ -293,21 +266,13 @@ fn default_session_is_shorter_than_apaches() {
 #[test]
 #[ignore = "further seeds"]
 fn full_leader_keeps_leading() {
-    is_found(
-        Mutant::FullLeaderKeepsLeading,
-        "full-disk",
-        &["ProducersOutlastFullDisk"],
-    );
+    is_found(Mutant::FullLeaderKeepsLeading, "full-disk", &["ProducersOutlastFullDisk"]);
 }
 
 #[test]
 #[ignore = "further seeds"]
 fn full_follower_stays_in_isr() {
-    is_found(
-        Mutant::FullFollowerStaysInIsr,
-        "full-disk",
-        &["ProducersOutlastFullDisk"],
-    );
+    is_found(Mutant::FullFollowerStaysInIsr, "full-disk", &["ProducersOutlastFullDisk"]);
 }
 
 #[test]
@@ -324,11 +289,7 @@ fn full_follower_frees_no_room() {
 #[test]
 #[ignore = "further seeds"]
 fn full_leader_hands_over_too_early() {
-    is_found(
-        Mutant::HandOverBeforeCaughtUp,
-        "full-leader",
-        &["LiveLeaderLosesNothing"],
-    );
+    is_found(Mutant::HandOverBeforeCaughtUp, "full-leader", &["LiveLeaderLosesNothing"]);
 }
 
 #[test]
@@ -340,21 +301,13 @@ fn partition_is_assigned_before_it_is_revoked() {
 #[test]
 #[ignore = "further seeds"]
 fn removed_member_commits() {
-    is_found(
-        Mutant::AcceptCommitOfRemoved,
-        "KIP-848",
-        &["OnlyOwnersCommit"],
-    );
+    is_found(Mutant::AcceptCommitOfRemoved, "KIP-848", &["OnlyOwnersCommit"]);
 }
 
 #[test]
 #[ignore = "further seeds"]
 fn removed_member_keeps_its_partitions() {
-    is_found(
-        Mutant::KeepPartitionsOfRemoved,
-        "KIP-848",
-        &["GroupSettles"],
-    );
+    is_found(Mutant::KeepPartitionsOfRemoved, "KIP-848", &["GroupSettles"]);
 }
 
 #[test]
@@ -372,11 +325,7 @@ fn acknowledgement_succeeds_before_it_is_stored() {
 #[test]
 #[ignore = "further seeds"]
 fn locked_records_are_stored_as_ended() {
-    is_found(
-        Mutant::StoreLockedAsEnded,
-        "KIP-932",
-        &["QueueSkipsNothing"],
-    );
+    is_found(Mutant::StoreLockedAsEnded, "KIP-932", &["QueueSkipsNothing"]);
 }
 
 #[test]
@@ -395,13 +344,7 @@ mod unreached {
         is_found(
             Mutant::TrustOtherEpoch,
             "KAFKA-6361",
-            &[
-                "InSyncHasAll",
-                "OneHistory",
-                "LeaderHasAll",
-                "SameEpochSameRecord",
-                "Heals",
-            ],
+            &["InSyncHasAll", "OneHistory", "LeaderHasAll", "SameEpochSameRecord", "Heals"],
         );
     }
 
@@ -428,10 +371,6 @@ mod unreached {
     #[test]
     #[ignore = "no random run gets into this situation yet"]
     fn a_record_that_comes_after_its_transaction() {
-        is_found(
-            Mutant::TakeLateRecords,
-            "KIP-890",
-            &["StableMovesOn", "TransactionsAreWhole"],
-        );
+        is_found(Mutant::TakeLateRecords, "KIP-890", &["StableMovesOn", "TransactionsAreWhole"]);
     }
 }

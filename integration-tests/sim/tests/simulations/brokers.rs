@@ -14,10 +14,7 @@ const SEEDS: u64 = 5;
 fn run(plan: Plan) -> Coverage {
     let mut world = World::new(plan);
     if let Err(failure) = world.run() {
-        panic!(
-            "{failure}\nbroker-sim --first {} --trace shows it",
-            failure.seed
-        );
+        panic!("{failure}\nbroker-sim --first {} --trace shows it", failure.seed);
     }
     world.coverage
 }
@@ -27,10 +24,7 @@ fn without_faults_there_is_one_controller_and_no_isr_shrinks() {
     let coverage = run(Plan::calm(1));
     assert_eq!(coverage.happened.get("controller elected"), Some(&1));
     assert_eq!(coverage.happened.get("ISR shrunk"), None);
-    assert!(
-        coverage.checks["AcknowledgedIsCommitted"] > 100,
-        "{coverage}"
-    );
+    assert!(coverage.checks["AcknowledgedIsCommitted"] > 100, "{coverage}");
 }
 
 #[test]
@@ -73,12 +67,7 @@ fn consumer_group_survives_lost_answers_and_moving_coordinators() {
         "member continued at another coordinator",
         "classic member joined a consumer group",
     ];
-    let checks = [
-        "OneOwner",
-        "OnlyOwnersCommit",
-        "CommitsAreKept",
-        "GroupSettles",
-    ];
+    let checks = ["OneOwner", "OnlyOwnersCommit", "CommitsAreKept", "GroupSettles"];
     exercise("KIP-848", 4, &events, &checks);
 }
 
@@ -89,11 +78,7 @@ fn share_group_survives_lost_answers_and_moving_coordinators() {
         "answer to a state call lost",
         "queue continued at another coordinator",
     ];
-    let checks = [
-        "AcknowledgedIsNotRedelivered",
-        "QueueSkipsNothing",
-        "QueueDrains",
-    ];
+    let checks = ["AcknowledgedIsNotRedelivered", "QueueSkipsNothing", "QueueDrains"];
     exercise("KIP-932", 3, &events, &checks);
 }
 

@@ -150,11 +150,7 @@ fn writes_that_do_not_see_those_before_them() {
 
 #[test]
 fn a_reconfiguration_that_the_log_knows_and_the_file_does_not() {
-    is_found_in(
-        Mutant::ConfigAfterLog,
-        "members come, go and change",
-        "ConfigBeforeLog",
-    );
+    is_found_in(Mutant::ConfigAfterLog, "members come, go and change", "ConfigBeforeLog");
 }
 
 #[test]
@@ -178,20 +174,12 @@ fn access_control_lists_that_a_snapshot_loses() {
 
 #[test]
 fn a_restored_snapshot_that_beats_what_others_have_acknowledged_since() {
-    is_found_in(
-        Mutant::RestoreAhead,
-        "a restore breaks off",
-        "PrimaryIntegrity",
-    );
+    is_found_in(Mutant::RestoreAhead, "a restore breaks off", "PrimaryIntegrity");
 }
 
 #[test]
 fn a_restore_that_is_acknowledged_before_a_quorum_has_it() {
-    is_found_in(
-        Mutant::RestoreUnheard,
-        "a restore breaks off",
-        "AcknowledgedIsKept",
-    );
+    is_found_in(Mutant::RestoreUnheard, "a restore breaks off", "AcknowledgedIsKept");
 }
 
 #[test]
@@ -233,11 +221,7 @@ fn replaced_leader_answers_ended_session() {
 
 #[test]
 fn paused_leader_answers_ended_session() {
-    is_found_in(
-        Mutant::LeaderWithoutLease,
-        "the leader is paused and continues",
-        "OneHolder",
-    );
+    is_found_in(Mutant::LeaderWithoutLease, "the leader is paused and continues", "OneHolder");
 }
 
 #[test]

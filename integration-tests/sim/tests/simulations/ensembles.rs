@@ -13,10 +13,7 @@ const SEEDS: u64 = 100;
 fn run(plan: Plan) -> Coverage {
     let mut world = World::new(plan);
     if let Err(failure) = world.run() {
-        panic!(
-            "{failure}\nzk-sim --first {} --trace shows it",
-            failure.seed
-        );
+        panic!("{failure}\nzk-sim --first {} --trace shows it", failure.seed);
     }
     world.coverage
 }
@@ -91,10 +88,7 @@ fn every_known_bug_is_held_by_something() {
     for issue in SCENARIOS.iter().flat_map(|scenario| scenario.issues) {
         let issue = issue.to_string();
         let known = |(bug, _): &&(&str, _)| bug.split([' ', ':', ',']).any(|word| word == issue);
-        assert!(
-            KNOWN_BUGS.iter().any(|bug| known(&bug)),
-            "ZOOKEEPER-{issue}"
-        );
+        assert!(KNOWN_BUGS.iter().any(|bug| known(&bug)), "ZOOKEEPER-{issue}");
     }
 }
 
@@ -103,15 +97,7 @@ fn every_known_bug_is_held_by_something() {
 fn the_same_seed_is_the_same_run() {
     let fingerprints = || {
         let output = Command::new(binary("zk-sim"))
-            .args([
-                "--first",
-                "77",
-                "--seeds",
-                "4",
-                "--jobs",
-                "1",
-                "--fingerprints",
-            ])
+            .args(["--first", "77", "--seeds", "4", "--jobs", "1", "--fingerprints"])
             .output()
             .unwrap();
         let text = String::from_utf8(output.stdout).unwrap();

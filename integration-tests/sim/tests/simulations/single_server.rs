@@ -1,10 +1,6 @@
 //! zk-server in the deterministic world: power cuts that drop unsynced writes lose nothing that was
 //! acknowledged, sessions outlive stalls of the server, and the same seed gives the same bytes.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test; prints the seed"
-)]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test; prints the seed")]
 
 use std::convert::Infallible;
 
@@ -29,10 +25,7 @@ const WRITERS: usize = 3;
 const KEPT: u64 = 5;
 
 fn files() -> StoreConfig {
-    StoreConfig {
-        pre_alloc: 4096,
-        ..StoreConfig::new("/data")
-    }
+    StoreConfig { pre_alloc: 4096, ..StoreConfig::new("/data") }
 }
 
 fn settings() -> Settings {
@@ -46,10 +39,7 @@ fn settings() -> Settings {
 }
 
 fn morning() -> Now {
-    Now {
-        mono_us: 5_000_000,
-        wall_ms: 1_700_000_000_000,
-    }
+    Now { mono_us: 5_000_000, wall_ms: 1_700_000_000_000 }
 }
 
 /// The reply to a request that is sent alone: its error code and its body.
@@ -125,22 +115,14 @@ fn check(world: &mut ZkWorld, conn: SimConn, i: usize, writer: &mut Writer) -> R
         writer.acknowledged,
         writer.sent
     );
-    let (_, body) = call(
-        world,
-        conn,
-        &Request::read(OpCode::GetChildren, &home, false),
-    )?;
+    let (_, body) = call(world, conn, &Request::read(OpCode::GetChildren, &home, false))?;
     let mut children = GetChildrenResponse::from_bytes(&body).unwrap().children;
     children.sort_unstable();
-    let mut expected: Vec<String> = (k.saturating_sub(KEPT) + 1..=k)
-        .map(|n| format!("n{n}"))
-        .collect();
+    let mut expected: Vec<String> =
+        (k.saturating_sub(KEPT) + 1..=k).map(|n| format!("n{n}")).collect();
     expected.sort_unstable();
     assert_eq!(children, expected, "{home} after change {k}");
-    *writer = Writer {
-        sent: k,
-        acknowledged: k,
-    };
+    *writer = Writer { sent: k, acknowledged: k };
     Ok(())
 }
 

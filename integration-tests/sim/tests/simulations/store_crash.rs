@@ -28,10 +28,7 @@ struct State {
 impl State {
     fn after(&self, zxid: i64, record: &[u8]) -> Self {
         let mix = |sum: u64, b: &u8| (sum ^ u64::from(*b)).wrapping_mul(0x100_0000_01b3);
-        Self {
-            zxid,
-            sum: record.iter().fold(self.sum.wrapping_add(1), mix),
-        }
+        Self { zxid, sum: record.iter().fold(self.sum.wrapping_add(1), mix) }
     }
 }
 
@@ -40,11 +37,7 @@ impl ImageSource for State {
         Zxid(self.zxid)
     }
     fn digest(&self) -> Option<ZxidDigest> {
-        Some(ZxidDigest {
-            zxid: self.zxid,
-            version: 2,
-            digest: 1,
-        })
+        Some(ZxidDigest { zxid: self.zxid, version: 2, digest: 1 })
     }
     fn sessions(&self, _: &mut dyn FnMut(i64, i32)) {}
     fn session_count(&self) -> usize {
@@ -57,12 +50,7 @@ impl ImageSource for State {
     fn nodes(&self, each: &mut dyn FnMut(ImageNode<'_>)) {
         let filler = vec![7; 3000];
         for (path, data) in [("", &self.sum.to_be_bytes()[..]), ("/filler", &filler)] {
-            each(ImageNode {
-                path,
-                data: Some(data),
-                acl: -1,
-                stat: StatPersisted::default(),
-            });
+            each(ImageNode { path, data: Some(data), acl: -1, stat: StatPersisted::default() });
         }
     }
 }
@@ -114,11 +102,7 @@ fn record(rng: &mut Rng, zxid: i64) -> Vec<u8> {
     let mut bytes = header.to_vec();
     let n = *rng.pick(&[4, 40, 300, 700, 3000]);
     // zeros look like what was never written
-    bytes.extend(if rng.chance(20) {
-        vec![0; n]
-    } else {
-        rng.bytes(n)
-    });
+    bytes.extend(if rng.chance(20) { vec![0; n] } else { rng.bytes(n) });
     bytes
 }
 
@@ -154,11 +138,7 @@ fn live(
 ) -> Result<(), StoreError> {
     let (mut store, state, _) = open(disk)?;
     let found = state.zxid as usize;
-    assert!(
-        found + 1 >= history.synced,
-        "lost what was synced: {found} of {}",
-        history.synced
-    );
+    assert!(found + 1 >= history.synced, "lost what was synced: {found} of {}", history.synced);
     assert_eq!(state, history.states[found], "not a prefix of the history");
     history.states.truncate(found + 1);
     history.synced = found + 1;
@@ -169,9 +149,7 @@ fn live(
                 let zxid = last as i64 + 1;
                 let record = record(rng, zxid);
                 store.append(Zxid(zxid), &record)?;
-                history
-                    .states
-                    .push(history.states[last].after(zxid, &record));
+                history.states.push(history.states[last].after(zxid, &record));
             }
             12..=16 => {
                 let done = store.sync()?;
@@ -181,9 +159,7 @@ fn live(
             17 => store.roll()?,
             18 => {
                 // only what is durable may be in a snapshot
-                store
-                    .snapshots()
-                    .write(&history.states[history.synced - 1])?;
+                store.snapshots().write(&history.states[history.synced - 1])?;
             }
             _ => {
                 store.purge(3, &mut |_| {})?;
@@ -196,10 +172,7 @@ fn live(
 }
 
 fn beginning() -> History {
-    History {
-        states: vec![State::default()],
-        synced: 0,
-    }
+    History { states: vec![State::default()], synced: 0 }
 }
 
 #[test]
@@ -305,12 +278,7 @@ fn a_full_disk_loses_nothing_and_a_failed_snapshot_leaves_nothing() {
     };
     let before = names();
     disk.set_capacity(Some(1));
-    assert!(
-        store
-            .snapshots()
-            .write(&state.after(state.zxid + 1, b""))
-            .is_err()
-    );
+    assert!(store.snapshots().write(&state.after(state.zxid + 1, b"")).is_err());
     assert_eq!(names(), before);
     let zxid = state.zxid + 1;
     store.append(Zxid(zxid), &record(&mut rng, zxid)).unwrap();

@@ -26,16 +26,11 @@ pub fn assign_range(mut members: Vec<Subscriber>, partitions: &BTreeMap<Str, i32
         (None, Some(_)) => std::cmp::Ordering::Greater,
         (None, None) => a.member_id.cmp(&b.member_id),
     });
-    let mut shares: Assignment = members
-        .iter()
-        .map(|m| (m.member_id.clone(), BTreeMap::new()))
-        .collect();
+    let mut shares: Assignment =
+        members.iter().map(|m| (m.member_id.clone(), BTreeMap::new())).collect();
     for (topic, count) in partitions {
-        let wanting: Vec<&Str> = members
-            .iter()
-            .filter(|m| m.topics.contains(topic))
-            .map(|m| &m.member_id)
-            .collect();
+        let wanting: Vec<&Str> =
+            members.iter().filter(|m| m.topics.contains(topic)).map(|m| &m.member_id).collect();
         let Ok(among) = i32::try_from(wanting.len()) else {
             continue;
         };

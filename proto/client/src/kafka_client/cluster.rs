@@ -98,10 +98,7 @@ async fn first_of(
 /// Whether a topic may still come for which metadata has this error. Java's clients try on with all but two, whether the error
 /// is called retriable or not (`Metadata.handleMetadataResponse`).
 pub fn may_come(error: ErrorCode) -> bool {
-    !matches!(
-        error,
-        ErrorCode::INVALID_TOPIC_EXCEPTION | ErrorCode::TOPIC_AUTHORIZATION_FAILED
-    )
+    !matches!(error, ErrorCode::INVALID_TOPIC_EXCEPTION | ErrorCode::TOPIC_AUTHORIZATION_FAILED)
 }
 
 fn port_of(number: i32) -> u16 {
@@ -112,10 +109,7 @@ impl Cluster {
     pub fn new(bootstrap: Vec<(String, u16)>, options: Options) -> Self {
         Self {
             bootstrap,
-            options: Options {
-                reporter: WaitReporter::for_user(),
-                ..options
-            },
+            options: Options { reporter: WaitReporter::for_user(), ..options },
             connections: HashMap::new(),
             brokers: Vec::new(),
             controller_id: -1,
@@ -197,10 +191,7 @@ impl Cluster {
         };
         match timeout(limit, tries).await {
             Ok(found) => found,
-            Err(_) => Err(CallError::NoBroker {
-                after: limit,
-                last: last.map(Box::new),
-            }),
+            Err(_) => Err(CallError::NoBroker { after: limit, last: last.map(Box::new) }),
         }
     }
 
@@ -260,10 +251,8 @@ impl Cluster {
         let address = node.map(|b| (b.host.clone(), b.port));
         let reached = address.map(|(host, port)| self.start_connect_at(id, &host, port));
         let running = self.brokers.iter().map(|b| b.node_id.to_string());
-        let unknown = CallError::NoSuchBroker {
-            broker: id,
-            running: running.collect::<Vec<_>>().join(", "),
-        };
+        let unknown =
+            CallError::NoSuchBroker { broker: id, running: running.collect::<Vec<_>>().join(", ") };
         async move {
             match reached {
                 Some(reached) => reached.await,
@@ -300,15 +289,12 @@ impl Cluster {
             }
             let connected = Connection::connect(&host, port, options).await;
             connected.map_err(|error| match error {
-                error if error.is_refused() && is_one_of_many => CallError::Down {
-                    broker: id,
-                    address: format!("{host}:{port}"),
-                },
-                CallError::Connect { address, error } if !was_typed => CallError::Advertised {
-                    broker: id,
-                    address,
-                    error,
-                },
+                error if error.is_refused() && is_one_of_many => {
+                    CallError::Down { broker: id, address: format!("{host}:{port}") }
+                }
+                CallError::Connect { address, error } if !was_typed => {
+                    CallError::Advertised { broker: id, address, error }
+                }
                 other => other,
             })
         }
@@ -406,8 +392,7 @@ impl Cluster {
         id: &str,
         timeout: Duration,
     ) -> Result<Result<Connection, (ErrorCode, String)>, CallError> {
-        self.wait_for_coordinator(OF_TRANSACTIONS, id, timeout)
-            .await
+        self.wait_for_coordinator(OF_TRANSACTIONS, id, timeout).await
     }
 
     async fn wait_for_coordinator(
@@ -422,9 +407,8 @@ impl Cluster {
             let (error, message, node) = self.ask_coordinator(key_type, key).await?;
             if error == ErrorCode::NONE {
                 let (id, host, port) = node;
-                let connection = self
-                    .retry_connect(|| self.start_connect_at(id, &host, port))
-                    .await?;
+                let connection =
+                    self.retry_connect(|| self.start_connect_at(id, &host, port)).await?;
                 self.cache_connection(id, &connection);
                 return Ok(Ok(connection));
             }
@@ -434,16 +418,8 @@ impl Cluster {
             tokio::time::sleep(step).await;
             waited += step;
             if waited == REPORT_AFTER {
-                let why = if message.is_empty() {
-                    error.to_string()
-                } else {
-                    message
-                };
-                let kind = if key_type == OF_GROUP {
-                    "group"
-                } else {
-                    "transactional id"
-                };
+                let why = if message.is_empty() { error.to_string() } else { message };
+                let kind = if key_type == OF_GROUP { "group" } else { "transactional id" };
                 tracing::warn!("{kind} {key} has no coordinator yet: {why}");
             }
         }
@@ -456,10 +432,7 @@ impl Cluster {
     ) -> Result<(ErrorCode, String, (i32, Str, i32)), CallError> {
         let connection = self.connect_any().await?;
         let version = connection.version_of::<FindCoordinatorRequest>()?;
-        let mut request = FindCoordinatorRequest {
-            key_type,
-            ..FindCoordinatorRequest::default()
-        };
+        let mut request = FindCoordinatorRequest { key_type, ..FindCoordinatorRequest::default() };
         if version >= 4 {
             request.coordinator_keys = vec![key.into()];
         } else {
@@ -468,11 +441,7 @@ impl Cluster {
         let response = connection.call_with_version(version, &request).await?;
         let text = |message: Option<Str>| message.map(|m| m.to_string()).unwrap_or_default();
         Ok(match response.coordinators.into_iter().next() {
-            Some(c) => (
-                c.error_code,
-                text(c.error_message),
-                (c.node_id, c.host, c.port),
-            ),
+            Some(c) => (c.error_code, text(c.error_message), (c.node_id, c.host, c.port)),
             None => (
                 response.error_code,
                 text(response.error_message),

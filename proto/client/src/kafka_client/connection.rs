@@ -1,9 +1,6 @@
 //! One connection to one broker: versions agreed on once, any number of requests in flight,
 //! answers in request order (Java: `NetworkClient` for one node).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver starts the connection's tasks"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver starts the connection's tasks")]
 
 use std::collections::VecDeque;
 use std::io;
@@ -79,11 +76,7 @@ pub enum CallError {
         "broker {broker} tells its clients to connect to {address} (advertised.listeners), but that fails: {error}: \
          is it an address that is known and can be reached from here?"
     )]
-    Advertised {
-        broker: i32,
-        address: String,
-        error: io::Error,
-    },
+    Advertised { broker: i32, address: String, error: io::Error },
     #[error(
         "broker {broker} is probably not running: {address} refuses connections (if it runs, its advertised.listeners \
          name another port than it listens at)"
@@ -95,10 +88,7 @@ pub enum CallError {
         .after.as_millis(),
         .last.as_ref().map_or_else(String::new, |last| format!(": {last}"))
     )]
-    NoBroker {
-        after: Duration,
-        last: Option<Box<CallError>>,
-    },
+    NoBroker { after: Duration, last: Option<Box<CallError>> },
     /// in the words of Java's clients, with the names
     #[error("No resolvable bootstrap urls given in bootstrap.servers: {0}")]
     Unresolvable(String),
@@ -111,21 +101,13 @@ pub enum CallError {
     #[error("the connection to {0} is closed")]
     Closed(String),
     #[error("{address} did not answer {api:?} within {} ms", .after.as_millis())]
-    Timeout {
-        address: String,
-        api: ApiKey,
-        after: Duration,
-    },
+    Timeout { address: String, api: ApiKey, after: Duration },
     #[error("{address} does not speak a version of {api:?} that we do")]
     Unsupported { address: String, api: ApiKey },
     #[error("{api:?}: {error}")]
     Encode { api: ApiKey, error: EncodeError },
     #[error("the answer of {address} to {api:?} can't be read: {error}")]
-    Read {
-        address: String,
-        api: ApiKey,
-        error: ReadError,
-    },
+    Read { address: String, api: ApiKey, error: ReadError },
 }
 
 impl CallError {
@@ -199,10 +181,7 @@ impl Connection {
         }
         // Brokers before 0.10 hang up on a request that they do not know, and answer others.
         let mut connection = Self::open(host, port, options.clone()).await?;
-        let known = ListOffsetsRequest {
-            replica_id: -1,
-            ..ListOffsetsRequest::default()
-        };
+        let known = ListOffsetsRequest { replica_id: -1, ..ListOffsetsRequest::default() };
         connection.exchange(connection.encode(0, &known)?).await?;
         match connection.with_versions().await {
             Err(CallError::Closed(_)) => {
@@ -221,20 +200,14 @@ impl Connection {
             let (min, max) = (v.min_version, v.max_version);
             (v.api_key, VersionRange { min, max })
         });
-        let connection = Self {
-            versions: Arc::new(ranges.collect()),
-            ..self.clone()
-        };
+        let connection = Self { versions: Arc::new(ranges.collect()), ..self.clone() };
         connection.apply_throttle(answer.throttle_time_ms);
         Ok(connection)
     }
 
     async fn open(host: &str, port: u16, options: Options) -> Result<Self, CallError> {
         let address: Arc<str> = format!("{host}:{port}").into();
-        let failed = |error| CallError::Connect {
-            address: address.to_string(),
-            error,
-        };
+        let failed = |error| CallError::Connect { address: address.to_string(), error };
         let addresses = resolver::look_up(host, port).await.map_err(failed)?;
         let for_user = options.reporter.has_user().then_some(GONE_AFTER);
         let silence = options.silence.or(for_user);
@@ -320,9 +293,7 @@ impl Connection {
         let is_to_come = versions.any(|(key, v)| *key == ApiKey::Produce as i16 && v.max >= SINCE);
         let wait = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         if is_to_come && !wait.is_zero() {
-            self.options
-                .reporter
-                .report_throttle(self.hold.extend(wait));
+            self.options.reporter.report_throttle(self.hold.extend(wait));
         }
     }
 
@@ -335,8 +306,7 @@ impl Connection {
         let read = frame::read_response::<ApiVersionsRequest>(&frame, version)
             // A broker that does not know the version answers in version 0.
             .or_else(|_| frame::read_response::<ApiVersionsRequest>(&frame, 0));
-        read.map(|(_, body)| body)
-            .map_err(|error| self.decode_error(ApiKey::ApiVersions, error))
+        read.map(|(_, body)| body).map_err(|error| self.decode_error(ApiKey::ApiVersions, error))
     }
 
     /// `host:port` as it was dialled.
@@ -366,10 +336,7 @@ impl Connection {
             request_timeout: self.options.request_timeout.saturating_add(more),
             ..(*self.options).clone()
         };
-        Self {
-            options: Arc::new(options),
-            ..self.clone()
-        }
+        Self { options: Arc::new(options), ..self.clone() }
     }
 
     /// The versions that the broker supports, by API key.
@@ -379,11 +346,7 @@ impl Connection {
 
     /// The highest version of `R` that both sides speak.
     pub fn version_of<R: Request>(&self) -> Result<i16, CallError> {
-        let theirs = self
-            .versions
-            .iter()
-            .find(|(key, _)| *key == R::KEY as i16)
-            .map(|(_, v)| *v);
+        let theirs = self.versions.iter().find(|(key, _)| *key == R::KEY as i16).map(|(_, v)| *v);
         theirs
             .map(|v| (v.min.max(R::VERSIONS.min), v.max.min(R::VERSIONS.max)))
             .filter(|(min, max)| min <= max)
@@ -396,8 +359,7 @@ impl Connection {
 
     /// Sends `request` in the highest common version and waits for its answer.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, CallError> {
-        self.call_with_version(self.version_of::<R>()?, request)
-            .await
+        self.call_with_version(self.version_of::<R>()?, request).await
     }
 
     /// As [`Self::call`], in the version that the caller chose.
@@ -423,15 +385,8 @@ impl Connection {
         let request = self.encode(version, request)?;
         self.hold.wait_until_over().await;
         let (written, receiver) = oneshot::channel();
-        let call = Call {
-            request,
-            answer: None,
-            written: Some(written),
-        };
-        self.calls
-            .send(call)
-            .await
-            .map_err(|_| self.closed_error())?;
+        let call = Call { request, answer: None, written: Some(written) };
+        self.calls.send(call).await.map_err(|_| self.closed_error())?;
         receiver.await.map_err(|_| self.closed_error())
     }
 
@@ -440,15 +395,8 @@ impl Connection {
         let api = request.api;
         let (sender, receiver) = oneshot::channel();
         let work = async {
-            let call = Call {
-                request,
-                answer: Some(sender),
-                written: None,
-            };
-            self.calls
-                .send(call)
-                .await
-                .map_err(|_| self.closed_error())?;
+            let call = Call { request, answer: Some(sender), written: None };
+            self.calls.send(call).await.map_err(|_| self.closed_error())?;
             receiver.await.map_err(|_| self.closed_error())
         };
         self.hold.wait_until_over().await;
@@ -460,11 +408,7 @@ impl Connection {
                     // the next caller gets a new connection, and does not queue behind this request
                     self.task.abort();
                     self.calls.closed().await;
-                    Err(CallError::Timeout {
-                        address: self.address.to_string(),
-                        api,
-                        after,
-                    })
+                    Err(CallError::Timeout { address: self.address.to_string(), api, after })
                 }
             }
         };
@@ -485,11 +429,7 @@ impl Connection {
         let client_id = Some(self.options.client_id.clone());
         let frame = frame::encode_request(version, id, client_id, request)
             .map_err(|error| CallError::Encode { api: R::KEY, error })?;
-        Ok(Encoded {
-            api: R::KEY,
-            correlation_id: id,
-            frame: frame.into_segments(),
-        })
+        Ok(Encoded { api: R::KEY, correlation_id: id, frame: frame.into_segments() })
     }
 
     /// The error of a connection that ended after its TLS handshake. With TLS 1.3 a server looks at the client's
@@ -511,11 +451,7 @@ impl Connection {
     }
 
     fn decode_error(&self, api: ApiKey, error: ReadError) -> CallError {
-        CallError::Read {
-            address: self.address.to_string(),
-            api,
-            error,
-        }
+        CallError::Read { address: self.address.to_string(), api, error }
     }
 }
 
@@ -621,9 +557,7 @@ async fn read_answers(
     const READ_BYTES: usize = 32 << 10;
     let mut reader = tokio::io::BufReader::with_capacity(READ_BYTES, reader);
     while let Some(frame) = read_frame(&mut reader, max_frame).await? {
-        let id = frame
-            .get(..4)
-            .map(|b| i32::from_be_bytes([b[0], b[1], b[2], b[3]]));
+        let id = frame.get(..4).map(|b| i32::from_be_bytes([b[0], b[1], b[2], b[3]]));
         let next = lock(waiting).pop_front();
         match next {
             Some((expected, answer)) if Some(expected) == id => {
@@ -642,9 +576,7 @@ pub(super) async fn read_frame(
 ) -> io::Result<Option<Bytes>> {
     let mut head = [0; 4];
     reader.read_exact(&mut head).await?;
-    let Some(len) = usize::try_from(i32::from_be_bytes(head))
-        .ok()
-        .filter(|n| *n <= max_frame)
+    let Some(len) = usize::try_from(i32::from_be_bytes(head)).ok().filter(|n| *n <= max_frame)
     else {
         return Ok(None);
     };

@@ -1,9 +1,6 @@
 //! A consumer: which partitions are its own, where it begins to read, what it has handed out and
 //! committed (Java: `KafkaConsumer`).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: heartbeats and commits go by the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: heartbeats and commits go by the clock")]
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -70,19 +67,11 @@ pub enum ConsumerError {
     #[error("topic {topic}: {error}")]
     Topic { topic: Str, error: ErrorCode },
     #[error("{topic}-{partition}: {error}")]
-    Partition {
-        topic: Str,
-        partition: i32,
-        error: ErrorCode,
-    },
+    Partition { topic: Str, partition: i32, error: ErrorCode },
 }
 
 fn partition_error(partition: TopicPartition, error: ErrorCode) -> ConsumerError {
-    ConsumerError::Partition {
-        topic: partition.0,
-        partition: partition.1,
-        error,
-    }
+    ConsumerError::Partition { topic: partition.0, partition: partition.1, error }
 }
 
 pub struct Consumer {
@@ -358,9 +347,7 @@ impl Consumer {
             warn_once!(&mut self.reported, line);
         }
         let added = assigned.iter().filter(|at| !kept.contains_key(at));
-        let mut positions = self
-            .starting_positions(&added.cloned().collect::<Vec<_>>())
-            .await?;
+        let mut positions = self.starting_positions(&added.cloned().collect::<Vec<_>>()).await?;
         self.committed.retain(|at, _| kept.contains_key(at));
         self.committed.extend(positions.clone());
         positions.extend(kept);
@@ -402,11 +389,7 @@ impl Consumer {
                 Ok(Err(error)) if error.is_retriable() => error.to_string(),
                 Ok(Err(error)) => {
                     let message = String::new();
-                    let refused = GroupError::Refused {
-                        group,
-                        error,
-                        message,
-                    };
+                    let refused = GroupError::Refused { group, error, message };
                     return Err(refused.into());
                 }
                 Err(error) => error.to_string(),
@@ -444,10 +427,9 @@ impl Consumer {
         match self.options.reset {
             Reset::Earliest => Ok(EARLIEST),
             Reset::Latest => Ok(LATEST),
-            Reset::None => Err(ConsumerError::NoOffset {
-                topic: partition.0.clone(),
-                partition: partition.1,
-            }),
+            Reset::None => {
+                Err(ConsumerError::NoOffset { topic: partition.0.clone(), partition: partition.1 })
+            }
         }
     }
 
@@ -496,10 +478,7 @@ impl Consumer {
             }
         }
         if !self.unplaced.is_empty() && now - self.waiting_since >= LEADER_TIMEOUT {
-            let waiting = self
-                .unplaced
-                .keys()
-                .map(|(topic, n)| format!("{topic}-{n}"));
+            let waiting = self.unplaced.keys().map(|(topic, n)| format!("{topic}-{n}"));
             let line = format!(
                 "{} cannot be read while the broker that leads them is away",
                 waiting.collect::<Vec<_>>().join(", ")
@@ -649,10 +628,7 @@ mod tests {
             });
             answer.map_err(|error| error.to_string())
         };
-        assert_eq!(
-            answer(ErrorCode::INVALID_REPLICATION_FACTOR),
-            Ok((BTreeMap::new(), true))
-        );
+        assert_eq!(answer(ErrorCode::INVALID_REPLICATION_FACTOR), Ok((BTreeMap::new(), true)));
         let refused = "topic t: INVALID_TOPIC_EXCEPTION".to_owned();
         assert_eq!(answer(ErrorCode::INVALID_TOPIC_EXCEPTION), Err(refused));
     }

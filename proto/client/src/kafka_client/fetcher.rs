@@ -1,9 +1,6 @@
 //! Fetches records of given partitions from their leaders, all leaders at once, one request each
 //! (Java: `Fetcher`, `CompletedFetch`). Knows nothing of groups; resets no offset by itself.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: looks for leaders by the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: looks for leaders by the clock")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -76,11 +73,7 @@ pub enum FetchError {
         "Received exception when fetching the next record from {topic}-{partition}. If needed, \
          please seek past the record to continue consumption. ({reason})"
     )]
-    Unreadable {
-        topic: Str,
-        partition: i32,
-        reason: String,
-    },
+    Unreadable { topic: Str, partition: i32, reason: String },
 }
 
 #[derive(Debug)]
@@ -300,10 +293,7 @@ impl Fetcher {
                     self.buffered.push_back(Fetched {
                         partition,
                         records: records.clone(),
-                        aborted: aborted
-                            .iter()
-                            .map(|a| (a.first_offset, a.producer_id))
-                            .collect(),
+                        aborted: aborted.iter().map(|a| (a.first_offset, a.producer_id)).collect(),
                     });
                 }
             }
@@ -337,11 +327,7 @@ impl Fetcher {
 }
 
 pub(super) fn decode_error(partition: &TopicPartition, reason: String) -> FetchError {
-    FetchError::Unreadable {
-        topic: partition.0.clone(),
-        partition: partition.1,
-        reason,
-    }
+    FetchError::Unreadable { topic: partition.0.clone(), partition: partition.1, reason }
 }
 
 async fn fetch(
@@ -351,21 +337,19 @@ async fn fetch(
 ) -> Result<FetchResponse, CallError> {
     // From 13 on topics go by id alone.
     let version = connection.version_of::<FetchRequest>()?.min(12);
-    let topics = group_by_topic(asked)
-        .into_iter()
-        .map(|(topic, partitions)| {
-            let partition = |(partition, fetch_offset)| FetchPartition {
-                partition,
-                fetch_offset,
-                partition_max_bytes: options.max_partition_bytes,
-                ..FetchPartition::default()
-            };
-            FetchTopic {
-                topic,
-                partitions: partitions.into_iter().map(partition).collect(),
-                ..FetchTopic::default()
-            }
-        });
+    let topics = group_by_topic(asked).into_iter().map(|(topic, partitions)| {
+        let partition = |(partition, fetch_offset)| FetchPartition {
+            partition,
+            fetch_offset,
+            partition_max_bytes: options.max_partition_bytes,
+            ..FetchPartition::default()
+        };
+        FetchTopic {
+            topic,
+            partitions: partitions.into_iter().map(partition).collect(),
+            ..FetchTopic::default()
+        }
+    });
     let request = FetchRequest {
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
@@ -375,10 +359,7 @@ async fn fetch(
         ..FetchRequest::default()
     };
     let waits = Duration::from_millis(u64::try_from(options.max_wait_ms).unwrap_or(0));
-    connection
-        .with_extra_timeout(waits)
-        .call_with_version(version, &request)
-        .await
+    connection.with_extra_timeout(waits).call_with_version(version, &request).await
 }
 
 fn deliver_records(
@@ -398,9 +379,8 @@ fn deliver_records(
         }
         let producer = batch.header.producer_id;
         if options.read_committed {
-            while let Some(first) = starting
-                .first()
-                .filter(|(from, _)| *from <= batch.header.last_offset())
+            while let Some(first) =
+                starting.first().filter(|(from, _)| *from <= batch.header.last_offset())
             {
                 aborting.insert(first.1);
                 starting.pop_first();

@@ -30,9 +30,7 @@ impl ThrottleDelay {
 
     fn remaining(&self) -> Duration {
         let until = self.deadline();
-        until.map_or(Duration::ZERO, |until| {
-            until.saturating_duration_since(Instant::now())
-        })
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }
 
     /// Waits for its end, and for that of one that begins meanwhile.
@@ -80,25 +78,13 @@ mod tests {
         assert!(long.extend(MAX_HOLD).is_zero());
 
         let hold = ThrottleDelay::default();
-        assert_eq!(
-            hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>())
-                .await,
-            None
-        );
+        assert_eq!(hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>()).await, None);
         let begun = Instant::now();
         assert_eq!(hold.extend(10 * MAX_HOLD), 10 * MAX_HOLD);
         // an answer to what was under way comes after the wait
-        assert_eq!(
-            hold.run_with_timeout(MAX_HOLD, hold.wait_until_over())
-                .await,
-            Some(())
-        );
+        assert_eq!(hold.run_with_timeout(MAX_HOLD, hold.wait_until_over()).await, Some(()));
         assert!(begun.elapsed() >= 10 * MAX_HOLD);
         hold.extend(MAX_HOLD);
-        assert_eq!(
-            hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>())
-                .await,
-            None
-        );
+        assert_eq!(hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>()).await, None);
     }
 }

@@ -64,23 +64,15 @@ impl IncrementalMember {
         &self,
         base: ConsumerGroupHeartbeatRequest,
     ) -> ConsumerGroupHeartbeatRequest {
-        let ids: BTreeMap<&Str, Uuid> = self
-            .owned
-            .iter()
-            .map(|((id, _), name)| (name, *id))
-            .collect();
-        let owned = self
-            .owned
-            .iter()
-            .map(|((_, index), name)| ((name.clone(), *index), ()));
+        let ids: BTreeMap<&Str, Uuid> =
+            self.owned.iter().map(|((id, _), name)| (name, *id)).collect();
+        let owned = self.owned.iter().map(|((_, index), name)| ((name.clone(), *index), ()));
         let owned =
-            group_by_topic(owned)
-                .into_iter()
-                .map(|(name, partitions)| RequestTopicPartitions {
-                    topic_id: ids[&name],
-                    partitions: partitions.into_iter().map(|(index, ())| index).collect(),
-                    ..RequestTopicPartitions::default()
-                });
+            group_by_topic(owned).into_iter().map(|(name, partitions)| RequestTopicPartitions {
+                topic_id: ids[&name],
+                partitions: partitions.into_iter().map(|(index, ())| index).collect(),
+                ..RequestTopicPartitions::default()
+            });
         ConsumerGroupHeartbeatRequest {
             member_id: self.id.clone(),
             member_epoch: self.epoch,
@@ -104,10 +96,7 @@ impl IncrementalMember {
                 if let Some(assignment) = &answer.assignment {
                     let topics = assignment.topic_partitions.iter();
                     let all = topics.flat_map(|topic| {
-                        topic
-                            .partitions
-                            .iter()
-                            .map(|index| (topic.topic_id, *index))
+                        topic.partitions.iter().map(|index| (topic.topic_id, *index))
                     });
                     self.assigned = all.collect();
                 }
@@ -130,9 +119,8 @@ impl IncrementalMember {
     /// Makes the assignment this member's own, and returns it. A topic that `metadata` does not have waits for a later call.
     pub(super) fn take_assignment(&mut self, metadata: &MetadataResponse) -> Vec<TopicPartition> {
         let topics = metadata.topics.iter();
-        let names: BTreeMap<Uuid, &Str> = topics
-            .filter_map(|topic| Some((topic.topic_id, topic.name.as_ref()?)))
-            .collect();
+        let names: BTreeMap<Uuid, &Str> =
+            topics.filter_map(|topic| Some((topic.topic_id, topic.name.as_ref()?))).collect();
         let named = self.assigned.iter().filter_map(|at| {
             let name = self.owned.get(at).or(names.get(&at.0).copied())?;
             Some((*at, name.detach()))
@@ -162,23 +150,14 @@ mod tests {
         };
         ConsumerGroupHeartbeatResponse {
             member_epoch,
-            assignment: Some(Assignment {
-                topic_partitions: vec![topic],
-                ..Default::default()
-            }),
+            assignment: Some(Assignment { topic_partitions: vec![topic], ..Default::default() }),
             ..Default::default()
         }
     }
 
     fn reported(member: &IncrementalMember) -> Vec<i32> {
-        let topics = member
-            .heartbeat(Default::default())
-            .topic_partitions
-            .unwrap();
-        topics
-            .into_iter()
-            .flat_map(|topic| topic.partitions)
-            .collect()
+        let topics = member.heartbeat(Default::default()).topic_partitions.unwrap();
+        topics.into_iter().flat_map(|topic| topic.partitions).collect()
     }
 
     #[test]
@@ -209,9 +188,6 @@ mod tests {
         member.on_answer(&fenced).unwrap();
         member.on_answer(&answer(3, &[1])).unwrap();
         member.take_assignment(&metadata);
-        assert!(
-            member.kept.is_empty(),
-            "another member may have read it meanwhile"
-        );
+        assert!(member.kept.is_empty(), "another member may have read it meanwhile");
     }
 }

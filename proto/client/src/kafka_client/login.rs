@@ -151,11 +151,7 @@ impl fmt::Display for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(account) = self.kerberos_account() {
             let principal = account.principal();
-            return write!(
-                f,
-                "{} (GSSAPI)",
-                principal.unwrap_or("the owner of the ticket cache")
-            );
+            return write!(f, "{} (GSSAPI)", principal.unwrap_or("the owner of the ticket cache"));
         }
         let issuer = match &self.0 {
             Credential::Bearer(tokens) => tokens.issuer(),
@@ -231,14 +227,12 @@ impl Login {
     pub fn jaas_template(mechanism: Mechanism) -> (&'static str, &'static str) {
         const PASSWORD: &str = "username=\"NAME\" password=\"PASSWORD\"";
         match mechanism {
-            Mechanism::Plain => (
-                "org.apache.kafka.common.security.plain.PlainLoginModule",
-                PASSWORD,
-            ),
-            Mechanism::Scram(_) => (
-                "org.apache.kafka.common.security.scram.ScramLoginModule",
-                PASSWORD,
-            ),
+            Mechanism::Plain => {
+                ("org.apache.kafka.common.security.plain.PlainLoginModule", PASSWORD)
+            }
+            Mechanism::Scram(_) => {
+                ("org.apache.kafka.common.security.scram.ScramLoginModule", PASSWORD)
+            }
             Mechanism::OauthBearer => (
                 "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
                 "unsecuredLoginStringClaim_sub=\"NAME\"",
@@ -424,13 +418,7 @@ struct Exchange<'a> {
 
 impl<'a> Exchange<'a> {
     fn new(channel: Channel<'a>, client_id: &'a Str, versions: Versions) -> Self {
-        Self {
-            channel,
-            client_id,
-            next_id: 0,
-            versions,
-            renew_at: None,
-        }
+        Self { channel, client_id, next_id: 0, versions, renew_at: None }
     }
 
     async fn ask_versions(&mut self) -> io::Result<()> {
@@ -454,10 +442,9 @@ impl<'a> Exchange<'a> {
         let answer = self.call(self.versions.handshake, &request).await?;
         let failure = match answer.error_code {
             ErrorCode::NONE => return Ok(()),
-            ErrorCode::UNSUPPORTED_SASL_MECHANISM => LoginFailure::Mechanism {
-                wanted: mechanism,
-                served: answer.mechanisms,
-            },
+            ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
+                LoginFailure::Mechanism { wanted: mechanism, served: answer.mechanisms }
+            }
             ErrorCode::ILLEGAL_SASL_STATE => LoginFailure::NoSasl,
             other => LoginFailure::Handshake(other),
         };
@@ -495,9 +482,7 @@ impl<'a> Exchange<'a> {
             let message = answer.error_message;
             return Err(LoginFailure::Refused { message }.into());
         }
-        let lifetime = u64::try_from(answer.session_lifetime_ms)
-            .ok()
-            .filter(|ms| *ms > 0);
+        let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|ms| *ms > 0);
         let usable = lifetime.map(|ms| Duration::from_millis(ms).mul_f64(RENEWAL_SHARE));
         self.renew_at = usable.and_then(|usable| sent.checked_add(usable));
         Ok(answer.auth_bytes)

@@ -55,11 +55,7 @@ pub struct GroupOptions {
 #[derive(Debug, thiserror::Error)]
 pub enum GroupError {
     #[error("group {group}: {error}{}{message}", if .message.is_empty() { "" } else { ": " })]
-    Refused {
-        group: Str,
-        error: ErrorCode,
-        message: String,
-    },
+    Refused { group: Str, error: ErrorCode, message: String },
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
@@ -91,10 +87,7 @@ pub enum CoordinatorCall {
     Heartbeat(Result<ErrorCode, GroupError>),
     IncrementalHeartbeat(Result<ConsumerGroupHeartbeatResponse, GroupError>),
     /// the offsets, and those that were refused
-    Commit(
-        BTreeMap<TopicPartition, i64>,
-        Result<Vec<(TopicPartition, ErrorCode)>, GroupError>,
-    ),
+    Commit(BTreeMap<TopicPartition, i64>, Result<Vec<(TopicPartition, ErrorCode)>, GroupError>),
 }
 
 async fn find(
@@ -103,11 +96,7 @@ async fn find(
     limit: Duration,
 ) -> Result<Connection, GroupError> {
     let found = cluster.find_coordinator(group, limit).await?;
-    found.map_err(|(error, message)| GroupError::Refused {
-        group: group.clone(),
-        error,
-        message,
-    })
+    found.map_err(|(error, message)| GroupError::Refused { group: group.clone(), error, message })
 }
 
 /// Sends a request of the new protocols to the group's coordinator, if it has one now.
@@ -119,11 +108,7 @@ pub(super) async fn call_coordinator<R: Request>(
     let coordinator = find(cluster, group, Duration::ZERO).await?;
     if let Err(error) = coordinator.version_of::<R>() {
         let message = Some(error.to_string().into());
-        return Err(GroupError::refused(
-            group,
-            ErrorCode::UNSUPPORTED_VERSION,
-            message,
-        ));
+        return Err(GroupError::refused(group, ErrorCode::UNSUPPORTED_VERSION, message));
     }
     Ok(coordinator.call(request).await?)
 }
@@ -159,9 +144,7 @@ impl Membership {
     pub fn new(cluster: Cluster, options: GroupOptions) -> Self {
         let interval = options.heartbeat_interval;
         Self {
-            incremental: options
-                .is_incremental
-                .then(|| IncrementalMember::new(interval)),
+            incremental: options.is_incremental.then(|| IncrementalMember::new(interval)),
             cluster,
             options,
             member_id: Str::EMPTY,
@@ -185,16 +168,12 @@ impl Membership {
 
     /// Whether the coordinator waits for a heartbeat that confirms the result of the last [`Self::join`].
     pub fn must_confirm(&self) -> bool {
-        self.incremental
-            .as_ref()
-            .is_some_and(|member| member.has_changed)
+        self.incremental.as_ref().is_some_and(|member| member.has_changed)
     }
 
     /// Whether the last [`Self::join`] has left a partition with this member without an interruption.
     pub fn has_kept(&self, partition: &TopicPartition) -> bool {
-        self.incremental
-            .as_ref()
-            .is_some_and(|member| member.kept.contains(partition))
+        self.incremental.as_ref().is_some_and(|member| member.kept.contains(partition))
     }
 
     /// As the group's leader: whether topics have other partitions than were shared out. Members that do not lead rely on
@@ -301,26 +280,19 @@ impl Membership {
             self.is_reconciled(Ok(answer))?;
         }
         let metadata = self.cluster.fetch_metadata(Some(topics)).await?;
-        let member = self
-            .incremental
-            .as_mut()
-            .filter(|member| member.epoch > JOIN);
+        let member = self.incremental.as_mut().filter(|member| member.epoch > JOIN);
         Ok(member.map(|member| member.take_assignment(&metadata)))
     }
 
     /// The next heartbeat. `None` in the classic protocol.
     fn incremental_heartbeat(&self) -> Option<ConsumerGroupHeartbeatRequest> {
-        Some(
-            self.incremental
-                .as_ref()?
-                .heartbeat(ConsumerGroupHeartbeatRequest {
-                    group_id: self.options.group.clone(),
-                    instance_id: self.options.instance_id.clone(),
-                    rebalance_timeout_ms: millis(self.options.max_poll_interval),
-                    server_assignor: self.options.remote_assignor.clone(),
-                    ..ConsumerGroupHeartbeatRequest::default()
-                }),
-        )
+        Some(self.incremental.as_ref()?.heartbeat(ConsumerGroupHeartbeatRequest {
+            group_id: self.options.group.clone(),
+            instance_id: self.options.instance_id.clone(),
+            rebalance_timeout_ms: millis(self.options.max_poll_interval),
+            server_assignor: self.options.remote_assignor.clone(),
+            ..ConsumerGroupHeartbeatRequest::default()
+        }))
     }
 
     /// Whether the member continues as it is after this answer; otherwise it has to call [`Self::join`].
@@ -435,10 +407,8 @@ impl Membership {
                 }
             })
             .collect();
-        let mut topics: Vec<&str> = members
-            .iter()
-            .flat_map(|m| m.topics.iter().map(Str::as_str))
-            .collect();
+        let mut topics: Vec<&str> =
+            members.iter().flat_map(|m| m.topics.iter().map(Str::as_str)).collect();
         topics.sort_unstable();
         topics.dedup();
         let metadata = self.cluster.fetch_metadata(Some(&topics)).await?;
@@ -447,11 +417,7 @@ impl Membership {
         for (member_id, shares) in assign_range(members, &counts) {
             let assigned_partitions = shares
                 .into_iter()
-                .map(|(topic, partitions)| Share {
-                    topic,
-                    partitions,
-                    ..Share::default()
-                })
+                .map(|(topic, partitions)| Share { topic, partitions, ..Share::default() })
                 .collect();
             let assignment = ConsumerProtocolAssignment {
                 assigned_partitions,
@@ -539,11 +505,7 @@ impl Membership {
     /// Leaves, so that the others need not wait for the session to end. A static member stays.
     pub async fn leave(&mut self) {
         if let Some(mut request) = self.incremental_heartbeat().filter(|_| self.is_known()) {
-            request.member_epoch = if request.instance_id.is_some() {
-                LEAVE_STATIC
-            } else {
-                LEAVE
-            };
+            request.member_epoch = if request.instance_id.is_some() { LEAVE_STATIC } else { LEAVE };
             let _ = call_coordinator(&mut self.cluster, &request.group_id, &request).await;
         }
         if self.member_id.is_empty() || self.options.instance_id.is_some() {

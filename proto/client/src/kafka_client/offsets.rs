@@ -48,23 +48,16 @@ async fn group_by_leader<T: Copy>(
     cluster: &mut Cluster,
     partitions: &BTreeMap<TopicPartition, T>,
 ) -> Result<(BTreeMap<i32, Asked<T>>, Asked<ErrorCode>), CallError> {
-    let topics: Vec<Str> = group_by_topic(partitions.iter().map(|(p, t)| (p.clone(), *t)))
-        .into_keys()
-        .collect();
+    let topics: Vec<Str> =
+        group_by_topic(partitions.iter().map(|(p, t)| (p.clone(), *t))).into_keys().collect();
     let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
     let metadata = cluster.fetch_metadata(Some(&names)).await?;
     let mut led: BTreeMap<i32, Asked<T>> = BTreeMap::new();
     let mut without = Vec::new();
     for (partition, asked) in partitions {
-        let topic = metadata
-            .topics
-            .iter()
-            .find(|t| t.name.as_ref() == Some(&partition.0));
-        let known = topic.and_then(|t| {
-            t.partitions
-                .iter()
-                .find(|p| p.partition_index == partition.1)
-        });
+        let topic = metadata.topics.iter().find(|t| t.name.as_ref() == Some(&partition.0));
+        let known =
+            topic.and_then(|t| t.partitions.iter().find(|p| p.partition_index == partition.1));
         match known.map(|p| p.leader_id) {
             Some(leader) if leader >= 0 => {
                 let of_leader = led.entry(leader).or_default();
@@ -167,20 +160,18 @@ async fn ask_leader(
     found: &mut ByPartition,
 ) -> Result<(), CallError> {
     let version = connection.version_of::<ListOffsetsRequest>()?;
-    let topics = group_by_topic(asked)
-        .into_iter()
-        .map(|(name, partitions)| ListOffsetsTopic {
-            name,
-            partitions: partitions
-                .into_iter()
-                .map(|(partition_index, timestamp)| ListOffsetsPartition {
-                    partition_index,
-                    timestamp,
-                    ..ListOffsetsPartition::default()
-                })
-                .collect(),
-            ..ListOffsetsTopic::default()
-        });
+    let topics = group_by_topic(asked).into_iter().map(|(name, partitions)| ListOffsetsTopic {
+        name,
+        partitions: partitions
+            .into_iter()
+            .map(|(partition_index, timestamp)| ListOffsetsPartition {
+                partition_index,
+                timestamp,
+                ..ListOffsetsPartition::default()
+            })
+            .collect(),
+        ..ListOffsetsTopic::default()
+    });
     let request = ListOffsetsRequest {
         replica_id: -1,
         isolation_level: if version >= 2 { isolation_level } else { 0 },
@@ -282,12 +273,7 @@ pub struct Committer {
 
 impl Committer {
     pub fn non_member(group: &str) -> Self {
-        Self {
-            group: group.into(),
-            member_id: Str::EMPTY,
-            instance_id: None,
-            generation: -1,
-        }
+        Self { group: group.into(), member_id: Str::EMPTY, instance_id: None, generation: -1 }
     }
 }
 
@@ -309,14 +295,12 @@ pub async fn commit(
                 name,
                 partitions: partitions
                     .into_iter()
-                    .map(
-                        |(partition_index, committed_offset)| OffsetCommitRequestPartition {
-                            partition_index,
-                            committed_offset,
-                            committed_metadata: Some(Str::EMPTY),
-                            ..OffsetCommitRequestPartition::default()
-                        },
-                    )
+                    .map(|(partition_index, committed_offset)| OffsetCommitRequestPartition {
+                        partition_index,
+                        committed_offset,
+                        committed_metadata: Some(Str::EMPTY),
+                        ..OffsetCommitRequestPartition::default()
+                    })
                     .collect(),
                 ..OffsetCommitRequestTopic::default()
             })

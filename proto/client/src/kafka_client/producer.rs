@@ -2,10 +2,7 @@
 //! request at a time each, and sent again where that may help (Java: `KafkaProducer`,
 //! `RecordAccumulator`, `Sender`). Never reorders the records of a partition; with idempotence
 //! never doubles one.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver measures how long it has been trying"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver measures how long it has been trying")]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -248,9 +245,7 @@ impl Producer {
         };
         let limit = self.options.batch_size;
         let queue = &mut self.partitions[at].queue;
-        let open = queue
-            .back_mut()
-            .filter(|b| b.encoded.is_none() && b.bytes + size <= limit);
+        let open = queue.back_mut().filter(|b| b.encoded.is_none() && b.bytes + size <= limit);
         match open {
             Some(batch) => {
                 batch.bytes += size;
@@ -281,9 +276,8 @@ impl Producer {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
-        let live: Vec<usize> = (0..self.partitions.len())
-            .filter(|i| self.partitions[*i].leader >= 0)
-            .collect();
+        let live: Vec<usize> =
+            (0..self.partitions.len()).filter(|i| self.partitions[*i].leader >= 0).collect();
         let among = live.len().max(1) as u64;
         let pick = (self.random % among) as usize;
         self.sticky = live.get(pick).copied().unwrap_or(0);
@@ -370,11 +364,10 @@ impl Producer {
     fn fail_queued(&mut self, reason: &str) {
         self.fail_transaction(reason);
         let queues = self.partitions.iter_mut().map(|p| &mut p.queue);
-        self.lost
-            .extend(queues.flat_map(|queue| queue.drain(..)).map(|batch| {
-                let (records, reason) = (batch.records, reason.to_owned());
-                Undelivered { records, reason }
-            }));
+        self.lost.extend(queues.flat_map(|queue| queue.drain(..)).map(|batch| {
+            let (records, reason) = (batch.records, reason.to_owned());
+            Undelivered { records, reason }
+        }));
     }
 
     /// One request to each leader that has something to get; whether something has to be sent
@@ -426,10 +419,7 @@ impl Producer {
                         }
                     }
                     self.running.spawn(async move {
-                        (
-                            partitions,
-                            send_request(&connection, version, request).await,
-                        )
+                        (partitions, send_request(&connection, version, request).await)
                     });
                 }
                 Err(reason) => {
@@ -622,10 +612,7 @@ async fn send_request(
     if request.acks == 0 {
         return connection.send(version, &request).await.map(|()| None);
     }
-    connection
-        .call_with_version(version, &request)
-        .await
-        .map(Some)
+    connection.call_with_version(version, &request).await.map(Some)
 }
 
 fn partition_outcomes(
@@ -641,11 +628,7 @@ fn partition_outcomes(
         }
     };
     let mut results: BTreeMap<usize, Outcome> = BTreeMap::new();
-    for p in response
-        .responses
-        .iter()
-        .flat_map(|t| &t.partition_responses)
-    {
+    for p in response.responses.iter().flat_map(|t| &t.partition_responses) {
         let why = match &p.error_message {
             Some(message) => format!("{}: {message}", p.error_code),
             None => p.error_code.to_string(),
@@ -660,10 +643,7 @@ fn partition_outcomes(
         results.insert(usize::try_from(p.index).unwrap_or(usize::MAX), outcome);
     }
     let missing = || Outcome::Failed("the broker's answer leaves the partition out".to_owned());
-    partitions
-        .iter()
-        .map(|p| (*p, results.remove(p).unwrap_or_else(missing)))
-        .collect()
+    partitions.iter().map(|p| (*p, results.remove(p).unwrap_or_else(missing))).collect()
 }
 
 fn build_record_batch(
@@ -673,10 +653,8 @@ fn build_record_batch(
 ) -> Result<Vec<u8>, proto::records::RecordsError> {
     let mut builder = BatchBuilder::with_capacity(options, size + 64);
     for record in records {
-        let headers = record.headers.iter().map(|(key, value)| Header {
-            key,
-            value: value.as_deref(),
-        });
+        let headers =
+            record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() });
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append(record.timestamp, key, value, headers);
     }

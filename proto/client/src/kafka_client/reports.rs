@@ -57,11 +57,7 @@ impl WaitReporter {
 
     fn with_delay(moment: Duration) -> Self {
         let (reported, held) = Default::default();
-        Self(Some(Arc::new(User {
-            moment,
-            reported,
-            held,
-        })))
+        Self(Some(Arc::new(User { moment, reported, held })))
     }
 
     pub fn has_user(&self) -> bool {

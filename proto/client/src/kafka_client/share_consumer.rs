@@ -1,9 +1,6 @@
 //! A member of a share group that reads one topic (KIP-932; Java: `KafkaShareConsumer` with explicit acknowledgements).
 //! Each leader has one session, with one request in flight. A fetch carries the acknowledgements of the previous one.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: heartbeats go by the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver: heartbeats go by the clock")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -128,9 +125,8 @@ impl ShareConsumer {
                 self.heartbeat().await?;
             }
             self.send_fetches(limit);
-            let until = self
-                .next_lookup
-                .map_or(self.next_heartbeat, |due| due.min(self.next_heartbeat));
+            let until =
+                self.next_lookup.map_or(self.next_heartbeat, |due| due.min(self.next_heartbeat));
             tokio::select! {
                 Some(Ok(answer)) = self.running.join_next() => self.on_answer(answer)?,
                 () = sleep(until.saturating_duration_since(Instant::now())) => {}
@@ -151,10 +147,7 @@ impl ShareConsumer {
             let runs = session.acknowledgements.entry(index).or_default();
             let flow = deliver(&self.options, &data, runs, &mut each);
             let partition = (self.options.topic.clone(), index);
-            if flow
-                .map_err(|e| decode_error(&partition, e.to_string()))?
-                .is_break()
-            {
+            if flow.map_err(|e| decode_error(&partition, e.to_string()))?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }
@@ -163,9 +156,7 @@ impl ShareConsumer {
 
     /// Forgets the outcomes of the last [`Self::drain_records`], so the group gets those records again.
     pub fn discard_acknowledgements(&mut self) {
-        self.sessions
-            .values_mut()
-            .for_each(|session| session.acknowledgements.clear());
+        self.sessions.values_mut().for_each(|session| session.acknowledgements.clear());
     }
 
     /// Sends the last acknowledgements, and leaves the group.
@@ -192,21 +183,13 @@ impl ShareConsumer {
                 continue;
             };
             let has_acknowledgements = !session.acknowledgements.is_empty();
-            let error = match connection
-                .call(&self.closing_request(session.acknowledgements))
-                .await
+            let error = match connection.call(&self.closing_request(session.acknowledgements)).await
             {
                 Ok(response) => {
-                    let partitions = response
-                        .responses
-                        .iter()
-                        .flat_map(|topic| &topic.partitions);
-                    let mut codes = partitions
-                        .map(|one| one.error_code)
-                        .chain([response.error_code]);
-                    codes
-                        .find(|code| code.is_some())
-                        .map(|code| code.to_string())
+                    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+                    let mut codes =
+                        partitions.map(|one| one.error_code).chain([response.error_code]);
+                    codes.find(|code| code.is_some()).map(|code| code.to_string())
                 }
                 Err(error) => Some(error.to_string()),
             };
@@ -223,9 +206,7 @@ impl ShareConsumer {
             acknowledge_types: run.acknowledge_types,
             ..Default::default()
         };
-        let acknowledgements = acknowledgements
-            .into_iter()
-            .filter(|(_, runs)| !runs.is_empty());
+        let acknowledgements = acknowledgements.into_iter().filter(|(_, runs)| !runs.is_empty());
         let partitions = acknowledgements.map(|(partition_index, runs)| AcknowledgePartition {
             partition_index,
             acknowledgement_batches: runs.into_iter().map(batch).collect(),
@@ -284,10 +265,7 @@ impl ShareConsumer {
                 if let Some(assignment) = &answer.assignment {
                     let topics = assignment.topic_partitions.iter();
                     let all = topics.flat_map(|topic| {
-                        topic
-                            .partitions
-                            .iter()
-                            .map(|index| (topic.topic_id, *index))
+                        topic.partitions.iter().map(|index| (topic.topic_id, *index))
                     });
                     self.assigned = all.collect();
                 }
@@ -301,7 +279,7 @@ impl ShareConsumer {
             error if error.is_retriable() => {}
             error => {
                 return Err(
-                    GroupError::refused(&self.options.group, error, answer.error_message).into(),
+                    GroupError::refused(&self.options.group, error, answer.error_message).into()
                 );
             }
         }
@@ -322,10 +300,7 @@ impl ShareConsumer {
         match topic.error_code {
             ErrorCode::NONE => {}
             error if may_come(error) => {
-                warn_once!(
-                    &mut self.reported,
-                    self.cluster.explain_missing_topic(&name, error)
-                );
+                warn_once!(&mut self.reported, self.cluster.explain_missing_topic(&name, error));
                 return Ok(());
             }
             error => return Err(ConsumerError::Topic { topic: name, error }),
@@ -336,16 +311,13 @@ impl ShareConsumer {
             self.topic_id = topic.topic_id;
         }
         let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
-        self.leaders = led
-            .map(|one| (one.partition_index, one.leader_id))
-            .collect();
+        self.leaders = led.map(|one| (one.partition_index, one.leader_id)).collect();
         self.next_lookup = None;
         Ok(())
     }
 
     fn schedule_lookup(&mut self) {
-        self.next_lookup
-            .get_or_insert_with(|| Instant::now() + BACKOFF);
+        self.next_lookup.get_or_insert_with(|| Instant::now() + BACKOFF);
     }
 
     /// Sends a fetch to each idle leader that has an assigned partition, or whose session has to change.
@@ -353,11 +325,7 @@ impl ShareConsumer {
         let mut wanted: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
         let mut has_leaderless = false;
         for (topic_id, index) in &self.assigned {
-            match self
-                .leaders
-                .get(index)
-                .filter(|_| *topic_id == self.topic_id)
-            {
+            match self.leaders.get(index).filter(|_| *topic_id == self.topic_id) {
                 Some(leader) => drop(wanted.entry(*leader).or_default().insert(*index)),
                 None => has_leaderless = true,
             }
@@ -369,11 +337,7 @@ impl ShareConsumer {
             self.sessions.entry(*leader).or_default();
         }
         let options = &self.options;
-        for (&leader, session) in self
-            .sessions
-            .iter_mut()
-            .filter(|(_, session)| !session.is_busy)
-        {
+        for (&leader, session) in self.sessions.iter_mut().filter(|(_, session)| !session.is_busy) {
             let wanted = wanted.remove(&leader).unwrap_or_default();
             if wanted.is_empty()
                 && session.partitions.is_empty()
@@ -391,10 +355,7 @@ impl ShareConsumer {
                 batch_size: options.max_records,
                 ..session.next_request(self.topic_id, wanted)
             };
-            let (open, reached) = (
-                session.connection.clone(),
-                self.cluster.start_connect(leader),
-            );
+            let (open, reached) = (session.connection.clone(), self.cluster.start_connect(leader));
             self.running.spawn(async move {
                 let answered = async {
                     let connection = match open {
@@ -441,11 +402,7 @@ impl ShareConsumer {
         session.connection = Some(connection);
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
         session.is_busy = false;
-        for data in response
-            .responses
-            .into_iter()
-            .flat_map(|topic| topic.partitions)
-        {
+        for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             if data.acknowledge_error_code.is_some() {
                 self.report_lost_acknowledgements(&data.acknowledge_error_code.to_string());
             }
@@ -458,11 +415,7 @@ impl ShareConsumer {
                 }
                 error => {
                     let (topic, partition) = (self.options.topic.clone(), data.partition_index);
-                    return Err(ConsumerError::Partition {
-                        topic,
-                        partition,
-                        error,
-                    });
+                    return Err(ConsumerError::Partition { topic, partition, error });
                 }
             }
         }
@@ -494,19 +447,10 @@ impl Session {
         for index in wanted.difference(&self.partitions) {
             named.entry(*index).or_default();
         }
-        let partitions =
-            named.into_iter().map(
-                |(partition_index, acknowledgement_batches)| FetchPartition {
-                    partition_index,
-                    acknowledgement_batches,
-                    ..Default::default()
-                },
-            );
-        let topic = FetchTopic {
-            topic_id,
-            partitions: partitions.collect(),
-            ..Default::default()
-        };
+        let partitions = named.into_iter().map(|(partition_index, acknowledgement_batches)| {
+            FetchPartition { partition_index, acknowledgement_batches, ..Default::default() }
+        });
+        let topic = FetchTopic { topic_id, partitions: partitions.collect(), ..Default::default() };
         (self.partitions, self.is_busy) = (wanted, true);
         ShareFetchRequest {
             share_session_epoch: self.epoch,
@@ -543,9 +487,7 @@ fn deliver(
     each: &mut impl FnMut(Delivered<'_>) -> (Option<Acknowledgement>, ControlFlow<()>),
 ) -> Result<ControlFlow<()>, RecordsError> {
     let mut ranges: VecDeque<_> = data.acquired_records.iter().cloned().collect();
-    ranges
-        .make_contiguous()
-        .sort_by_key(|range| range.first_offset);
+    ranges.make_contiguous().sort_by_key(|range| range.first_offset);
     let records = data.records.bytes().cloned().unwrap_or_default();
     let (mut scratch, mut end) = (Vec::new(), i64::MIN);
     for batch in Batches::new(&records) {
@@ -564,9 +506,7 @@ fn deliver(
                 push_run(runs, (passed.first_offset, passed.last_offset), GAP);
                 ranges.pop_front();
             }
-            let Some(range) = ranges
-                .front_mut()
-                .filter(|range| range.first_offset <= offset)
+            let Some(range) = ranges.front_mut().filter(|range| range.first_offset <= offset)
             else {
                 continue;
             };

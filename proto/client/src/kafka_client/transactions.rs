@@ -1,9 +1,6 @@
 //! A producer's side of transactions: its id and epoch, the partitions that belong to the open one, commit and abort (Java:
 //! `TransactionManager`). What may help is asked again, of a new coordinator where it has moved.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver measures how long it has been trying"
-)]
+#![allow(clippy::disallowed_methods, reason = "a driver measures how long it has been trying")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -39,18 +36,10 @@ pub enum TransactionError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("transactional id {id}: {api:?}: {error}")]
-    Refused {
-        id: Str,
-        api: ApiKey,
-        error: ErrorCode,
-    },
+    Refused { id: Str, api: ApiKey, error: ErrorCode },
     /// the words of Java's producer come first
     #[error("Timeout expired after {}ms while awaiting {api:?}: {last}", .after.as_millis())]
-    TimedOut {
-        after: Duration,
-        api: ApiKey,
-        last: String,
-    },
+    TimedOut { after: Duration, api: ApiKey, last: String },
     #[error("the transaction was aborted, as a record was lost: {0}")]
     Aborted(String),
 }
@@ -67,12 +56,7 @@ pub struct Transactions {
 
 impl Transactions {
     pub fn new(options: TransactionOptions) -> Self {
-        Self {
-            options,
-            coordinator: None,
-            identity: (-1, -1),
-            entered: BTreeSet::new(),
-        }
+        Self { options, coordinator: None, identity: (-1, -1), entered: BTreeSet::new() }
     }
 
     pub fn id(&self) -> &Str {
@@ -87,9 +71,7 @@ impl Transactions {
             transaction_timeout_ms: i32::try_from(timeout).unwrap_or(i32::MAX),
             ..InitProducerIdRequest::default()
         };
-        let answer = self
-            .call_coordinator(cluster, &request, |r| r.error_code)
-            .await?;
+        let answer = self.call_coordinator(cluster, &request, |r| r.error_code).await?;
         self.entered.clear();
         self.identity = (answer.producer_id, answer.producer_epoch);
         Ok(self.identity)
@@ -121,8 +103,7 @@ impl Transactions {
             v3_and_below_topics: topics.into_iter().map(topic).collect(),
             ..AddPartitionsToTxnRequest::default()
         };
-        self.call_coordinator(cluster, &request, error_of_partitions)
-            .await?;
+        self.call_coordinator(cluster, &request, error_of_partitions).await?;
         self.entered.extend(new);
         Ok(())
     }
@@ -143,8 +124,7 @@ impl Transactions {
             committed,
             ..EndTxnRequest::default()
         };
-        self.call_coordinator(cluster, &request, |r| r.error_code)
-            .await?;
+        self.call_coordinator(cluster, &request, |r| r.error_code).await?;
         self.entered.clear();
         Ok(())
     }
@@ -215,10 +195,7 @@ impl Transactions {
             ApiKey::AddPartitionsToTxn => version.min(3),
             _ => version,
         };
-        coordinator
-            .call_with_version(version, request)
-            .await
-            .map(Ok)
+        coordinator.call_with_version(version, request).await.map(Ok)
     }
 
     fn refusal_error(&self, api: ApiKey, error: ErrorCode) -> TransactionError {
@@ -261,10 +238,8 @@ mod tests {
                 ..AddPartitionsToTxnResponse::default()
             })
         };
-        let (other, cause) = (
-            ErrorCode::OPERATION_NOT_ATTEMPTED,
-            ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-        );
+        let (other, cause) =
+            (ErrorCode::OPERATION_NOT_ATTEMPTED, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         assert_eq!(answer(&[other, cause, other]), cause);
         assert_eq!(answer(&[ErrorCode::NONE]), ErrorCode::NONE);
     }

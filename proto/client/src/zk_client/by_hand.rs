@@ -21,11 +21,7 @@ impl ByHand {
     pub fn new(session: &Session) -> (ZkClient, Self) {
         let (commands, receiver) = mpsc::channel(MAX_OUTSTANDING);
         let (status, seen) = watch::channel(Status::from_session(session));
-        let this = Self {
-            commands: receiver,
-            callers: Callers::new(status),
-            is_left: false,
-        };
+        let this = Self { commands: receiver, callers: Callers::new(status), is_left: false };
         (ZkClient::from_channels(commands, seen), this)
     }
 

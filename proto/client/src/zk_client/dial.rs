@@ -58,10 +58,7 @@ pub(super) async fn is_read_write(server: Server, tls: Option<Arc<Connector>>) -
     let Ok(found) = look_up(server).await else {
         return false;
     };
-    let limits = Limits {
-        step: Duration::from_secs(1),
-        answer_bytes: 16,
-    };
+    let limits = Limits { step: Duration::from_secs(1), answer_bytes: 16 };
     let ask = async { four_letter::exchange(dial(found, tls).await?, b"isro", limits).await };
     matches!(timeout(limits.step, ask).await, Ok(Ok(answer)) if answer.starts_with(b"rw"))
 }
@@ -75,9 +72,8 @@ mod tests {
         let all = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "[::1]:1"];
         let all: Vec<SocketAddr> = all.map(|address| address.parse().unwrap()).to_vec();
         let seeds = (0..100u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let firsts: Vec<SocketAddr> = seeds
-            .map(|seed| shuffle_ipv4_first(all.clone(), seed)[0])
-            .collect();
+        let firsts: Vec<SocketAddr> =
+            seeds.map(|seed| shuffle_ipv4_first(all.clone(), seed)[0]).collect();
         assert!(all[..3].iter().all(|address| firsts.contains(address)));
         assert!(!firsts.contains(&all[3]));
     }

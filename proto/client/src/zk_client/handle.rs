@@ -93,10 +93,7 @@ impl ZkClient {
     /// Starts a session on the current tokio runtime. It connects in the background:
     /// [`Self::wait_connected`], or just call; calls wait for the first connection.
     pub fn connect(config: ClientConfig) -> Result<(Self, ZkEvents), ConnectStringError> {
-        let ConnectString {
-            mut servers,
-            chroot,
-        } = ConnectString::parse(&config.connect)?;
+        let ConnectString { mut servers, chroot } = ConnectString::parse(&config.connect)?;
         let seed = random_seed();
         shuffle(&mut servers, seed);
         let start = Instant::now();
@@ -129,10 +126,7 @@ impl ZkClient {
         let task = task.with_silence(config.silence);
         tokio::spawn(task.with_kerberos(config.kerberos).run());
         let client = Self {
-            calls: Calls {
-                chroot,
-                acls: config.acls,
-            },
+            calls: Calls { chroot, acls: config.acls },
             commands,
             status,
             latency: config.latency,
@@ -219,10 +213,7 @@ impl ZkClient {
     pub async fn run<T>(&self, call: Call<T>) -> Result<T, Error> {
         let begun = Instant::now();
         let (sender, answer) = oneshot::channel();
-        let command = Command::Call {
-            request: call.request,
-            answer: sender,
-        };
+        let command = Command::Call { request: call.request, answer: sender };
         let answer = match self.commands.send(command).await {
             Ok(()) => answer.await.unwrap_or(Err(ErrorCode::SessionExpired)),
             Err(_) => Err(match self.state() {
@@ -257,8 +248,7 @@ impl ZkClient {
         ttl: Duration,
     ) -> Result<String, Error> {
         let ttl = i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX);
-        self.run(self.calls.create(path, data, acl, mode, ttl)?)
-            .await
+        self.run(self.calls.create(path, data, acl, mode, ttl)?).await
     }
 
     /// As [`Self::create`], with the Stat of the new znode.
@@ -269,8 +259,7 @@ impl ZkClient {
         acl: &[OwnedAcl],
         mode: CreateMode,
     ) -> Result<(String, Stat), Error> {
-        self.run(self.calls.create2(path, data, acl, mode, 0)?)
-            .await
+        self.run(self.calls.create2(path, data, acl, mode, 0)?).await
     }
 
     pub async fn delete(&self, path: &str, version: i32) -> Result<(), Error> {
@@ -341,8 +330,7 @@ impl ZkClient {
         kind: WatcherType,
         local: bool,
     ) -> Result<(), Error> {
-        self.run(self.calls.remove_watches(path, kind, local)?)
-            .await
+        self.run(self.calls.remove_watches(path, kind, local)?).await
     }
 
     pub async fn who_am_i(&self) -> Result<Vec<(String, String)>, Error> {

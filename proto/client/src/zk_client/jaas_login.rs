@@ -19,11 +19,7 @@ pub enum JaasLoginError {
     #[error(transparent)]
     Malformed(#[from] JaasError),
     #[error("{path}: the section {section} {error}")]
-    Incomplete {
-        path: String,
-        section: String,
-        error: ModuleError,
-    },
+    Incomplete { path: String, section: String, error: ModuleError },
     #[error(transparent)]
     Kerberos(#[from] KerberosError),
     #[error(
@@ -88,10 +84,8 @@ impl LoginProperties {
             return Ok(());
         };
         let path = jaas::path_of(location);
-        let bytes = std::fs::read(Path::new(path)).map_err(|error| JaasLoginError::Unreadable {
-            path: path.to_owned(),
-            error,
-        })?;
+        let bytes = std::fs::read(Path::new(path))
+            .map_err(|error| JaasLoginError::Unreadable { path: path.to_owned(), error })?;
         let home = |name: &str| {
             proto_runtime::process::console::env_var("HOME").filter(|_| name == "user.home")
         };
@@ -114,9 +108,7 @@ impl LoginProperties {
         }
         let login = Login::from_module(module).map_err(invalid)?;
         if self.is_fips {
-            return Err(JaasLoginError::ForbiddenByFips {
-                path: path.to_owned(),
-            });
+            return Err(JaasLoginError::ForbiddenByFips { path: path.to_owned() });
         }
         client.login = Some(login);
         Ok(())
@@ -126,9 +118,7 @@ impl LoginProperties {
     pub fn missing_section_warning(&self) -> Option<String> {
         let file = self.file.as_ref().filter(|_| !self.is_off)?;
         let section = self.section();
-        Some(format!(
-            "{file} has no section {section}: connecting without a login"
-        ))
+        Some(format!("{file} has no section {section}: connecting without a login"))
     }
 }
 
@@ -151,9 +141,7 @@ mod tests {
                 format!("-Xmx1g \"-Djava.security.auth.login.config=file:{file} {options}\"");
             let mut client = ClientConfig::new("localhost", std::time::Duration::ZERO);
             let applied = LoginProperties::from_options(&options).apply(&mut client);
-            applied
-                .map(|()| client.login)
-                .map_err(|error| error.to_string())
+            applied.map(|()| client.login).map_err(|error| error.to_string())
         };
         let bob = login("").unwrap().unwrap();
         assert_eq!((&*bob.user, &*bob.password), ("bob", "secret"));

@@ -60,19 +60,13 @@ mod tests {
 
     #[test]
     fn the_last_reason_of_each_server_stands_until_one_answers() {
-        let server = |host: &str| Server {
-            host: host.into(),
-            port: 2181,
-        };
+        let server = |host: &str| Server { host: host.into(), port: 2181 };
         let reach = ConnectHistory::default();
         for (host, why) in [("a", "refused"), ("b", "no name"), ("a", "no answer")] {
             reach.record_attempt(&server(host));
             reach.record_failure(why);
         }
-        assert_eq!(
-            reach.describe_failures(),
-            "a:2181: no answer; b:2181: no name"
-        );
+        assert_eq!(reach.describe_failures(), "a:2181: no answer; b:2181: no name");
         assert_eq!(reach.connected_server(), None);
         reach.record_attempt(&server("b"));
         reach.record_connected();

@@ -68,14 +68,8 @@ pub(super) type Answer = Result<Bytes, ErrorCode>;
 
 #[derive(Debug)]
 pub(super) enum Command {
-    Call {
-        request: Request,
-        answer: oneshot::Sender<Answer>,
-    },
-    AddAuth {
-        scheme: String,
-        auth: Option<Vec<u8>>,
-    },
+    Call { request: Request, answer: oneshot::Sender<Answer> },
+    AddAuth { scheme: String, auth: Option<Vec<u8>> },
     Close,
 }
 
@@ -109,11 +103,7 @@ pub(super) struct Callers {
 
 impl Callers {
     pub(super) fn new(status: watch::Sender<Status>) -> Self {
-        Self {
-            status,
-            answers: HashMap::new(),
-            next_id: 0,
-        }
+        Self { status, answers: HashMap::new(), next_id: 0 }
     }
 
     pub(super) fn handle_command(&mut self, session: &mut Session, now: u64, command: Command) {
@@ -187,12 +177,7 @@ impl Connection {
             Self::Dialing(attempt) => Step::Dialed(attempt.await),
             Self::AwaitingTicket(ticket) => Step::Ticket(ticket.await),
             Self::Open(open) => {
-                let Open {
-                    stream,
-                    input,
-                    output,
-                    dark,
-                } = &mut **open;
+                let Open { stream, input, output, dark } = &mut **open;
                 input.reserve(READ_SIZE);
                 poll_fn(|context| {
                     if dark.as_mut().poll(context).is_ready() {

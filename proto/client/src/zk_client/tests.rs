@@ -46,17 +46,9 @@ async fn serve(listener: TcpListener) {
         loop {
             let frame = read_frame(&mut stream).await;
             let header = RequestHeader::from_bytes(&frame).unwrap();
-            let reply = ReplyHeader {
-                xid: header.xid,
-                zxid: 1,
-                err: 0,
-            }
-            .to_vec();
+            let reply = ReplyHeader { xid: header.xid, zxid: 1, err: 0 }.to_vec();
             let data = header.xid.to_string();
-            let body = GetDataResponse {
-                data: Some(data.as_bytes()),
-                stat: Stat::default(),
-            };
+            let body = GetDataResponse { data: Some(data.as_bytes()), stat: Stat::default() };
             match OpCode::from_code(header.op) {
                 Some(OpCode::Sync) => break,
                 Some(OpCode::GetData) => write_frame(&mut stream, &[&reply, &body.to_vec()]).await,
@@ -81,20 +73,11 @@ async fn calls_reconnects_and_closes() {
     let (first, second) = tokio::join!(client.get_data("/a", false), client.get_data("/b", false));
     assert_eq!(first.unwrap().0.unwrap(), "1");
     assert_eq!(second.unwrap().0.unwrap(), "2");
-    assert_eq!(
-        client.session(),
-        Credentials {
-            id: 0x11,
-            password: b"pw".to_vec()
-        }
-    );
+    assert_eq!(client.session(), Credentials { id: 0x11, password: b"pw".to_vec() });
     assert_eq!(client.session_timeout(), Duration::from_secs(4));
     let lost = client.sync("/").await.unwrap_err();
     assert_eq!(lost.to_string(), "KeeperErrorCode = ConnectionLoss for /");
-    client
-        .wait_connected(Duration::from_secs(60))
-        .await
-        .unwrap();
+    client.wait_connected(Duration::from_secs(60)).await.unwrap();
     assert_eq!(client.get_data("/a", false).await.unwrap().0.unwrap(), "4");
     client.close().await;
     assert_eq!(client.state(), States::Closed);
@@ -117,16 +100,8 @@ async fn arguments_are_checked_before_they_are_sent() {
     let (client, _events) = ZkClient::connect(config).unwrap();
     let refused = client.get_data("x", false).await.unwrap_err();
     assert_eq!(refused.to_string(), "Path must start with / character");
-    let refused = client
-        .create("/x", None, &[], CreateMode::Persistent)
-        .await
-        .unwrap_err();
+    let refused = client.create("/x", None, &[], CreateMode::Persistent).await.unwrap_err();
     assert_eq!(refused.code(), Some(ErrorCode::InvalidAcl));
-    assert!(
-        client
-            .wait_connected(Duration::from_millis(50))
-            .await
-            .is_err()
-    );
+    assert!(client.wait_connected(Duration::from_millis(50)).await.is_err());
     client.close().await;
 }

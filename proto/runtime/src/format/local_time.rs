@@ -26,9 +26,8 @@ pub struct LocalTime {
     pub offset_s: i32,
 }
 
-const MONTHS: [&str; 12] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const DAYS: [&str; 7] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
 
 /// Returns the time zone of `TZ`, or else that of the system.
@@ -141,19 +140,10 @@ mod tests {
     fn dates_read_as_javas() {
         let date = |zone: &TimeZone, millis| at(zone, millis).java_date().to_string();
         assert_eq!(date(&TimeZone::UTC, 0), "Thu Jan 01 00:00:00 UTC 1970");
-        assert_eq!(
-            date(&TimeZone::UTC, 1_709_164_800_000),
-            "Thu Feb 29 00:00:00 UTC 2024"
-        );
+        assert_eq!(date(&TimeZone::UTC, 1_709_164_800_000), "Thu Feb 29 00:00:00 UTC 2024");
         let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        assert_eq!(
-            date(&berlin, 1_795_266_384_000),
-            "Sat Nov 21 14:06:24 CET 2026"
-        );
-        assert_eq!(
-            date(&berlin, 1_780_000_000_000),
-            "Thu May 28 22:26:40 CEST 2026"
-        );
+        assert_eq!(date(&berlin, 1_795_266_384_000), "Sat Nov 21 14:06:24 CET 2026");
+        assert_eq!(date(&berlin, 1_780_000_000_000), "Thu May 28 22:26:40 CEST 2026");
         let brazil = TimeZone::posix("<-03>3").unwrap();
         assert_eq!(date(&brazil, 0), "Wed Dec 31 21:00:00 GMT-03:00 1969");
     }

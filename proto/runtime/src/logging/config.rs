@@ -43,10 +43,7 @@ pub struct ConfigError {
 
 /// Values are read by hand, so that the error about one can name its line.
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    expecting = "a key, a colon, a blank and a value: level: debug"
-)]
+#[serde(default, expecting = "a key, a colon, a blank and a value: level: debug")]
 struct File {
     levels: BTreeMap<String, Scalar>,
     #[serde(flatten)]
@@ -111,12 +108,14 @@ impl LogConfig {
     /// The settings in `file`; the defaults where there is no such file.
     pub fn read(file: &Path) -> Result<Self, String> {
         match std::fs::read(file) {
-            Ok(bytes) => decode_text(&bytes)
-                .and_then(|text| Self::from_yaml(&text))
-                .map_err(|error| match error.line {
-                    Some(_) => format!("{}, {error}", file.display()),
-                    None => format!("{}: {error}", file.display()),
-                }),
+            Ok(bytes) => {
+                decode_text(&bytes).and_then(|text| Self::from_yaml(&text)).map_err(|error| {
+                    match error.line {
+                        Some(_) => format!("{}, {error}", file.display()),
+                        None => format!("{}: {error}", file.display()),
+                    }
+                })
+            }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(format!(
                 "{} cannot be read: {error}: make it readable, or remove it for the defaults",
@@ -127,10 +126,7 @@ impl LogConfig {
 
     pub fn from_yaml(text: &str) -> Result<Self, ConfigError> {
         let mut config = Self::default();
-        if text
-            .lines()
-            .all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'))
-        {
+        if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(config);
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| parse_error(&error))?;
@@ -139,13 +135,9 @@ impl LogConfig {
                 .map_err(|why| invalid_value_error(text, &["levels", &target], &name, why));
             config.targets.push((current_target(target), level?));
         }
-        config
-            .targets
-            .sort_by_key(|(target, _)| std::cmp::Reverse(target.len()));
+        config.targets.sort_by_key(|(target, _)| std::cmp::Reverse(target.len()));
         for (key, Scalar(value)) in &file.others {
-            config
-                .set(key, value)
-                .map_err(|why| invalid_value_error(text, &[key], value, why))?;
+            config.set(key, value).map_err(|why| invalid_value_error(text, &[key], value, why))?;
         }
         Ok(config)
     }
@@ -188,8 +180,7 @@ impl LogConfig {
     /// The level that a target has of its own, for itself and all below it.
     pub fn own_level(&self, target: &str) -> Option<Level> {
         let mut own = self.targets.iter();
-        own.find(|(name, _)| name == target)
-            .map(|(_, level)| *level)
+        own.find(|(name, _)| name == target).map(|(_, level)| *level)
     }
 
     /// Gives a target a level of its own, or takes it away.
@@ -198,8 +189,7 @@ impl LogConfig {
         if let Some(level) = level {
             self.targets.push((target.to_owned(), level));
         }
-        self.targets
-            .sort_by_key(|(target, _)| std::cmp::Reverse(target.len()));
+        self.targets.sort_by_key(|(target, _)| std::cmp::Reverse(target.len()));
     }
 
     /// The level in force for a target.
@@ -223,17 +213,13 @@ fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, ConfigError> {
     let text = decode(bytes);
     let mut lines = text.lines();
     match lines.position(|line| line.contains(char::REPLACEMENT_CHARACTER)) {
-        Some(at) => Err(ConfigError {
-            line: Some(at + 1),
-            why: "not UTF-8".to_owned(),
-        }),
+        Some(at) => Err(ConfigError { line: Some(at + 1), why: "not UTF-8".to_owned() }),
         None => Ok(text),
     }
 }
 
 fn parse_level(name: &str) -> Result<Level, &'static str> {
-    name.parse()
-        .map_err(|_| "is not a level: write error, warn, info, debug or trace")
+    name.parse().map_err(|_| "is not a level: write error, warn, info, debug or trace")
 }
 
 /// One value is wrong: where it stands is where its keys stand, one after the other.
@@ -249,10 +235,7 @@ fn invalid_value_error(yaml: &str, keys: &[&str], value: &str, why: &str) -> Con
         line = lines.find(|(_, text)| is(text, key)).map(|(at, _)| at + 1);
     }
     let key = keys.join(".");
-    ConfigError {
-        line,
-        why: format!("{key}: {value} {why}"),
-    }
+    ConfigError { line, why: format!("{key}: {value} {why}") }
 }
 
 /// The parser's message, with the line in front of it.
@@ -290,10 +273,7 @@ mod tests {
         .unwrap();
         assert_eq!(config.effective_level("other"), Level::WARN);
         assert_eq!(config.effective_level("zk_server::core"), Level::INFO);
-        assert_eq!(
-            config.effective_level("zk_server::net::listener"),
-            Level::DEBUG
-        );
+        assert_eq!(config.effective_level("zk_server::net::listener"), Level::DEBUG);
         assert_eq!(config.effective_level("zk_serverless"), Level::WARN);
         assert_eq!(config.most_verbose(), Level::DEBUG);
         assert_eq!((config.max_bytes, config.max_files), (10 << 20, 3));
@@ -304,10 +284,7 @@ mod tests {
     #[test]
     fn released_name_of_this_crate_sets_its_levels() {
         let config = LogConfig::from_yaml("levels:\n  driver::zk_client: warn\n").unwrap();
-        assert_eq!(
-            config.effective_level("service_common::zk_client"),
-            Level::WARN
-        );
+        assert_eq!(config.effective_level("service_common::zk_client"), Level::WARN);
         assert_eq!(config.effective_level("service_common::http"), Level::INFO);
     }
 
@@ -317,18 +294,9 @@ mod tests {
             ("level: loud", "line 1: level: loud is not a level"),
             ("# x\nlevels:\n  net: 7\n", "line 3: levels.net: 7 is not a"),
             ("level: info\nmax_size: big", "line 2: max_size: big is not"),
-            (
-                "level: info\ncolour: red",
-                "line 2: colour: red no such key",
-            ),
-            (
-                "level: info\nmax_files: many",
-                "line 2: max_files: many is not",
-            ),
-            (
-                "level: info\nconsole: red",
-                "line 2: console: red write auto",
-            ),
+            ("level: info\ncolour: red", "line 2: colour: red no such key"),
+            ("level: info\nmax_files: many", "line 2: max_files: many is not"),
+            ("level: info\nconsole: red", "line 2: console: red write auto"),
             ("level: info\nlevels: [\n", "line "),
             ("level: info\nlevels: 3\n", "line "),
             ("level: [1]\n", "line "),

@@ -39,10 +39,7 @@ const IN_BACKGROUND: &str = "IN_BACKGROUND";
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     #[error("cannot open the log file {path}: {source}")]
-    Open {
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    Open { path: PathBuf, source: std::io::Error },
     #[error("logging was set up before")]
     Twice,
 }
@@ -51,10 +48,7 @@ pub enum LogError {
 #[derive(Debug, Clone)]
 pub enum Pattern {
     /// as ZooKeeper's logback.xml: `myid` stands in each line; the function gives the class for a module
-    ZooKeeper {
-        myid: String,
-        class: fn(&str) -> Cow<'_, str>,
-    },
+    ZooKeeper { myid: String, class: fn(&str) -> Cow<'_, str> },
     /// as Kafka's log4j.properties: the function gives the logger's name for a target
     Kafka { logger: fn(&str) -> &str },
 }
@@ -63,12 +57,8 @@ pub enum Pattern {
 pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result<(), LogError> {
     let file = match file {
         Some(path) => Some(
-            RotatingFile::open(path, config.max_bytes, config.max_files).map_err(|source| {
-                LogError::Open {
-                    path: path.to_owned(),
-                    source,
-                }
-            })?,
+            RotatingFile::open(path, config.max_bytes, config.max_files)
+                .map_err(|source| LogError::Open { path: path.to_owned(), source })?,
         ),
         None => None,
     };
@@ -85,10 +75,7 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
     let subscriber = tracing_subscriber::registry().with(lines);
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::Twice)?;
     let written = config.clone();
-    let _ = LEVELS.set(Levels {
-        now: levels,
-        written,
-    });
+    let _ = LEVELS.set(Levels { now: levels, written });
     Ok(())
 }
 
@@ -109,9 +96,7 @@ pub fn find_by_module<'t>(table: &[(&str, &'t str)], target: &str) -> Option<&'t
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
     };
     let found = table.iter().filter(|(module, _)| begins(module));
-    found
-        .max_by_key(|(module, _)| module.len())
-        .map(|(_, value)| *value)
+    found.max_by_key(|(module, _)| module.len()).map(|(_, value)| *value)
 }
 
 /// The levels of this process: those of now, and those that logging.yaml gave it.

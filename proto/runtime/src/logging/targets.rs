@@ -17,10 +17,7 @@ const PUBLISHED: [(&str, &str); 15] = [
     ("proto_status", "service_common"),
     ("zk_server::admin::http", "zk_server::net::admin"),
     ("zk_server::admin", "zk_server::net"),
-    (
-        "zk_server::tools::backup::files",
-        "zk_server::store::backup",
-    ),
+    ("zk_server::tools::backup::files", "zk_server::store::backup"),
     ("zk_server::tools::backup", "zk_server::cli::backup"),
     ("zk_server::tools::cli", "zk_server::cli"),
 ];
@@ -43,20 +40,11 @@ mod tests {
         for (target, name) in [
             ("broker_storage::log::load", "broker::log::load"),
             ("broker::net", "broker::net"),
-            (
-                "proto_client::zk_client::task",
-                "service_common::zk_client::task",
-            ),
-            (
-                "proto_runtime::net::port_holder",
-                "service_common::port_holder",
-            ),
+            ("proto_client::zk_client::task", "service_common::zk_client::task"),
+            ("proto_runtime::net::port_holder", "service_common::port_holder"),
             ("proto_runtime::logging", "service_common::logging"),
             ("zk_server::admin::http", "zk_server::net::admin"),
-            (
-                "zk_server::admin::four_letter",
-                "zk_server::net::four_letter",
-            ),
+            ("zk_server::admin::four_letter", "zk_server::net::four_letter"),
             ("zk_server::administration", "zk_server::administration"),
         ] {
             assert_eq!(published_name(target), name);

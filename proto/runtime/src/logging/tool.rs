@@ -1,9 +1,6 @@
 //! Log lines of command line tools: warnings and errors on standard error, in the shape of Kafka's
 //! `tools-log4j.properties`: `[2026-11-21 13:08:14,681] WARN text (module)`.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a log line names the time at which it was written"
-)]
+#![allow(clippy::disallowed_methods, reason = "a log line names the time at which it was written")]
 
 use std::io::Write as _;
 
@@ -29,17 +26,11 @@ impl<S: Subscriber> Layer<S> for Warnings {
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let metadata = event.metadata();
-        let mut line = format!(
-            "[{}] {} ",
-            LocalTime::from_millis(now_ms()),
-            metadata.level()
-        );
+        let mut line = format!("[{}] {} ", LocalTime::from_millis(now_ms()), metadata.level());
         event.record(&mut Fields(&mut line));
         line.push_str(&format!(
             " ({})\n",
-            published_name(metadata.target())
-                .replace("::", ".")
-                .replace('_', "-")
+            published_name(metadata.target()).replace("::", ".").replace('_', "-")
         ));
         // There is no other place to log to when standard error is gone.
         let _ = std::io::stderr().lock().write_all(line.as_bytes());

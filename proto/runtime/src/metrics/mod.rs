@@ -50,11 +50,7 @@ const BUCKETS: usize = FINE * (64 - FINE_BITS as usize + 1);
 
 impl Summary {
     pub fn record(&mut self, value: u64) {
-        self.min = if self.count == 0 {
-            value
-        } else {
-            self.min.min(value)
-        };
+        self.min = if self.count == 0 { value } else { self.min.min(value) };
         self.max = self.max.max(value);
         self.count += 1;
         self.sum = self.sum.saturating_add(value);
@@ -141,10 +137,7 @@ pub struct Latency {
 
 impl Default for Latency {
     fn default() -> Self {
-        Self {
-            start: Instant::now(),
-            times: Recent::default(),
-        }
+        Self { start: Instant::now(), times: Recent::default() }
     }
 }
 
@@ -196,10 +189,7 @@ struct Window {
 
 impl Default for Window {
     fn default() -> Self {
-        Self {
-            number: AtomicU64::new(0),
-            buckets: [const { AtomicU32::new(0) }; BUCKETS],
-        }
+        Self { number: AtomicU64::new(0), buckets: [const { AtomicU32::new(0) }; BUCKETS] }
     }
 }
 
@@ -244,10 +234,8 @@ impl Recent {
             let number = window.number.load(Ordering::Relaxed);
             if number != 0 && (number == now || number + 1 == now) {
                 for (at, bucket) in window.buckets.iter().enumerate() {
-                    summary.record_many(
-                        bucket_upper_bound(at),
-                        bucket.load(Ordering::Relaxed).into(),
-                    );
+                    summary
+                        .record_many(bucket_upper_bound(at), bucket.load(Ordering::Relaxed).into());
                 }
             }
         }
@@ -293,10 +281,7 @@ mod tests {
         for value in 1..=1000 {
             summary.record(value);
         }
-        assert_eq!(
-            (summary.min(), summary.max(), summary.count()),
-            (1, 1000, 1000)
-        );
+        assert_eq!((summary.min(), summary.max(), summary.count()), (1, 1000, 1000));
         assert!((summary.avg() - 500.5).abs() < 1e-9);
         let p99 = summary.percentile(0.99);
         assert!((960..=1000).contains(&p99), "{p99}");

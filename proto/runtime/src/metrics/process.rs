@@ -23,26 +23,10 @@ pub fn export_metrics(out: &mut Vec<MetricFamily>) {
             "Start time of the process since unix epoch in seconds.",
             stat.started,
         ),
-        (
-            "process_open_fds",
-            "Number of open file descriptors.",
-            open as f64,
-        ),
-        (
-            "process_max_fds",
-            "Maximum number of open file descriptors.",
-            most as f64,
-        ),
-        (
-            "process_virtual_memory_bytes",
-            "Virtual memory size in bytes.",
-            stat.virtual_bytes,
-        ),
-        (
-            "process_resident_memory_bytes",
-            "Resident memory size in bytes.",
-            resident_bytes(),
-        ),
+        ("process_open_fds", "Number of open file descriptors.", open as f64),
+        ("process_max_fds", "Maximum number of open file descriptors.", most as f64),
+        ("process_virtual_memory_bytes", "Virtual memory size in bytes.", stat.virtual_bytes),
+        ("process_resident_memory_bytes", "Resident memory size in bytes.", resident_bytes()),
     ] {
         out.push(MetricFamily::gauge(name, help, value));
     }
@@ -62,10 +46,7 @@ pub fn disk_io() -> Option<DiskIo> {
         let line = text.lines().find_map(|line| line.strip_prefix(name))?;
         line.trim().parse().ok()
     };
-    Some(DiskIo {
-        read: of("read_bytes:")?,
-        written: of("write_bytes:")?,
-    })
+    Some(DiskIo { read: of("read_bytes:")?, written: of("write_bytes:")? })
 }
 
 fn resident_bytes() -> f64 {
@@ -152,9 +133,7 @@ fn read_thread(id: u64) -> Option<Thread> {
     let read = |file: &str| std::fs::read_to_string(format!("/proc/self/task/{id}/{file}"));
     let stat = read("stat").ok()?;
     let fields = split_stat(&stat);
-    let waits_in = read("wchan")
-        .ok()
-        .filter(|name| !name.is_empty() && name != "0");
+    let waits_in = read("wchan").ok().filter(|name| !name.is_empty() && name != "0");
     Some(Thread {
         id,
         name: read("comm").ok()?.trim_end().to_owned(),

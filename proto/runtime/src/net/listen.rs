@@ -34,20 +34,13 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self {
-            backlog: 128,
-            receive_buffer: None,
-            send_buffer: None,
-        }
+        Self { backlog: 128, receive_buffer: None, send_buffer: None }
     }
 }
 
 /// Whether a configured host stands for every interface.
 pub fn is_every_interface(host: &str) -> bool {
-    host.is_empty()
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.is_unspecified())
+    host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 /// Every interface, by the addresses to try one after the other: a machine without IPv6 has the second.

@@ -16,8 +16,7 @@ pub fn ipv4_first(found: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
 /// The name that this machine calls itself, `localhost` when it has none.
 pub fn host_name() -> String {
     let name = gethostname().ok().and_then(|name| name.into_string().ok());
-    name.filter(|name| !name.is_empty())
-        .unwrap_or_else(|| "localhost".to_owned())
+    name.filter(|name| !name.is_empty()).unwrap_or_else(|| "localhost".to_owned())
 }
 
 /// The full name of this machine, by which others know it (Java: `getCanonicalHostName`): the name of the address that

@@ -65,9 +65,7 @@ fn pid_of(inode: &str) -> Option<u32> {
         let Ok(files) = std::fs::read_dir(folder.join("fd")) else {
             continue;
         };
-        let links = files
-            .flatten()
-            .filter_map(|f| std::fs::read_link(f.path()).ok());
+        let links = files.flatten().filter_map(|f| std::fs::read_link(f.path()).ok());
         if links.into_iter().any(|to| to.as_os_str() == link.as_str()) {
             return Some(pid);
         }
@@ -93,10 +91,7 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let holder = super::find_holder(port).unwrap();
-        assert!(
-            holder.starts_with(&format!("process {} (", std::process::id())),
-            "{holder}"
-        );
+        assert!(holder.starts_with(&format!("process {} (", std::process::id())), "{holder}");
     }
 
     #[test]

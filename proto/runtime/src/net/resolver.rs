@@ -49,9 +49,7 @@ pub async fn look_up_name(address: IpAddr) -> Option<String> {
         let mut lookups = LOOKUPS.lock().unwrap_or_else(PoisonError::into_inner);
         lookups.retain(|_, answer| {
             let answer = answer.borrow();
-            answer
-                .as_ref()
-                .is_none_or(|(_, at)| at.elapsed() < NAME_LIFETIME)
+            answer.as_ref().is_none_or(|(_, at)| at.elapsed() < NAME_LIFETIME)
         });
         if !lookups.contains_key(&address) {
             let pending = lookups.values().filter(|answer| answer.borrow().is_none());
@@ -90,10 +88,7 @@ impl Resolver {
     fn new(
         look_up: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
     ) -> Arc<Self> {
-        Arc::new(Self {
-            look_up: Box::new(look_up),
-            names: Mutex::default(),
-        })
+        Arc::new(Self { look_up: Box::new(look_up), names: Mutex::default() })
     }
 
     async fn look_up(self: &Arc<Self>, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
@@ -153,10 +148,9 @@ impl Resolver {
         let thread = std::thread::Builder::new().name("names".to_owned());
         thread.spawn(move || {
             let found = match (this.look_up)(&looked_up) {
-                Ok(found) if found.is_empty() => Err((
-                    io::ErrorKind::NotFound,
-                    "the name has no address".to_owned(),
-                )),
+                Ok(found) if found.is_empty() => {
+                    Err((io::ErrorKind::NotFound, "the name has no address".to_owned()))
+                }
                 Ok(found) => Ok(found.into()),
                 Err(error) => Err((error.kind(), error.to_string())),
             };
@@ -202,21 +196,14 @@ mod tests {
     use super::*;
 
     /// Answers with what the test sends, one message a look-up.
-    fn by_hand() -> (
-        Arc<Resolver>,
-        mpsc::Sender<Option<&'static str>>,
-        Arc<AtomicUsize>,
-    ) {
+    fn by_hand() -> (Arc<Resolver>, mpsc::Sender<Option<&'static str>>, Arc<AtomicUsize>) {
         let (sender, answers) = mpsc::channel::<Option<&str>>();
         let (answers, count) = (Mutex::new(answers), Arc::new(AtomicUsize::new(0)));
         let counted = count.clone();
         let resolver = Resolver::new(move |_| {
             counted.fetch_add(1, Ordering::Relaxed);
             let answer = answers.lock().unwrap().recv().ok().flatten();
-            let ip: IpAddr = answer
-                .ok_or_else(|| io::Error::other("no answer"))?
-                .parse()
-                .unwrap();
+            let ip: IpAddr = answer.ok_or_else(|| io::Error::other("no answer"))?.parse().unwrap();
             Ok(vec![SocketAddr::new(ip, 0)])
         });
         (resolver, sender, count)
@@ -232,20 +219,11 @@ mod tests {
         answers.send(None).unwrap();
         assert!(resolver.look_up("zk1", 1).await.is_err(), "none before");
         answers.send(Some("10.0.0.1")).unwrap();
-        assert_eq!(
-            resolver.look_up("zk1", 2888).await.unwrap(),
-            at("10.0.0.1:2888")
-        );
+        assert_eq!(resolver.look_up("zk1", 2888).await.unwrap(), at("10.0.0.1:2888"));
         answers.send(None).unwrap();
-        assert_eq!(
-            resolver.look_up("zk1", 3888).await.unwrap(),
-            at("10.0.0.1:3888")
-        );
+        assert_eq!(resolver.look_up("zk1", 3888).await.unwrap(), at("10.0.0.1:3888"));
         // no answer yet
-        assert_eq!(
-            resolver.look_up("zk1", 3888).await.unwrap(),
-            at("10.0.0.1:3888")
-        );
+        assert_eq!(resolver.look_up("zk1", 3888).await.unwrap(), at("10.0.0.1:3888"));
         answers.send(Some("10.0.0.2")).unwrap();
         let moved =
             async { while resolver.look_up("zk1", 1).await.unwrap() != at("10.0.0.2:1") {} };

@@ -7,10 +7,8 @@ use std::process::Command;
 
 /// Allocations above the first threshold go back to the system when they are freed. Smaller ones are reused, because fresh
 /// memory costs a page fault every 4 KB. The second threshold limits how much of that is kept.
-const SETTINGS: [(&str, &str); 2] = [
-    ("MALLOC_MMAP_THRESHOLD_", "4194304"),
-    ("MALLOC_TRIM_THRESHOLD_", "8388608"),
-];
+const SETTINGS: [(&str, &str); 2] =
+    [("MALLOC_MMAP_THRESHOLD_", "4194304"), ("MALLOC_TRIM_THRESHOLD_", "8388608")];
 
 /// Returns free pages inside the heap to the system, after many small allocations were freed together. Takes milliseconds.
 #[allow(unsafe_code, reason = "nix does not have malloc_trim")]

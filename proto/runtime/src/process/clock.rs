@@ -6,7 +6,5 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Milliseconds since 1970. An earlier time is 0.
 pub fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    })
+    since.map_or(0, |since| i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

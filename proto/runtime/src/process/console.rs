@@ -41,13 +41,7 @@ pub struct Piped<R> {
 
 impl<R: Read> Piped<R> {
     pub fn new(from: R) -> Self {
-        Self {
-            from,
-            decoder: Decoder::default(),
-            ready: Vec::new(),
-            read: 0,
-            has_ended: false,
-        }
+        Self { from, decoder: Decoder::default(), ready: Vec::new(), read: 0, has_ended: false }
     }
 }
 

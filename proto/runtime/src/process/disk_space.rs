@@ -34,10 +34,7 @@ pub struct Volume {
 
 impl Volume {
     /// Reads the volume that holds `path`.
-    #[allow(
-        clippy::unnecessary_cast,
-        reason = "the types differ between platforms"
-    )]
+    #[allow(clippy::unnecessary_cast, reason = "the types differ between platforms")]
     pub fn read(path: &Path) -> io::Result<Self> {
         let stat = statvfs(path)?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.fragment_size() as u64);
@@ -86,10 +83,7 @@ impl Shortage {
 
     /// Adds this shortage to a broker's description of its log directory.
     pub fn add_to(self, dir: &mut DescribeLogDirsResult) {
-        dir.unknown_tags.insert(TaggedField {
-            tag: SHORTAGE_TAG,
-            data: self.to_string().into(),
-        });
+        dir.unknown_tags.insert(TaggedField { tag: SHORTAGE_TAG, data: self.to_string().into() });
     }
 
     /// Returns the text of the shortage that a broker reports for its log directory.
@@ -151,11 +145,7 @@ mod tests {
     use super::*;
 
     fn volume(free_bytes: u64, total_bytes: u64, free_inodes: Option<u64>) -> Volume {
-        Volume {
-            total_bytes,
-            free_bytes,
-            free_inodes,
-        }
+        Volume { total_bytes, free_bytes, free_inodes }
     }
 
     #[test]

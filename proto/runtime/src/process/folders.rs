@@ -43,11 +43,7 @@ pub enum FolderError {
     #[error(
         "{option} {name}: the shell did not expand the {sign}. Write the full path, {LITERAL_NAME_ADVICE}"
     )]
-    Unexpanded {
-        option: &'static str,
-        name: String,
-        sign: char,
-    },
+    Unexpanded { option: &'static str, name: String, sign: char },
     #[error(
         "{option} {name}: this is not the name of a folder. Write the full path, {LITERAL_NAME_ADVICE}"
     )]

@@ -33,19 +33,14 @@ pub fn kafka_variables() -> Vec<&'static str> {
 }
 
 /// Reads a file that an option names.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "reads the file that the operator names"
-)]
+#[allow(clippy::disallowed_methods, reason = "reads the file that the operator names")]
 pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
     const MAX_BYTES: u64 = 1 << 20;
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
     match file.take(MAX_BYTES + 1).read_to_end(&mut bytes)? as u64 {
         0..=MAX_BYTES => Ok(bytes),
-        _ => Err(io::Error::other(format!(
-            "it has more than {MAX_BYTES} bytes"
-        ))),
+        _ => Err(io::Error::other(format!("it has more than {MAX_BYTES} bytes"))),
     }
 }
 
@@ -58,10 +53,9 @@ fn expand_files(options: &str) -> std::io::Result<String> {
             };
             let bytes = read_file(path)?;
             let text = proto::java::text::decode(&bytes);
-            let words = text.lines().flat_map(|line| {
-                line.split_whitespace()
-                    .take_while(|word| !word.starts_with('#'))
-            });
+            let words = text
+                .lines()
+                .flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')));
             Ok(words.collect::<Vec<_>>().join(" "))
         });
         std::io::Result::Ok(words.collect::<std::io::Result<Vec<String>>>()?.join(" "))
@@ -87,10 +81,8 @@ pub fn variable(name: &str) -> Option<String> {
 /// Refuses variables that name a file with options which cannot be read, as a Java machine does.
 pub fn refuse_unreadable_files(variables: &[&str]) -> Result<(), UnreadableOptions> {
     for name in variables {
-        expand_files(&env_var(name).unwrap_or_default()).map_err(|error| UnreadableOptions {
-            variable: (*name).to_owned(),
-            error,
-        })?;
+        expand_files(&env_var(name).unwrap_or_default())
+            .map_err(|error| UnreadableOptions { variable: (*name).to_owned(), error })?;
     }
     Ok(())
 }
@@ -118,25 +110,14 @@ pub fn kafka_property(name: &str) -> Option<(String, &'static str)> {
 }
 
 /// Beginnings of the options of a Java machine.
-const OPTION_PREFIXES: [&str; 8] = [
-    "-D",
-    "-X",
-    "-javaagent:",
-    "-agent",
-    "-server",
-    "-verbose",
-    "--add-",
-    "-ea",
-];
+const OPTION_PREFIXES: [&str; 8] =
+    ["-D", "-X", "-javaagent:", "-agent", "-server", "-verbose", "--add-", "-ea"];
 
 /// Options for a message, without their values: any value may be a password. Any other word is the rest of a value.
 pub fn without_values<'a>(options: impl IntoIterator<Item = &'a str>) -> String {
     let names = options.into_iter().filter_map(|option| {
         let name = option.split('=').next()?;
-        OPTION_PREFIXES
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
-            .then_some(name)
+        OPTION_PREFIXES.iter().any(|prefix| name.starts_with(prefix)).then_some(name)
     });
     names.collect::<Vec<_>>().join(" ")
 }

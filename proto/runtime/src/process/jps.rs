@@ -137,10 +137,7 @@ mod tests {
             i32::from_be_bytes(four) as usize
         };
         let entry = int(24);
-        assert_eq!(
-            (int(8), int(28), entry + int(entry)),
-            (bytes.len(), 1, bytes.len())
-        );
+        assert_eq!((int(8), int(28), entry + int(entry)), (bytes.len(), 1, bytes.len()));
         let text = |at: usize| {
             let rest = &bytes[entry + int(entry + at)..];
             let end = rest.iter().position(|&byte| byte == 0).unwrap();

@@ -77,10 +77,7 @@ impl Descriptors {
 
     /// The warning about clients that are turned away, when it is due.
     pub fn warning_if_due(&self) -> Option<String> {
-        let mut last_warning = self
-            .last_warning
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut last_warning = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
         if last_warning.is_some_and(|at| at.elapsed() < WARN_AGAIN_AFTER) {
             return None;
         }

@@ -44,10 +44,7 @@ mod tests {
         set_simulated(true);
         let pauses = async {
             tokio::task::yield_now().await;
-            take_simulated()
-                .into_iter()
-                .map(|(time, _)| time)
-                .collect::<Vec<_>>()
+            take_simulated().into_iter().map(|(time, _)| time).collect::<Vec<_>>()
         };
         let hour = Duration::from_secs(3600);
         let ((), begun) = tokio::join!(pause(hour), pauses);

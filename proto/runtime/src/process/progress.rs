@@ -1,10 +1,7 @@
 //! The progress of a tool's long work: one line on a terminal, and advice when a signal ends the tool.
 //!
 //! A process has one standard error and one set of signals, so the state is global. Nothing is printed before [`start`].
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the clock, starts a thread, ends the process"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the clock, starts a thread, ends the process")]
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,11 +42,7 @@ struct State {
 }
 
 static DONE: AtomicU64 = AtomicU64::new(0);
-static STATE: Mutex<State> = Mutex::new(State {
-    step: None,
-    advice: String::new(),
-    columns: 0,
-});
+static STATE: Mutex<State> = Mutex::new(State { step: None, advice: String::new(), columns: 0 });
 
 fn lock() -> MutexGuard<'static, State> {
     STATE.lock().unwrap_or_else(PoisonError::into_inner)
@@ -82,12 +75,7 @@ pub fn set_advice(advice: &str) {
 pub fn begin(label: &str, total: Option<u64>, unit: Unit) -> StepGuard {
     let mut state = lock();
     DONE.store(0, Ordering::Relaxed);
-    state.step = Some(Step {
-        label: label.to_owned(),
-        total,
-        unit,
-        since: Instant::now(),
-    });
+    state.step = Some(Step { label: label.to_owned(), total, unit, since: Instant::now() });
     StepGuard(())
 }
 
@@ -184,34 +172,20 @@ mod tests {
     use super::*;
 
     fn line(label: &str, total: Option<u64>, unit: Unit, done: u64, seconds: u64) -> String {
-        let step = Step {
-            label: label.to_owned(),
-            total,
-            unit,
-            since: Instant::now(),
-        };
+        let step = Step { label: label.to_owned(), total, unit, since: Instant::now() };
         step.line(done, Duration::from_secs(seconds))
     }
 
     #[test]
     fn line_has_amount_share_and_estimate() {
         assert_eq!(
-            line(
-                "Verifying",
-                Some(2_000_000_000),
-                Unit::Bytes,
-                500_000_000,
-                10
-            ),
+            line("Verifying", Some(2_000_000_000), Unit::Bytes, 500_000_000, 10),
             "Verifying: 500.0 MB of 2.00 GB (25%), 30 s left"
         );
         let znodes = Unit::Items("znodes");
         assert_eq!(line("Reading", None, znodes, 7, 10), "Reading: 7 znodes");
         assert_eq!(line("Reading", Some(5), znodes, 7, 10), "Reading: 7 znodes");
-        assert_eq!(
-            line("Restoring", Some(5), znodes, 0, 10),
-            "Restoring: 0 of 5 znodes (0%)"
-        );
+        assert_eq!(line("Restoring", Some(5), znodes, 0, 10), "Restoring: 0 of 5 znodes (0%)");
     }
 
     #[test]

@@ -1,8 +1,5 @@
 //! The way in which a server is run, and the advice that depends on it. The doctor, the status page and the log share it.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads /proc and systemd's folders"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads /proc and systemd's folders")]
 
 use std::fs;
 use std::path::Path;
@@ -12,13 +9,7 @@ use proto::escape::name_or;
 /// Process id of the first process of a container.
 pub const FIRST_PID: u32 = 1;
 /// Programs that container engines put in front of a container's command.
-const CONTAINER_INITS: [&str; 5] = [
-    "docker-init",
-    "podman-init",
-    "catatonit",
-    "tini",
-    "dumb-init",
-];
+const CONTAINER_INITS: [&str; 5] = ["docker-init", "podman-init", "catatonit", "tini", "dumb-init"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Service {
@@ -121,10 +112,9 @@ impl Runner {
     /// Returns the command that raises the limit of open files.
     pub fn open_files_command(&self, limit: &str) -> String {
         match self {
-            Self::Systemd(unit) => format!(
-                "systemctl edit {}: [Service] LimitNOFILE={limit}",
-                name_or(unit, "UNIT")
-            ),
+            Self::Systemd(unit) => {
+                format!("systemctl edit {}: [Service] LimitNOFILE={limit}", name_or(unit, "UNIT"))
+            }
             Self::Container => format!("start its container with --ulimit nofile={limit}"),
             Self::Script => format!(
                 "start it after ulimit -n {limit}, which /etc/security/limits.conf has to allow"
@@ -146,10 +136,7 @@ impl Runner {
                  their owner"
             ),
             Self::Script if service.has_unit(Path::new("/")) => {
-                format!(
-                    "{as_owner}, or its service: systemctl start {}",
-                    service.unit()
-                )
+                format!("{as_owner}, or its service: systemctl start {}", service.unit())
             }
             Self::Script => as_owner.to_owned(),
         }
@@ -185,14 +172,10 @@ fn is_container_command(proc: &Path, pid: u32) -> bool {
 /// A server that a shell has started may be in the unit of `ssh` or `cron`, so a unit counts only for its main process, or
 /// with the name of a service.
 fn find_unit(cgroups: &str, is_main_process: bool) -> Option<String> {
-    let paths = cgroups
-        .lines()
-        .filter(|line| line.contains(":/system.slice/"));
+    let paths = cgroups.lines().filter(|line| line.contains(":/system.slice/"));
     let mut units = paths.filter_map(|line| line.rsplit('/').next()?.strip_suffix(".service"));
     let is_named = |unit: &str| Service::ALL.iter().any(|one| unit.contains(one.unit()));
-    units
-        .find(|unit| is_main_process || is_named(unit))
-        .map(str::to_owned)
+    units.find(|unit| is_main_process || is_named(unit)).map(str::to_owned)
 }
 
 fn read_file(proc: &Path, pid: u32, name: &str) -> String {
@@ -210,10 +193,7 @@ mod tests {
         assert_eq!(unit("/system.slice/kafka.service", false).unwrap(), "kafka");
         assert_eq!(unit("/system.slice/queue.service", true).unwrap(), "queue");
         assert_eq!(unit("/system.slice/ssh.service", false), None);
-        assert_eq!(
-            unit("/user.slice/user-1000.slice/session-3.scope", false),
-            None
-        );
+        assert_eq!(unit("/user.slice/user-1000.slice/session-3.scope", false), None);
     }
 
     #[test]
@@ -252,10 +232,7 @@ mod tests {
                 runner.open_files_command("65536"),
                 runner.folder_access_advice(service),
             ] {
-                assert!(
-                    advice.contains("container") && !advice.contains("system"),
-                    "{advice}"
-                );
+                assert!(advice.contains("container") && !advice.contains("system"), "{advice}");
             }
         }
     }

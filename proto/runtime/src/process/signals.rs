@@ -1,9 +1,6 @@
 //! Signals that end a daemon in good order, as they end a JVM: SIGTERM, SIGINT, SIGHUP. One that was ignored at the
 //! start stays ignored: shells start background commands with SIGINT ignored, and `nohup` does the same with SIGHUP.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads /proc, starts a thread, ends the process"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads /proc, starts a thread, ends the process")]
 
 use std::future::Future;
 use std::io;
@@ -33,11 +30,7 @@ impl StopSignals {
             0 => signal(SignalKind::from_raw(number)).map(Some),
             _ => Ok(None),
         };
-        Ok(Self {
-            term: listen(SIGTERM)?,
-            int: listen(SIGINT)?,
-            hup: listen(SIGHUP)?,
-        })
+        Ok(Self { term: listen(SIGTERM)?, int: listen(SIGINT)?, hup: listen(SIGHUP)? })
     }
 
     /// The name of the signal that came.
@@ -110,8 +103,7 @@ async fn wait_for_signal(signal: &mut Option<Signal>) {
 /// The set of ignored signals in `/proc/PID/status`, a bit each; none where the system does not show it.
 fn ignored_signals(status: &str) -> u64 {
     let set = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok())
-        .unwrap_or(0)
+    set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok()).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -121,10 +113,7 @@ mod tests {
     #[test]
     fn ignored_signals_are_read_from_the_status() {
         let status = "Name:\tzk-server\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001006\n";
-        assert_eq!(
-            ignored_signals(status),
-            1 << (SIGINT - 1) | 1 << 2 | 1 << 12
-        );
+        assert_eq!(ignored_signals(status), 1 << (SIGINT - 1) | 1 << 2 | 1 << 12);
         assert_eq!(ignored_signals(""), 0);
     }
 }

@@ -30,9 +30,7 @@ impl ThreadDump {
     /// From here on the signal is taken. Threads that were there before would be killed by it, with the process: this
     /// one comes first.
     pub fn on_quit(program: &'static str) -> Self {
-        let dump = Self {
-            parts: Arc::default(),
-        };
+        let dump = Self { parts: Arc::default() };
         let mut quit = SigSet::empty();
         quit.add(Signal::SIGQUIT);
         if quit.thread_block().is_ok() {
@@ -58,10 +56,8 @@ impl ThreadDump {
 
     /// Prints the dump. Write errors are ignored, since they could not be reported either.
     fn print(&self, program: &str) {
-        let mut text = format!(
-            "{}\nFull thread dump {program}:\n\n",
-            LocalTime::from_millis(now_ms())
-        );
+        let mut text =
+            format!("{}\nFull thread dump {program}:\n\n", LocalTime::from_millis(now_ms()));
         for thread in process::threads() {
             write_thread(&thread, &mut text);
         }
@@ -83,11 +79,8 @@ fn write_thread(thread: &Thread, out: &mut String) {
         _ => "waiting",
     };
     // Writing into a String cannot fail.
-    let _ = write!(
-        out,
-        "\"{}\" #{} cpu={:.2}s {state}",
-        thread.name, thread.id, thread.cpu_seconds
-    );
+    let _ =
+        write!(out, "\"{}\" #{} cpu={:.2}s {state}", thread.name, thread.id, thread.cpu_seconds);
     if let Some(place) = &thread.waits_in {
         let _ = write!(out, " in {place}");
     }

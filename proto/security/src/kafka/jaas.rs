@@ -1,9 +1,6 @@
 //! The login modules that belong to a process: those of the file that `-Djava.security.auth.login.config` names in
 //! `KAFKA_OPTS` or another variable with Java options (Java: `JaasContext`).
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the file that the operator names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the file that the operator names")]
 
 use proto::java::jaas::{JaasError, JaasFile, LoginModule};
 use proto::java::text::decode;
@@ -27,10 +24,8 @@ pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>,
     let Some(path) = jaas_path_in(&options) else {
         return Ok(None);
     };
-    let bytes = std::fs::read(&path).map_err(|error| JaasFileError::Unreadable {
-        path: path.clone(),
-        error,
-    })?;
+    let bytes = std::fs::read(&path)
+        .map_err(|error| JaasFileError::Unreadable { path: path.clone(), error })?;
     let home = |name: &str| env_var("HOME").filter(|_| name == "user.home");
     let value = |name: &str| property(&options, name).or_else(|| home(name));
     let file = JaasFile::parse(&path, &decode(&bytes), value)?;
@@ -53,10 +48,7 @@ mod tests {
     #[test]
     fn file_is_found_among_other_options() {
         let path = |options: &str| jaas_path_in(options).unwrap_or_default();
-        assert_eq!(
-            path("\"-Xmx1g -Djava.security.auth.login.config=/a -Dx=y\""),
-            "/a"
-        );
+        assert_eq!(path("\"-Xmx1g -Djava.security.auth.login.config=/a -Dx=y\""), "/a");
         assert_eq!(path("-Djava.security.auth.login.config==file:/b"), "/b");
         assert_eq!(path("-Djava.security.auth.login.config="), "");
     }

@@ -100,10 +100,7 @@ pub fn settings_without_java_options(
     };
     let (tls12, tls13) = match text("ssl.enabled.protocols") {
         None => (true, true),
-        Some(list) => (
-            list_contains(&list, "TLSv1.2"),
-            list_contains(&list, "TLSv1.3"),
-        ),
+        Some(list) => (list_contains(&list, "TLSv1.2"), list_contains(&list, "TLSv1.3")),
     };
     if !tls12 && !tls13 {
         return Err(SslError::Protocols);
@@ -113,10 +110,7 @@ pub fn settings_without_java_options(
         Some(word) if is_word(word, "true") || is_word(word, "false") => is_word(word, "true"),
         Some(_) => return Err(SslError::WeakCertificates),
     };
-    let weak = WeakAlgorithms {
-        are_allowed,
-        ..WeakAlgorithms::default()
-    };
+    let weak = WeakAlgorithms { are_allowed, ..WeakAlgorithms::default() };
     let revocation = Revocation {
         file: text("ssl.crl.location").map(|path| trim(&path).into()),
         uses_distribution_points: false,
@@ -150,9 +144,7 @@ fn list_contains(list: &str, name: &str) -> bool {
 
 /// Kafka trims passwords like all other values.
 fn password(text: Option<String>) -> Password {
-    text.map_or(Password::None, |text| {
-        Password::Text(trim(&text).to_owned())
-    })
+    text.map_or(Password::None, |text| Password::Text(trim(&text).to_owned()))
 }
 
 /// PEM in the configuration counts more than a file.
@@ -163,18 +155,11 @@ fn store_settings(
     key_password: Password,
 ) -> Option<StoreSettings> {
     let source = match (pem, location) {
-        (Some(pem), _) => Source::Text {
-            key: key.to_owned(),
-            pem,
-        },
+        (Some(pem), _) => Source::Text { key: key.to_owned(), pem },
         (None, Some(path)) => Source::File(trim(&path).into()),
         (None, None) => return None,
     };
-    Some(StoreSettings {
-        source,
-        password,
-        key_password,
-    })
+    Some(StoreSettings { source, password, key_password })
 }
 
 #[cfg(test)]
@@ -184,9 +169,7 @@ mod tests {
     fn read(lines: &str) -> Result<Settings, SslError> {
         settings(|key| {
             let mut pairs = lines.lines().filter_map(|line| line.split_once('='));
-            pairs
-                .find(|(name, _)| *name == key)
-                .map(|(_, value)| value.to_owned())
+            pairs.find(|(name, _)| *name == key).map(|(_, value)| value.to_owned())
         })
     }
 

@@ -34,11 +34,7 @@ impl Account {
     }
 
     fn read(module: &LoginModule) -> Self {
-        let is_on = |name| {
-            module
-                .option(name)
-                .is_some_and(|word| is_word(word, "true"))
-        };
+        let is_on = |name| module.option(name).is_some_and(|word| is_word(word, "true"));
         let principal = module.option("principal").filter(|name| *name != "*");
         let keytab = module.option("keyTab").filter(|_| is_on("useKeyTab"));
         Self {
@@ -78,11 +74,7 @@ impl Account {
             true => name.to_owned(),
             false => format!("{name}@{default_realm}"),
         };
-        Some(Client {
-            principal,
-            authzid: String::new(),
-            default_realm,
-        })
+        Some(Client { principal, authzid: String::new(), default_realm })
     }
 
     /// Checks the library, `krb5.conf` and the keytab. Asks no KDC.
@@ -125,9 +117,7 @@ impl Account {
         if self.uses_cache {
             let store = self.cache.as_ref().map(|cache| (c"ccache", cache.clone()));
             let used = Credential::acquire(principal, Usage::Client, store.as_slice())
-                .map_err(|error| KerberosError::EmptyCache {
-                    cause: error.into(),
-                })
+                .map_err(|error| KerberosError::EmptyCache { cause: error.into() })
                 .and_then(&use_tickets);
             if used.is_ok() || keytab.is_none() {
                 return used;
@@ -156,11 +146,7 @@ mod tests {
     #[test]
     fn servers_need_a_keytab_and_clients_a_keytab_or_a_cache() {
         for (options, is_client, is_server) in [
-            (
-                "useKeyTab=TRUE keyTab=\"file:/k\" principal=\"a/b\"",
-                true,
-                true,
-            ),
+            ("useKeyTab=TRUE keyTab=\"file:/k\" principal=\"a/b\"", true, true),
             ("useKeyTab=true keyTab=\"/k\" principal=\"*\"", false, true),
             ("useKeyTab=true keyTab=\"/k\"", false, false),
             ("keyTab=\"/k\" principal=\"a\"", false, false),

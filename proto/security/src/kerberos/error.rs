@@ -28,11 +28,7 @@ pub enum KerberosError {
     #[error("the ticket cache has no ticket (run kinit): {cause}")]
     EmptyCache { cause: Box<Self> },
     #[error("{principal} cannot log in with the keytab {keytab}: {cause}")]
-    KeytabLogin {
-        principal: String,
-        keytab: String,
-        cause: Box<Self>,
-    },
+    KeytabLogin { principal: String, keytab: String, cause: Box<Self> },
     #[error("no ticket for {server}: {cause}")]
     NoTicket { server: String, cause: Box<Self> },
     #[error("the server {server}: {cause}")]
@@ -47,11 +43,7 @@ pub enum KerberosError {
     SecurityLayer,
 
     #[error("the keytab {keytab} gives no key of {}: {cause}", .principal.as_deref().unwrap_or("any principal"))]
-    NoKey {
-        keytab: String,
-        principal: Option<String>,
-        cause: Box<Self>,
-    },
+    NoKey { keytab: String, principal: Option<String>, cause: Box<Self> },
     #[error("it sent no ticket, and this server has only Kerberos")]
     EmptyTicket,
     #[error("its token has more than {MAX_TOKEN_BYTES} bytes")]

@@ -39,9 +39,7 @@ async fn run_on_new_thread<T: Send + 'static>(
         drop(permit);
     });
     spawned.map_err(|error| KerberosError::NoThread(SharedError::new(error)))?;
-    result
-        .await
-        .map_err(|error| KerberosError::NoThread(SharedError::new(error)))?
+    result.await.map_err(|error| KerberosError::NoThread(SharedError::new(error)))?
 }
 
 /// A client's side of a login.
@@ -74,12 +72,9 @@ impl ClientExchange {
             let principal = service.principal();
             account.with_tickets(|credential| {
                 let (mut context, server) = (Context::new(), Name::new(&principal)?);
-                let (ticket, _) = context
-                    .initiate(&credential, &server, &[])
-                    .map_err(|error| KerberosError::NoTicket {
-                        server: principal.clone(),
-                        cause: error.into(),
-                    })?;
+                let (ticket, _) = context.initiate(&credential, &server, &[]).map_err(|error| {
+                    KerberosError::NoTicket { server: principal.clone(), cause: error.into() }
+                })?;
                 Ok(Self {
                     context,
                     credential,
@@ -101,10 +96,7 @@ impl ClientExchange {
         if proof.is_empty() || proof.starts_with(b"realm=") {
             return Err(KerberosError::NoProof);
         }
-        match self
-            .context
-            .initiate(&self.credential, &self.server, proof)?
-        {
+        match self.context.initiate(&self.credential, &self.server, proof)? {
             (token, true) => Ok(token),
             (_, false) => Err(KerberosError::IncompleteProof),
         }
@@ -135,9 +127,7 @@ impl ClientExchange {
 
     /// The error for a refusal by the server.
     pub fn refusal_error(&self) -> KerberosError {
-        KerberosError::RefusedByServer {
-            server: self.principal.clone(),
-        }
+        KerberosError::RefusedByServer { server: self.principal.clone() }
     }
 }
 
@@ -191,10 +181,8 @@ impl ServerExchange {
         check_size(&ticket)?;
         run_on_new_thread(&SERVER_THREADS, move || {
             let keys = account.acceptor_credential()?;
-            let (context, principal, proof) =
-                Context::accept(&keys, &ticket).map_err(|error| KerberosError::Ticket {
-                    cause: error.into(),
-                })?;
+            let (context, principal, proof) = Context::accept(&keys, &ticket)
+                .map_err(|error| KerberosError::Ticket { cause: error.into() })?;
             let exchange = Box::new(Self {
                 context,
                 client: Client {
@@ -226,9 +214,7 @@ impl ServerExchange {
             return Ok(ServerStep::Challenge(self, offer));
         }
         let choice = self.context.verify(token);
-        let choice = choice.map_err(|error| KerberosError::LastToken {
-            cause: error.into(),
-        })?;
+        let choice = choice.map_err(|error| KerberosError::LastToken { cause: error.into() })?;
         let [1, _, _, _, authzid @ ..] = &choice[..] else {
             return Err(KerberosError::SecurityLayer);
         };

@@ -3,10 +3,7 @@
 //! Each handle has one owner, which releases it. Every function here can read files. [`Credential::acquire`] for a
 //! client and the first [`Context::initiate`] can wait for a KDC.
 #![allow(unsafe_code, reason = "calls a C library")]
-#![allow(
-    clippy::unused_unit,
-    reason = "each line of the table of functions has a result"
-)]
+#![allow(clippy::unused_unit, reason = "each line of the table of functions has a result")]
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
@@ -59,10 +56,7 @@ struct Store {
 }
 
 const fn oid(bytes: &'static [u8]) -> Oid {
-    Oid {
-        length: bytes.len() as u32,
-        elements: bytes.as_ptr(),
-    }
+    Oid { length: bytes.len() as u32, elements: bytes.as_ptr() }
 }
 
 /// 1.2.840.113554.1.2.2
@@ -142,10 +136,7 @@ fn api() -> Result<&'static Api, KerberosError> {
 
 impl Buffer {
     fn from_slice(bytes: &[u8]) -> Self {
-        Self {
-            length: bytes.len(),
-            value: bytes.as_ptr(),
-        }
+        Self { length: bytes.len(), value: bytes.as_ptr() }
     }
 }
 
@@ -271,18 +262,10 @@ impl Credential {
         let values: Result<Vec<CString>, _> = values.collect();
         let values = values.map_err(|_| KerberosError::NullInPath)?;
         let pairs = store.iter().zip(&values);
-        let pairs: Vec<_> = pairs
-            .map(|((key, _), value)| [key.as_ptr(), value.as_ptr()])
-            .collect();
-        let store = Store {
-            count: pairs.len() as u32,
-            elements: pairs.as_ptr(),
-        };
+        let pairs: Vec<_> = pairs.map(|((key, _), value)| [key.as_ptr(), value.as_ptr()]).collect();
+        let store = Store { count: pairs.len() as u32, elements: pairs.as_ptr() };
         let store: *const Store = if pairs.is_empty() { null() } else { &store };
-        let mechanisms = OidSet {
-            count: 1,
-            elements: KERBEROS,
-        };
+        let mechanisms = OidSet { count: 1, elements: KERBEROS };
         let mut credential = Owned(null_mut(), |api, credential| {
             // SAFETY: `Owned` passes a live credential.
             unsafe { (api.gss_release_cred)(&mut 0, credential) };
@@ -383,15 +366,7 @@ impl Context {
         let (input, mut output) = (Buffer::from_slice(message), Output::new(api));
         // SAFETY: the context is live or null, which is an error. The null pointer is optional.
         let major = unsafe {
-            (api.gss_wrap)(
-                &mut minor,
-                self.0.0,
-                0,
-                0,
-                &input,
-                null_mut(),
-                &mut output.1,
-            )
+            (api.gss_wrap)(&mut minor, self.0.0, 0, 0, &input, null_mut(), &mut output.1)
         };
         api.check(major, minor).map(|_| output.to_vec())
     }
@@ -401,21 +376,11 @@ impl Context {
         let (api, mut minor) = (api()?, 0);
         // Some versions of the library work in the input.
         let mut token = token.to_vec();
-        let input = Buffer {
-            length: token.len(),
-            value: token.as_mut_ptr(),
-        };
+        let input = Buffer { length: token.len(), value: token.as_mut_ptr() };
         let mut output = Output::new(api);
         // SAFETY: the context is live or null, which is an error. The null pointers are optional.
         let major = unsafe {
-            (api.gss_unwrap)(
-                &mut minor,
-                self.0.0,
-                &input,
-                &mut output.1,
-                null_mut(),
-                null_mut(),
-            )
+            (api.gss_unwrap)(&mut minor, self.0.0, &input, &mut output.1, null_mut(), null_mut())
         };
         api.check(major, minor).map(|_| output.to_vec())
     }

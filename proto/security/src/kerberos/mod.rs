@@ -62,9 +62,8 @@ pub fn default_realm() -> Option<String> {
 pub fn use_config_from_env(variables: &[&str]) {
     const QUOTES: [char; 2] = ['"', '\''];
     let prefix = format!("-D{CONFIG_PROPERTY}=");
-    let values = variables
-        .iter()
-        .filter_map(|name| proto_runtime::process::java_options::variable(name));
+    let values =
+        variables.iter().filter_map(|name| proto_runtime::process::java_options::variable(name));
     let options = values.collect::<Vec<_>>().join(" ");
     let mut options = options.split_ascii_whitespace().rev();
     if let Some(path) = options.find_map(|one| one.trim_matches(QUOTES).strip_prefix(&prefix)) {

@@ -20,18 +20,10 @@ impl<'a> Principal<'a> {
     /// A text without `@` is a name as a whole. `None`: the text has too many parts.
     pub fn parse(text: &'a str) -> Option<Self> {
         let Some((rest, realm)) = text.split_once('@') else {
-            return Some(Self {
-                name: text,
-                host: None,
-                realm: None,
-            });
+            return Some(Self { name: text, host: None, realm: None });
         };
         let mut parts = rest.split('/');
-        let principal = Self {
-            name: parts.next()?,
-            host: parts.next(),
-            realm: Some(realm),
-        };
+        let principal = Self { name: parts.next()?, host: parts.next(), realm: Some(realm) };
         (parts.next().is_none() && !realm.contains(['@', '/'])).then_some(principal)
     }
 }
@@ -71,10 +63,7 @@ impl Eq for Rules {}
 
 impl Default for Rules {
     fn default() -> Self {
-        Self {
-            text: "DEFAULT".to_owned(),
-            rules: Arc::new([Rule::Default]),
-        }
+        Self { text: "DEFAULT".to_owned(), rules: Arc::new([Rule::Default]) }
     }
 }
 
@@ -102,9 +91,7 @@ pub enum NameError {
 }
 
 fn syntax_error(rule: &str) -> RuleError {
-    RuleError::Syntax {
-        rule: rule.to_owned(),
-    }
+    RuleError::Syntax { rule: rule.to_owned() }
 }
 
 /// Takes the text up to `end`, and `end`, off `rest`.
@@ -133,10 +120,7 @@ fn take_rule(rest: &mut &str) -> Result<Rule, RuleError> {
         let taken = take_until(rest, end).map(str::to_owned);
         taken.ok_or_else(|| syntax_error(whole))
     };
-    let bad_pattern = |reason| RuleError::Pattern {
-        rule: whole.to_owned(),
-        reason,
-    };
+    let bad_pattern = |reason| RuleError::Pattern { rule: whole.to_owned(), reason };
     let mut rule = Custom {
         parts: part(rest, ':')?.parse().map_err(|_| syntax_error(whole))?,
         format: part(rest, ']')?,
@@ -150,11 +134,7 @@ fn take_rule(rest: &mut &str) -> Result<Rule, RuleError> {
     if take_prefix(rest, "s/") {
         let from = JavaRegex::new(&part(rest, '/')?).map_err(bad_pattern)?;
         let to = part(rest, '/')?;
-        let count = if take_prefix(rest, "g") {
-            usize::MAX
-        } else {
-            1
-        };
+        let count = if take_prefix(rest, "g") { usize::MAX } else { 1 };
         rule.substitution = Some((from, to, count));
     }
     Ok(Rule::Custom(Box::new(rule)))
@@ -205,10 +185,7 @@ impl Rules {
         let Some(realm) = principal.realm else {
             return Ok(principal.name.to_owned());
         };
-        let values: Vec<&str> = [realm, principal.name]
-            .into_iter()
-            .chain(principal.host)
-            .collect();
+        let values: Vec<&str> = [realm, principal.name].into_iter().chain(principal.host).collect();
         for rule in self.rules.iter() {
             let name = match rule {
                 Rule::Default => (realm == default_realm).then(|| principal.name.to_owned()),
@@ -238,18 +215,12 @@ impl Custom {
             let (number, rest) =
                 piece.split_at(piece.bytes().take_while(u8::is_ascii_digit).count());
             let value = number.parse().ok().and_then(|at: usize| values.get(at));
-            let missing = || NameError::NoSuchPart {
-                number: number.to_owned(),
-                format: self.format.clone(),
-            };
+            let missing =
+                || NameError::NoSuchPart { number: number.to_owned(), format: self.format.clone() };
             name.push_str(value.ok_or_else(missing)?);
             name.push_str(rest);
         }
-        if self
-            .filter
-            .as_ref()
-            .is_some_and(|filter| !filter.is_match(&name))
-        {
+        if self.filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
             return Ok(None);
         }
         if let Some((from, to, count)) = &self.substitution {

@@ -28,12 +28,7 @@ impl Service {
         };
         let (rest, realm) = split(principal, '@');
         let (name, host) = split(&rest, '/');
-        Self {
-            name,
-            host,
-            address: None,
-            realm,
-        }
+        Self { name, host, address: None, realm }
     }
 
     /// Waits for the name service.

@@ -107,12 +107,8 @@ impl Endpoint {
             _ => return Err(Problem::Scheme),
         };
         let url = url.parse::<Uri>().ok().filter(|url| url.scheme().is_some());
-        let server = Server {
-            url: url.ok_or(Problem::MalformedUrl)?,
-            tls,
-            connect_timeout,
-            read_timeout,
-        };
+        let server =
+            Server { url: url.ok_or(Problem::MalformedUrl)?, tls, connect_timeout, read_timeout };
         if server.authority().contains('@') {
             return Err(Problem::UserInUrl);
         }
@@ -142,21 +138,14 @@ impl Endpoint {
     }
 
     pub(super) fn error(&self, cause: RequestCause) -> RequestError {
-        RequestError {
-            url: self.to_string(),
-            cause,
-        }
+        RequestError { url: self.to_string(), cause }
     }
 }
 
 /// In Java 0 means no limit.
 fn timeout_of(keys: &mut Keys<'_>, key: &'static str) -> Result<Duration, InvalidKey> {
     let limit = keys.millis(key, DEFAULT_TIMEOUT_MS)?;
-    Ok(if limit.is_zero() {
-        Duration::MAX
-    } else {
-        limit
-    })
+    Ok(if limit.is_zero() { Duration::MAX } else { limit })
 }
 
 pub(super) fn read_file(path: &Path) -> Result<Bytes, RequestCause> {
@@ -175,26 +164,16 @@ fn error_details(response: &Response<Bytes>) -> Vec<String> {
     let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     let location = response.headers().get(header::LOCATION);
     let location = location.and_then(|value| value.to_str().ok());
-    let parts = [
-        location,
-        json["error"].as_str(),
-        json["error_description"].as_str(),
-    ];
+    let parts = [location, json["error"].as_str(), json["error_description"].as_str()];
     let quoted = |text: &str| text.chars().take(MAX_QUOTED_CHARS).collect::<String>();
     parts.into_iter().flatten().map(quoted).collect()
 }
 
 /// Encodes a value of a form, as Java's `URLEncoder`.
 pub(super) fn form_encode(text: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-        .remove(b'.')
-        .remove(b'-')
-        .remove(b'*')
-        .remove(b'_')
-        .remove(b' ');
-    utf8_percent_encode(text, ESCAPED)
-        .to_string()
-        .replace(' ', "+")
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'*').remove(b'_').remove(b' ');
+    utf8_percent_encode(text, ESCAPED).to_string().replace(' ', "+")
 }
 
 pub(super) fn basic_authorization(id: &str, secret: &str) -> String {
@@ -211,21 +190,14 @@ pub(super) fn connector(
         let options = java_options::kafka_options();
         let path = java_options::property(&options, "javax.net.ssl.trustStore")?;
         let password = java_options::property(&options, "javax.net.ssl.trustStorePassword");
-        Some(StoreSettings::file(
-            path,
-            password.map_or(Password::None, Password::Text),
-        ))
+        Some(StoreSettings::file(path, password.map_or(Password::None, Password::Text)))
     };
     let of_system = || {
         let mut paths = SYSTEM_TRUST_STORES.into_iter();
         let path = paths.find(|path| Path::new(path).exists())?;
         Some(StoreSettings::file(path, Password::None))
     };
-    settings.trust_store = settings
-        .trust_store
-        .take()
-        .or_else(of_java)
-        .or_else(of_system);
+    settings.trust_store = settings.trust_store.take().or_else(of_java).or_else(of_system);
     if settings.trust_store.is_none() {
         return Err(Problem::NoTrustStore { option });
     }
@@ -234,9 +206,7 @@ pub(super) fn connector(
 
 impl Server {
     fn authority(&self) -> &str {
-        self.url
-            .authority()
-            .map_or("", |authority| authority.as_str())
+        self.url.authority().map_or("", |authority| authority.as_str())
     }
 
     async fn read(
@@ -255,10 +225,7 @@ impl Server {
         let response = response.map_err(|_| RequestCause::Timeout(self.read_timeout))??;
         match response.status() {
             status if status.is_success() => Ok(response.into_body()),
-            status => Err(RequestCause::Status {
-                status,
-                details: error_details(&response),
-            }),
+            status => Err(RequestCause::Status { status, details: error_details(&response) }),
         }
     }
 
@@ -283,10 +250,7 @@ impl Server {
         let mut request = Request::builder()
             .uri(target)
             .header(header::HOST, self.authority())
-            .header(
-                header::USER_AGENT,
-                concat!("zk-kafka/", env!("CARGO_PKG_VERSION")),
-            )
+            .header(header::USER_AGENT, concat!("zk-kafka/", env!("CARGO_PKG_VERSION")))
             .header(header::ACCEPT, "application/json")
             .header(header::CACHE_CONTROL, "no-cache");
         if let Some(authorization) = authorization {
@@ -306,9 +270,8 @@ impl Server {
         // The sender is dropped with the answer, which ends the connection.
         let answer = async move {
             let response = sender.send_request(request).await;
-            let (head, body) = response
-                .map_err(|error| RequestCause::Http(SharedError::new(error)))?
-                .into_parts();
+            let (head, body) =
+                response.map_err(|error| RequestCause::Http(SharedError::new(error)))?.into_parts();
             let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
             let body = body.map_err(|error| RequestCause::Body(SharedError::new(error)))?;
             Ok(Response::from_parts(head, body.to_bytes()))

@@ -28,11 +28,7 @@ pub enum Problem {
     Zero,
     #[error("{class} is a Java class that cannot be loaded: {} is built in", Handler::provider_class(.side))]
     UnknownClass { class: String, side: &'static str },
-    #[error(
-        "{} counts only with {}",
-        token_source::URL,
-        Handler::provider_class("Login")
-    )]
+    #[error("{} counts only with {}", token_source::URL, Handler::provider_class("Login"))]
     UrlWithoutHandler,
     #[error("it needs clientId=\"ID\" and clientSecret=\"SECRET\"")]
     NoClientCredentials,
@@ -135,10 +131,7 @@ pub(super) enum RequestCause {
     Body(SharedError),
     /// `details` are the target of a redirection, or the error of RFC 6749, section 5.2.
     #[error("the answer is {status}{}", quote_each(.details))]
-    Status {
-        status: StatusCode,
-        details: Vec<String>,
-    },
+    Status { status: StatusCode, details: Vec<String> },
     #[error("the answer has no access_token")]
     NoAccessToken,
 }

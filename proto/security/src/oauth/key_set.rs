@@ -126,10 +126,7 @@ impl Key {
             Some(Material::Point(curve, point))
         };
         let material = match (text("kty")?, text("crv")) {
-            ("RSA", _) => Material::Rsa {
-                n: number("n")?,
-                e: number("e")?,
-            },
+            ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
             ("EC", Some("P-256")) => point("P-256", 32)?,
             ("EC", Some("P-384")) => point("P-384", 48)?,
             ("OKP", Some("Ed25519")) => Material::Point("Ed25519", decode(text("x")?)?),

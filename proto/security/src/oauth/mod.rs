@@ -49,9 +49,7 @@ impl Handler {
         {
             return Some(Self::Strimzi);
         }
-        let name = class
-            .strip_prefix(PACKAGE)?
-            .strip_suffix("CallbackHandler")?;
+        let name = class.strip_prefix(PACKAGE)?.strip_suffix("CallbackHandler")?;
         match name.strip_suffix(side)? {
             "OAuthBearer" | "secured.OAuthBearer" => Some(Self::Provider),
             "internals.unsecured.OAuthBearerUnsecured" => Some(Self::Unsecured),

@@ -74,10 +74,7 @@ impl Options<'_> {
         let problem = Box::new(problem);
         let problem = match self.find(name) {
             Some((_, place)) => Problem::StrimziOption { place, problem },
-            None => Problem::MissingStrimziOption {
-                name: name.to_owned(),
-                problem,
-            },
+            None => Problem::MissingStrimziOption { name: name.to_owned(), problem },
         };
         problem.of_key(JAAS)
     }
@@ -127,10 +124,8 @@ impl Options<'_> {
             let time = Some(self.seconds(name, 0)?).filter(|time| !time.is_zero());
             Ok::<_, InvalidKey>(time.unwrap_or(Duration::from_secs(60)))
         };
-        let timeouts = [
-            timeout("oauth.connect.timeout.seconds")?,
-            timeout("oauth.read.timeout.seconds")?,
-        ];
+        let timeouts =
+            [timeout("oauth.connect.timeout.seconds")?, timeout("oauth.read.timeout.seconds")?];
         let tls = || {
             let settings = ssl::settings(|key| self.text(&format!("oauth.{key}")));
             let settings = settings.map_err(Problem::StrimziSslOption)?;
@@ -171,10 +166,9 @@ impl Options<'_> {
         const FALLBACK: &str = "oauth.fallback.username.claim";
         let text = |name: &str| self.text(name).filter(|text| !trim(text).is_empty());
         let mut claims = Vec::new();
-        for (name, prefix) in [
-            (USER_CLAIM, "oauth.username.prefix"),
-            (FALLBACK, "oauth.fallback.username.prefix"),
-        ] {
+        for (name, prefix) in
+            [(USER_CLAIM, "oauth.username.prefix"), (FALLBACK, "oauth.fallback.username.prefix")]
+        {
             let Some(claim) = text(name) else {
                 if self.text(prefix).is_some() {
                     return Err(self.error(prefix, Problem::NeedsOption(name)));
@@ -242,10 +236,6 @@ impl Options<'_> {
             let value = self.text(&format!("oauth.{field}"));
             form.extend(value.map(|value| format!("&{field}={}", form_encode(&value))));
         }
-        Ok(Grant::Credentials {
-            endpoint,
-            authorization: basic_authorization(&id, &secret),
-            form,
-        })
+        Ok(Grant::Credentials { endpoint, authorization: basic_authorization(&id, &secret), form })
     }
 }

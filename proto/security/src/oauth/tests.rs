@@ -36,9 +36,7 @@ impl Signer {
     }
 
     fn sign(&self, header: &str, claims: &str) -> String {
-        let signed = [header, claims]
-            .map(|json| URL_SAFE_NO_PAD.encode(json))
-            .join(".");
+        let signed = [header, claims].map(|json| URL_SAFE_NO_PAD.encode(json)).join(".");
         let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes());
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature.unwrap()))
     }
@@ -73,11 +71,7 @@ fn signature_needs_a_published_signing_key() {
         (&own, r#"{"alg":"HS256","kid":"k"}"#, Err(Algorithm)),
         (&own, r#"{"alg":"none","kid":"k"}"#, Err(Missing)),
     ] {
-        assert_eq!(
-            verify("", &signer.sign(header, CLAIMS)),
-            expected,
-            "{header}"
-        );
+        assert_eq!(verify("", &signer.sign(header, CLAIMS)), expected, "{header}");
     }
     for more in [r#","use":"enc""#, r#","key_ops":["encrypt"]"#] {
         assert_eq!(verify(more, &own.sign(HEADER, CLAIMS)), Err(UnknownKey));
@@ -108,10 +102,7 @@ fn claims_are_checked_with_the_clock_skew() {
             .map(|valid| (valid.principal, valid.expires_ms))
             .map_err(|refusal| refusal.to_string())
     };
-    assert_eq!(
-        check(&rules(), CLAIMS, 100_000),
-        Ok(("a".to_owned(), 200_000))
-    );
+    assert_eq!(check(&rules(), CLAIMS, 100_000), Ok(("a".to_owned(), 200_000)));
     assert_eq!(check(&rules(), CLAIMS, 229_999).unwrap().1, 230_000);
     check(&rules(), CLAIMS, 230_000).unwrap_err();
     check(&rules(), &CLAIMS.replace("90", "90,\"nbf\":130"), 100_000).unwrap();
@@ -131,10 +122,7 @@ fn claims_are_checked_with_the_clock_skew() {
         assert!(refused.contains(reason), "{to}: {refused}");
     }
     let audiences = Vec::new();
-    let open = ClaimRules {
-        audiences,
-        ..rules()
-    };
+    let open = ClaimRules { audiences, ..rules() };
     check(&open, CLAIMS, 100_000).unwrap_err();
     check(&open, &CLAIMS.replace("aud", "x"), 100_000).unwrap();
 }
@@ -145,26 +133,16 @@ fn damaged_tokens_and_key_sets_give_no_login_and_no_panic() {
     let mut damage = |text: &str| {
         const PIECES: [&str; 10] = ["", "\"", "-", "1e999", "9e18", "[", "null", ".", "A", "é"];
         let mut next = |limit: usize| {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (state >> 33) as usize % limit
         };
         let at = next(text.len());
         let end = (at + next(4)).min(text.len());
-        format!(
-            "{}{}{}",
-            &text[..at],
-            PIECES[next(PIECES.len())],
-            &text[end..]
-        )
+        format!("{}{}{}", &text[..at], PIECES[next(PIECES.len())], &text[end..])
     };
     let signer = Signer::new();
     let (token, json) = (signer.sign(HEADER, CLAIMS), signer.key_set(""));
-    let (keys, intact) = (
-        KeySet::read(json.as_bytes()).unwrap(),
-        Jwt::read(&token).unwrap(),
-    );
+    let (keys, intact) = (KeySet::read(json.as_bytes()).unwrap(), Jwt::read(&token).unwrap());
     let module = r#"M required unsecuredLoginStringClaim_sub="a" unsecuredLoginListClaim_s="|a|b" unsecuredLoginNumberClaim_n="1";"#;
     for _ in 0..1000 {
         if let Ok(damaged) = Jwt::read(&damage(&token)) {
@@ -195,17 +173,8 @@ fn url_is_a_file_or_a_server() {
     for url in ["file:/a%20b+c", "FILE:///a b+c", " file://localhost/a b+c "] {
         assert_eq!(shown(url).unwrap(), "/a b+c");
     }
-    assert_eq!(
-        shown("http://[::1]:8/k?secret").unwrap(),
-        "http://[::1]:8/k"
-    );
-    for url in [
-        "",
-        "/keys",
-        "ftp://localhost/k",
-        "http:",
-        "http://a:b@localhost/",
-    ] {
+    assert_eq!(shown("http://[::1]:8/k?secret").unwrap(), "http://[::1]:8/k");
+    for url in ["", "/keys", "ftp://localhost/k", "http:", "http://a:b@localhost/"] {
         assert_eq!(shown(url), None, "{url}");
     }
 }
@@ -217,12 +186,7 @@ fn form_has_the_escapes_of_java() {
 
 #[test]
 fn token_is_replaced_before_it_expires() {
-    let schedule = Schedule {
-        factor: 0.5,
-        jitter: 0.25,
-        min_period_ms: 60.0,
-        buffer_ms: 30.0,
-    };
+    let schedule = Schedule { factor: 0.5, jitter: 0.25, min_period_ms: 60.0, buffer_ms: 30.0 };
     for (lifetime, random, expected) in [
         (1000.0, 0.0, 500.0),
         (1000.0, 1.0, 750.0),
@@ -251,23 +215,16 @@ async fn valid_token_outlasts_a_failing_provider() {
             stream.write_all(answer.as_bytes()).await.unwrap();
         }
     });
-    let module = parse_value(
-        "test",
-        "M required clientId=a clientSecret=b extension_x=y;",
-    );
+    let module = parse_value("test", "M required clientId=a clientSecret=b extension_x=y;");
     let mut get = |key: &str| match key {
         "sasl.login.callback.handler.class" => Some(Handler::provider_class("Login")),
         "sasl.oauthbearer.token.endpoint.url" => Some(url.clone()),
         "sasl.login.retry.backoff.ms" => Some("1".to_owned()),
         "sasl.login.retry.backoff.max.ms" => Some("2000".to_owned()),
         // each token is due at once
-        _ => key
-            .starts_with("sasl.login.refresh.")
-            .then(|| "0".to_owned()),
+        _ => key.starts_with("sasl.login.refresh.").then(|| "0".to_owned()),
     };
-    let source = TokenSource::new(&module.unwrap(), &mut get)
-        .unwrap()
-        .unwrap();
+    let source = TokenSource::new(&module.unwrap(), &mut get).unwrap().unwrap();
     let message =
         |token: &str| format!("n,,\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes();
     for _ in 0..2 {
@@ -278,7 +235,5 @@ async fn valid_token_outlasts_a_failing_provider() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), replaced)
-        .await
-        .unwrap();
+    tokio::time::timeout(Duration::from_secs(60), replaced).await.unwrap();
 }

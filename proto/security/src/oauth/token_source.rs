@@ -39,11 +39,7 @@ pub struct TokenSource {
 pub(super) enum Grant {
     Token(String),
     File(Endpoint),
-    Credentials {
-        endpoint: Endpoint,
-        authorization: String,
-        form: String,
-    },
+    Credentials { endpoint: Endpoint, authorization: String, form: String },
 }
 
 enum Origin {
@@ -87,9 +83,7 @@ impl Schedule {
         if self.min_period_ms + self.buffer_ms > lifetime_ms {
             return share;
         }
-        share
-            .max(self.min_period_ms)
-            .min(lifetime_ms - self.buffer_ms)
+        share.max(self.min_period_ms).min(lifetime_ms - self.buffer_ms)
     }
 }
 
@@ -128,11 +122,7 @@ impl TokenSource {
             Some((option.strip_prefix(prefix)?.to_owned(), value.to_owned()))
         };
         let extensions = module.options().filter_map(extension).collect();
-        let this = Self {
-            origin,
-            key,
-            extensions,
-        };
+        let this = Self { origin, key, extensions };
         if this.first_message("token").is_err() {
             return Err(Problem::Extension { prefix }.of_key(JAAS));
         }
@@ -173,13 +163,7 @@ impl TokenSource {
                 true => io::ErrorKind::InvalidData,
                 false => io::ErrorKind::Other,
             };
-            io::Error::new(
-                kind,
-                NoToken {
-                    key: self.key,
-                    error,
-                },
-            )
+            io::Error::new(kind, NoToken { key: self.key, error })
         })?)
     }
 
@@ -204,12 +188,7 @@ fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invali
         file @ Endpoint::File(_) => return Ok(Grant::File(file)),
         server => server,
     };
-    let option = |name: &str| {
-        module
-            .option(name)
-            .map(trim)
-            .filter(|text| !text.is_empty())
-    };
+    let option = |name: &str| module.option(name).map(trim).filter(|text| !text.is_empty());
     let (Some(id), Some(secret)) = (option("clientId"), option("clientSecret")) else {
         return Err(Problem::NoClientCredentials.of_key(JAAS));
     };
@@ -232,21 +211,15 @@ impl Origin {
         let (endpoint, authorization, form) = match grant {
             Grant::Token(token) => return Ok(Self::Fixed(token)),
             Grant::File(file) => return Ok(Self::File(file)),
-            Grant::Credentials {
-                endpoint,
-                authorization,
-                form,
-            } => (endpoint, authorization, form),
+            Grant::Credentials { endpoint, authorization, form } => (endpoint, authorization, form),
         };
         let provider = Provider {
             key,
             endpoint,
             authorization,
             form,
-            backoff: keys.backoff(
-                "sasl.login.retry.backoff.ms",
-                "sasl.login.retry.backoff.max.ms",
-            )?,
+            backoff: keys
+                .backoff("sasl.login.retry.backoff.ms", "sasl.login.retry.backoff.max.ms")?,
             schedule: Schedule {
                 factor: keys.number("sasl.login.refresh.window.factor", 0.8)?,
                 jitter: keys.number("sasl.login.refresh.window.jitter", 0.05)?,
@@ -276,11 +249,7 @@ impl Provider {
         valid.refresh_ms = now.saturating_add(pause);
         drop(issued);
         let refreshed = timeout(REFRESH_WAIT, tokio::spawn(self.clone().refresh())).await;
-        Ok(refreshed
-            .ok()
-            .and_then(Result::ok)
-            .flatten()
-            .unwrap_or(previous))
+        Ok(refreshed.ok().and_then(Result::ok).flatten().unwrap_or(previous))
     }
 
     /// Replaces a token that is still valid, and returns the new one.
@@ -288,10 +257,7 @@ impl Provider {
         match self.request_token().await {
             Ok(new) => Some(self.issued.lock().await.insert(new).token.clone()),
             Err(error) => {
-                warn!(
-                    "{}: {error}; the previous token is used until it expires",
-                    self.key
-                );
+                warn!("{}: {error}; the previous token is used until it expires", self.key);
                 None
             }
         }
@@ -312,10 +278,7 @@ impl Provider {
 
     async fn request_token(&self) -> Result<Issued, RequestError> {
         let now = now_ms();
-        let body = self
-            .endpoint
-            .read(Some(&self.authorization), Some(&self.form))
-            .await?;
+        let body = self.endpoint.read(Some(&self.authorization), Some(&self.form)).await?;
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         let token = json["access_token"]
             .as_str()
@@ -324,11 +287,7 @@ impl Provider {
         let claimed = Jwt::read(token).ok().and_then(|token| token.expires_ms());
         let claimed = claimed.map(|expires| expires.saturating_sub(now) as f64);
         let announced = json["expires_in"].as_f64().map(|seconds| seconds * 1000.0);
-        let lifetime = claimed
-            .into_iter()
-            .chain(announced)
-            .reduce(f64::min)
-            .unwrap_or(0.0);
+        let lifetime = claimed.into_iter().chain(announced).reduce(f64::min).unwrap_or(0.0);
         let random = RandomState::new().hash_one(now) as f64 / u64::MAX as f64;
         let refresh_after = self.schedule.refresh_after_ms(lifetime, random);
         Ok(Issued {

@@ -67,10 +67,9 @@ impl Validator {
                 let validator = validator.map_err(|why| Problem::Unsecured(why).of_key(JAAS))?;
                 return Ok(Self(Kind::Unsecured(validator.unwrap_or_default())));
             }
-            Handler::Provider => (
-                Rules::Kafka(read_rules(&mut keys)?),
-                KeySettings::read(&mut keys, module)?,
-            ),
+            Handler::Provider => {
+                (Rules::Kafka(read_rules(&mut keys)?), KeySettings::read(&mut keys, module)?)
+            }
             Handler::Strimzi => {
                 let (rules, settings) = Options(module).validator()?;
                 (Rules::Strimzi(rules), settings)
@@ -93,14 +92,12 @@ impl Validator {
 
     /// The place of the keys. `None`: tokens have no signature.
     pub fn key_source(&self) -> Option<String> {
-        self.provider()
-            .map(|keys| keys.settings.endpoint.to_string())
+        self.provider().map(|keys| keys.settings.endpoint.to_string())
     }
 
     /// Whether the keys arrive without TLS.
     pub fn has_unprotected_keys(&self) -> bool {
-        self.provider()
-            .is_some_and(|keys| keys.settings.endpoint.is_unprotected())
+        self.provider().is_some_and(|keys| keys.settings.endpoint.is_unprotected())
     }
 
     fn provider(&self) -> Option<&Arc<ProviderKeys>> {
@@ -197,9 +194,7 @@ impl KeySettings {
 
     fn parse_key_set(&self, json: &[u8]) -> Result<KeySet, KeysError> {
         let keys = KeySet::select(json, self.selection);
-        keys.ok_or_else(|| KeysError::NotKeySet {
-            url: self.endpoint.to_string(),
-        })
+        keys.ok_or_else(|| KeysError::NotKeySet { url: self.endpoint.to_string() })
     }
 }
 
@@ -263,10 +258,7 @@ impl ProviderKeys {
         let begun = Instant::now();
         let result = self.reload_keys().await;
         if let Err(why) = &result {
-            if last
-                .as_ref()
-                .is_none_or(|(_, previous)| *previous != result)
-            {
+            if last.as_ref().is_none_or(|(_, previous)| *previous != result) {
                 warn!(
                     "{}: {why}; retrying. Only tokens with keys that were read before are accepted",
                     self.settings.key

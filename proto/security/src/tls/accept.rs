@@ -112,10 +112,7 @@ pub enum HandshakeError {
          store lacks, or another name for this server",
         describe_certificates(.own)
     )]
-    OwnCertificate {
-        own: Vec<Summary>,
-        alert: AlertDescription,
-    },
+    OwnCertificate { own: Vec<Summary>, alert: AlertDescription },
     #[error("it offers no protocol that is served here, which is {served}")]
     NoProtocol { served: &'static str },
     #[error("it offers no cipher suite that is served here")]
@@ -220,16 +217,9 @@ impl Acceptor {
             }
             is_first = false;
             let (done, result) = oneshot::channel();
-            let job = Job {
-                records,
-                received,
-                done,
-            };
+            let job = Job { records, received, done };
 
-            self.arithmetic
-                .send(job)
-                .await
-                .map_err(|_| HandshakeError::Stopping)?;
+            self.arithmetic.send(job).await.map_err(|_| HandshakeError::Stopping)?;
             let result = result.await.map_err(|_| HandshakeError::Stopping)?;
             let sent = self.write(stream, &result.out).await;
             match result.progress.map_err(broken)? {
@@ -316,10 +306,7 @@ impl Acceptor {
                 | AlertDescription::BadCertificate
                 | AlertDescription::CertificateUnknown
                 | AlertDescription::CertificateExpired),
-            ) => HandshakeError::OwnCertificate {
-                own: self.live.certificates(),
-                alert,
-            },
+            ) => HandshakeError::OwnCertificate { own: self.live.certificates(), alert },
             Error::PeerIncompatible(
                 PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
                 | PeerIncompatible::Tls12NotOffered
@@ -382,13 +369,7 @@ pub fn is_tls(first: u8) -> bool {
 
 fn classify_plain_text(received: &[u8]) -> HandshakeError {
     match received {
-        [
-            b'A'..=b'Z',
-            b'A'..=b'Z',
-            b'A'..=b'Z',
-            b' ' | b'A'..=b'Z',
-            ..,
-        ] => HandshakeError::Http,
+        [b'A'..=b'Z', b'A'..=b'Z', b'A'..=b'Z', b' ' | b'A'..=b'Z', ..] => HandshakeError::Http,
         _ => HandshakeError::PlainText,
     }
 }
@@ -396,22 +377,13 @@ fn classify_plain_text(received: &[u8]) -> HandshakeError {
 /// Does the arithmetic of all handshakes, one after the other.
 fn run_handshake_jobs(mut jobs: mpsc::Receiver<Job>) {
     while let Some(job) = jobs.blocking_recv() {
-        let Job {
-            mut records,
-            mut received,
-            done,
-        } = job;
+        let Job { mut records, mut received, done } = job;
         // A client that has given up meanwhile needs no signature.
         if done.is_closed() {
             continue;
         }
         let (mut plain, mut out) = (Vec::new(), Vec::new());
         let progress = records.receive(&mut received, &mut plain, &mut out);
-        let _ = done.send(Done {
-            records,
-            plain,
-            out,
-            progress,
-        });
+        let _ = done.send(Done { records, plain, out, progress });
     }
 }

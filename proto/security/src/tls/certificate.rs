@@ -85,10 +85,7 @@ pub(super) fn describe_hosts(hosts: &[String]) -> String {
 /// vouches for no peer.
 pub(super) fn is_certificate(der: &[u8]) -> bool {
     let parts = Der(der).read_sequence().into_iter().flatten();
-    parts
-        .map(|part| part.tag)
-        .take(3)
-        .eq([SEQUENCE, SEQUENCE, BIT_STRING])
+    parts.map(|part| part.tag).take(3).eq([SEQUENCE, SEQUENCE, BIT_STRING])
 }
 
 impl<'a> Fields<'a> {
@@ -147,12 +144,8 @@ fn matches(host: &str, pattern: &str) -> bool {
     let Some((before, behind)) = pattern.split_once('*') else {
         return host == pattern;
     };
-    let has_domain = behind
-        .split_once('.')
-        .is_some_and(|(_, domain)| !domain.is_empty());
-    let covered = host
-        .strip_prefix(before)
-        .and_then(|rest| rest.strip_suffix(behind));
+    let has_domain = behind.split_once('.').is_some_and(|(_, domain)| !domain.is_empty());
+    let covered = host.strip_prefix(before).and_then(|rest| rest.strip_suffix(behind));
     has_domain
         && !before.contains('.')
         && covered.is_some_and(|c| !c.is_empty() && !c.contains('.'))

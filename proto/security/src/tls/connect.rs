@@ -70,10 +70,7 @@ impl Connector {
         rule: HostRule,
     ) -> Result<Self, TlsError> {
         let host_rule = std::mem::take(&mut settings.checks_names).then_some(rule);
-        Ok(Self {
-            host_rule,
-            ..Self::new(name, settings)?
-        })
+        Ok(Self { host_rule, ..Self::new(name, settings)? })
     }
 
     /// The settings and certificates. [`Live::spawn_reloader`] keeps them up to date.
@@ -88,14 +85,9 @@ impl Connector {
         let connector = TlsConnector::from(self.live.config());
         let connected = connector.connect(name, stream).await;
         let stream = Box::new(connected.map_err(explain_error)?);
-        let remote = Remote {
-            address,
-            dialled: Some(host),
-            members: &[],
-        };
+        let remote = Remote { address, dialled: Some(host), members: &[] };
         let chain = stream.get_ref().1.peer_certificates();
-        self.verify_server(chain.unwrap_or_default(), remote)
-            .await?;
+        self.verify_server(chain.unwrap_or_default(), remote).await?;
         Ok(Stream::Tls(stream))
     }
 
@@ -132,14 +124,10 @@ impl Connector {
         };
         let mut socket = Duplex::plain(stream);
         let Ok(done) = timeout(limit, self.handshake(host, &mut socket)).await else {
-            return Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                ConnectError::Timeout(limit),
-            ));
+            return Err(io::Error::new(io::ErrorKind::TimedOut, ConnectError::Timeout(limit)));
         };
         let (records, first_bytes) = done?;
-        self.verify_server(records.peer_certificates(), remote)
-            .await?;
+        self.verify_server(records.peer_certificates(), remote).await?;
         Ok(socket.with_records(records, &first_bytes))
     }
 
@@ -176,17 +164,12 @@ impl Connector {
 
 fn server_name(host: &str) -> io::Result<ServerName<'static>> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
-    ServerName::try_from(bare.to_owned()).map_err(|_| {
-        io::Error::other(ConnectError::HostName {
-            host: host.to_owned(),
-        })
-    })
+    ServerName::try_from(bare.to_owned())
+        .map_err(|_| io::Error::other(ConnectError::HostName { host: host.to_owned() }))
 }
 
 fn explain_error(error: io::Error) -> io::Error {
-    let cause = error
-        .get_ref()
-        .and_then(|cause| cause.downcast_ref::<Error>());
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     let why = match cause {
         Some(cause @ Error::InvalidCertificate(_)) => {
             Untrusted::find_in(cause).map(ConnectError::Untrusted)

@@ -41,16 +41,12 @@ impl<'a> Iterator for Der<'a> {
 impl<'a> Der<'a> {
     /// The content of the next value, which must have this tag.
     pub(super) fn expect_tag(&mut self, tag: u8) -> Option<&'a [u8]> {
-        self.next()
-            .filter(|value| value.tag == tag)
-            .map(|value| value.content)
+        self.next().filter(|value| value.tag == tag).map(|value| value.content)
     }
 
     /// The content of the next value if it has this tag; otherwise it stays.
     pub(super) fn read_optional(&mut self, tag: u8) -> Option<&'a [u8]> {
-        (self.0.first() == Some(&tag))
-            .then(|| self.expect_tag(tag))
-            .flatten()
+        (self.0.first() == Some(&tag)).then(|| self.expect_tag(tag)).flatten()
     }
 
     /// The values inside the next one, which must be a sequence.
@@ -101,11 +97,7 @@ fn read(bytes: &[u8], depth: usize) -> Option<(Value<'_>, &[u8])> {
         }
         let content = &rest[..rest.len() - inside.len()];
         let whole = &bytes[..bytes.len() - inside.len() + 2];
-        let value = Value {
-            tag,
-            content,
-            whole,
-        };
+        let value = Value { tag, content, whole };
         return Some((value, &inside[2..]));
     }
     let (length, rest) = match usize::from(first) {
@@ -121,11 +113,7 @@ fn read(bytes: &[u8], depth: usize) -> Option<(Value<'_>, &[u8])> {
     };
     let (content, rest) = rest.split_at_checked(length)?;
     let whole = &bytes[..bytes.len() - rest.len()];
-    let value = Value {
-        tag,
-        content,
-        whole,
-    };
+    let value = Value { tag, content, whole };
     Some((value, rest))
 }
 
@@ -178,10 +166,7 @@ mod tests {
             assert_eq!(der.expect_tag(OCTET_STRING), Some(&content[..]));
             assert!(der.next().is_none());
         }
-        assert_eq!(
-            format_oid(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d]),
-            "1.2.840.113549"
-        );
+        assert_eq!(format_oid(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d]), "1.2.840.113549");
         assert_eq!(format_oid(&[0x55, 4, 3]), "2.5.4.3");
     }
 
@@ -196,12 +181,7 @@ mod tests {
 
     #[test]
     fn broken_bytes_are_no_values() {
-        for bytes in [
-            &[0x30u8][..],
-            &[4, 5, 1],
-            &[4, 0x85, 1, 1, 1, 1, 1],
-            &[0x24, 0x80, 4],
-        ] {
+        for bytes in [&[0x30u8][..], &[4, 5, 1], &[4, 0x85, 1, 1, 1, 1, 1], &[0x24, 0x80, 4]] {
             assert!(Der(bytes).next().is_none(), "{bytes:?}");
         }
         let nested = [0x30, 0x80].repeat(10_000);

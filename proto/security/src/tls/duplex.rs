@@ -31,11 +31,7 @@ pub struct Duplex {
 impl Duplex {
     pub fn plain(stream: TcpStream) -> Self {
         let (read, write) = stream.into_split();
-        Self {
-            read,
-            write: Wire::Plain(write),
-            first: BytesMut::new(),
-        }
+        Self { read, write: Wire::Plain(write), first: BytesMut::new() }
     }
 
     /// Turns TLS on, whose handshake is done. `first` came behind it.
@@ -44,11 +40,7 @@ impl Duplex {
             Wire::Plain(socket) => Wire::tls(socket, records),
             tls @ Wire::Tls(_) => tls,
         };
-        Self {
-            write,
-            first: first.into(),
-            ..self
-        }
+        Self { write, first: first.into(), ..self }
     }
 
     pub fn socket(&self) -> &TcpStream {

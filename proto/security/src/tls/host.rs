@@ -53,11 +53,7 @@ pub enum HostError {
         describe_hosts(.hosts),
         .peer.name()
     )]
-    OtherHost {
-        subject: String,
-        hosts: Vec<String>,
-        peer: Compared,
-    },
+    OtherHost { subject: String, hosts: Vec<String>, peer: Compared },
 }
 
 /// The names of a peer that a certificate was compared with.
@@ -87,10 +83,7 @@ impl Compared {
 impl HostRule {
     /// The rule of Apache's servers and clients.
     pub const fn apache(allows_lookups: bool) -> Self {
-        Self {
-            allows_lookups,
-            knows_script: false,
-        }
+        Self { allows_lookups, knows_script: false }
     }
 
     /// Checks the trusted certificate of a peer.
@@ -266,10 +259,7 @@ mod tests {
             ("10.0.0.1", "10.0.0.*", false),
             ("10.0.0.1", "10.0.0.1", false),
         ] {
-            let hosts = Hosts {
-                names: vec![pattern.to_owned()],
-                ..Hosts::default()
-            };
+            let hosts = Hosts { names: vec![pattern.to_owned()], ..Hosts::default() };
             assert_eq!(hosts.has_name(host), expected, "{host} {pattern}");
         }
     }

@@ -80,9 +80,7 @@ pub(super) fn load(
                 "1.3.101.113" => read_ed448(info.private_key),
                 "1.2.840.10040.4.1" => return Err(StoreError::DsaKey),
                 other => {
-                    return Err(StoreError::KeyType {
-                        oid: other.to_owned(),
-                    });
+                    return Err(StoreError::KeyType { oid: other.to_owned() });
                 }
             }
         }
@@ -169,19 +167,17 @@ impl std::fmt::Debug for Secret {
 impl Secret {
     fn sign(&self, algorithm: Algorithm, message: &[u8]) -> Option<Vec<u8>> {
         match self {
-            Self::Rsa {
-                in_ring: Some(key), ..
-            } => {
+            Self::Rsa { in_ring: Some(key), .. } => {
                 let (scheme, _) = SCHEMES.into_iter().find(|(_, one)| *one == algorithm)?;
                 key.choose_scheme(&[scheme])?.sign(message).ok()
             }
             Self::Rsa { key, .. } => match algorithm {
-                Algorithm::Pss { hash, salt_bytes } => key
-                    .sign_with_rng(&mut OsRng, hash.pss(salt_bytes), &hash.digest(message))
-                    .ok(),
-                Algorithm::Pkcs1(hash) => key
-                    .sign_with_rng(&mut OsRng, hash.pkcs1(), &hash.digest(message))
-                    .ok(),
+                Algorithm::Pss { hash, salt_bytes } => {
+                    key.sign_with_rng(&mut OsRng, hash.pss(salt_bytes), &hash.digest(message)).ok()
+                }
+                Algorithm::Pkcs1(hash) => {
+                    key.sign_with_rng(&mut OsRng, hash.pkcs1(), &hash.digest(message)).ok()
+                }
                 _ => None,
             },
             Self::P521(key) => {

@@ -74,8 +74,6 @@ pub use wire::{Received, Wire};
 
 /// The day of a time in seconds since 1970, in UTC: `2027-03-31`.
 pub fn format_date(seconds: i64) -> String {
-    jiff::Timestamp::from_second(seconds).map_or_else(
-        |_| "a far day".to_owned(),
-        |time| time.strftime("%Y-%m-%d").to_string(),
-    )
+    jiff::Timestamp::from_second(seconds)
+        .map_or_else(|_| "a far day".to_owned(), |time| time.strftime("%Y-%m-%d").to_string())
 }

@@ -46,9 +46,8 @@ pub fn format_name(name: &[u8]) -> String {
     let relative = Der(name).read_sequence().into_iter().flatten();
     for part in relative.filter(|value| value.tag == SET) {
         let attributes = Der(part.content).filter(|value| value.tag == SEQUENCE);
-        let attributes: Vec<String> = attributes
-            .filter_map(|a| format_attribute(a.content))
-            .collect();
+        let attributes: Vec<String> =
+            attributes.filter_map(|a| format_attribute(a.content)).collect();
         parts.push(attributes.join("+"));
     }
     parts.reverse();
@@ -63,9 +62,7 @@ pub(super) fn common_name(name: &[u8]) -> Option<String> {
         let mut fields = Der(attribute.content);
         let is_cn = fields.expect_tag(OID)? == [0x55, 4, 3];
         let value = fields.next()?;
-        is_cn
-            .then(|| decode_string(value.tag, value.content))
-            .flatten()
+        is_cn.then(|| decode_string(value.tag, value.content)).flatten()
     });
     values.last()
 }
@@ -184,10 +181,7 @@ fn is_der_in_hex(text: &str) -> bool {
     let Some(digits) = digits.filter(|digits| digits.len() % 2 == 0) else {
         return false;
     };
-    let bytes: Vec<u8> = digits
-        .chunks(2)
-        .map(|pair| pair[0] << 4 | pair[1])
-        .collect();
+    let bytes: Vec<u8> = digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect();
     let mut der = Der(&bytes);
     der.next().is_some() && der.0.is_empty()
 }

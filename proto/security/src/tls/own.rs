@@ -67,10 +67,7 @@ impl Settings {
     /// Reads the file of revoked certificates, and returns a sentence for each list that ends soon or has ended.
     pub fn list_warnings(&self) -> Vec<String> {
         let lists = self.revocation.read_file().unwrap_or_default();
-        lists
-            .iter()
-            .filter_map(|list| list.expiry_warning(now()))
-            .collect()
+        lists.iter().filter_map(|list| list.expiry_warning(now())).collect()
     }
 }
 

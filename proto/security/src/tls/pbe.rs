@@ -154,9 +154,7 @@ pub(super) fn check_mac(
     };
     let fits = |secret: Vec<u8>| {
         let mut blocks = hash.pkcs12_blocks(&secret, &salt, rounds, Purpose::Mac);
-        blocks
-            .next()
-            .is_some_and(|key| hash.hmac(&key)(content) == *expected)
+        blocks.next().is_some_and(|key| hash.hmac(&key)(content) == *expected)
     };
     match pkcs12_secrets(password).any(fits) {
         true => Ok(()),
@@ -185,9 +183,7 @@ fn read_rounds(fields: &mut Der<'_>) -> Result<u32, StoreError> {
 }
 
 fn unsupported_scheme(name: &str) -> StoreError {
-    StoreError::UnknownScheme {
-        oid: name.to_owned(),
-    }
+    StoreError::UnknownScheme { oid: name.to_owned() }
 }
 
 impl Cipher {

@@ -56,10 +56,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     }
     for key in keys {
         match key {
-            Ok(key) => store.keys.push(KeyEntry {
-                key,
-                chain: store.trusted.clone(),
-            }),
+            Ok(key) => store.keys.push(KeyEntry { key, chain: store.trusted.clone() }),
             Err(why) => store.unreadable_keys.push(why),
         }
     }

@@ -104,10 +104,7 @@ impl Bags {
             let value = fields.expect_tag(CONTEXT).ok_or(Damaged)?;
             let attributes = fields.read_optional(SET).unwrap_or_default();
             let label = |oid| Some(find_attribute(attributes, oid)?.next()?.content.to_vec());
-            let labels = Labels {
-                key_id: label(LOCAL_KEY_ID),
-                alias: label(FRIENDLY_NAME),
-            };
+            let labels = Labels { key_id: label(LOCAL_KEY_ID), alias: label(FRIENDLY_NAME) };
             match kind.as_str() {
                 KEY_BAG => self.keys.push((Ok(value.to_vec()), labels)),
                 SHROUDED_KEY_BAG => {

@@ -59,10 +59,7 @@ impl Connection for UnbufferedClientConnection {
     }
 }
 
-#[allow(
-    clippy::large_enum_variant,
-    reason = "nearly all connections are those of clients"
-)]
+#[allow(clippy::large_enum_variant, reason = "nearly all connections are those of clients")]
 enum Side {
     Server(UnbufferedServerConnection),
     /// few: those to other servers
@@ -177,8 +174,7 @@ impl Records {
     /// Seals bytes for the other side, and adds them to `out`.
     pub fn encrypt(&mut self, content: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
         self.check_usable()?;
-        self.side
-            .write(&mut self.pending, Content::Bytes(content), out)
+        self.side.write(&mut self.pending, Content::Bytes(content), out)
     }
 
     /// Adds the record that ends the stream to `out`.
@@ -299,9 +295,7 @@ fn process(
             let progress = match failure {
                 Some(error) => Err(error),
                 None if bytes.len() - taken > MAX_PENDING && progress != Ok(Progress::Closed) => {
-                    Err(Error::General(
-                        "too many bytes without a whole message".to_owned(),
-                    ))
+                    Err(Error::General("too many bytes without a whole message".to_owned()))
                 }
                 None => progress,
             };

@@ -69,11 +69,7 @@ impl<C: Send + Sync + 'static> Live<C> {
             settings,
             make,
             current: ArcSwap::from_pointee(current),
-            watched: Mutex::new(Watched {
-                digest,
-                warned: Vec::new(),
-                of_lists: Vec::new(),
-            }),
+            watched: Mutex::new(Watched { digest, warned: Vec::new(), of_lists: Vec::new() }),
         })
     }
 
@@ -123,11 +119,7 @@ impl<C: Send + Sync + 'static> Live<C> {
             let day = super::format_date(own.not_after);
             tracing::info!("{name}: new certificate {}, valid until {day}", own.subject);
         }
-        let files: Vec<_> = self
-            .settings
-            .files()
-            .map(|file| file.display().to_string())
-            .collect();
+        let files: Vec<_> = self.settings.files().map(|file| file.display().to_string()).collect();
         tracing::info!("{name}: read again: {}", files.join(", "));
         self.current.store(Arc::new(current));
         Ok(())
@@ -149,10 +141,7 @@ impl<C: Send + Sync + 'static> Live<C> {
             }
         }
         let of_lists = self.current.load().peers.list_warnings(now());
-        for line in of_lists
-            .iter()
-            .filter(|line| !watched.of_lists.contains(line))
-        {
+        for line in of_lists.iter().filter(|line| !watched.of_lists.contains(line)) {
             tracing::warn!("{}: {line}", self.name);
         }
         watched.of_lists = of_lists;
@@ -188,10 +177,7 @@ impl<C: Send + Sync + 'static> Live<C> {
         tokio::spawn(async move {
             while let Some(live) = weak.upgrade() {
                 // Files may lie on a disk that takes its time.
-                if tokio::task::spawn_blocking(move || live.reload_if_changed())
-                    .await
-                    .is_err()
-                {
+                if tokio::task::spawn_blocking(move || live.reload_if_changed()).await.is_err() {
                     return;
                 }
                 tokio::time::sleep(INTERVAL).await;
@@ -221,12 +207,7 @@ fn load<C>(
         tracing::warn!("{name}: {note}");
     }
     let (own, trusted) = material.summaries();
-    Ok(Current {
-        config,
-        peers: material.peers,
-        own,
-        trusted,
-    })
+    Ok(Current { config, peers: material.peers, own, trusted })
 }
 
 /// Of the contents of all files; one that cannot be read counts as its error.

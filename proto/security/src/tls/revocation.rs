@@ -71,9 +71,7 @@ impl Revocation {
         self.uses_distribution_points |= switch(ENABLE_POINTS).is_some();
         match self == Self::default() {
             false => Ok(self),
-            true => Err(NoLists {
-                variable: variable.to_string(),
-            }),
+            true => Err(NoLists { variable: variable.to_string() }),
         }
     }
 
@@ -86,10 +84,7 @@ impl Revocation {
 fn read_lists(path: &Path) -> Result<Vec<Crl>, FileError> {
     let place = path.display().to_string();
     if std::fs::metadata(path).is_ok_and(|file| file.len() > MAX_LIST_BYTES as u64) {
-        return Err(FileError::CrlTooLong {
-            path: path.into(),
-            limit: MAX_LIST_BYTES,
-        });
+        return Err(FileError::CrlTooLong { path: path.into(), limit: MAX_LIST_BYTES });
     }
     Crl::read_all(&place, &read_file(path)?).map_err(|_| FileError::NotCrl(path.into()))
 }
@@ -115,9 +110,7 @@ impl Fetcher {
         let outcome = outcome.wait_for(Option::is_some).await;
         match outcome.ok().and_then(|outcome| outcome.clone()) {
             Some((fetched, _)) => fetched,
-            None => Err(Obstacle::Interrupted {
-                url: url.to_owned(),
-            }),
+            None => Err(Obstacle::Interrupted { url: url.to_owned() }),
         }
     }
 

@@ -169,11 +169,7 @@ impl Password {
 impl StoreSettings {
     /// A store in a file, whose keys have its own password.
     pub fn file(path: impl Into<PathBuf>, password: Password) -> Self {
-        Self {
-            source: Source::File(path.into()),
-            password,
-            key_password: Password::None,
-        }
+        Self { source: Source::File(path.into()), password, key_password: Password::None }
     }
 
     pub fn read(&self) -> Result<Store, ReadError> {
@@ -181,10 +177,7 @@ impl StoreSettings {
         let password = self.password.read().map_err(ReadError::PasswordFile)?;
         let key_password = self.key_password.read().map_err(ReadError::PasswordFile)?;
         let store = store::read(&bytes, password.as_deref(), key_password.as_deref());
-        store.map_err(|cause| ReadError::Content {
-            store: self.source.name(),
-            cause,
-        })
+        store.map_err(|cause| ReadError::Content { store: self.source.name(), cause })
     }
 
     fn files(&self) -> impl Iterator<Item = &PathBuf> {
@@ -219,10 +212,7 @@ impl Settings {
                     }
                 }
                 if keys.is_empty() {
-                    let cause = unusable
-                        .into_iter()
-                        .next()
-                        .unwrap_or(StoreError::NoPrivateKey);
+                    let cause = unusable.into_iter().next().unwrap_or(StoreError::NoPrivateKey);
                     return Err(TlsError::NoUsableKey { store: name, cause });
                 }
                 for why in unusable {
@@ -268,19 +258,9 @@ impl Settings {
             None => None,
         };
         let anchors = trusted.clone().unwrap_or_default();
-        let peers = PeerCheck::new(
-            self.trust_store_name(),
-            anchors,
-            self.weak,
-            &self.revocation,
-        )
-        .map_err(TlsError::CrlFile)?;
-        Ok(Material {
-            peers: Arc::new(peers),
-            keys,
-            trusted,
-            notes,
-        })
+        let peers = PeerCheck::new(self.trust_store_name(), anchors, self.weak, &self.revocation)
+            .map_err(TlsError::CrlFile)?;
+        Ok(Material { peers: Arc::new(peers), keys, trusted, notes })
     }
 
     fn trust_store_name(&self) -> String {
@@ -307,11 +287,7 @@ impl Settings {
             all.sort_by_key(|suite| !java_suite_name(suite).contains("CHACHA20"));
         }
         if !self.ciphers.is_empty() {
-            all.retain(|suite| {
-                self.ciphers
-                    .iter()
-                    .any(|name| *name == java_suite_name(suite))
-            });
+            all.retain(|suite| self.ciphers.iter().any(|name| *name == java_suite_name(suite)));
             if all.is_empty() {
                 return Err(TlsError::NoCipherSuite(self.ciphers.clone()));
             }
@@ -364,10 +340,8 @@ impl Settings {
         if material.trusted.is_none() {
             return Err(TlsError::NoTrustStore);
         }
-        let verifier = ServerVerifier {
-            trust: material.peers.clone(),
-            checks_names: self.checks_names,
-        };
+        let verifier =
+            ServerVerifier { trust: material.peers.clone(), checks_names: self.checks_names };
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&self.versions())
             .map_err(TlsError::Protocols)?
@@ -384,10 +358,7 @@ impl Material {
     pub(super) fn summaries(&self) -> (Vec<Summary>, Vec<Summary>) {
         let own = self.keys.iter().filter_map(|own| own.cert.first());
         let trusted = self.trusted.iter().flatten();
-        (
-            own.filter_map(Summary::parse).collect(),
-            trusted.filter_map(Summary::parse).collect(),
-        )
+        (own.filter_map(Summary::parse).collect(), trusted.filter_map(Summary::parse).collect())
     }
 }
 
@@ -420,9 +391,7 @@ struct Keys(Vec<Arc<CertifiedKey>>);
 
 impl Keys {
     fn choose(&self, schemes: &[SignatureScheme]) -> Option<&Arc<CertifiedKey>> {
-        self.0
-            .iter()
-            .find(|own| own.key.choose_scheme(schemes).is_some())
+        self.0.iter().find(|own| own.key.choose_scheme(schemes).is_some())
     }
 }
 

@@ -41,10 +41,7 @@ impl Store {
     ) {
         self.trusted.extend(chain.first().cloned());
         match key {
-            Ok(key) => self.keys.push(KeyEntry {
-                key: PrivateKeyDer::Pkcs8(key.into()),
-                chain,
-            }),
+            Ok(key) => self.keys.push(KeyEntry { key: PrivateKeyDer::Pkcs8(key.into()), chain }),
             Err(StoreError::WrongPassword) => {
                 self.unreadable_keys.push(StoreError::WrongKeyPassword)
             }
@@ -65,10 +62,9 @@ pub(super) fn read(
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => {
             jks::read(bytes, password, key_password)
         }
-        [SEQUENCE, ..] if is_certificate(bytes) => Ok(Store {
-            trusted: vec![CertificateDer::from(bytes.to_vec())],
-            ..Store::default()
-        }),
+        [SEQUENCE, ..] if is_certificate(bytes) => {
+            Ok(Store { trusted: vec![CertificateDer::from(bytes.to_vec())], ..Store::default() })
+        }
         // The tag of a sequence is also the digit 0, with which a text may begin.
         [SEQUENCE, second, ..] if !matches!(second, b'\n' | b'\r' | b' '..=b'~') => {
             pkcs12::read(bytes, password, key_password)

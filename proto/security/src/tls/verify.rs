@@ -30,11 +30,7 @@ pub enum Untrusted {
          in its subjectAltName",
         describe_hosts(.names)
     )]
-    OtherHost {
-        subject: String,
-        host: String,
-        names: Vec<String>,
-    },
+    OtherHost { subject: String, host: String, names: Vec<String> },
 }
 
 impl Untrusted {
@@ -160,10 +156,9 @@ impl PeerCheck {
             .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
         match key.verifies(algorithm, message, signed.signature()) {
             true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(Untrusted::Signature {
-                subject: name::format_name(fields.subject),
+            false => {
+                Err(Untrusted::Signature { subject: name::format_name(fields.subject) }.into())
             }
-            .into()),
         }
     }
 
@@ -224,8 +219,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust
-            .check_signature(message, certificate, signed, false)
+        self.trust.check_signature(message, certificate, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -234,8 +228,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust
-            .check_signature(message, certificate, signed, true)
+        self.trust.check_signature(message, certificate, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -280,8 +273,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust
-            .check_signature(message, certificate, signed, false)
+        self.trust.check_signature(message, certificate, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -290,8 +282,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust
-            .check_signature(message, certificate, signed, true)
+        self.trust.check_signature(message, certificate, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -53,12 +53,7 @@ impl Wire {
     pub fn tls(socket: OwnedWriteHalf, records: Box<Records>) -> Self {
         Self::Tls(Box::new(TlsWire {
             socket,
-            state: Mutex::new(State {
-                records,
-                sealed: Vec::new(),
-                written: 0,
-                uncounted: 0,
-            }),
+            state: Mutex::new(State { records, sealed: Vec::new(), written: 0, uncounted: 0 }),
         }))
     }
 
@@ -99,9 +94,7 @@ impl Wire {
     pub fn shut_down(&self) {
         if let Self::Tls(tls) = self {
             let mut state = tls.lock();
-            let State {
-                records, sealed, ..
-            } = &mut *state;
+            let State { records, sealed, .. } = &mut *state;
             records.close(sealed);
             // A socket that is full or broken has more to lose than this.
             let _ = state.write_to(&tls.socket);
@@ -121,9 +114,7 @@ impl TlsWire {
             plain.clear();
             let progress = {
                 let mut state = self.lock();
-                let State {
-                    records, sealed, ..
-                } = &mut *state;
+                let State { records, sealed, .. } = &mut *state;
                 let progress = records.receive(received, plain, sealed);
                 // An answer of TLS itself, or the reason of an error.
                 if !state.sealed.is_empty() {
@@ -151,9 +142,7 @@ impl TlsWire {
             return Ok(std::mem::take(&mut state.uncounted).min(bytes.len()));
         }
         let bytes = &bytes[..bytes.len().min(MAX_SEALED)];
-        let State {
-            records, sealed, ..
-        } = &mut *state;
+        let State { records, sealed, .. } = &mut *state;
         records.encrypt(bytes, sealed).map_err(io::Error::other)?;
         if state.write_to(&self.socket)? {
             return Ok(bytes.len());

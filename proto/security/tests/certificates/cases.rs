@@ -75,8 +75,7 @@ impl Case {
             case.path.insert(0, authority);
         }
         let key = case.fast_key();
-        case.path
-            .insert(0, case.path[0].leaf("host.example.com", key));
+        case.path.insert(0, case.path[0].leaf("host.example.com", key));
         for _ in 0..case.pick(&[0, 1, 1, 1, 1, 2, 2, 3]) {
             case.apply(&OF_CERTIFICATES);
         }
@@ -136,11 +135,7 @@ impl Case {
     }
 
     fn mostly_leaf(&mut self) -> usize {
-        if self.rng.chance(70) {
-            0
-        } else {
-            self.any_link()
-        }
+        if self.rng.chance(70) { 0 } else { self.any_link() }
     }
 
     fn set(&mut self, at: usize, id: &'static str, content: Vec<u8>) {
@@ -159,10 +154,7 @@ impl Case {
     }
 
     fn change_key(&mut self) {
-        let (at, key) = (
-            self.any_link(),
-            self.key(&["p384", "p521", "ed448", "rsa3072", "pss"]),
-        );
+        let (at, key) = (self.any_link(), self.key(&["p384", "p521", "ed448", "rsa3072", "pss"]));
         self.set_key(at, key);
         if at > 0 {
             self.path[at - 1].hash = self.pick(&[Hash::Sha256, Hash::Sha384, Hash::Sha512]);
@@ -179,9 +171,7 @@ impl Case {
 
     fn weaken(&mut self) {
         let at = self.any_link();
-        match self.pick(&[
-            "sha1", "sha1", "sha1", "rsa1024", "rsa1024", "md5", "rsa512", "dsa",
-        ]) {
+        match self.pick(&["sha1", "sha1", "sha1", "rsa1024", "rsa1024", "md5", "rsa512", "dsa"]) {
             "sha1" => self.path[at].hash = Hash::Sha1,
             "md5" => {
                 let key = self.key(&["rsa2048"]);
@@ -202,11 +192,7 @@ impl Case {
     }
 
     fn change_basic_constraints(&mut self) {
-        let at = if self.rng.chance(25) {
-            0
-        } else {
-            self.any_authority()
-        };
+        let at = if self.rng.chance(25) { 0 } else { self.any_authority() };
         match self.rng.below(7) {
             0 => drop(self.path[at].extensions.remove(BASIC_CONSTRAINTS)),
             1 => self.set(at, BASIC_CONSTRAINTS, sequence(&[])),
@@ -239,20 +225,15 @@ impl Case {
     }
 
     fn add_netscape_type(&mut self) {
-        let (at, types) = (
-            self.mostly_leaf(),
-            self.pick(&[0x80, 0x40, 0xc0, 0x20, 0x04]),
-        );
+        let (at, types) = (self.mostly_leaf(), self.pick(&[0x80, 0x40, 0xc0, 0x20, 0x04]));
         self.set(at, "2.16.840.1.113730.1.1", bits(types));
     }
 
     fn add_policies(&mut self) {
         let statement = sequence(&[oid("1.3.6.1.5.5.7.2.1"), value(22, b"http://example.com")]);
         for at in 0..self.path.len() {
-            let qualifiers = self
-                .rng
-                .chance(15)
-                .then(|| sequence(std::slice::from_ref(&statement)));
+            let qualifiers =
+                self.rng.chance(15).then(|| sequence(std::slice::from_ref(&statement)));
             let policy = |id| sequence(&[oid(id), qualifiers.clone().unwrap_or_default()]);
             let policies = Vec::from_iter(self.pick_some(&POLICIES).into_iter().map(policy));
             if self.rng.chance(90) {
@@ -288,23 +269,14 @@ impl Case {
                 ALTERNATIVE_NAMES,
                 sequence(&[value(
                     0xa0,
-                    &[
-                        oid("1.3.6.1.4.1.311.20.2.3"),
-                        value(0xa0, &value(UTF8, b"ann@corp")),
-                    ]
-                    .concat(),
+                    &[oid("1.3.6.1.4.1.311.20.2.3"), value(0xa0, &value(UTF8, b"ann@corp"))]
+                        .concat(),
                 )]),
             ),
             ("1.3.6.1.4.1.99999.2", value(5, &[])),
             ("2.5.29.18", sequence(&[value(DNS, b"ca.example.com")])),
-            (
-                DISTRIBUTION_POINTS,
-                sequence(&[sequence(&[point("file:/none")])]),
-            ),
-            (
-                ALTERNATIVE_NAMES,
-                sequence(&[value(DNS, b"a_b.example.com")]),
-            ),
+            (DISTRIBUTION_POINTS, sequence(&[sequence(&[point("file:/none")])])),
+            (ALTERNATIVE_NAMES, sequence(&[value(DNS, b"a_b.example.com")])),
         ]);
         self.set(at, id, content);
     }
@@ -337,12 +309,7 @@ impl Case {
                     vec![10, 1, 0, 0, 255, 255, 0, 0],
                     [[0xfd].as_slice(), &[0; 15], &[0xff], &[0; 15]].concat(),
                 ],
-                vec![
-                    vec![10, 1, 2, 3],
-                    vec![10, 2, 2, 3],
-                    vec![192, 0, 2, 1],
-                    vec![0xfd; 16],
-                ],
+                vec![vec![10, 1, 2, 3], vec![10, 2, 2, 3], vec![192, 0, 2, 1], vec![0xfd; 16]],
             ],
             _ => [
                 vec![
@@ -383,11 +350,8 @@ impl Case {
             names.extend(self.pick_some(&of_kind));
             let mut lists = Vec::new();
             for tag in self.pick(&[&[0xa0][..], &[0xa0], &[0xa1]]) {
-                let subtrees = self
-                    .pick_some(&bases)
-                    .into_iter()
-                    .take(limit)
-                    .map(|b| sequence(&[b]));
+                let subtrees =
+                    self.pick_some(&bases).into_iter().take(limit).map(|b| sequence(&[b]));
                 lists.push(value(*tag, &Vec::from_iter(subtrees).concat()));
             }
             if self.rng.chance(20) && kind == DNS && lists[0][0] == 0xa0 {
@@ -400,24 +364,12 @@ impl Case {
         if self.rng.chance(25) {
             self.path[0].extensions.remove(ALTERNATIVE_NAMES);
         }
-        let common = self.pick(&[
-            "host.example.com",
-            "a.example.org",
-            "10.1.2.3",
-            "Ann Lee",
-            "ann",
-        ]);
+        let common =
+            self.pick(&["host.example.com", "a.example.org", "10.1.2.3", "Ann Lee", "ann"]);
         let email = self.pick(&["ann@example.com", "ann@example.org"]);
-        let email = self
-            .rng
-            .chance(40)
-            .then(|| attribute("1.2.840.113549.1.9.1", 22, email));
+        let email = self.rng.chance(40).then(|| attribute("1.2.840.113549.1.9.1", 22, email));
         self.path[0].subject = sequence(&[
-            attribute(
-                "2.5.4.10",
-                UTF8,
-                self.pick(&["Example", "Example", "Other"]),
-            ),
+            attribute("2.5.4.10", UTF8, self.pick(&["Example", "Example", "Other"])),
             attribute("2.5.4.3", UTF8, common),
             email.unwrap_or_default(),
         ]);
@@ -435,12 +387,7 @@ impl Case {
             above => format!("Issuing CA {}", above - 3),
         };
         let spaced = format!(" {} ", common.replace(' ', "  "));
-        let spelling = self.pick(&[
-            common.to_uppercase(),
-            spaced,
-            common.replace(' ', ""),
-            common,
-        ]);
+        let spelling = self.pick(&[common.to_uppercase(), spaced, common.replace(' ', ""), common]);
         let tag = self.pick(&[UTF8, UTF8, 19, 19, 19, 20, 22, 30]);
         self.path[at].issuer = name("Example", &spelling, tag);
     }
@@ -449,9 +396,7 @@ impl Case {
         let at = self.rng.below(self.path.len() - 1);
         let issuer = &mut self.path[at + 1];
         if !issuer.extensions.is_empty() {
-            issuer
-                .extensions
-                .insert("2.5.29.14", (false, value(4, &[1])));
+            issuer.extensions.insert("2.5.29.14", (false, value(4, &[1])));
         }
         let (name, serial) = (value(DIRECTORY, &issuer.issuer), issuer.serial as u8);
         let mut fields = vec![value(0x80, &[self.pick(&[1, 1, 2])])];
@@ -490,19 +435,13 @@ impl Case {
         match change {
             0..3 => crl.revoked.push((serial, 2021)),
             3 => crl.revoked.push((serial, 2110)),
-            4 => {
-                crl.years = self
-                    .rng
-                    .pick(&[(2020, Some(2021)), (2110, Some(2120))])
-                    .to_owned()
-            }
+            4 => crl.years = self.rng.pick(&[(2020, Some(2021)), (2110, Some(2120))]).to_owned(),
             5 => crl.years.1 = None,
             6 => crl.signer = stranger,
             7 => crl.issuer = name("Example", "Other CA", UTF8),
             8 => drop(crl.extensions.insert("2.5.29.27", (true, integer(1)))),
             9..13 => {
-                crl.extensions
-                    .insert("2.5.29.28", (true, sequence(&[scope])));
+                crl.extensions.insert("2.5.29.28", (true, sequence(&[scope])));
                 let points = (false, sequence(&[sequence(&[point("file:/a")])]));
                 self.path[at].extensions.insert(DISTRIBUTION_POINTS, points);
             }
@@ -557,11 +496,7 @@ impl Case {
         let at = self.any_link();
         let serial = 50 + self.path[at].serial;
         let years = self.pick(&[(2010, 2021), (2020, 2120)]);
-        self.trust(Draft {
-            serial,
-            years,
-            ..self.path[at].clone()
-        });
+        self.trust(Draft { serial, years, ..self.path[at].clone() });
     }
 
     fn trust_other_root(&mut self) {

@@ -45,10 +45,7 @@ pub(crate) fn oid(text: &str) -> Vec<u8> {
     arcs[1] += 40 * arcs[0];
     let mut bytes = Vec::new();
     for arc in &arcs[1..] {
-        let high = (1..19)
-            .rev()
-            .map(|n| arc >> (7 * n))
-            .filter(|part| *part > 0);
+        let high = (1..19).rev().map(|n| arc >> (7 * n)).filter(|part| *part > 0);
         bytes.extend(high.map(|part| part as u8 | 0x80));
         bytes.push(*arc as u8 & 0x7f);
     }
@@ -71,9 +68,7 @@ pub(crate) fn attribute(kind: &str, tag: u8, text: &str) -> Vec<u8> {
 pub(crate) fn name(organization: &str, common: &str, tag: u8) -> Vec<u8> {
     let parts = [("2.5.4.10", organization), ("2.5.4.3", common)].into_iter();
     let parts = parts.filter(|(_, text)| !text.is_empty());
-    sequence(&Vec::from_iter(
-        parts.map(|(kind, text)| attribute(kind, tag, text)),
-    ))
+    sequence(&Vec::from_iter(parts.map(|(kind, text)| attribute(kind, tag, text))))
 }
 
 pub(crate) fn authority_constraints(path_length: Option<u32>) -> Vec<u8> {

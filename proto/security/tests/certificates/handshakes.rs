@@ -20,10 +20,7 @@ fn key_store(chain: &[&Draft]) -> String {
 /// The settings of a side that shows `chain` and trusts `root`.
 pub(crate) fn settings(chain: &[&Draft], root: &Draft) -> Settings {
     let store = |pem| StoreSettings {
-        source: Source::Text {
-            key: "store".to_owned(),
-            pem,
-        },
+        source: Source::Text { key: "store".to_owned(), pem },
         password: Password::None,
         key_password: Password::None,
     };
@@ -71,11 +68,7 @@ async fn openssl_client(server: &Acceptor, dir: &Path, options: &str) -> String 
     let client = command.stdout(Stdio::piped()).spawn().unwrap();
     let output = tokio::task::spawn_blocking(|| client.wait_with_output().unwrap());
     let accepted = tokio::time::timeout(Duration::from_secs(60), accept(&listener, server)).await;
-    assert_eq!(
-        accepted.unwrap().as_deref(),
-        Ok("CN=localhost,O=Example"),
-        "{options}"
-    );
+    assert_eq!(accepted.unwrap().as_deref(), Ok("CN=localhost,O=Example"), "{options}");
     String::from_utf8_lossy(&output.await.unwrap().stdout).into_owned()
 }
 
@@ -92,15 +85,8 @@ async fn each_kind_of_key_serves_as_server_and_as_client() {
         for (version, tls13) in [("-tls1_3", true), ("-tls1_2", false)] {
             // rustls has no cipher suites of TLS 1.2 for these two.
             if tls13 || !["ed448", "pss"].contains(&kind) {
-                let client = Settings {
-                    tls13,
-                    ..settings(&[&own], &root)
-                };
-                assert_eq!(
-                    shake_hands(&server, client).await.err(),
-                    None,
-                    "{kind} {version}"
-                );
+                let client = Settings { tls13, ..settings(&[&own], &root) };
+                assert_eq!(shake_hands(&server, client).await.err(), None, "{kind} {version}");
                 openssl_client(&server, dir.path(), &format!("{version} {schemes}")).await;
             }
         }
@@ -127,10 +113,7 @@ async fn each_group_is_served_without_a_second_hello() {
             let trace = openssl_client(&server, dir.path(), &options).await;
             assert_eq!(trace.matches("ClientHello").count(), 1, "{options}");
             let chosen = trace.lines().find(|line| line.contains("Temp Key"));
-            assert!(
-                chosen.unwrap().ends_with(&format!("{bits} bits")),
-                "{options}: {chosen:?}"
-            );
+            assert!(chosen.unwrap().ends_with(&format!("{bits} bits")), "{options}: {chosen:?}");
         }
     }
     // A second hello costs the server less than the large group.
@@ -144,37 +127,20 @@ async fn weak_certificates_need_the_key_for_a_migration() {
     let root = Draft::root("root", key("rsa2048", 0));
     let own = root.leaf("localhost", key("p256", 0));
     let lenient = |chain: &Draft| Settings {
-        weak: WeakAlgorithms {
-            are_allowed: true,
-            ..WeakAlgorithms::default()
-        },
+        weak: WeakAlgorithms { are_allowed: true, ..WeakAlgorithms::default() },
         ..settings(&[chain], &root)
     };
     let short = root.leaf("localhost", key("rsa1024", 0));
-    let of_sha1 = Draft {
-        hash: Hash::Sha1,
-        ..own.clone()
-    };
+    let of_sha1 = Draft { hash: Hash::Sha1, ..own.clone() };
     for old in [&short, &of_sha1] {
         for tls13 in [true, false] {
-            let client = || Settings {
-                tls13,
-                ..lenient(old)
-            };
+            let client = || Settings { tls13, ..lenient(old) };
             let strict = acceptor(settings(&[&own], &root));
             let refusal = shake_hands(&strict, client()).await.unwrap_err();
-            assert!(
-                refusal.contains("set ssl.allow.weak.certificates=true"),
-                "{refusal}"
-            );
-            assert_eq!(
-                shake_hands(&acceptor(lenient(old)), client()).await.err(),
-                None
-            );
+            assert!(refusal.contains("set ssl.allow.weak.certificates=true"), "{refusal}");
+            assert_eq!(shake_hands(&acceptor(lenient(old)), client()).await.err(), None);
         }
     }
-    let refusal = Connector::new("client", settings(&[&short], &root))
-        .unwrap_err()
-        .to_string();
+    let refusal = Connector::new("client", settings(&[&short], &root)).unwrap_err().to_string();
     assert!(refusal.contains("RSA key of 1024 bits"), "{refusal}");
 }

@@ -21,6 +21,5 @@ const NOW: i64 = 1_800_000_000;
 
 fn golden(file: &str) -> std::path::PathBuf {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    root.join("integration-tests/golden/certificates")
-        .join(file)
+    root.join("integration-tests/golden/certificates").join(file)
 }

@@ -114,9 +114,7 @@ impl Key {
 
     pub(crate) fn sign(&self, hash: Hash, message: &[u8]) -> Vec<u8> {
         let hash = self.fit(hash);
-        let secret = PrivateKeyInfo::try_from(&self.pkcs8[..])
-            .unwrap()
-            .private_key;
+        let secret = PrivateKeyInfo::try_from(&self.pkcs8[..]).unwrap().private_key;
         let random = SystemRandom::new();
         let with_ring = |algorithm| {
             let key = fast::EcdsaKeyPair::from_pkcs8(algorithm, &self.pkcs8, &random).unwrap();
@@ -164,10 +162,7 @@ fn sign_rsa(secret: &[u8], hash: Hash, message: &[u8]) -> Vec<u8> {
         let signed = key.sign(padding, &SystemRandom::new(), message, &mut signature);
         return signed.map(|()| signature).unwrap();
     }
-    let (key, digest) = (
-        RsaPrivateKey::from_pkcs1_der(secret).unwrap(),
-        hash.digest(message),
-    );
+    let (key, digest) = (RsaPrivateKey::from_pkcs1_der(secret).unwrap(), hash.digest(message));
     let name = match hash {
         Hash::Pss(salt) => {
             let padding = Pss::new_with_salt::<Sha256>(salt);

@@ -22,14 +22,8 @@ fn trust(root: &Draft) -> Trust {
 type Fault = (fn(&mut [Draft; 3]), &'static str);
 
 const FAULTS: [Fault; 13] = [
-    (
-        |c| c[0].years.1 = 2024,
-        "is out of date: its last day was 2024-01-01",
-    ),
-    (
-        |c| c[0].years.0 = 2040,
-        "is not valid yet: it begins at 2040-01-01 00:00:00 UTC",
-    ),
+    (|c| c[0].years.1 = 2024, "is out of date: its last day was 2024-01-01"),
+    (|c| c[0].years.0 = 2040, "is not valid yet: it begins at 2040-01-01 00:00:00 UTC"),
     (
         |c| c[1].years.1 = 2024,
         "depends on the certificate CN=middle,O=Example, which is out of date: its last day was 2024",
@@ -42,14 +36,8 @@ const FAULTS: [Fault; 13] = [
         |c| c[1].hash = Hash::Md5,
         "depends on the certificate CN=middle,O=Example, which is signed with MD5",
     ),
-    (
-        |c| c[0].key = key("rsa1024", 0),
-        "has an RSA key of 1024 bits, which is too weak",
-    ),
-    (
-        |c| c[0].key = key("dsa", 0),
-        "has a DSA key, which is not safe",
-    ),
+    (|c| c[0].key = key("rsa1024", 0), "has an RSA key of 1024 bits, which is too weak"),
+    (|c| c[0].key = key("dsa", 0), "has a DSA key, which is not safe"),
     (
         |c| c[0].signer = key("rsa2048", 2),
         "was signed by another CN=middle,O=Example than the one in its chain",
@@ -63,28 +51,19 @@ const FAULTS: [Fault; 13] = [
         "depends on the certificate CN=root,O=Example, which may not sign certificates: its basicConstraints",
     ),
     (
-        |c| {
-            c[0] = c[0]
-                .clone()
-                .with(EXTENDED_USAGE, sequence(&[oid("1.3.6.1.5.5.7.3.1")]))
-        },
+        |c| c[0] = c[0].clone().with(EXTENDED_USAGE, sequence(&[oid("1.3.6.1.5.5.7.3.1")])),
         "is not for this use: its extendedKeyUsage does not have clientAuth",
-    ),
-    (
-        |c| {
-            c[1] = c[1].clone().with(
-                NAME_CONSTRAINTS,
-                sequence(&[value(0xa1, &sequence(&[value(DNS, b"leaf")]))]),
-            )
-        },
-        "has the name leaf, which the nameConstraints of CN=middle,O=Example do not allow",
     ),
     (
         |c| {
             c[1] = c[1]
                 .clone()
-                .with(NAME_CONSTRAINTS, sequence(&[value(0xa1, &[1, 2, 3])]))
+                .with(NAME_CONSTRAINTS, sequence(&[value(0xa1, &sequence(&[value(DNS, b"leaf")]))]))
         },
+        "has the name leaf, which the nameConstraints of CN=middle,O=Example do not allow",
+    ),
+    (
+        |c| c[1] = c[1].clone().with(NAME_CONSTRAINTS, sequence(&[value(0xa1, &[1, 2, 3])])),
         "depends on the certificate CN=middle,O=Example, which has a malformed extension nameConstraints",
     ),
 ];
@@ -113,10 +92,7 @@ fn refusal_names_the_authority_that_is_missing() {
         let refusal = trust.verify(sent, Usage::Server, NOW).unwrap_err();
         let words = format!("was signed by CN={missing},O=Example, which is not in trust.pem");
         assert!(refusal.to_string().contains(&words), "{refusal}");
-        assert_eq!(
-            check_own_chain(sent, Usage::Server, Default::default(), NOW),
-            Ok(())
-        );
+        assert_eq!(check_own_chain(sent, Usage::Server, Default::default(), NOW), Ok(()));
     }
 }
 
@@ -124,10 +100,7 @@ fn refusal_names_the_authority_that_is_missing() {
 fn search_among_authorities_of_one_name_ends() {
     let [leaf, _, root] = chain();
     // Each of the 9! orders of these is a path by its names.
-    let twin = |own| Draft {
-        key: own,
-        ..Draft::root("middle", key("p256", 1))
-    };
+    let twin = |own| Draft { key: own, ..Draft::root("middle", key("p256", 1)) };
     let mut chain = vec![leaf.sign()];
     chain.extend(KEYS[..9].iter().map(|key| twin(key).sign()));
     let refusal = trust(&root).verify(&chain, Usage::Client, NOW).unwrap_err();
@@ -148,9 +121,6 @@ fn damaged_certificates_are_refused_without_a_panic() {
         let at = 4 + rng.below(drafts[which].content().len());
         bytes[at] ^= 1 << rng.below(8);
         chain[which] = bytes.into();
-        assert!(
-            trust.verify(&chain, Usage::Client, NOW).is_err(),
-            "{which} {at}"
-        );
+        assert!(trust.verify(&chain, Usage::Client, NOW).is_err(), "{which} {at}");
     }
 }

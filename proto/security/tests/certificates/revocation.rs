@@ -11,10 +11,7 @@ use crate::encode::*;
 use crate::handshakes::{acceptor, settings, shake_hands};
 use crate::pool::key;
 
-const FROM_POINTS: Revocation = Revocation {
-    file: None,
-    uses_distribution_points: true,
-};
+const FROM_POINTS: Revocation = Revocation { file: None, uses_distribution_points: true };
 
 fn root() -> Draft {
     Draft::root("root", key("p256", 0))
@@ -28,18 +25,11 @@ fn with_points(draft: Draft, urls: &[&str]) -> Draft {
 fn leaf(serial: u32, urls: &[&str]) -> Draft {
     let leaf = root().leaf("localhost", key("p256", 1));
     let leaf = Draft { serial, ..leaf };
-    if urls.is_empty() {
-        leaf
-    } else {
-        with_points(leaf, urls)
-    }
+    if urls.is_empty() { leaf } else { with_points(leaf, urls) }
 }
 
 fn server(revocation: Revocation) -> Acceptor {
-    acceptor(Settings {
-        revocation,
-        ..settings(&[&leaf(1, &[])], &root())
-    })
+    acceptor(Settings { revocation, ..settings(&[&leaf(1, &[])], &root()) })
 }
 
 /// The reason of a refusal, or "admitted".
@@ -73,21 +63,12 @@ async fn serve(head: &str, body: Vec<u8>) -> (String, Arc<AtomicUsize>) {
 #[test]
 fn list_that_ends_soon_has_a_warning() {
     let warning = |years| {
-        let list = CrlDraft {
-            years,
-            ..root().crl(&[])
-        };
+        let list = CrlDraft { years, ..root().crl(&[]) };
         Crl::read_all("ca.crl", &list.sign()).unwrap()[0].expiry_warning(crate::NOW)
     };
     assert_eq!(warning((2026, Some(2028))), None);
-    assert_has(
-        warning((2000, Some(2028))).unwrap(),
-        "in ca.crl ends on 2028-01-01",
-    );
-    assert_has(
-        warning((2026, Some(2027))).unwrap(),
-        "is out of date since 2027-01-01",
-    );
+    assert_has(warning((2000, Some(2028))).unwrap(), "in ca.crl ends on 2028-01-01");
+    assert_has(warning((2026, Some(2027))).unwrap(), "is out of date since 2027-01-01");
 }
 
 #[tokio::test]
@@ -100,19 +81,10 @@ async fn changed_file_of_lists_is_read_again() {
         std::fs::write(&file, String::from_iter(lists)).unwrap();
     };
     write(&[root().crl(&[7])]);
-    let server = server(Revocation {
-        file: Some(file.path().to_owned()),
-        ..Revocation::default()
-    });
-    assert_has(
-        verdict(&server, &[&leaf(7, &[])]).await,
-        "was revoked on 2021-01-01",
-    );
+    let server = server(Revocation { file: Some(file.path().to_owned()), ..Revocation::default() });
+    assert_has(verdict(&server, &[&leaf(7, &[])]).await, "was revoked on 2021-01-01");
     assert_has(verdict(&server, &[&leaf(8, &[])]).await, "admitted");
-    assert_has(
-        verdict(&server, &[&below, &middle]).await,
-        "has no list of CN=middle",
-    );
+    assert_has(verdict(&server, &[&below, &middle]).await, "has no list of CN=middle");
 
     write(&[root().crl(&[8]), middle.crl(&[])]);
     assert!(server.live().reload_if_changed());
@@ -133,15 +105,9 @@ async fn changed_file_of_lists_is_read_again() {
 async fn distribution_point_is_fetched_for_trusted_chains_only() {
     let (url, requests) = serve("200 OK", root().crl(&[7]).sign()).await;
     let (revoked, server) = (leaf(7, &[&url]), server(FROM_POINTS));
-    let forged = Draft {
-        signer: key("p256", 2),
-        ..leaf(8, &[&url])
-    };
+    let forged = Draft { signer: key("p256", 2), ..leaf(8, &[&url]) };
     assert_has(verdict(&server, &[&forged]).await, "was signed by another");
-    let expired = Draft {
-        years: (2020, 2021),
-        ..leaf(8, &[&url])
-    };
+    let expired = Draft { years: (2020, 2021), ..leaf(8, &[&url]) };
     assert_has(verdict(&server, &[&expired]).await, "is out of date");
     assert_eq!(requests.load(Ordering::Relaxed), 0);
     // The first refusal follows the handshake, and the second is part of it.
@@ -156,14 +122,8 @@ async fn distribution_point_is_fetched_for_trusted_chains_only() {
 async fn client_refuses_a_revoked_server() {
     let (url, _) = serve("200 OK", root().crl(&[7]).sign()).await;
     let server = acceptor(settings(&[&leaf(7, &[&url])], &root()));
-    let client = Settings {
-        revocation: FROM_POINTS,
-        ..settings(&[&leaf(8, &[])], &root())
-    };
-    assert_has(
-        shake_hands(&server, client).await.unwrap_err(),
-        "was revoked",
-    );
+    let client = Settings { revocation: FROM_POINTS, ..settings(&[&leaf(8, &[])], &root()) };
+    assert_has(shake_hands(&server, client).await.unwrap_err(), "was revoked");
 }
 
 #[tokio::test]
@@ -173,10 +133,7 @@ async fn later_points_redirections_and_files_are_tried() {
     let (good, _) = serve("200 OK", root().crl(&[7]).sign()).await;
     let (moved, _) = serve(&format!("302 Found\r\nLocation: {good}"), Vec::new()).await;
     let (missing, _) = serve("404 Not Found", Vec::new()).await;
-    let (server, local) = (
-        server(FROM_POINTS),
-        format!("file://{}", file.path().display()),
-    );
+    let (server, local) = (server(FROM_POINTS), format!("file://{}", file.path().display()));
     for urls in [&["ldap:///CN=root", &missing, &moved][..], &[&local]] {
         assert_has(verdict(&server, &[&leaf(7, urls)]).await, "was revoked");
         assert_has(verdict(&server, &[&leaf(8, urls)]).await, "admitted");
@@ -187,31 +144,13 @@ async fn later_points_redirections_and_files_are_tried() {
 async fn client_is_refused_without_a_usable_list() {
     let server = server(FROM_POINTS);
     assert_has(verdict(&server, &[&leaf(8, &[])]).await, "no URL of a list");
-    let old = CrlDraft {
-        years: (2020, Some(2021)),
-        ..root().crl(&[])
-    };
-    let forged = CrlDraft {
-        signer: key("p256", 2),
-        ..root().crl(&[])
-    };
+    let old = CrlDraft { years: (2020, Some(2021)), ..root().crl(&[]) };
+    let forged = CrlDraft { signer: key("p256", 2), ..root().crl(&[]) };
     for (head, body, words) in [
         ("500 Oops", Vec::new(), "the answer is 500"),
-        (
-            "302 Found\r\nLocation: /again",
-            Vec::new(),
-            "redirects more than 4 times",
-        ),
-        (
-            "302 Found\r\nLocation: file://localhost/none",
-            Vec::new(),
-            "is not an http: URL",
-        ),
-        (
-            "200 OK",
-            b"<html>".to_vec(),
-            "is not a list of revoked certificates",
-        ),
+        ("302 Found\r\nLocation: /again", Vec::new(), "redirects more than 4 times"),
+        ("302 Found\r\nLocation: file://localhost/none", Vec::new(), "is not an http: URL"),
+        ("200 OK", b"<html>".to_vec(), "is not a list of revoked certificates"),
         ("200 OK", vec![0; 17 << 20], "length limit exceeded"),
         ("200 OK", old.sign(), "is out of date since 2021-01-01"),
         ("200 OK", forged.sign(), "was not signed by CN=root"),

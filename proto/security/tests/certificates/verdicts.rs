@@ -35,10 +35,7 @@ fn generate(seed: u64) -> (Vec<Signed>, String) {
         let mut sign = |draft: &Draft| {
             let identity = [draft.content(), draft.signer.public.clone()].concat();
             fingerprint.update(&identity);
-            signed
-                .entry(identity)
-                .or_insert_with(|| draft.sign())
-                .clone()
+            signed.entry(identity).or_insert_with(|| draft.sign()).clone()
         };
         cases.push(Signed {
             chain: case.chain.iter().map(&mut sign).collect(),
@@ -88,26 +85,15 @@ fn cases_and_verdicts() -> (Vec<Signed>, Vec<String>) {
     let mut words = text.split_whitespace();
     let (cases, fingerprint) = generate(words.next().unwrap().parse().unwrap());
     let recorded = words.next().unwrap();
-    assert_eq!(
-        fingerprint, recorded,
-        "the generator has changed: record with VERDICTS_SEED=1"
-    );
+    assert_eq!(fingerprint, recorded, "the generator has changed: record with VERDICTS_SEED=1");
     (cases, words.map(str::to_owned).collect())
 }
 
 fn judge(case: &Signed, usage: Usage, are_allowed: bool) -> Result<(), Rejection> {
-    let weak = WeakAlgorithms {
-        are_allowed,
-        ..WeakAlgorithms::default()
-    };
-    let crls = case
-        .crls
-        .iter()
-        .flat_map(|der| Crl::read_all("crls", der).unwrap());
+    let weak = WeakAlgorithms { are_allowed, ..WeakAlgorithms::default() };
+    let crls = case.crls.iter().flat_map(|der| Crl::read_all("crls", der).unwrap());
     let trust = Trust::new("store".to_owned(), case.trusted.clone(), weak);
-    trust
-        .with_crls(crls.collect())
-        .verify(&case.chain, usage, NOW)
+    trust.with_crls(crls.collect()).verify(&case.chain, usage, NOW)
 }
 
 #[test]
@@ -116,10 +102,7 @@ fn verdicts_equal_those_of_the_jdk() {
     assert_eq!(answers.len(), CASE_COUNT);
     let (mut differences, mut accepted) = (Vec::new(), 0);
     for (n, (case, answer)) in cases.iter().zip(&answers).enumerate() {
-        for (usage, mark) in [Usage::Client, Usage::Server]
-            .into_iter()
-            .zip(answer.chars())
-        {
+        for (usage, mark) in [Usage::Client, Usage::Server].into_iter().zip(answer.chars()) {
             let mut verdict = judge(case, usage, false);
             if case.changes.contains(&"weak") && mark == '+' {
                 match verdict.as_ref().map_err(|rejection| &rejection.cause) {
@@ -133,9 +116,7 @@ fn verdicts_equal_those_of_the_jdk() {
             accepted += usize::from(verdict.is_ok());
             if verdict.is_ok() != (mark == '+') {
                 let changes = &case.changes;
-                differences.push(format!(
-                    "{n} {usage} {changes:?}: {verdict:?}; JDK: {answer}"
-                ));
+                differences.push(format!("{n} {usage} {changes:?}: {verdict:?}; JDK: {answer}"));
             }
         }
     }

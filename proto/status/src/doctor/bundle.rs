@@ -1,8 +1,5 @@
 //! An archive for support: findings, facts and the ends of this machine's logs. `harmless` chooses all of its content.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads logs and writes the archive"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads logs and writes the archive")]
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{Read, Seek, SeekFrom};
@@ -24,10 +21,7 @@ const MAX_LOG_BYTES: u64 = 4 << 20;
 /// Folders of the logs, as the scripts write them.
 fn log_folders() -> Vec<(&'static str, PathBuf)> {
     let folders = |own: Installation| {
-        vec![
-            ("kafka", own.kafka.join("logs")),
-            ("zookeeper", own.zookeeper.join("logs")),
-        ]
+        vec![("kafka", own.kafka.join("logs")), ("zookeeper", own.zookeeper.join("logs"))]
     };
     Installation::find().map(folders).unwrap_or_default()
 }
@@ -41,9 +35,7 @@ fn end_of(log: &Path, harmless: &Harmless) -> std::io::Result<String> {
     file.take(MAX_LOG_BYTES).read_to_end(&mut text)?;
     let text = String::from_utf8_lossy(&text);
     let lines = text.lines().filter_map(|line| harmless.log_line(line));
-    Ok(lines
-        .map(|line| format!("{}\n", escape::line(&line)))
-        .collect())
+    Ok(lines.map(|line| format!("{}\n", escape::line(&line))).collect())
 }
 
 pub(super) fn write(
@@ -57,18 +49,12 @@ pub(super) fn write(
     DirBuilder::new().mode(0o700).create(&folder)?;
     let written = write_files(&folder, facts, kafka).and_then(|()| {
         let mut tar = Command::new("tar");
-        tar.arg("-czf")
-            .arg(archive)
-            .arg("-C")
-            .arg(std::env::temp_dir());
+        tar.arg("-czf").arg(archive).arg("-C").arg(std::env::temp_dir());
         let packed = tar.arg(&name).output()?;
         let reason = String::from_utf8_lossy(&packed.stderr).trim().to_owned();
         match packed.status.success() {
             true => Ok(()),
-            false => Err(Error::Archive {
-                archive: archive.to_owned(),
-                reason,
-            }),
+            false => Err(Error::Archive { archive: archive.to_owned(), reason }),
         }
     });
     let _ = fs::remove_dir_all(&folder);
@@ -87,10 +73,7 @@ fn write_files(
     // The findings on the terminal quote values that the bundle leaves out.
     let findings = serde_json::to_string_pretty(&report::to_json(&checks::run(facts, kafka)))?;
     fs::write(folder.join("findings.json"), &*escape::json(&findings))?;
-    fs::write(
-        folder.join("cluster.txt"),
-        format!("{:#?}\n{:#?}\n", facts.members(), facts.kafka),
-    )?;
+    fs::write(folder.join("cluster.txt"), format!("{:#?}\n{:#?}\n", facts.members(), facts.kafka))?;
     for (service, logs) in log_folders() {
         let files = fs::read_dir(logs).into_iter().flatten().flatten();
         for log in files.filter(|file| file.path().is_file()) {

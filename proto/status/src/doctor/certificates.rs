@@ -26,20 +26,15 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
         let location = value("location")?;
         Some(StoreSettings::file(location, password.unwrap_or_default()))
     };
-    let is_set_to = |key: &str, word| {
-        file.trimmed_value(key)
-            .is_some_and(|text| is_word(text, word))
-    };
+    let is_set_to =
+        |key: &str, word| file.trimmed_value(key).is_some_and(|text| is_word(text, word));
     let weak_key = WeakAlgorithms::ZOOKEEPER_KEY;
     Settings {
         client_auth: match is_set_to(&format!("{prefix}clientAuth"), "none") {
             true => ClientAuth::None,
             false => ClientAuth::Need,
         },
-        weak: WeakAlgorithms {
-            are_allowed: is_set_to(weak_key, "true"),
-            key: weak_key,
-        },
+        weak: WeakAlgorithms { are_allowed: is_set_to(weak_key, "true"), key: weak_key },
         key_store: store("keyStore"),
         trust_store: store("trustStore"),
         ..Settings::default()
@@ -84,27 +79,19 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
             Some((store, settings.own_faults(usages)))
         })
         .collect();
-    let lists = all
-        .iter()
-        .flat_map(|(settings, _)| settings.list_warnings());
-    let lists: Vec<CertificateFault> = lists
-        .map(|sentence| CertificateFault {
-            sentence,
-            is_early: false,
-        })
-        .collect();
+    let lists = all.iter().flat_map(|(settings, _)| settings.list_warnings());
+    let lists: Vec<CertificateFault> =
+        lists.map(|sentence| CertificateFault { sentence, is_early: false }).collect();
     let certificate = |store: &StoreSettings, summary: &Summary| Certificate {
         store: store.source.name(),
         subject: summary.subject.clone(),
         days_left: summary.days_left(now),
         last_day: tls::format_date(summary.not_after),
         // A store may serve several purposes, and is still one entry.
-        faults: (faults
-            .iter()
-            .filter(|(name, _)| *name == store.source.name()))
-        .flat_map(|(name, all)| faults_of(&summary.subject, name, all))
-        .chain(lists.iter().cloned())
-        .collect(),
+        faults: (faults.iter().filter(|(name, _)| *name == store.source.name()))
+            .flat_map(|(name, all)| faults_of(&summary.subject, name, all))
+            .chain(lists.iter().cloned())
+            .collect(),
     };
     let mut found = BTreeSet::new();
     for (settings, _) in all {

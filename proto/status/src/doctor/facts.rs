@@ -299,8 +299,7 @@ impl Machine {
             false => config.value("dataDir").map(Path::new),
         };
         let mut ids = self.files.iter().filter(|file| file.kind == Kind::MyId);
-        ids.find(|file| Path::new(&file.path).parent() == folder)?
-            .number("myid")
+        ids.find(|file| Path::new(&file.path).parent() == folder)?.number("myid")
     }
 }
 

@@ -84,8 +84,7 @@ fn keep_plain(value: &mut Value, kept: &mut BTreeSet<String>) {
 /// The doctor of an older version sends all lines of a file.
 fn keep_known_entries(file: &mut ConfigFile, kafka: Option<&dyn KafkaSupport>) {
     let kind = file.kind;
-    file.entries
-        .retain(|(key, ..)| is_known_key(kind, key, kafka));
+    file.entries.retain(|(key, ..)| is_known_key(kind, key, kafka));
     for (key, value, _) in &mut file.entries {
         *value = shown_value(key, value.trim()).replace(", ", ",");
     }
@@ -129,12 +128,7 @@ impl Harmless {
                 Unanswered::Silent(_) => Unanswered::Silent(LEFT_OUT.to_owned()),
             })
         });
-        let facts = Facts {
-            machines,
-            kafka,
-            command_config: None,
-            ..*facts
-        };
+        let facts = Facts { machines, kafka, command_config: None, ..*facts };
         Ok(Self { facts, names })
     }
 
@@ -171,16 +165,11 @@ impl Harmless {
         let word = trim_marks(word);
         let is_lower = |text: &str| text.bytes().all(|b| b.is_ascii_lowercase());
         let is_ordinary = word.len() <= MAX_WORD_LETTERS
-            && is_lower(
-                word.strip_prefix(|c: char| c.is_ascii_uppercase())
-                    .unwrap_or(word),
-            );
+            && is_lower(word.strip_prefix(|c: char| c.is_ascii_uppercase()).unwrap_or(word));
         let is_abbreviation =
             word.len() <= MAX_CAPITALS && word.bytes().all(|b| b.is_ascii_uppercase());
         // a partition, or a host with its port
-        let name = word
-            .rsplit_once(['-', ':'])
-            .filter(|(_, end)| is_number(end));
+        let name = word.rsplit_once(['-', ':']).filter(|(_, end)| is_number(end));
         is_ordinary
             || is_abbreviation
             || is_number(word)
@@ -197,12 +186,7 @@ fn trim_marks(word: &str) -> &str {
 fn is_number(word: &str) -> bool {
     match word.strip_prefix("0x") {
         Some(digits) => u64::from_str_radix(digits, 16).is_ok(),
-        None => {
-            !word.is_empty()
-                && word
-                    .chars()
-                    .all(|c| c.is_ascii_digit() || ".:-/".contains(c))
-        }
+        None => !word.is_empty() && word.chars().all(|c| c.is_ascii_digit() || ".:-/".contains(c)),
     }
 }
 
@@ -211,9 +195,7 @@ fn split_log_line(line: &str) -> Option<(&str, &str, &str)> {
     const TIME: &str = "0000-00-00 00:00:00,000";
     const LEVELS: [&str; 5] = ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"];
     let timed = line.strip_prefix('[').unwrap_or(line);
-    let time = timed
-        .get(..TIME.len())?
-        .replace(|c: char| c.is_ascii_digit(), "0");
+    let time = timed.get(..TIME.len())?.replace(|c: char| c.is_ascii_digit(), "0");
     let rest = timed.get(TIME.len()..).filter(|_| time == TIME)?;
     let (message, logger) = match rest.strip_prefix("] ") {
         Some(rest) => {
@@ -241,10 +223,7 @@ mod tests {
         let harmless = Harmless::new(&Facts::default(), None).unwrap();
         for (message, kept) in [
             ("[KafkaServer id=1] started", "[KafkaServer id=1] started"),
-            (
-                "login of \"plum\" from /10.0.0.1:5 as Plum7",
-                "login of * from /10.0.0.1:5 as *",
-            ),
+            ("login of \"plum\" from /10.0.0.1:5 as Plum7", "login of * from /10.0.0.1:5 as *"),
             ("options: -Da=plum tree", "options: * [left out]"),
             ("a.cfg, line 3: plum is unknown", "* line 3: [left out]"),
             ("the password is plum", "[left out]"),

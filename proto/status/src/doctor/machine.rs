@@ -43,8 +43,7 @@ fn keep_known_keys(
     if kind == Kind::Broker && kafka.is_none() {
         return Err(Error::NeedsKafka(file.path));
     }
-    file.entries
-        .retain(|(key, ..)| is_known_key(kind, key, kafka));
+    file.entries.retain(|(key, ..)| is_known_key(kind, key, kafka));
     Ok(file)
 }
 
@@ -90,9 +89,7 @@ pub(super) async fn inspect(
                 }
             }
             (Kind::Broker, Some(kafka)) => {
-                machine
-                    .certificates
-                    .extend(certificates::read(&kafka.stores(&with_secrets)));
+                machine.certificates.extend(certificates::read(&kafka.stores(&with_secrets)));
                 if machine.deletions.is_empty() {
                     machine.deletions = kafka.read_deletions(&file).await;
                 }
@@ -132,10 +129,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
             let is_root = |one: &ServerProcess| {
                 one.user == 0 && Runner::of_process(one.pid) == Runner::Container
             };
-            if ServerProcess::with_file(&file.path)
-                .as_ref()
-                .is_some_and(is_root)
-            {
+            if ServerProcess::with_file(&file.path).as_ref().is_some_and(is_root) {
                 folder.foreign = None;
             }
             folder.snapshot_bytes = storage::snapshot_bytes(path);
@@ -151,12 +145,10 @@ fn add_options(file: &mut ConfigFile, server: &ServerProcess) {
         return;
     }
     let variables = server.environment();
-    let values = server_check::option_variables()
-        .into_iter()
-        .filter_map(|name| {
-            let (_, value) = variables.iter().find(|(known, _)| known == name)?;
-            Some(value.split_whitespace())
-        });
+    let values = server_check::option_variables().into_iter().filter_map(|name| {
+        let (_, value) = variables.iter().find(|(known, _)| known == name)?;
+        Some(value.split_whitespace())
+    });
     let arguments = server.line.properties.iter().map(String::as_str);
     let options = values.flatten().chain(arguments).filter_map(|word| {
         let (name, value) = word.split_once('=')?;
@@ -198,15 +190,10 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
 
 /// Returns the folders whose `.lock` a process has open.
 fn locked_folders(pid: u32) -> Vec<PathBuf> {
-    let open = std::fs::read_dir(format!("/proc/{pid}/fd"))
-        .into_iter()
-        .flatten()
-        .flatten();
+    let open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let files = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
     let locks = files.filter(|path| path.ends_with(".lock"));
-    locks
-        .filter_map(|lock| lock.parent().map(Path::to_owned))
-        .collect()
+    locks.filter_map(|lock| lock.parent().map(Path::to_owned)).collect()
 }
 
 fn describe_server(server: &ServerProcess) -> Server {
@@ -236,13 +223,8 @@ fn installed_units(root: &Path) -> Vec<String> {
 
 /// Returns the time by which the last change in a folder is ahead of the clock. It is negative on a sound machine.
 fn changed_ahead_ms(folder: &Path) -> Option<i64> {
-    let entries = std::fs::read_dir(folder)
-        .ok()?
-        .flatten()
-        .take(MAX_COMPARED_FILES);
-    let newest = entries
-        .filter_map(|entry| Some(entry.metadata().ok()?.mtime()))
-        .max()?;
+    let entries = std::fs::read_dir(folder).ok()?.flatten().take(MAX_COMPARED_FILES);
+    let newest = entries.filter_map(|entry| Some(entry.metadata().ok()?.mtime())).max()?;
     Some(newest.saturating_mul(1000).saturating_sub(now_ms()))
 }
 
@@ -278,12 +260,7 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
         let port = port.filter(|port| *port > 0 && port_holder::is_listened(*port))?;
         let holder =
             port_holder::find_holder(port).unwrap_or_else(|| "a process of another user".into());
-        Some(TakenPort {
-            port,
-            key: key.to_owned(),
-            file: file.path.clone(),
-            holder,
-        })
+        Some(TakenPort { port, key: key.to_owned(), file: file.path.clone(), holder })
     });
     taken.collect()
 }
@@ -299,10 +276,7 @@ fn inspect_folder(path: &str) -> Option<Folder> {
         free_inodes: volume.free_inodes,
         is_volatile: proto_runtime::process::folders::is_tmpfs(folder)
             || folder.starts_with("/tmp"),
-        foreign: folder
-            .metadata()
-            .ok()
-            .and_then(|found| foreign_files(folder, found.uid())),
+        foreign: folder.metadata().ok().and_then(|found| foreign_files(folder, found.uid())),
         card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),
         changed_ahead_ms: changed_ahead_ms(folder),
         ..Folder::default()
@@ -312,10 +286,7 @@ fn inspect_folder(path: &str) -> Option<Folder> {
 /// Whether the owner of a file is of no concern to a server, which only reads `myid`. Operators write it with `sudo`.
 fn may_have_any_owner(path: &Path) -> bool {
     const READABLE_BY_ALL: u32 = 0o004;
-    path.ends_with("myid")
-        && path
-            .metadata()
-            .is_ok_and(|found| found.mode() & READABLE_BY_ALL != 0)
+    path.ends_with("myid") && path.metadata().is_ok_and(|found| found.mode() & READABLE_BY_ALL != 0)
 }
 
 /// Files in a data folder, and in its folders, that do not belong to `owner`.
@@ -325,15 +296,10 @@ fn foreign_files(folder: &Path, owner: u32) -> Option<(usize, String)> {
         entries.map(|entry| entry.path()).collect::<Vec<_>>()
     };
     let upper = list(folder);
-    let lower = upper
-        .iter()
-        .filter(|path| path.is_dir())
-        .flat_map(|path| list(path));
+    let lower = upper.iter().filter(|path| path.is_dir()).flat_map(|path| list(path));
     let all = upper.iter().cloned().chain(lower).take(MAX_COMPARED_FILES);
     let is_foreign = |path: &PathBuf| {
-        path.symlink_metadata()
-            .is_ok_and(|found| found.uid() != owner)
-            && !may_have_any_owner(path)
+        path.symlink_metadata().is_ok_and(|found| found.uid() != owner) && !may_have_any_owner(path)
     };
     let foreign: Vec<PathBuf> = all.filter(is_foreign).collect();
     let first = foreign.first()?.display().to_string();
@@ -346,15 +312,9 @@ fn add_hosts(machine: &mut Machine, file: &ConfigFile) {
     hosts.extend(file.listener_hosts());
     let connect = file.value("zookeeper.connect").unwrap_or_default();
     let connect = connect.split('/').next().unwrap_or_default();
-    let addresses = connect
-        .split(',')
-        .map(str::trim)
-        .filter(|one| !one.is_empty());
-    hosts.extend(addresses.map(|one| {
-        one.rsplit_once(':')
-            .map_or(one, |(host, _)| host)
-            .to_owned()
-    }));
+    let addresses = connect.split(',').map(str::trim).filter(|one| !one.is_empty());
+    hosts
+        .extend(addresses.map(|one| one.rsplit_once(':').map_or(one, |(host, _)| host).to_owned()));
     for host in hosts {
         let name = host.trim_start_matches('[').trim_end_matches(']');
         if name.is_empty() || is_every_interface(name) || is_local(&host) {
@@ -408,10 +368,7 @@ mod tests {
         write("sys/fs/ext4/sda1/errors_count", "0\n");
         write("sys/fs/ext4/features/x", "");
         write("proc/vmstat", "nr_free_pages 7\noom_kill 2\n");
-        write(
-            "sys/devices/platform/soc/soc:firmware/get_throttled",
-            "50000\n",
-        );
+        write("sys/devices/platform/soc/soc:firmware/get_throttled", "50000\n");
         assert_eq!(disk_errors(dir.path()), [("mmcblk0p2".to_owned(), 3)]);
         assert_eq!(oom_kills(dir.path()), 2);
         write("lib/systemd/system/kafka.service", "");
@@ -419,10 +376,7 @@ mod tests {
         write("run/systemd/system/x", "");
         assert_eq!(installed_units(dir.path()), ["kafka"]);
         assert!(had_low_voltage(dir.path()));
-        write(
-            "sys/devices/platform/soc/soc:firmware/get_throttled",
-            "20000\n",
-        );
+        write("sys/devices/platform/soc/soc:firmware/get_throttled", "20000\n");
         assert!(!had_low_voltage(dir.path()));
     }
 

@@ -2,11 +2,7 @@
 //! sentence and a command. It reads [`facts`] first (`machine`, `zookeeper`), and judges them afterwards ([`checks`]).
 //!
 //! This module checks machines and ZooKeeper. `kafka-tools` adds the brokers with a [`KafkaSupport`].
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command line tool"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool")]
 
 mod bundle;
 pub mod certificates;
@@ -39,10 +35,7 @@ use facts::{ConfigFile, Deletion, Facts, Kind, Machine};
 pub use machine::read_config_file;
 pub use report::merge_equal;
 
-const SCRIPTS: Scripts = Scripts {
-    zookeeper: "zkDoctor.sh",
-    kafka: "kafka-doctor.sh",
-};
+const SCRIPTS: Scripts = Scripts { zookeeper: "zkDoctor.sh", kafka: "kafka-doctor.sh" };
 
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
@@ -185,10 +178,7 @@ async fn inspect_local_machine(
 fn inspect_host(host: &str) -> Result<Machine, Error> {
     let facts = remote::run_tool(host, SCRIPTS, "--facts")?;
     let mut machine: Machine = remote::parse_answer(host, &facts)?;
-    host.rsplit('@')
-        .next()
-        .unwrap_or(host)
-        .clone_into(&mut machine.name);
+    host.rsplit('@').next().unwrap_or(host).clone_into(&mut machine.name);
     let asked = now_ms();
     let clock = remote::run(host, "date +%s%3N")?;
     let answered = now_ms();
@@ -203,28 +193,17 @@ async fn collect_facts(
     options: &Options,
     kafka: Option<&dyn KafkaSupport>,
 ) -> Result<Facts, Error> {
-    let mut facts = Facts {
-        restart: options.restart,
-        is_kafka_missing: kafka.is_none(),
-        ..Facts::default()
-    };
+    let mut facts =
+        Facts { restart: options.restart, is_kafka_missing: kafka.is_none(), ..Facts::default() };
     if !options.files.is_empty() {
-        let files = options
-            .files
-            .iter()
-            .map(|path| read_config_file(path, kafka));
+        let files = options.files.iter().map(|path| read_config_file(path, kafka));
         let mut files: Vec<ConfigFile> = files.collect::<Result<_, _>>()?;
         files.iter_mut().for_each(server_check::check_copy);
-        facts.machines.push(Machine {
-            files,
-            ..Machine::default()
-        });
+        facts.machines.push(Machine { files, ..Machine::default() });
         return Ok(facts);
     }
     facts.machines = match &options.ssh {
-        Some(hosts) => remote::hosts(hosts)
-            .map(inspect_host)
-            .collect::<Result<_, _>>()?,
+        Some(hosts) => remote::hosts(hosts).map(inspect_host).collect::<Result<_, _>>()?,
         None => vec![inspect_local_machine(options, kafka).await?],
     };
     if let Some(kafka) = kafka {

@@ -47,12 +47,7 @@ pub fn merge_equal(findings: &[Finding]) -> Vec<Finding> {
     let mut groups: Vec<Vec<&Finding>> = Vec::new();
     let mut indexes = BTreeMap::new();
     for finding in findings {
-        let key = (
-            finding.rule,
-            finding.level,
-            &finding.sentence,
-            &finding.command,
-        );
+        let key = (finding.rule, finding.level, &finding.sentence, &finding.command);
         let index = *indexes.entry(key).or_insert(groups.len());
         groups.resize_with(groups.len().max(index + 1), Vec::new);
         groups[index].push(finding);
@@ -64,11 +59,7 @@ pub fn merge_equal(findings: &[Finding]) -> Vec<Finding> {
         Finding {
             about: join_distinct(group.iter().map(|one| one.about.as_str())),
             file: Some(files).filter(|files| !files.is_empty()),
-            line: lines
-                .first()
-                .copied()
-                .flatten()
-                .filter(|_| lines.len() == 1),
+            line: lines.first().copied().flatten().filter(|_| lines.len() == 1),
             ..group[0].clone()
         }
     };
@@ -77,10 +68,7 @@ pub fn merge_equal(findings: &[Finding]) -> Vec<Finding> {
 
 fn join_distinct<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let mut seen = BTreeSet::from([""]);
-    names
-        .filter(|name| seen.insert(name))
-        .collect::<Vec<_>>()
-        .join(", ")
+    names.filter(|name| seen.insert(name)).collect::<Vec<_>>().join(", ")
 }
 
 pub(super) fn to_json(findings: &[Finding]) -> Value {
@@ -111,10 +99,6 @@ pub(super) fn print(findings: &[Finding], as_json: bool) {
     let count = |level| findings.iter().filter(|one| one.level == level).count();
     match findings.len() {
         0 => println!("Nothing found."),
-        _ => println!(
-            "{} errors, {} warnings",
-            count(Level::Error),
-            count(Level::Warning)
-        ),
+        _ => println!("{} errors, {} warnings", count(Level::Error), count(Level::Warning)),
     }
 }

@@ -62,10 +62,7 @@ pub(super) fn check_local(file: &mut ConfigFile, server: Option<&ServerProcess>)
     let Some(program) = server_program(file.kind) else {
         return;
     };
-    let path = server.map_or_else(
-        || PathBuf::from(&file.path),
-        |server| server.line.file.clone(),
-    );
+    let path = server.map_or_else(|| PathBuf::from(&file.path), |server| server.line.file.clone());
     let mut check = Command::new(&program);
     if file.kind == Kind::ZooKeeper {
         // A running server has their variables in its environment. Its own path may be a link in any user's folder.
@@ -99,23 +96,13 @@ fn imitate(check: &mut Command, server: &ServerProcess) {
         options.contains(&name.as_str()) || is_trusted(server.user) && name != "PATH"
     });
     check.envs(variables);
-    if let Some(folder) = server
-        .folder
-        .as_ref()
-        .filter(|folder| folder.join(".").exists())
-    {
+    if let Some(folder) = server.folder.as_ref().filter(|folder| folder.join(".").exists()) {
         check.current_dir(folder);
     }
     if server.line.kind == Kind::ZooKeeper {
         check.args(&server.line.properties);
     }
-    check.args(
-        server
-            .line
-            .overrides
-            .iter()
-            .map(|text| format!("--override={text}")),
-    );
+    check.args(server.line.overrides.iter().map(|text| format!("--override={text}")));
 }
 
 /// Checks the file of another machine, as far as the file alone decides.
@@ -148,18 +135,10 @@ fn run(mut check: Command, path: &str, file: &mut ConfigFile) {
 
 /// Takes the warnings, and the values that providers have given. The check has hidden the secrets in both.
 fn add_output(file: &mut ConfigFile, path: &str, output: &str) {
-    let warnings = output
-        .lines()
-        .filter_map(|line| line.strip_prefix("warning: "));
+    let warnings = output.lines().filter_map(|line| line.strip_prefix("warning: "));
     let is_typo = |(_, text): &(_, String)| TYPO_MARKS.iter().any(|mark| text.contains(mark));
-    (file.typos, file.warnings) = warnings
-        .map(|text| split_place(path, text))
-        .partition(is_typo);
-    for (key, value, _) in file
-        .entries
-        .iter_mut()
-        .filter(|(_, value, _)| value.contains("${"))
-    {
+    (file.typos, file.warnings) = warnings.map(|text| split_place(path, text)).partition(is_typo);
+    for (key, value, _) in file.entries.iter_mut().filter(|(_, value, _)| value.contains("${")) {
         let mut lines = output.lines();
         let effective = lines.find_map(|line| line.strip_prefix(key.as_str())?.strip_prefix('='));
         if let Some((effective, _)) = effective.and_then(|text| text.rsplit_once(" (")) {
@@ -170,9 +149,7 @@ fn add_output(file: &mut ConfigFile, path: &str, output: &str) {
 
 /// Returns the line that a message begins with, and the rest of it.
 fn split_place(path: &str, text: &str) -> (Option<u32>, String) {
-    let place = text
-        .strip_prefix(path)
-        .and_then(|rest| rest.split_once(": "));
+    let place = text.strip_prefix(path).and_then(|rest| rest.split_once(": "));
     let split = place.and_then(|(line, sentence)| match line {
         "" => Some((None, sentence)),
         _ => Some((Some(line.strip_prefix(", line ")?.parse().ok()?), sentence)),
@@ -194,15 +171,9 @@ mod tests {
         let output = "warning: f, line 2: a has no effect: did you mean b?\nwarning: f: c\nwarning: f, line 3: d: e\n\
                       warning: KAFKA_OPTS: g\nbroker.id=7 (f, line 1)\n";
         add_output(&mut file, "f", output);
-        assert_eq!(
-            file.typos,
-            [(Some(2), "a has no effect: did you mean b?".to_owned())]
-        );
+        assert_eq!(file.typos, [(Some(2), "a has no effect: did you mean b?".to_owned())]);
         let warnings = [(None, "c"), (Some(3), "d: e"), (None, "KAFKA_OPTS: g")];
-        assert_eq!(
-            file.warnings,
-            warnings.map(|(line, text)| (line, text.to_owned()))
-        );
+        assert_eq!(file.warnings, warnings.map(|(line, text)| (line, text.to_owned())));
         assert_eq!(file.number("broker.id"), Some(7));
     }
 }

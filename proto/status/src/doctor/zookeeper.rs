@@ -62,11 +62,7 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
     let servers = file.ensemble().servers;
     if servers.is_empty() {
         let host = connectable_host(file.value(host_key).unwrap_or_default());
-        let alone = port.map(|port| Target {
-            host: host.to_owned(),
-            port,
-            server: None,
-        });
+        let alone = port.map(|port| Target { host: host.to_owned(), port, server: None });
         return alone.into_iter().collect();
     }
     let each = servers.into_iter().filter_map(|server| {
@@ -120,14 +116,9 @@ async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
         Ok(Ok(srvr)) if srvr.is_not_serving || srvr.mode.as_deref() == Some("read-only") => {
             Answer::NoQuorum
         }
-        Ok(Ok(Srvr {
-            mode: Some(mode),
-            zxid,
-            ..
-        })) => Answer::Serves {
-            mode,
-            zxid: zxid.unwrap_or(0),
-        },
+        Ok(Ok(Srvr { mode: Some(mode), zxid, .. })) => {
+            Answer::Serves { mode, zxid: zxid.unwrap_or(0) }
+        }
         Ok(Err(four_letter::Error::Connect(_))) => Answer::Closed,
         Ok(Err(four_letter::Error::Exchange(error)))
             if error.kind() == std::io::ErrorKind::InvalidData =>
@@ -139,13 +130,7 @@ async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
 }
 
 async fn query_servers(targets: &[Target], tls: Option<&Connector>) -> Vec<Answer> {
-    join_bounded(
-        targets
-            .iter()
-            .map(|target| query_server(target, tls))
-            .collect(),
-    )
-    .await
+    join_bounded(targets.iter().map(|target| query_server(target, tls)).collect()).await
 }
 
 /// Transactions of the leader's epoch that each member is behind. The leader is asked first, so that writes in between
@@ -197,15 +182,9 @@ pub(super) async fn inspect_ensemble(
     properties: &Properties,
     kafka: Option<&dyn KafkaSupport>,
 ) -> Ensemble {
-    let refused = |why: String| Ensemble {
-        refusal: Some(why),
-        ..Ensemble::default()
-    };
+    let refused = |why: String| Ensemble { refusal: Some(why), ..Ensemble::default() };
     let connector = needs_tls(file).then(|| {
-        let settings = Settings {
-            checks_names: false,
-            ..zookeeper_stores(properties, "ssl.")
-        };
+        let settings = Settings { checks_names: false, ..zookeeper_stores(properties, "ssl.") };
         Connector::new("connections to ZooKeeper", settings).map(Arc::new)
     });
     let connector = match connector.transpose() {
@@ -237,11 +216,7 @@ pub(super) async fn inspect_ensemble(
         Some(member) => inspect_tree(&member.address, connector, kafka).await,
         None => Ok(None),
     };
-    Ensemble {
-        members,
-        refusal: tree.as_ref().err().cloned(),
-        tree: tree.unwrap_or_default(),
-    }
+    Ensemble { members, refusal: tree.as_ref().err().cloned(), tree: tree.unwrap_or_default() }
 }
 
 /// Opens a session. `None`: no server answers.
@@ -266,9 +241,7 @@ async fn inspect_tree(
         Some(kafka) => kafka.protect_session(&mut config)?,
         None => {
             let login = LoginProperties::from_options(&kafka_options());
-            login
-                .apply(&mut config)
-                .map_err(|error| error.to_string())?;
+            login.apply(&mut config).map_err(|error| error.to_string())?;
         }
     }
     let Some(client) = open_session(config).await? else {

@@ -18,9 +18,8 @@ pub fn serves_new_protocols(broker: &Connection) -> bool {
 
 /// Whether a group has members, and is a consumer group or a share group.
 pub fn uses_new_protocol(group: &ListedGroup) -> bool {
-    let is_new = ["consumer", "share"]
-        .iter()
-        .any(|kind| group.group_type.eq_ignore_ascii_case(kind));
+    let is_new =
+        ["consumer", "share"].iter().any(|kind| group.group_type.eq_ignore_ascii_case(kind));
     is_new && !matches!(group.group_state.as_str(), "Empty" | "Dead")
 }
 
@@ -33,10 +32,7 @@ pub fn finding(brokers: &[i32], groups: &[String]) -> Option<Finding> {
         [id] => format!("Broker {id} does"),
         ids => format!("Brokers {} do", ids.join(", ")),
     };
-    let named = groups
-        .iter()
-        .take(MAX_NAMED_GROUPS)
-        .map(|group| format!("{group:?}"));
+    let named = groups.iter().take(MAX_NAMED_GROUPS).map(|group| format!("{group:?}"));
     let mut names = named.collect::<Vec<_>>().join(", ");
     if groups.len() > MAX_NAMED_GROUPS {
         names += &format!(" and {} more", groups.len() - MAX_NAMED_GROUPS);

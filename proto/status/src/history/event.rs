@@ -81,10 +81,8 @@ impl Partitions {
         }
         let of_topic = self.0.get(topic).into_iter().flatten();
         let asked = of_topic.filter(|index| partition.is_none_or(|wanted| wanted == **index));
-        let mut names: Vec<String> = asked
-            .take(MAX_NAMED)
-            .map(|index| format!("{topic}-{index}"))
-            .collect();
+        let mut names: Vec<String> =
+            asked.take(MAX_NAMED).map(|index| format!("{topic}-{index}")).collect();
         let list = self.to_string();
         if sentence.contains(&list) {
             let mut others = self.first_names();
@@ -231,10 +229,9 @@ impl Entry {
         let sentence = escape::line(&self.sentence).into_owned();
         match self.count {
             0 | 1 => sentence,
-            count => format!(
-                "{sentence} ({count} times since {})",
-                text::format_time(self.first_ms)
-            ),
+            count => {
+                format!("{sentence} ({count} times since {})", text::format_time(self.first_ms))
+            }
         }
     }
 

@@ -2,10 +2,7 @@
 //! skip lines that are torn or have another version.
 //!
 //! Apache's servers never open them: Kafka loads only the folders in a log directory, and ZooKeeper only `version-2`.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the driver of the history's files"
-)]
+#![allow(clippy::disallowed_methods, reason = "the driver of the history's files")]
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
@@ -33,11 +30,7 @@ pub(super) struct Line {
 
 impl Line {
     pub(super) fn encode(event: Entry, about: Subjects) -> String {
-        let line = Self {
-            version: VERSION,
-            event,
-            about,
-        };
+        let line = Self { version: VERSION, event, about };
         serde_json::to_string(&line).unwrap_or_default()
     }
 }
@@ -63,11 +56,7 @@ pub(super) struct Matches<'a> {
 
 impl<'a> Matches<'a> {
     pub(super) fn new(question: &'a Question, max_entries: usize) -> Self {
-        Self {
-            question,
-            max_entries,
-            entries: VecDeque::new(),
-        }
+        Self { question, max_entries, entries: VecDeque::new() }
     }
 
     /// Takes the next line. A later count of an event replaces the earlier one.
@@ -87,8 +76,7 @@ impl<'a> Matches<'a> {
                     " (Not all partitions were recorded: this one may not be among them.)";
             }
         }
-        self.entries
-            .retain(|known| !known.is_same_event(&line.event));
+        self.entries.retain(|known| !known.is_same_event(&line.event));
         self.entries.push_back(line.event);
         if self.entries.len() > self.max_entries {
             self.entries.pop_front();

@@ -99,10 +99,9 @@ impl Question {
             Self::Session(id) => subjects.session == Some(*id),
             // the transaction log has them
             Self::Znode(_) => false,
-            Self::Leader => matches!(
-                kind,
-                Kind::Ensemble | Kind::Start | Kind::Stop | Kind::Stall | Kind::Disk
-            ),
+            Self::Leader => {
+                matches!(kind, Kind::Ensemble | Kind::Start | Kind::Stop | Kind::Stall | Kind::Disk)
+            }
             Self::Controller => matches!(kind, Kind::Controller | Kind::Start | Kind::Stop),
             Self::Group(group) => subjects.group.as_ref() == Some(group),
             Self::Topic(topic, partition) => {
@@ -142,11 +141,7 @@ impl Default for Answer {
 
 impl Answer {
     pub fn new(events: Vec<Entry>) -> Self {
-        Self {
-            version: 1,
-            events,
-            notes: Vec::new(),
-        }
+        Self { version: 1, events, notes: Vec::new() }
     }
 
     /// Adds a note, without control characters, unless the answer has it.

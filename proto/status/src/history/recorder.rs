@@ -1,9 +1,6 @@
 //! Newest events in memory, and the thread that writes them. The thread exists only while there are events to write, so an
 //! idle server has no wake-ups. Events that cannot be written wait in memory; the oldest are dropped at a limit.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the clock and starts the writer"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the clock and starts the writer")]
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -177,9 +174,7 @@ impl Recorder {
             if is_last {
                 break;
             }
-            let waited = self
-                .changed
-                .wait_timeout_while(state, pause, |state| !state.is_closing);
+            let waited = self.changed.wait_timeout_while(state, pause, |state| !state.is_closing);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         state.unwritten.shrink_to_fit();
@@ -191,18 +186,12 @@ impl Recorder {
         self.record(Event::new(Kind::Stop, "The process stopped in order."));
         self.changed.notify_all();
         let has_writer = |state: &mut State| state.has_writer;
-        drop(
-            self.changed
-                .wait_timeout_while(self.lock(), CLOSE_TIMEOUT, has_writer),
-        );
+        drop(self.changed.wait_timeout_while(self.lock(), CLOSE_TIMEOUT, has_writer));
     }
 
     pub(super) fn recent(&self, count: usize) -> Vec<Entry> {
         let state = self.lock();
-        let newest = state
-            .recent
-            .iter()
-            .skip(state.recent.len().saturating_sub(count));
+        let newest = state.recent.iter().skip(state.recent.len().saturating_sub(count));
         newest.map(|(_, entry)| entry.clone()).collect()
     }
 

@@ -75,9 +75,7 @@ fn files_are_bounded() {
         files::append(dir.path(), &format!("{filler}\n{line}")).unwrap();
     }
     let files = std::fs::read_dir(dir.path()).unwrap();
-    let sizes: Vec<u64> = files
-        .map(|f| f.unwrap().metadata().unwrap().len())
-        .collect();
+    let sizes: Vec<u64> = files.map(|f| f.unwrap().metadata().unwrap().len()).collect();
     assert!(sizes.len() == 2 && sizes.iter().all(|size| *size <= MAX_FILE_BYTES));
     let kept: Vec<String> = (18..30).map(|n| n.to_string()).collect();
     assert_eq!(sentences(dir.path(), &Question::Recent), kept);
@@ -128,17 +126,11 @@ fn questions_are_parsed_or_refused() {
     for id in ["0x1f", " 0X1F ", "31", "1f"] {
         assert_eq!(parse(&[("session", id)]), Ok(Question::Session(31)));
     }
-    assert_eq!(
-        parse(&[("session", "0xffffffffffffffff")]),
-        Ok(Question::Session(-1))
-    );
+    assert_eq!(parse(&[("session", "0xffffffffffffffff")]), Ok(Question::Session(-1)));
     assert_eq!(parse(&[("znode", "/a/")]), Ok(Question::Znode("/a".into())));
     let partition = parse(&[("partition", "2"), ("topic", "t")]).unwrap();
     assert_eq!(partition.to_query(), "topic=t&partition=2");
-    assert_eq!(
-        Question::Group("a &ä".into()).to_query(),
-        "group=a%20%26%C3%A4"
-    );
+    assert_eq!(Question::Group("a &ä".into()).to_query(), "group=a%20%26%C3%A4");
     for wrong in [
         &[("session", "zz")][..],
         &[("znode", "a")],
@@ -177,11 +169,7 @@ fn events_keep_their_order_when_the_clock_goes_back() {
 fn merged_repeat_has_its_latest_count_and_place() {
     let first = Entry::new(1, "broker 1", Kind::Other, "again");
     let between = Entry::new(2, "broker 1", Kind::Other, "between");
-    let repeat = Entry {
-        at_ms: 3,
-        count: 2,
-        ..first.clone()
-    };
+    let repeat = Entry { at_ms: 3, count: 2, ..first.clone() };
     let mut answer = Answer::new(vec![first, between.clone()]);
     answer.merge(Answer::new(vec![between.clone(), repeat.clone()]));
     assert_eq!(answer.events, [between, repeat]);

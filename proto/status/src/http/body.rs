@@ -33,13 +33,7 @@ pub struct RequestBody {
 
 impl RequestBody {
     pub(super) fn new(incoming: Incoming, idle: Duration, from: &Presence) -> Self {
-        Self {
-            incoming,
-            idle,
-            from: from.clone(),
-            began: Instant::now(),
-            bytes: 0,
-        }
+        Self { incoming, idle, from: from.clone(), began: Instant::now(), bytes: 0 }
     }
 
     /// The length that its headers announce.
@@ -121,12 +115,7 @@ impl Outgoing {
                 tokio::task::spawn_blocking(move || {
                     send_chunks(source, length, &visit, &runtime, &give, idle);
                 });
-                Self {
-                    left: length,
-                    whole: None,
-                    pieces: Some(pieces),
-                    _visit: None,
-                }
+                Self { left: length, whole: None, pieces: Some(pieces), _visit: None }
             }
         }
     }

@@ -39,10 +39,7 @@ impl ConnectionSlots {
                     let holder = Arc::new(SlotHolder::default());
                     holder.turn.store(self.next_turn(), Ordering::Relaxed);
                     all.push(holder.clone());
-                    return Place {
-                        slots: self.clone(),
-                        holder,
-                    };
+                    return Place { slots: self.clone(), holder };
                 }
                 let silent = all.iter().filter(|g| !g.busy.load(Ordering::Relaxed));
                 if let Some(holder) = silent.min_by_key(|g| g.turn.load(Ordering::Relaxed)) {
@@ -64,11 +61,7 @@ pub(super) struct Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut all = self
-            .slots
-            .all
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.slots.all.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|holder| !Arc::ptr_eq(holder, &self.holder));
         self.slots.left.notify_one();
     }
@@ -92,10 +85,7 @@ pub(super) struct Waits<'a>(&'a Presence);
 impl Place {
     pub(super) fn begin_request(&self) -> Visit {
         self.holder.busy.store(true, Ordering::Relaxed);
-        Visit(Presence {
-            holder: self.holder.clone(),
-            slots: self.slots.clone(),
-        })
+        Visit(Presence { holder: self.holder.clone(), slots: self.slots.clone() })
     }
 }
 

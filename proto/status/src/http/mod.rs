@@ -1,10 +1,7 @@
 //! A small HTTP/1.1 server for metrics and administration: one handler, GET and POST, TLS, idle connections
 //! closed. Bodies go piece by piece in both directions where they are long, else they are bounded. Not
 //! meant for anything that must scale.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts a task for each connection"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts a task for each connection")]
 
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -40,12 +37,8 @@ const ONLY_HTTPS: &str = "max-age=86400; includeSubDomains";
 const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
 /// Bytes that [`encode`] replaces. Paths of znodes stay readable.
-const ENCODED_BYTES: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~')
-    .remove(b'/');
+const ENCODED_BYTES: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
 /// Request of a client.
 #[derive(Debug)]
@@ -95,12 +88,7 @@ pub struct Response {
 
 impl Response {
     pub fn new(status: u16, content_type: &'static str, body: impl Into<Bytes>) -> Self {
-        Self {
-            status,
-            content_type,
-            headers: Vec::new(),
-            body: Content::Bytes(body.into()),
-        }
+        Self { status, content_type, headers: Vec::new(), body: Content::Bytes(body.into()) }
     }
 
     /// Answers a scrape by Prometheus, in the format that it prefers.
@@ -234,9 +222,7 @@ fn read(
         accept: header(hyper::header::ACCEPT),
         authorization: header(hyper::header::AUTHORIZATION),
         forwarded_for: header(HeaderName::from_static("x-forwarded-for")),
-        is_forwarded: PROXY_HEADERS
-            .iter()
-            .any(|name| parts.headers.contains_key(*name)),
+        is_forwarded: PROXY_HEADERS.iter().any(|name| parts.headers.contains_key(*name)),
         host: header(hyper::header::HOST),
         subject,
         method: parts.method,
@@ -255,10 +241,7 @@ fn to_hyper_response(
     *rendered.status_mut() =
         StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let headers = rendered.headers_mut();
-    headers.insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static(response.content_type),
-    );
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(response.content_type));
     for (name, value) in response.headers {
         if let Ok(value) = HeaderValue::from_str(&value) {
             headers.insert(HeaderName::from_static(name), value);
@@ -301,12 +284,7 @@ mod tests {
         let pair = |a: &str, b: &str| (a.to_owned(), b.to_owned());
         assert_eq!(
             parse_query("a=1&b=x%20y+z&c&%zz=%4"),
-            [
-                pair("a", "1"),
-                pair("b", "x y z"),
-                pair("c", ""),
-                pair("%zz", "%4")
-            ]
+            [pair("a", "1"), pair("b", "x y z"), pair("c", ""), pair("%zz", "%4")]
         );
     }
 
@@ -325,11 +303,7 @@ mod tests {
     {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let limits = Limits {
-            idle,
-            connections: 3,
-            crowded_from: u64::MAX,
-        };
+        let limits = Limits { idle, connections: 3, crowded_from: u64::MAX };
         (address, tokio::spawn(serve(listener, limits, handler)))
     }
 
@@ -361,16 +335,9 @@ mod tests {
                     length: all.len() as u64,
                     source: Box::new(std::io::Cursor::new(all)),
                 };
-                return Response {
-                    body,
-                    ..Response::new(200, "application/octet-stream", "")
-                };
+                return Response { body, ..Response::new(200, "application/octet-stream", "") };
             }
-            Response::new(
-                200,
-                "text/plain",
-                format!("{} {:?}", request.path, request.query),
-            )
+            Response::new(200, "text/plain", format!("{} {:?}", request.path, request.query))
         };
         let (address, server) = serving(Duration::from_secs(5), handler).await;
         let ask = |text: String| async move {
@@ -387,11 +354,8 @@ mod tests {
         assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
         assert!(answer.ends_with("/a [(\"b\", \"c\")]"), "{answer}");
         let long = "0123456789".repeat(100_000);
-        let answer = ask(format!(
-            "POST / {head}Content-Length: {}\r\n\r\n{long}",
-            long.len()
-        ))
-        .await;
+        let answer =
+            ask(format!("POST / {head}Content-Length: {}\r\n\r\n{long}", long.len())).await;
         assert!(answer.contains("content-length: 1000000\r\n"));
         assert!(answer.ends_with(&format!("\r\n\r\n{long}")));
         server.abort();
@@ -435,10 +399,7 @@ mod tests {
         let mut answer = vec![0; 1024];
         let length = read.read(&mut answer).await.unwrap();
         let answer = String::from_utf8_lossy(&answer[..length]).into_owned();
-        assert!(
-            answer.contains("slower than 1024 bytes a second"),
-            "{answer}"
-        );
+        assert!(answer.contains("slower than 1024 bytes a second"), "{answer}");
         dropping.abort();
         server.abort();
     }
@@ -448,13 +409,7 @@ mod tests {
         let handler = |_| async { Response::new(200, "text/plain", "here") };
         let (address, server) = serving(Duration::from_secs(3600), handler).await;
         let mut silent = Vec::new();
-        for begun in [
-            "",
-            "GET / HT",
-            "POST / HTTP/1.1\r\nContent-Length: 3\r\n\r\n",
-        ]
-        .repeat(10)
-        {
+        for begun in ["", "GET / HT", "POST / HTTP/1.1\r\nContent-Length: 3\r\n\r\n"].repeat(10) {
             silent.push(connected(address, begun.as_bytes()).await);
         }
         for _ in 0..5 {

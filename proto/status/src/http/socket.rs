@@ -82,12 +82,7 @@ impl Socket {
 
     fn plain(stream: TcpStream) -> Self {
         let (read, write) = stream.into_split();
-        Self {
-            read,
-            write: Wire::Plain(write),
-            opened: BytesMut::new(),
-            subject: None,
-        }
+        Self { read, write: Wire::Plain(write), opened: BytesMut::new(), subject: None }
     }
 
     pub(super) fn is_tls(&self) -> bool {

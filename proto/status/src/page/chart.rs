@@ -197,11 +197,7 @@ mod tests {
     #[test]
     fn close_events_share_a_mark_and_old_ones_have_none() {
         let entry = |at_ms| Entry::new(at_ms, "broker 1", Kind::Leader, "Moved.");
-        let marks = marks(
-            &[entry(5), entry(820_100), entry(820_200)],
-            360_000,
-            1_000_000,
-        );
+        let marks = marks(&[entry(5), entry(820_100), entry(820_200)], 360_000, 1_000_000);
         assert_eq!(marks.len(), 1);
         assert_eq!((marks[0].0.round(), marks[0].1.lines().count()), (180.0, 2));
     }

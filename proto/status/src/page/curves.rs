@@ -117,19 +117,14 @@ impl Series {
     }
 
     fn peak(&self) -> f32 {
-        self.runs
-            .iter()
-            .map(|(_, value)| *value)
-            .fold(0.0, f32::max)
+        self.runs.iter().map(|(_, value)| *value).fold(0.0, f32::max)
     }
 
     fn values(&self, step: u64) -> Vec<Option<f32>> {
         let missed = (step + 1).saturating_sub(self.end).min(MAX_STEPS) as u16;
         let runs = self.runs.iter().copied().chain([(missed, f32::NAN)]);
         let each = runs.flat_map(|(count, value)| std::iter::repeat_n(value, count.into()));
-        let mut values: Vec<_> = each
-            .map(|value| value.is_finite().then_some(value))
-            .collect();
+        let mut values: Vec<_> = each.map(|value| value.is_finite().then_some(value)).collect();
         values.drain(..values.len().saturating_sub(MAX_STEPS as usize));
         values
     }
@@ -176,11 +171,7 @@ impl Curves {
     /// Returns the curve of one subject up to `step`.
     pub fn read(&self, step: u64, measure: Measure, subject: &str) -> Option<Curve> {
         let values = self.lock().get(&measure)?.get(subject)?.values(step);
-        Some(Curve {
-            measure,
-            subject: subject.to_owned(),
-            values,
-        })
+        Some(Curve { measure, subject: subject.to_owned(), values })
     }
 
     /// Returns up to `count` curves of a measure: those with the highest peaks.
@@ -238,10 +229,7 @@ mod tests {
         for (step, value) in [(7, 1.0), (8, 1.0), (8, 9.0), (10, 2.0)] {
             curves.record(step, Measure::Lag, [("g", value)]);
         }
-        assert_eq!(
-            read(11).unwrap(),
-            [Some(1.0), Some(1.0), None, Some(2.0), None]
-        );
+        assert_eq!(read(11).unwrap(), [Some(1.0), Some(1.0), None, Some(2.0), None]);
         for step in 11..1000u16 {
             curves.record(step.into(), Measure::Lag, [("g", step.into())]);
         }
@@ -256,11 +244,7 @@ mod tests {
         let curves = Curves::default();
         let names: Vec<String> = (0..2 * MAX_TOPICS).map(|n| n.to_string()).collect();
         for step in 0..2 * MAX_STEPS {
-            curves.record(
-                step,
-                Measure::BytesIn,
-                names.iter().map(|name| (&**name, 0.0)),
-            );
+            curves.record(step, Measure::BytesIn, names.iter().map(|name| (&**name, 0.0)));
         }
         assert!(runs(&curves) <= 4 * (MAX_TOPICS + 1));
         curves.record(2 * MAX_STEPS, Measure::BytesIn, [("busy", 5.0)]);
@@ -275,10 +259,7 @@ mod tests {
             subject: String::new(),
             values: values.to_vec(),
         };
-        let all = [
-            curve(&[Some(1.0), None]),
-            curve(&[None, Some(2.0), Some(3.0)]),
-        ];
+        let all = [curve(&[Some(1.0), None]), curve(&[None, Some(2.0), Some(3.0)])];
         let merged = merge(all.into_iter(), |a, b| a + b);
         assert_eq!(merged, [curve(&[None, Some(3.0), Some(3.0)])]);
     }

@@ -136,33 +136,17 @@ impl Server {
         let behind = self.txn_lag(all).unwrap_or(0);
         let (rule, problem, command) = match self.state {
             State::Down => {
-                let problem = if self.is_silent {
-                    "is unreachable"
-                } else {
-                    "is down"
-                };
+                let problem = if self.is_silent { "is unreachable" } else { "is down" };
                 let problem = format!("{problem}{effect}");
-                (
-                    Rule::ServerDown,
-                    problem,
-                    place.start_command(Service::ZooKeeper),
-                )
+                (Rule::ServerDown, problem, place.start_command(Service::ZooKeeper))
             }
             _ if self.refusal.is_some() => {
                 let problem = "runs, but the handshake or the login fails".to_owned();
-                (
-                    Rule::ServerNotServing,
-                    problem,
-                    place.command("zkDoctor.sh"),
-                )
+                (Rule::ServerNotServing, problem, place.command("zkDoctor.sh"))
             }
             State::NotServing | State::ReadOnly => {
                 let problem = "runs, but is not in sync with a leader".to_owned();
-                (
-                    Rule::ServerNotServing,
-                    problem,
-                    place.command("zkDoctor.sh"),
-                )
+                (Rule::ServerNotServing, problem, place.command("zkDoctor.sh"))
             }
             State::Leader if self.is_silent => {
                 let problem = "leads, but does not answer".to_owned();
@@ -170,11 +154,7 @@ impl Server {
             }
             _ if rules::is_behind(behind.unsigned_abs()) => {
                 let problem = format!("is {} transactions behind", format_thousands(behind));
-                (
-                    Rule::ServerBehind,
-                    problem,
-                    place.kernel_command("iostat -x 1"),
-                )
+                (Rule::ServerBehind, problem, place.kernel_command("iostat -x 1"))
             }
             _ => return None,
         };
@@ -191,9 +171,7 @@ impl Server {
     /// Transactions that the leader has applied and this server has not.
     fn txn_lag(&self, all: &[Self]) -> Option<i64> {
         let leader = all.iter().find(|server| server.state == State::Leader)?;
-        rules::transaction_lag(leader.zxid?, self.zxid?)
-            .try_into()
-            .ok()
+        rules::transaction_lag(leader.zxid?, self.zxid?).try_into().ok()
     }
 }
 
@@ -229,27 +207,13 @@ async fn query_server(host: &str, port: u16) -> io::Result<Srvr> {
 }
 
 pub fn server_table(query: &Query, servers: &[Server]) -> Table {
-    let columns = &[
-        "Server",
-        "Machine",
-        "Role",
-        "Behind",
-        "Connections",
-        "Znodes",
-        "Last zxid",
-    ];
+    let columns = &["Server", "Machine", "Role", "Behind", "Connections", "Znodes", "Last zxid"];
     let row = |at: usize| {
         let server = &servers[at];
-        let machine = if server.id.is_some() {
-            server.host.clone()
-        } else {
-            server.key()
-        };
+        let machine = if server.id.is_some() { server.host.clone() } else { server.key() };
         let zxid = server.zxid.map(|zxid| Cell::Code(format!("0x{zxid:x}")));
         vec![
-            server
-                .id
-                .map_or(Cell::Unknown, |id| Cell::Text(id.to_string())),
+            server.id.map_or(Cell::Unknown, |id| Cell::Text(id.to_string())),
             Cell::Text(machine),
             match server.state {
                 State::Down if server.is_silent => Cell::State(Level::Error, "unreachable"),
@@ -262,13 +226,7 @@ pub fn server_table(query: &Query, servers: &[Server]) -> Table {
             zxid.unwrap_or(Cell::Unknown),
         ]
     };
-    Table::new(
-        query,
-        ("servers", "ZooKeeper servers"),
-        columns,
-        servers.len(),
-        &row,
-    )
+    Table::new(query, ("servers", "ZooKeeper servers"), columns, servers.len(), &row)
 }
 
 #[cfg(test)]
@@ -291,12 +249,7 @@ mod tests {
         ];
         let behind = all.each_ref().map(|server| server.txn_lag(&all));
         assert_eq!(behind, [0, 1000, 1, 0].map(Some));
-        let findings = all
-            .iter()
-            .filter_map(|server| server.finding(&all, "", &Runner::Script));
-        assert_eq!(
-            findings.map(|one| one.rule).collect::<Vec<_>>(),
-            [Rule::ServerBehind]
-        );
+        let findings = all.iter().filter_map(|server| server.finding(&all, "", &Runner::Script));
+        assert_eq!(findings.map(|one| one.rule).collect::<Vec<_>>(), [Rule::ServerBehind]);
     }
 }

@@ -38,17 +38,13 @@ impl Answers {
         search: impl Future<Output = Answer>,
     ) -> Arc<Answer> {
         let limited = async {
-            tokio::time::timeout(SEARCH_TIMEOUT, search)
-                .await
-                .unwrap_or_else(|_| {
-                    let mut answer = Answer::default();
-                    answer.add_note("The history was not read in time: the disk is slow.");
-                    answer
-                })
+            tokio::time::timeout(SEARCH_TIMEOUT, search).await.unwrap_or_else(|_| {
+                let mut answer = Answer::default();
+                answer.add_note("The history was not read in time: the disk is slow.");
+                answer
+            })
         };
-        self.0
-            .get_keyed(format!("{version} {}", question.to_query()), limited)
-            .await
+        self.0.get_keyed(format!("{version} {}", question.to_query()), limited).await
     }
 }
 
@@ -115,13 +111,7 @@ pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
     page.add(event_table(query, ("history", "History"), &answer.events));
     page.marks = (answer.events.clone(), "history");
     let row = |at: usize| vec![Cell::text(&answer.notes[at])];
-    page.add(Table::new(
-        query,
-        ("notes", "Notes"),
-        &["Note"],
-        answer.notes.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("notes", "Notes"), &["Note"], answer.notes.len(), &row));
 }
 
 /// Newest first.
@@ -154,9 +144,6 @@ mod tests {
         correct_clock(&mut fetched, ahead_ms);
         resolve_referrals(&mut events, fetched, |_| false);
         let sentences: Vec<_> = events.iter().map(|entry| &*entry.sentence).collect();
-        assert_eq!(
-            sentences,
-            ["It died. (Recorded by broker 2.)", "Ask broker 2."]
-        );
+        assert_eq!(sentences, ["It died. (Recorded by broker 2.)", "Ask broker 2."]);
     }
 }

@@ -84,10 +84,7 @@ fn render_search(query: &Query) -> Markup {
         Subject::Znode(_) => "Search below this znode",
         _ => "Search this page",
     };
-    let table = query
-        .table
-        .as_deref()
-        .filter(|_| query.subject == Subject::Overview);
+    let table = query.table.as_deref().filter(|_| query.subject == Subject::Overview);
     html! {
         form role="search" {
             @for (name, value) in query.subject.parameter().into_iter().chain(table.map(|id| ("table", id))) {
@@ -100,10 +97,7 @@ fn render_search(query: &Query) -> Markup {
 }
 
 fn render_branch(branch: &Branch) -> Markup {
-    let more = branch
-        .child_count
-        .unwrap_or(0)
-        .saturating_sub(branch.children.len());
+    let more = branch.child_count.unwrap_or(0).saturating_sub(branch.children.len());
     let is_open = !branch.children.is_empty();
     html! {
         li.open[is_open].closed[!is_open && more > 0] {
@@ -216,9 +210,7 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
 
 fn render_details(finding: &Finding, now_ms: i64) -> Markup {
     let since = finding.since_ms.map(|ms| ("Since ", ms));
-    let since = since.or(finding
-        .noticed_ms
-        .map(|ms| ("First seen on this page at ", ms)));
+    let since = since.or(finding.noticed_ms.map(|ms| ("First seen on this page at ", ms)));
     html! {
         @if let Some(why) = &finding.why { p.why { (escape::line(why)) } }
         p.details {
@@ -241,13 +233,7 @@ fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>)
         field,
         is_descending: current.map_or(class == Some("number"), |is_descending| !is_descending),
     });
-    let order = current.map(|is_descending| {
-        if is_descending {
-            "descending"
-        } else {
-            "ascending"
-        }
-    });
+    let order = current.map(|is_descending| if is_descending { "descending" } else { "ascending" });
     html! {
         th scope="col" class=[class] aria-sort=[order] {
             @if table.total > 1 { a href={ (sorted.href()) "#" (table.id) } { (name) } } @else { (name) }
@@ -325,10 +311,9 @@ fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
         Cell::Link(text, href) => html! {
             a href=(href) { @if text.is_empty() { "(empty)" } @else { (escape::line(text)) } }
         },
-        Cell::State(level, word)
-        | Cell::LabelledState {
-            level, label: word, ..
-        } => html! { span class={ "state " (level.name()) } { (word) } },
+        Cell::State(level, word) | Cell::LabelledState { level, label: word, .. } => {
+            html! { span class={ "state " (level.name()) } { (word) } }
+        }
         Cell::Replicas(replicas) => html! {
             @for (id, is_in_sync) in replicas {
                 a.replica.behind[!is_in_sync] href={ "?broker=" (id) } {

@@ -16,9 +16,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
     let facts = page.facts.iter();
     let facts: Map<_, _> = facts.map(|(name, cell)| field_json(name, cell)).collect();
     let tables = page.tables.iter();
-    let tables: Map<_, _> = tables
-        .map(|one| (one.id.to_owned(), table_json(one)))
-        .collect();
+    let tables: Map<_, _> = tables.map(|one| (one.id.to_owned(), table_json(one))).collect();
     let mut value = json!({
         "version": FORMAT_VERSION,
         "service": site.address.service,
@@ -44,13 +42,8 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
 
 fn chart_json(chart: &Chart) -> (String, Value) {
     let lines = chart.lines.iter();
-    let lines: Map<_, _> = lines
-        .map(|(name, values)| (name.clone(), json!(values)))
-        .collect();
-    (
-        field_name(chart.title),
-        json!({ "step_ms": STEP_MS, "lines": lines }),
-    )
+    let lines: Map<_, _> = lines.map(|(name, values)| (name.clone(), json!(values))).collect();
+    (field_name(chart.title), json!({ "step_ms": STEP_MS, "lines": lines }))
 }
 
 fn finding_json(finding: &Finding) -> Value {
@@ -83,8 +76,7 @@ fn field_json(name: &str, cell: &Cell) -> (String, Value) {
         Cell::State(_, word) | Cell::LabelledState { value: word, .. } => (*word).into(),
         Cell::Replicas(replicas) => {
             let each = replicas.iter();
-            each.map(|(id, is_in_sync)| json!({ "broker": id, "in_sync": is_in_sync }))
-                .collect()
+            each.map(|(id, is_in_sync)| json!({ "broker": id, "in_sync": is_in_sync })).collect()
         }
         Cell::Disk { free, total } => json!({ "free": free, "total": total }),
     };

@@ -134,12 +134,7 @@ impl Partition {
 
 impl Topic {
     pub fn health(&self, partition: &Partition) -> Health {
-        Health::of(
-            partition.leader,
-            &partition.replicas,
-            &partition.in_sync,
-            self.min_in_sync,
-        )
+        Health::of(partition.leader, &partition.replicas, &partition.in_sync, self.min_in_sync)
     }
 
     fn worst_health(&self) -> Health {
@@ -171,9 +166,7 @@ impl Broker {
 
     fn address_cell(&self) -> Cell {
         let address = self.address.as_ref();
-        address.map_or(Cell::Unknown, |(host, port)| {
-            Cell::Text(format!("{host}:{port}"))
-        })
+        address.map_or(Cell::Unknown, |(host, port)| Cell::Text(format!("{host}:{port}")))
     }
 
     /// The disk with the least free space.
@@ -216,11 +209,9 @@ impl Cluster {
             BrokerState::Unregistered if broker.port == Some(Port::Closed) => {
                 Cell::State(Level::Error, "down")
             }
-            BrokerState::Unregistered => Cell::LabelledState {
-                level: Level::Error,
-                label: "not registered",
-                value: "down",
-            },
+            BrokerState::Unregistered => {
+                Cell::LabelledState { level: Level::Error, label: "not registered", value: "down" }
+            }
             BrokerState::Silent if broker.refusal.is_some() => {
                 Cell::State(Level::Warning, "refused")
             }
@@ -244,26 +235,19 @@ impl Cluster {
     pub fn add_brokers(&self, query: &Query, servers: &[Server], page: &mut Page) {
         let rated = self.partitions_by_health();
         for (id, broker) in &self.brokers {
-            page.findings
-                .extend(broker_findings(*id, broker, &rated, servers, &self.runner));
+            page.findings.extend(broker_findings(*id, broker, &rated, servers, &self.runner));
         }
-        page.findings
-            .extend(super::placement::empty_broker_findings(self));
+        page.findings.extend(super::placement::empty_broker_findings(self));
         let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
         let up = self.brokers.values().filter(is_up).count();
         let is_registered = |broker: &Broker| broker.state != BrokerState::Unregistered;
         if self.controller.is_none() && self.brokers.values().any(is_registered) {
             let sentence = "Kafka has no controller: no partition gets a new leader.";
-            page.findings
-                .push(Rule::NoController.error(sentence, "kafka-doctor.sh"));
+            page.findings.push(Rule::NoController.error(sentence, "kafka-doctor.sh"));
         }
-        page.findings
-            .extend(partition_findings(&rated, Some("?table=trouble&page=1")));
+        page.findings.extend(partition_findings(&rated, Some("?table=trouble&page=1")));
         page.facts.extend([
-            (
-                "Brokers up",
-                Cell::Text(format!("{up} of {}", self.brokers.len())),
-            ),
+            ("Brokers up", Cell::Text(format!("{up} of {}", self.brokers.len()))),
             ("Topics", Cell::count(self.topics.len())),
             ("Partitions", Cell::count(rated.len())),
         ]);
@@ -296,13 +280,7 @@ impl Cluster {
                 broker.disk_cell(),
             ]
         };
-        page.add(Table::new(
-            query,
-            ("brokers", "Kafka brokers"),
-            columns,
-            brokers.len(),
-            &row,
-        ));
+        page.add(Table::new(query, ("brokers", "Kafka brokers"), columns, brokers.len(), &row));
     }
 
     /// The partitions that are not in sync, the worst first.
@@ -314,10 +292,7 @@ impl Cluster {
 
     pub fn broker_page(&self, query: &Query, id: &str, servers: &[Server]) -> Page {
         let title = format!("Broker {id}");
-        let found = id
-            .parse()
-            .ok()
-            .and_then(|id: i32| self.brokers.get_key_value(&id));
+        let found = id.parse().ok().and_then(|id: i32| self.brokers.get_key_value(&id));
         let Some((&id, broker)) = found else {
             return Page::missing(title, "This broker is not registered, and has no replicas.");
         };
@@ -346,30 +321,11 @@ impl Cluster {
                 (false, true) => Cell::State(Level::Error, "full"),
                 (false, false) => Cell::State(Level::Ok, "online"),
             };
-            vec![
-                Cell::Code(dir.path.clone()),
-                state,
-                Cell::Bytes(dir.bytes),
-                disk_cell(dir.space),
-            ]
+            vec![Cell::Code(dir.path.clone()), state, Cell::Bytes(dir.bytes), disk_cell(dir.space)]
         };
-        let (name, columns) = (
-            ("log_dirs", "Log directories"),
-            &["Path", "State", "Size", "Disk"],
-        );
-        page.add(Table::new(
-            query,
-            name,
-            columns,
-            broker.log_dirs.len(),
-            &row,
-        ));
-        page.add(partition_table(
-            query,
-            ("partitions", "Partitions"),
-            &rated,
-            Some(id),
-        ));
+        let (name, columns) = (("log_dirs", "Log directories"), &["Path", "State", "Size", "Disk"]);
+        page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
+        page.add(partition_table(query, ("partitions", "Partitions"), &rated, Some(id)));
         page
     }
 
@@ -385,9 +341,7 @@ impl Cluster {
             return Page::missing(title, "This topic does not exist.");
         };
         let partitions = topic.partitions.iter();
-        let rated: Vec<Rated<'_>> = partitions
-            .map(|one| (name, one, topic.health(one)))
-            .collect();
+        let rated: Vec<Rated<'_>> = partitions.map(|one| (name, one, topic.health(one))).collect();
         let (once, all) = topic.sizes();
         let mut page = Page::titled(title);
         page.summary =
@@ -395,10 +349,7 @@ impl Cluster {
         page.findings = partition_findings(&rated, None);
         page.facts = vec![
             ("Partitions", Cell::count(rated.len())),
-            (
-                "Minimum in sync",
-                topic.min_in_sync.map_or(Cell::Unknown, Cell::count),
-            ),
+            ("Minimum in sync", topic.min_in_sync.map_or(Cell::Unknown, Cell::count)),
             ("Size", Cell::bytes(once)),
             ("With replicas", Cell::bytes(all)),
         ];
@@ -428,13 +379,7 @@ impl Cluster {
                 Cell::time(oldest_ms),
             ]
         };
-        page.add(Table::new(
-            query,
-            ("partitions", "Partitions"),
-            columns,
-            rated.len(),
-            &row,
-        ));
+        page.add(Table::new(query, ("partitions", "Partitions"), columns, rated.len(), &row));
         page
     }
 }
@@ -443,10 +388,7 @@ impl Cluster {
 fn replica_counts(id: i32, rated: &[Rated<'_>]) -> [Cell; 3] {
     let all = rated.iter().map(|(_, partition, _)| partition);
     let own = all.filter(|partition| partition.replicas.contains(&id));
-    let leads = own
-        .clone()
-        .filter(|partition| partition.leader == id)
-        .count();
+    let leads = own.clone().filter(|partition| partition.leader == id).count();
     let out_of_sync = own.clone().filter(|partition| !partition.is_in_sync(id));
     [leads, own.count(), out_of_sync.count()].map(Cell::count)
 }
@@ -462,9 +404,7 @@ fn broker_findings(
     let place = Place { runner, host };
     let mut findings = Vec::new();
     let mut add = |level, rule: Rule, sentence: String, command: String| {
-        let finding = rule
-            .finding(level, sentence, command)
-            .about(&id.to_string());
+        let finding = rule.finding(level, sentence, command).about(&id.to_string());
         findings.push(finding.with_link(Subject::Broker(id.to_string()).href()));
     };
     match broker.state {
@@ -476,34 +416,20 @@ fn broker_findings(
         }
         BrokerState::Silent => {
             let sentence = format!("Broker {name} is registered, but does not answer.");
-            add(
-                Level::Warning,
-                Rule::BrokerSilent,
-                sentence,
-                place.ping_command(),
-            );
+            add(Level::Warning, Rule::BrokerSilent, sentence, place.ping_command());
         }
         BrokerState::Unregistered => {
-            let own = rated
-                .iter()
-                .filter(|(_, one, _)| one.replicas.contains(&id));
-            let stopped = own
-                .filter(|(.., health)| health.level() == Level::Error)
-                .count();
+            let own = rated.iter().filter(|(_, one, _)| one.replicas.contains(&id));
+            let stopped = own.filter(|(.., health)| health.level() == Level::Error).count();
             let (level, effect) = match stopped {
                 0 => (Level::Warning, String::new()),
                 _ => (
                     Level::Error,
-                    format!(
-                        ": producers cannot write to {}",
-                        format_count(stopped, "partition")
-                    ),
+                    format!(": producers cannot write to {}", format_count(stopped, "partition")),
                 ),
             };
             let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
-            let port = broker
-                .port
-                .or(host.is_some_and(is_unreachable).then_some(Port::Silent));
+            let port = broker.port.or(host.is_some_and(is_unreachable).then_some(Port::Silent));
             let start = place.start_command(Service::Kafka);
             let (state, command) = match port {
                 Some(Port::Open) => (
@@ -511,10 +437,9 @@ fn broker_findings(
                     place.command("kafka-doctor.sh"),
                 ),
                 Some(Port::Closed) => ("is down", start),
-                Some(Port::Silent) => (
-                    "does not answer, and is not registered in ZooKeeper",
-                    place.ping_command(),
-                ),
+                Some(Port::Silent) => {
+                    ("does not answer, and is not registered in ZooKeeper", place.ping_command())
+                }
                 None => ("is stopped, or has no connection to ZooKeeper", start),
             };
             let sentence = format!("Broker {name} {state}{effect}.");
@@ -526,12 +451,7 @@ fn broker_findings(
         let (free, total) = dir.space.unwrap_or_default();
         if dir.has_failed {
             let sentence = format!("The log directory {path} of broker {name} has failed.");
-            add(
-                Level::Error,
-                Rule::LogDirFailed,
-                sentence,
-                place.kernel_command("sudo dmesg"),
-            );
+            add(Level::Error, Rule::LogDirFailed, sentence, place.kernel_command("sudo dmesg"));
         } else if let Some(shortage) = &dir.shortage {
             let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
             let command = place.command(Shortage::command(shortage));
@@ -539,12 +459,7 @@ fn broker_findings(
         } else if is_disk_low(free, total) {
             let (free, total) = (format_size(free), format_size(total));
             let sentence = format!("Broker {name} has only {free} of {total} free for {path}.");
-            add(
-                Level::Warning,
-                Rule::DiskLow,
-                sentence,
-                place.command("df -h"),
-            );
+            add(Level::Warning, Rule::DiskLow, sentence, place.command("df -h"));
         }
     }
     if broker.state == BrokerState::Unregistered {
@@ -564,11 +479,7 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
             Rule::BelowMinimum,
             "below min.insync.replicas, where acks=all is refused",
         ),
-        (
-            Health::UnderReplicated,
-            Rule::UnderReplicated,
-            "with replicas out of sync",
-        ),
+        (Health::UnderReplicated, Rule::UnderReplicated, "with replicas out of sync"),
     ];
     let mut findings = Vec::new();
     for (kind, rule, words) in kinds {
@@ -577,17 +488,13 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
         if count == 0 {
             continue;
         }
-        let names = all
-            .clone()
-            .map(|(topic, one, _)| format!("{topic}-{}", one.index));
+        let names = all.clone().map(|(topic, one, _)| format!("{topic}-{}", one.index));
         let (count, names) = (format_count(count, "partition"), format_first_names(names));
         let sentence = format!("{count} {words}: {names}.");
         let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
         let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);
         let since_ms = oldest.and_then(|(_, one, _)| one.changed_ms);
-        let mut finding = rule
-            .finding(kind.level(), sentence, "")
-            .with_since(since_ms);
+        let mut finding = rule.finding(kind.level(), sentence, "").with_since(since_ms);
         finding.href = href.map(str::to_owned);
         finding.question =
             oldest.map(|(topic, one, _)| Question::Topic((*topic).to_owned(), Some(one.index)));
@@ -647,10 +554,7 @@ mod tests {
                     &format!("on HOST: {script}"),
                 ],
             ),
-            (
-                Runner::Container,
-                [check, check, "start its container", "start its container"],
-            ),
+            (Runner::Container, [check, check, "start its container", "start its container"]),
         ] {
             cluster.runner = runner;
             let mut page = Page::default();

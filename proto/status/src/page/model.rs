@@ -114,28 +114,17 @@ pub struct Page {
 
 impl Page {
     pub fn titled(title: String) -> Self {
-        Self {
-            title,
-            ..Self::default()
-        }
+        Self { title, ..Self::default() }
     }
 
     /// The page of a subject that does not exist.
     pub fn missing(title: String, note: &str) -> Self {
-        Self {
-            notes: vec![note.to_owned()],
-            is_missing: true,
-            ..Self::titled(title)
-        }
+        Self { notes: vec![note.to_owned()], is_missing: true, ..Self::titled(title) }
     }
 
     /// The page of a subject that the viewer may not see.
     pub fn forbidden(title: String, note: String) -> Self {
-        Self {
-            notes: vec![note],
-            is_forbidden: true,
-            ..Self::titled(title)
-        }
+        Self { notes: vec![note], is_forbidden: true, ..Self::titled(title) }
     }
 
     /// Adds a table, unless it has no rows.

@@ -8,10 +8,7 @@ use crate::findings::placement::{balance_command, find_empty_brokers};
 use crate::findings::{Finding, Rule};
 
 pub(super) fn empty_broker_findings(cluster: &Cluster) -> Vec<Finding> {
-    let running = cluster
-        .brokers
-        .iter()
-        .filter(|(_, broker)| broker.state == BrokerState::Up);
+    let running = cluster.brokers.iter().filter(|(_, broker)| broker.state == BrokerState::Up);
     let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|partition| &partition.replicas);
     let empty = find_empty_brokers(running.map(|(id, _)| *id), replicas.copied());
@@ -24,9 +21,7 @@ pub(super) fn empty_broker_findings(cluster: &Cluster) -> Vec<Finding> {
             "Broker {id} has no replicas. Stop it if it was drained, or give it its share."
         );
         let finding = Rule::EmptyBroker.warning(sentence, balance_command(&address));
-        finding
-            .about(&id.to_string())
-            .with_link(Subject::Broker(id.to_string()).href())
+        finding.about(&id.to_string()).with_link(Subject::Broker(id.to_string()).href())
     });
     findings.collect()
 }
@@ -44,16 +39,9 @@ mod tests {
             address: Some(("pi2".to_owned(), 9093)),
             ..Broker::default()
         };
-        let partition = Partition {
-            leader: 1,
-            replicas: vec![1],
-            in_sync: vec![1],
-            ..Partition::default()
-        };
-        let topic = Topic {
-            partitions: vec![partition; 2],
-            ..Topic::default()
-        };
+        let partition =
+            Partition { leader: 1, replicas: vec![1], in_sync: vec![1], ..Partition::default() };
+        let topic = Topic { partitions: vec![partition; 2], ..Topic::default() };
         let cluster = Cluster {
             controller: Some(1),
             brokers: [(1, broker.clone()), (2, broker)].into(),

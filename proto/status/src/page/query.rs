@@ -89,11 +89,7 @@ pub struct Query {
 
 impl Query {
     pub(super) fn parse(pairs: &[(String, String)], is_json: bool) -> Self {
-        let mut query = Self {
-            page: 1,
-            is_json,
-            ..Self::default()
-        };
+        let mut query = Self { page: 1, is_json, ..Self::default() };
         for (name, value) in pairs {
             let value = value.clone();
             match name.as_str() {

@@ -17,15 +17,8 @@ use crate::findings::Rule;
 use crate::history::{Answer, Question};
 use crate::http::{Request, Response};
 
-const PATHS: [&str; 7] = [
-    "/",
-    "/status",
-    "/status.json",
-    "/status.css",
-    "/status.js",
-    "/status.svg",
-    "/why",
-];
+const PATHS: [&str; 7] =
+    ["/", "/status", "/status.json", "/status.css", "/status.js", "/status.svg", "/why"];
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
@@ -165,10 +158,7 @@ impl Site {
 
     fn neighbour(&self) -> Option<Address> {
         let now_ms = proto_runtime::process::clock::now_ms();
-        let mut known = self
-            .neighbour
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.neighbour.lock().unwrap_or_else(PoisonError::into_inner);
         if known.0.abs_diff(now_ms) >= NEIGHBOUR_LIFETIME_MS {
             *known = (now_ms, self.address.find_neighbour());
         }
@@ -188,14 +178,10 @@ impl Site {
         if self.runners.contains(&Runner::Container) {
             return None;
         }
-        let ports = [
-            Some(self.address.port),
-            self.neighbour().map(|other| other.port),
-        ];
+        let ports = [Some(self.address.port), self.neighbour().map(|other| other.port)];
         let forwards = ports.into_iter().flatten();
-        let forwards: String = forwards
-            .map(|port| format!("-L {port}:localhost:{port} "))
-            .collect();
+        let forwards: String =
+            forwards.map(|port| format!("-L {port}:localhost:{port} ")).collect();
         let host = escape::name_or(&self.host, "HOST");
         Some(format!("ssh {forwards}{host}"))
     }
@@ -225,12 +211,7 @@ impl Site {
     pub fn respond(&self, query: &Query, mut page: Page) -> Response {
         let now_ms = proto_runtime::process::clock::now_ms();
         // A lost server is the likely cause of other findings of its level.
-        let lost = [
-            Rule::ServerDown,
-            Rule::ServerSilent,
-            Rule::BrokerDown,
-            Rule::BrokerSilent,
-        ];
+        let lost = [Rule::ServerDown, Rule::ServerSilent, Rule::BrokerDown, Rule::BrokerSilent];
         page.findings
             .sort_by_key(|finding| (Reverse(finding.level), !lost.contains(&finding.rule)));
         if query.subject == Subject::Overview {

@@ -44,11 +44,7 @@ impl Table {
         let is_preview = query.subject == Subject::Overview && !is_selected;
         let rows = if is_preview { OVERVIEW_ROWS } else { PAGE_ROWS };
         let pages = total.div_ceil(rows).max(1);
-        let page = if is_selected {
-            query.page.min(pages)
-        } else {
-            1
-        };
+        let page = if is_selected { query.page.min(pages) } else { 1 };
         let href = |page| query.for_table(id, page).href();
         let mut links = Vec::new();
         if page > 1 {
@@ -63,15 +59,7 @@ impl Table {
         let skipped = (page - 1) * rows;
         let shown = skipped..total.min(skipped + rows);
         let shown = shown.map(|at| order.as_ref().map_or(at, |order| order[at]));
-        Self {
-            id,
-            title,
-            columns,
-            rows: shown.map(row).collect(),
-            skipped,
-            total,
-            links,
-        }
+        Self { id, title, columns, rows: shown.map(row).collect(), skipped, total, links }
     }
 }
 
@@ -127,15 +115,14 @@ fn sort_key(cell: &Cell) -> Option<SortKey> {
     Some(match cell {
         Cell::Unknown => return None,
         // Broker 10 follows broker 9.
-        Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text
-            .parse()
-            .map_or_else(|_| SortKey::Text(text.to_lowercase()), SortKey::Number),
+        Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => {
+            text.parse().map_or_else(|_| SortKey::Text(text.to_lowercase()), SortKey::Number)
+        }
         Cell::Number(number) | Cell::Time(number) => SortKey::Number((*number).into()),
         Cell::Bytes(bytes) | Cell::Disk { free: bytes, .. } => SortKey::Number((*bytes).into()),
-        Cell::State(level, word)
-        | Cell::LabelledState {
-            level, label: word, ..
-        } => SortKey::State(*level, word),
+        Cell::State(level, word) | Cell::LabelledState { level, label: word, .. } => {
+            SortKey::State(*level, word)
+        }
         Cell::Replicas(all) => SortKey::Brokers(all.iter().map(|(id, _)| *id).collect()),
     })
 }
@@ -145,12 +132,7 @@ mod tests {
     use super::*;
 
     fn names(parameters: &[(&str, &str)]) -> Vec<String> {
-        let all = [
-            ("b", Some(1)),
-            ("10", None),
-            ("Ab", Some(30)),
-            ("9", Some(4)),
-        ];
+        let all = [("b", Some(1)), ("10", None), ("Ab", Some(30)), ("9", Some(4))];
         let pairs = parameters.iter();
         let pairs: Vec<_> = pairs.map(|(a, b)| (a.to_string(), b.to_string())).collect();
         let row = |at: usize| vec![Cell::text(all[at].0), Cell::number(all[at].1)];

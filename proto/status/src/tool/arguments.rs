@@ -44,14 +44,9 @@ pub(crate) fn command(
     exit_codes: &'static str,
     options: Vec<Arg>,
 ) -> Command {
-    let command = Command::new(name)
-        .bin_name(name)
-        .about(about)
-        .after_help(exit_codes);
+    let command = Command::new(name).bin_name(name).about(about).after_help(exit_codes);
     let command = command.infer_long_args(true).disable_version_flag(true);
-    command
-        .args(options)
-        .arg(flag("version", "Print the version"))
+    command.args(options).arg(flag("version", "Print the version"))
 }
 
 /// A command line that was understood.
@@ -71,11 +66,7 @@ impl Arguments {
             .for_each(|line| tracing::warn!("{line}"));
         // The tools have sentences of their own for these.
         let words = Arg::new(WORDS).action(ArgAction::Append).hide(true);
-        match command
-            .no_binary_name(true)
-            .arg(words)
-            .try_get_matches_from(args)
-        {
+        match command.no_binary_name(true).arg(words).try_get_matches_from(args) {
             Ok(given) if given.get_flag("version") => Err((program.print_version)()),
             Ok(given) => Ok(Self(given)),
             Err(mut error) => {
@@ -96,12 +87,7 @@ impl Arguments {
     }
 
     pub(crate) fn values(&self, option: &str) -> Vec<String> {
-        self.0
-            .get_many(option)
-            .into_iter()
-            .flatten()
-            .cloned()
-            .collect()
+        self.0.get_many(option).into_iter().flatten().cloned().collect()
     }
 
     /// Returns the first argument that belongs to no option.
@@ -149,10 +135,7 @@ fn find<'a>(command: &'a Command, typed: &str) -> Option<&'a Arg> {
 /// Rewrites each option to `--name` or `--name=value`. It may have one hyphen and a shortened name, a value may begin with a
 /// hyphen, and the value of a flag is ignored: released versions send `--leader=''`.
 fn respell(command: &Command, args: Vec<String>) -> Vec<String> {
-    if args
-        .iter()
-        .any(|arg| ["-h", "--help"].contains(&arg.as_str()))
-    {
+    if args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
         return vec!["--help".to_owned()];
     }
     let (mut args, mut respelt) = (args.into_iter().peekable(), Vec::new());
@@ -161,9 +144,8 @@ fn respell(command: &Command, args: Vec<String>) -> Vec<String> {
             respelt.push(arg);
             continue;
         };
-        let (typed, value) = text
-            .split_once('=')
-            .map_or((text, None), |(name, value)| (name, Some(value)));
+        let (typed, value) =
+            text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
         let Some(option) = find(command, typed) else {
             respelt.push(format!("--{}", format_name(typed)));
             continue;
@@ -189,11 +171,7 @@ fn respell(command: &Command, args: Vec<String>) -> Vec<String> {
 fn stray_character_warning(respelt: &str) -> Option<String> {
     let (name, value) = respelt.strip_prefix("--")?.split_once('=')?;
     let stray = Stray::find(value)?;
-    let shown = if mentions_secret(value) {
-        HIDDEN
-    } else {
-        value
-    };
+    let shown = if mentions_secret(value) { HIDDEN } else { value };
     let at = stray.position;
     Some(format!(
         "--{name} {shown} has {stray} as its character {at}: if you pasted it, type it again"
@@ -205,17 +183,10 @@ mod tests {
     use super::*;
     use crate::{doctor, why};
 
-    const PROGRAM: Program = Program {
-        name: "tool",
-        print_version: || 7,
-    };
+    const PROGRAM: Program = Program { name: "tool", print_version: || 7 };
 
     fn parse(command: fn(&'static str) -> Command, line: &str) -> Result<Arguments, i32> {
-        Arguments::parse(
-            PROGRAM,
-            command("tool"),
-            line.split(' ').map(str::to_owned).collect(),
-        )
+        Arguments::parse(PROGRAM, command("tool"), line.split(' ').map(str::to_owned).collect())
     }
 
     #[test]
@@ -234,10 +205,7 @@ mod tests {
             let given = parse(why::command, line).unwrap();
             assert_eq!(given.value::<String>("group").unwrap(), "-g", "{line}");
             assert_eq!(given.values("config"), ["a", "b"], "{line}");
-            assert!(
-                given.has("leader") && given.first_word().is_none(),
-                "{line}"
-            );
+            assert!(given.has("leader") && given.first_word().is_none(), "{line}");
         }
     }
 
@@ -258,14 +226,8 @@ mod tests {
 
     #[test]
     fn word_with_a_long_dash_is_refused() {
-        let skip = |word: &str| {
-            parse(doctor::command, word)
-                .unwrap()
-                .skip_words(&[word.to_owned()])
-        };
-        assert_eq!(
-            [skip("json"), skip("\u{2014}json")],
-            [Ok(()), Err(NO_RESULT)]
-        );
+        let skip =
+            |word: &str| parse(doctor::command, word).unwrap().skip_words(&[word.to_owned()]);
+        assert_eq!([skip("json"), skip("\u{2014}json")], [Ok(()), Err(NO_RESULT)]);
     }
 }

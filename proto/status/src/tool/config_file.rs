@@ -1,8 +1,5 @@
 //! A configuration file as the tools read it: without the table of its server, and without the values of secrets.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reads the files that the operator names"
-)]
+#![allow(clippy::disallowed_methods, reason = "reads the files that the operator names")]
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -74,10 +71,7 @@ impl ConfigFile {
 
     /// Reads a file as this running server has read it: with its overrides, and from its working directory.
     pub(crate) fn read_for(path: &str, server: Option<&ServerProcess>) -> Result<Self, Error> {
-        if Path::new(path)
-            .file_name()
-            .is_some_and(|name| name == "myid")
-        {
+        if Path::new(path).file_name().is_some_and(|name| name == "myid") {
             let id = std::fs::read_to_string(path)
                 .map_err(|error| Error::File(path.to_owned(), error))?;
             let mut properties = Properties::new(path);
@@ -88,18 +82,13 @@ impl ConfigFile {
         let has = |key: &str| properties.value(key).is_some();
         let kind = if has("dataDir") {
             Kind::ZooKeeper
-        } else if ["zookeeper.connect", "broker.id", "log.dirs"]
-            .into_iter()
-            .any(has)
-        {
+        } else if ["zookeeper.connect", "broker.id", "log.dirs"].into_iter().any(has) {
             Kind::Broker
         } else {
             return Err(Error::UnknownFile(path.to_owned()));
         };
         // members that were changed while the ensemble ran
-        let dynamic = properties
-            .trimmed_value("dynamicConfigFile")
-            .map(str::to_owned);
+        let dynamic = properties.trimmed_value("dynamicConfigFile").map(str::to_owned);
         if let Some(members) = dynamic.and_then(|file| read_properties(&file).ok()) {
             for member in members.iter() {
                 properties.set(member.key.clone(), member.value.clone(), 0);
@@ -117,11 +106,8 @@ impl ConfigFile {
         let mut by_key: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (key, folder) in self.data_folders() {
             let has_variable = folder.contains("${");
-            let folder = if has_variable {
-                folder
-            } else {
-                start.join(folder).display().to_string()
-            };
+            let folder =
+                if has_variable { folder } else { start.join(folder).display().to_string() };
             by_key.entry(key).or_default().push(folder);
         }
         for (key, value, _) in &mut self.entries {
@@ -167,9 +153,7 @@ impl ConfigFile {
     /// The hosts of the voters.
     pub fn voters(&self) -> Vec<String> {
         let servers = self.ensemble().servers;
-        let voters = servers
-            .into_iter()
-            .filter(|server| server.role == Role::Participant);
+        let voters = servers.into_iter().filter(|server| server.role == Role::Participant);
         voters
             .filter_map(|server| server.addresses.into_iter().next())
             .map(|(host, ..)| host)
@@ -195,8 +179,7 @@ impl ConfigFile {
         let folders = set.flat_map(|(key, value)| {
             let separator = if self.kind == Kind::Broker { ',' } else { '\n' };
             let each = value.split(separator).map(str::trim);
-            each.filter(|folder| !folder.is_empty())
-                .map(move |folder| (key, folder.to_owned()))
+            each.filter(|folder| !folder.is_empty()).map(move |folder| (key, folder.to_owned()))
         });
         folders.collect()
     }

@@ -22,14 +22,8 @@ impl Installation {
         let program = std::env::current_exe()?.canonicalize()?;
         let own = program.ancestors().nth(2).unwrap_or(Path::new("/"));
         Ok(match program.ends_with("zk-server") {
-            true => Self {
-                zookeeper: own.to_owned(),
-                kafka: own.with_file_name("kafka"),
-            },
-            false => Self {
-                zookeeper: own.with_file_name("zookeeper"),
-                kafka: own.to_owned(),
-            },
+            true => Self { zookeeper: own.to_owned(), kafka: own.with_file_name("kafka") },
+            false => Self { zookeeper: own.with_file_name("zookeeper"), kafka: own.to_owned() },
         })
     }
 
@@ -63,11 +57,7 @@ impl Installation {
             }
             files
         };
-        kinds
-            .iter()
-            .flat_map(of_kind)
-            .filter(|file| file.exists())
-            .collect()
+        kinds.iter().flat_map(of_kind).filter(|file| file.exists()).collect()
     }
 
     /// In the container image the file in `config` is only a sample. Root in `docker exec` may not inspect the broker's process.
@@ -112,11 +102,7 @@ pub(crate) fn config_paths(named: &[String], kinds: &[Kind]) -> Vec<String> {
     let expand = |path: &String| {
         let inside =
             existing(["zoo.cfg", "server.properties"].map(|name| Path::new(path).join(name)));
-        if inside.is_empty() {
-            vec![path.clone()]
-        } else {
-            inside
-        }
+        if inside.is_empty() { vec![path.clone()] } else { inside }
     };
     named.iter().flat_map(expand).collect()
 }

@@ -46,10 +46,9 @@ impl CommandLine {
             "zk-server" if started_as == name || !started_as.starts_with("zk-") => {
                 (0, Kind::ZooKeeper)
             }
-            "java" => words
-                .iter()
-                .enumerate()
-                .find_map(|(at, word)| Some((at, kind_of_class(word)?)))?,
+            "java" => {
+                words.iter().enumerate().find_map(|(at, word)| Some((at, kind_of_class(word)?)))?
+            }
             _ => return None,
         };
         let (mut files, mut overrides) = (Vec::new(), Vec::new());
@@ -69,9 +68,7 @@ impl CommandLine {
             }
         }
         // `zk-server PORT DATADIR` has no file.
-        let file = files
-            .first()
-            .filter(|_| kind == Kind::Broker || files.len() == 1)?;
+        let file = files.first().filter(|_| kind == Kind::Broker || files.len() == 1)?;
         let properties = words.iter().filter(|word| word.starts_with("-D"));
         Some(Self {
             kind,
@@ -104,13 +101,8 @@ impl ServerProcess {
     /// Returns the server that was started with this file.
     pub(crate) fn with_file(path: &str) -> Option<Self> {
         let wanted = Path::new(path).canonicalize().ok()?;
-        let has_file = |server: &Self| {
-            server
-                .line
-                .file
-                .canonicalize()
-                .is_ok_and(|file| file == wanted)
-        };
+        let has_file =
+            |server: &Self| server.line.file.canonicalize().is_ok_and(|file| file == wanted);
         Self::all().into_iter().find(has_file)
     }
 
@@ -128,10 +120,7 @@ impl ServerProcess {
         line.file =
             std::path::absolute(folder.clone().unwrap_or_default().join(&line.file)).ok()?;
         let here = identity(&line.file).ok()?;
-        let there = identity(Path::new(&format!(
-            "/proc/{pid}/root{}",
-            line.file.display()
-        )));
+        let there = identity(Path::new(&format!("/proc/{pid}/root{}", line.file.display())));
         if there.is_ok_and(|there| there != here) {
             return None;
         }
@@ -151,9 +140,7 @@ impl ServerProcess {
     pub(crate) fn environment(&self) -> Vec<(String, String)> {
         let text = read_file(self.pid, "environ");
         let pairs = text.split('\0').filter_map(|pair| pair.split_once('='));
-        pairs
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect()
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 }
 
@@ -175,24 +162,14 @@ mod tests {
         for (name, line) in [
             ("broker", "/opt/broker f --override a=1 --override=b=2"),
             ("broker", "broker -override a=1 --over b=2 f"),
-            (
-                "java",
-                "java -cp x.jar kafka.Kafka f --override a=1 --override b=2",
-            ),
+            ("java", "java -cp x.jar kafka.Kafka f --override a=1 --override b=2"),
         ] {
             let found = parse(name, line).unwrap();
-            assert_eq!(
-                (found.kind, found.file),
-                (Kind::Broker, "f".into()),
-                "{line}"
-            );
+            assert_eq!((found.kind, found.file), (Kind::Broker, "f".into()), "{line}");
             assert_eq!(found.overrides, ["a=1", "b=2"], "{line}");
         }
         let found = parse("zk-server", "zk-server -Da=1 -Xmx1g f").unwrap();
-        assert_eq!(
-            (found.kind, found.properties),
-            (Kind::ZooKeeper, vec!["-Da=1".to_owned()])
-        );
+        assert_eq!((found.kind, found.properties), (Kind::ZooKeeper, vec!["-Da=1".to_owned()]));
     }
 
     #[test]

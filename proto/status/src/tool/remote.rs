@@ -22,9 +22,7 @@ pub(crate) struct Scripts {
 
 /// Returns the machines of `--ssh`.
 pub(crate) fn hosts(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',')
-        .map(str::trim)
-        .filter(|host| !host.is_empty())
+    list.split(',').map(str::trim).filter(|host| !host.is_empty())
 }
 
 /// Runs a command. An error names it as `shown`.
@@ -37,10 +35,7 @@ fn run_as(host: &str, command: &str, shown: &str) -> Result<Output, Error> {
     }
     let errors = String::from_utf8_lossy(&done.stderr);
     let reason = errors.trim().lines().last().unwrap_or("it gives no reason");
-    Err(Error::Command {
-        command: format!("ssh {host} {shown}"),
-        reason: reason.to_owned(),
-    })
+    Err(Error::Command { command: format!("ssh {host} {shown}"), reason: reason.to_owned() })
 }
 
 pub(crate) fn run(host: &str, command: &str) -> Result<Output, Error> {
@@ -53,14 +48,10 @@ pub(crate) fn run_tool(host: &str, scripts: Scripts, arguments: &str) -> Result<
     let path = |home: &Path, name| {
         shell_word(&home.join("bin").join(name).display().to_string()).into_owned()
     };
-    let (kafka, zookeeper) = (
-        path(&own.kafka, scripts.kafka),
-        path(&own.zookeeper, scripts.zookeeper),
-    );
-    let packaged = format!(
-        "/opt/kafka/bin/{} /opt/zookeeper/bin/{}",
-        scripts.kafka, scripts.zookeeper
-    );
+    let (kafka, zookeeper) =
+        (path(&own.kafka, scripts.kafka), path(&own.zookeeper, scripts.zookeeper));
+    let packaged =
+        format!("/opt/kafka/bin/{} /opt/zookeeper/bin/{}", scripts.kafka, scripts.zookeeper);
     let command = format!(
         "for tool in {kafka} {zookeeper} {packaged} {zookeeper}; do [ ! -x \"$tool\" ] || break; done; \"$tool\" {arguments}"
     );

@@ -40,9 +40,8 @@ pub(super) async fn query_servers(
             Ok(file) if wanted.is_some_and(|kind| kind != file.kind) => {}
             Ok(file) => {
                 let folders = data_folders(&file);
-                let has_run = folders
-                    .iter()
-                    .any(|folder| Path::new(folder).try_exists().unwrap_or(true));
+                let has_run =
+                    folders.iter().any(|folder| Path::new(folder).try_exists().unwrap_or(true));
                 match file.kind {
                     // An installation has the files of both services, also where only one runs.
                     _ if !has_run && configs.is_empty() && wanted.is_none() => {}
@@ -69,11 +68,7 @@ pub(super) async fn query_servers(
 }
 
 fn data_folders(file: &ConfigFile) -> Vec<String> {
-    let folders: Vec<String> = file
-        .data_folders()
-        .into_iter()
-        .map(|(_, folder)| folder)
-        .collect();
+    let folders: Vec<String> = file.data_folders().into_iter().map(|(_, folder)| folder).collect();
     match file.kind {
         Kind::Broker if folders.is_empty() => vec![DEFAULT_LOG_DIR.to_owned()],
         _ => folders,
@@ -119,13 +114,8 @@ fn ask_zookeeper(folders: &[String], question: &Question, count: usize) -> Asked
     for (name, value) in question.to_pairs() {
         command.arg(name).arg(value);
     }
-    let failed = |reason| Error::Command {
-        command: program.display().to_string(),
-        reason,
-    };
-    let output = command
-        .output()
-        .map_err(|error| failed(error.to_string()))?;
+    let failed = |reason| Error::Command { command: program.display().to_string(), reason };
+    let output = command.output().map_err(|error| failed(error.to_string()))?;
     let answer = serde_json::from_slice(&output.stdout);
     answer.map_err(|_| failed(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
 }
@@ -137,9 +127,7 @@ async fn ask_broker(
     count: usize,
 ) -> Asked {
     let recorded = read(folders, question, count);
-    let port = file
-        .value("metrics.http.port")
-        .and_then(|port| port.parse().ok());
+    let port = file.value("metrics.http.port").and_then(|port| port.parse().ok());
     let host = file
         .value("metrics.http.host")
         .filter(|host| !proto_runtime::net::listen::is_every_interface(host));
@@ -176,22 +164,15 @@ async fn get(host: &str, port: u16, question: &Question) -> io::Result<Answer> {
     // The page answers only to this name, unless it is open to all.
     let request = hyper::Request::get(format!("/why?{}", question.to_query()))
         .header(hyper::header::HOST, "localhost");
-    let request = request
-        .body(Empty::<Bytes>::new())
-        .map_err(io::Error::other)?;
+    let request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
     let opened = hyper::client::conn::http1::handshake(TokioIo::new(socket)).await;
     let (mut sender, connection) = opened.map_err(io::Error::other)?;
     // The sender is dropped with the answer, which ends the connection.
     let answer = async move {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(io::Error::other)?;
+        let response = sender.send_request(request).await.map_err(io::Error::other)?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_ANSWER_BYTES)
-            .collect()
-            .await
-            .map_err(io::Error::other)?;
+        let body =
+            Limited::new(body, MAX_ANSWER_BYTES).collect().await.map_err(io::Error::other)?;
         let status = |_| io::Error::other(format!("{:?} {}", head.version, head.status));
         serde_json::from_slice(&body.to_bytes()).map_err(status)
     };

@@ -1,10 +1,6 @@
 //! The tool `why`: prints the recorded reasons for what happened to a session, znode, leader, topic or group. `local` reads the
 //! servers of this machine; `--ssh` runs the same tool on others and merges their answers.
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command line tool"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool")]
 
 mod local;
 
@@ -19,10 +15,7 @@ use crate::tool::arguments::{self, Arguments, flag, option};
 use crate::tool::remote::{self, Scripts};
 use crate::tool::{Error, NO_RESULT, Program};
 
-const SCRIPTS: Scripts = Scripts {
-    zookeeper: "zkWhy.sh",
-    kafka: "kafka-why.sh",
-};
+const SCRIPTS: Scripts = Scripts { zookeeper: "zkWhy.sh", kafka: "kafka-why.sh" };
 
 const PARTLY_ANSWERED: i32 = 1;
 const DEFAULT_EVENTS: usize = 20;
@@ -45,12 +38,8 @@ pub fn command(name: &'static str) -> Command {
         ),
         option("partition", "number", "Only this partition of --topic"),
         option("group", "name", "Why this group rebalanced"),
-        option(
-            "last",
-            "count",
-            "Prints up to this number of events, the newest (default: 20)",
-        )
-        .value_parser(value_parser!(usize)),
+        option("last", "count", "Prints up to this number of events, the newest (default: 20)")
+            .value_parser(value_parser!(usize)),
         arguments::config(),
         option(
             "ssh",
@@ -112,9 +101,7 @@ pub async fn run(program: Program, args: Vec<String>) -> i32 {
         return NO_RESULT;
     }
     drop_referrals(&mut answer.events);
-    answer
-        .events
-        .drain(..answer.events.len().saturating_sub(count));
+    answer.events.drain(..answer.events.len().saturating_sub(count));
     if given.has("json") {
         println!("{}", answer.to_json());
     } else {
@@ -131,15 +118,7 @@ fn parse_question(given: &Arguments) -> Result<Question, String> {
         ));
     }
     let mut pairs = Vec::new();
-    for name in [
-        "session",
-        "znode",
-        "leader",
-        "controller",
-        "topic",
-        "partition",
-        "group",
-    ] {
+    for name in ["session", "znode", "leader", "controller", "topic", "partition", "group"] {
         let value = match name {
             "leader" | "controller" => given.has(name).then(String::new),
             _ => given.value(name),
@@ -156,11 +135,8 @@ fn ask_machine(host: &str, question: &Question, count: usize, configs: &[String]
         arguments += &format!(" --{name}={}", escape::shell_word(&value));
     }
     // A machine on which one of two servers has answered still has an answer.
-    let output = remote::run_tool(
-        host,
-        SCRIPTS,
-        &format!("{arguments} || [ $? = {PARTLY_ANSWERED} ]"),
-    )?;
+    let output =
+        remote::run_tool(host, SCRIPTS, &format!("{arguments} || [ $? = {PARTLY_ANSWERED} ]"))?;
     for line in String::from_utf8_lossy(&output.stderr).lines() {
         eprintln!("{host}: {}", escape::line(line));
     }
@@ -169,11 +145,7 @@ fn ask_machine(host: &str, question: &Question, count: usize, configs: &[String]
 
 /// Removes entries that refer to another server, if that server's own entry is there.
 fn drop_referrals(events: &mut Vec<Entry>) {
-    let own: Vec<Entry> = events
-        .iter()
-        .filter(|one| one.ask.is_none())
-        .cloned()
-        .collect();
+    let own: Vec<Entry> = events.iter().filter(|one| one.ask.is_none()).cloned().collect();
     events.retain(|referral| {
         !own.iter().any(|entry| {
             referral.ask.as_ref() == Some(&entry.server)
@@ -202,12 +174,7 @@ fn clock_notes(events: &[Entry]) -> Vec<String> {
 
 fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
     for entry in &answer.events {
-        println!(
-            "{}  {}: {}",
-            entry.time(),
-            escape::line(&entry.server),
-            entry.text()
-        );
+        println!("{}  {}: {}", entry.time(), escape::line(&entry.server), entry.text());
     }
     if answer.events.is_empty() {
         let recorder = match question {

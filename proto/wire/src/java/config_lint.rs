@@ -34,9 +34,7 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
     }
     let has_quotes = seen.starts_with(QUOTES);
     if has_quotes {
-        all.push(format!(
-            "as in Java, the quotes are part of {key}: take them out"
-        ));
+        all.push(format!("as in Java, the quotes are part of {key}: take them out"));
     }
     let is_folder = shape == Shape::Folders || seen.starts_with('/');
     let stray = Stray::find(&seen).filter(|stray| is_invisible(stray.character) || !is_folder);
@@ -184,10 +182,7 @@ impl Stray {
         let first = |is_stray: fn(char) -> bool| {
             let position = seen.chars().position(is_stray)?;
             let character = seen.chars().nth(position)?;
-            Some(Self {
-                character,
-                position: position + 1,
-            })
+            Some(Self { character, position: position + 1 })
         };
         let is_ascii = |c: char| c.is_ascii() || ascii_lookalike(c).is_some();
         first(is_invisible).or_else(|| {
@@ -324,18 +319,13 @@ pub fn intended_number(text: &str, unit: Unit) -> Option<i64> {
         false => bare.to_owned(),
     };
     if bare.len() > 40
-        || !bare
-            .trim_start_matches(['-', '+'])
-            .starts_with(|c: char| c.is_ascii_digit())
+        || !bare.trim_start_matches(['-', '+']).starts_with(|c: char| c.is_ascii_digit())
     {
         return None;
     }
-    let ends = (1..=bare.len())
-        .rev()
-        .filter(|at| bare.is_char_boundary(*at));
-    let (number, suffix) = ends
-        .filter_map(|at| Some((bare[..at].parse::<f64>().ok()?, &bare[at..])))
-        .next()?;
+    let ends = (1..=bare.len()).rev().filter(|at| bare.is_char_boundary(*at));
+    let (number, suffix) =
+        ends.filter_map(|at| Some((bare[..at].parse::<f64>().ok()?, &bare[at..]))).next()?;
     let number = number * unit.factor(&trim(suffix).to_ascii_lowercase())?;
     // beyond it not every number is one of these
     let is_whole = number.fract() == 0.0 && number.abs() < 9e15;
@@ -359,11 +349,7 @@ mod tests {
             ("a=/x # fast", One, "what follows the # is part of a"),
             ("a=\"/x\"", One, "the quotes are part of a"),
             ("a=“/x”", One, "the quotes are part of a"),
-            (
-                "a=/donn\u{e9}es",
-                One,
-                "ISO-8859-1: write /donn\\u00e9es for /donn\u{e9}es",
-            ),
+            ("a=/donn\u{e9}es", One, "ISO-8859-1: write /donn\\u00e9es for /donn\u{e9}es"),
             ("a=/x\u{a0}", One, "a no-break space (U+00A0)"),
             ("a=/x\u{200b}", One, "cannot be seen (U+200B)"),
             ("a=/x\u{2066}", One, "cannot be seen (U+2066)"),
@@ -374,21 +360,14 @@ mod tests {
             ("a=[/x,/y]", Folders, "the brackets are part of a"),
             ("a=mntr;ruok", Words, "write mntr,ruok"),
             ("a=mntr ruok", Words, "write mntr,ruok"),
-            (
-                "connect=zk1 2181 zk2;2181",
-                Words,
-                "write zk1:2181,zk2:2181",
-            ),
+            ("connect=zk1 2181 zk2;2181", Words, "write zk1:2181,zk2:2181"),
             ("a=/x;/y", Folders, "/x;/y is one folder to a: separate"),
             ("a=/x /y", Folders, "/x /y is one folder to a: separate"),
             ("a=~/x", Folders, "no shell reads this file"),
             ("a=/y,$HOME/x", Folders, "no shell reads this file: $HOME/x"),
         ] {
             let said = of(line, shape);
-            assert!(
-                said.contains(part) && !said.contains("; "),
-                "{line}: {said}"
-            );
+            assert!(said.contains(part) && !said.contains("; "), "{line}: {said}");
         }
         for (line, shape) in [
             ("a=/x#y", One),
@@ -414,11 +393,7 @@ mod tests {
         ] {
             let file = Properties::parse("f", text).unwrap();
             let property = file.iter().next().unwrap();
-            assert_eq!(
-                intended_key(property).as_deref(),
-                Some("dataDir"),
-                "{property:?}"
-            );
+            assert_eq!(intended_key(property).as_deref(), Some("dataDir"), "{property:?}");
         }
         let file = Properties::parse("f", "cl\u{e9}=1\ndataDir=/x".as_bytes()).unwrap();
         assert!(file.iter().all(|property| intended_key(property).is_none()));
@@ -446,11 +421,7 @@ mod tests {
             ("snapCount", "", None),
             ("snapCount", "inf", None),
         ] {
-            assert_eq!(
-                intended_number(text, Unit::from_key(key)),
-                number,
-                "{key}={text}"
-            );
+            assert_eq!(intended_number(text, Unit::from_key(key)), number, "{key}={text}");
         }
     }
 
@@ -472,19 +443,9 @@ mod tests {
     fn variable_of_a_shell_is_named() {
         for (value, variable) in [("${ID}", "${ID}"), ("SSL://$MY_HOST:1", "$MY_HOST")] {
             let warning = of(&format!("a={value}"), Shape::One);
-            assert!(
-                warning.contains(&format!("so {variable} is not")),
-                "{warning}"
-            );
+            assert!(warning.contains(&format!("so {variable} is not")), "{warning}");
         }
-        for value in [
-            "${env:ID}",
-            "${ENV:ID}",
-            "RULE:^(.*)$/$1/L",
-            "a.B$Inner",
-            "$",
-            "${",
-        ] {
+        for value in ["${env:ID}", "${ENV:ID}", "RULE:^(.*)$/$1/L", "a.B$Inner", "$", "${"] {
             assert_eq!(of(&format!("a={value}"), Shape::One), "");
         }
     }

@@ -118,8 +118,7 @@ impl LoginModule {
 
     /// Names and passwords of the options `user_NAME="PASSWORD"`.
     pub fn users(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.options()
-            .filter_map(|(name, value)| Some((name.strip_prefix(USER_PREFIX)?, value)))
+        self.options().filter_map(|(name, value)| Some((name.strip_prefix(USER_PREFIX)?, value)))
     }
 
     /// A warning if a value has the quotes of a web page around it. Java takes them for a part of the value too.
@@ -238,11 +237,7 @@ impl<'a> Parser<'a> {
     fn new(file: &'a str, text: &'a str, dialect: Dialect) -> Self {
         let mut parser = Self {
             file,
-            tokens: Tokens {
-                text: text.chars().peekable(),
-                line: 1,
-                dialect,
-            },
+            tokens: Tokens { text: text.chars().peekable(), line: 1, dialect },
             token: Token::End,
             line: 1,
         };
@@ -305,11 +300,7 @@ impl<'a> Parser<'a> {
             options.insert(name, value);
         }
         self.next_token();
-        Ok(LoginModule {
-            class,
-            flag,
-            options,
-        })
+        Ok(LoginModule { class, flag, options })
     }
 }
 
@@ -485,10 +476,7 @@ mod tests {
         let modules = file.section("Server").unwrap();
         assert_eq!(modules.len(), 2);
         let users: Vec<_> = modules[0].users().collect();
-        assert_eq!(
-            users,
-            [("bob-1", "secret"), ("super", "a\"b // no comment")]
-        );
+        assert_eq!(users, [("bob-1", "secret"), ("super", "a\"b // no comment")]);
         assert_eq!(modules[0].password_of("bob-1"), Some("secret"));
         assert_eq!(modules[1].flag, ControlFlag::Optional);
         assert_eq!(modules[1].option("keyTab"), Some("/home/zk/zk.keytab"));
@@ -503,21 +491,13 @@ mod tests {
             ("Server\n{ M required a=SECRET", 2, JaasCause::Option),
             ("Server { M required\na=5SECRET; };", 2, JaasCause::Value),
             ("Server { M required a='SECRET'; };", 1, JaasCause::Value),
-            (
-                "Server { M required a=\"b\"SECRET\"; };",
-                1,
-                JaasCause::Option,
-            ),
+            ("Server { M required a=\"b\"SECRET\"; };", 1, JaasCause::Option),
             ("Server { M a=SECRET; };", 1, JaasCause::Flag),
             ("Server { M required a=SECRET; }", 1, JaasCause::SectionEnd),
             ("Server { M required a=\"SECRET\";", 1, JaasCause::Module),
             ("{", 1, JaasCause::Section),
             ("S { };\nS { };", 2, JaasCause::RepeatedSection),
-            (
-                "S { M required\n\n a=\"${SECRET}\"; };",
-                3,
-                JaasCause::UnknownProperty,
-            ),
+            ("S { M required\n\n a=\"${SECRET}\"; };", 3, JaasCause::UnknownProperty),
         ] {
             let error = parse(text).unwrap_err();
             assert_eq!((error.line, error.cause), (line, cause), "{text}");

@@ -72,15 +72,10 @@ impl Properties {
         let mut lines = LogicalLines::new(&text);
         let mut units = Vec::new();
         while let Some(line) = lines.next_into(&mut units) {
-            let at = |()| PropertiesError {
-                file: properties.source.clone(),
-                line,
-            };
+            let at = |()| PropertiesError { file: properties.source.clone(), line };
             let (key, value) = split_key_value(&units);
-            let (key, value) = (
-                unescape(key).map_err(at)?,
-                unescape(value.unwrap_or(&[])).map_err(at)?,
-            );
+            let (key, value) =
+                (unescape(key).map_err(at)?, unescape(value.unwrap_or(&[])).map_err(at)?);
             properties.put(Property {
                 key,
                 value,
@@ -102,10 +97,7 @@ impl Properties {
 
     /// No keys yet.
     pub fn new(source: &str) -> Self {
-        Self {
-            source: source.into(),
-            ..Self::default()
-        }
+        Self { source: source.into(), ..Self::default() }
     }
 
     pub fn source(&self) -> &Arc<str> {
@@ -114,12 +106,7 @@ impl Properties {
 
     /// A key that stands in no file, or in that line of it.
     pub fn set(&mut self, key: String, value: String, line: u32) {
-        self.put(Property {
-            key,
-            value,
-            line,
-            is_utf8: false,
-        });
+        self.put(Property { key, value, line, is_utf8: false });
     }
 
     fn put(&mut self, property: Property) {
@@ -146,10 +133,7 @@ impl Properties {
     }
 
     pub fn location_of(&self, key: &str) -> Option<Place> {
-        self.get(key).map(|entry| Place {
-            source: self.source.clone(),
-            line: entry.line,
-        })
+        self.get(key).map(|entry| Place { source: self.source.clone(), line: entry.line })
     }
 
     /// The value without the blanks around it; `None` also where nothing else stands there.
@@ -237,10 +221,7 @@ struct LogicalLines<'a> {
 
 impl<'a> LogicalLines<'a> {
     fn new(text: &'a [u8]) -> Self {
-        Self {
-            rest: text,
-            line: 1,
-        }
+        Self { rest: text, line: 1 }
     }
 
     /// The next natural line without its terminator, its number, and whether it had a terminator.
@@ -248,11 +229,8 @@ impl<'a> LogicalLines<'a> {
         if self.rest.is_empty() {
             return None;
         }
-        let end = self
-            .rest
-            .iter()
-            .position(|&b| b == b'\n' || b == b'\r')
-            .unwrap_or(self.rest.len());
+        let end =
+            self.rest.iter().position(|&b| b == b'\n' || b == b'\r').unwrap_or(self.rest.len());
         let (line, after) = self.rest.split_at(end);
         self.rest = match after {
             [b'\r', b'\n', rest @ ..] => rest,
@@ -441,8 +419,7 @@ mod tests {
     fn pairs(text: &str) -> Vec<(String, String, u32)> {
         let properties = Properties::parse("f", text.as_bytes()).unwrap();
         let all = properties.iter();
-        all.map(|p| (p.key.clone(), p.value.clone(), p.line))
-            .collect()
+        all.map(|p| (p.key.clone(), p.value.clone(), p.line)).collect()
     }
 
     fn one(text: &str) -> (String, String) {
@@ -514,10 +491,7 @@ mod tests {
         assert_eq!(one(&line).1, value);
         let properties = Properties::parse_text("f", "a=\u{e9}\u{20ac}").unwrap();
         let read = properties.get("a").unwrap();
-        assert_eq!(
-            (read.value.as_str(), read.is_utf8),
-            ("\u{e9}\u{20ac}", false)
-        );
+        assert_eq!((read.value.as_str(), read.is_utf8), ("\u{e9}\u{20ac}", false));
         let read = Properties::parse("f", "a=\u{e9}".as_bytes()).unwrap();
         assert!(read.get("a").unwrap().is_utf8);
         let read = Properties::parse("f", b"a=\xe9 \nb=1").unwrap();
@@ -529,33 +503,17 @@ mod tests {
         let text = "#\na=1\r\nb=2\\\n  3\n\na=4\n";
         assert_eq!(
             pairs(text),
-            [
-                ("a".to_owned(), "4".to_owned(), 6),
-                ("b".to_owned(), "23".to_owned(), 3)
-            ]
+            [("a".to_owned(), "4".to_owned(), 6), ("b".to_owned(), "23".to_owned(), 3)]
         );
         let properties = Properties::parse("zoo.cfg", text.as_bytes()).unwrap();
-        assert_eq!(
-            properties.location_of("b").unwrap().to_string(),
-            "zoo.cfg, line 3"
-        );
-        assert_eq!(
-            properties.repeated(),
-            [Repeated {
-                key: "a".to_owned(),
-                ignored: 2,
-                used: 6
-            }]
-        );
+        assert_eq!(properties.location_of("b").unwrap().to_string(), "zoo.cfg, line 3");
+        assert_eq!(properties.repeated(), [Repeated { key: "a".to_owned(), ignored: 2, used: 6 }]);
     }
 
     #[test]
     fn a_malformed_escape_names_file_and_line() {
         let error = Properties::parse("zoo.cfg", b"a=1\nb=\\u00g1").unwrap_err();
-        assert!(
-            error.to_string().starts_with("zoo.cfg, line 2: malformed"),
-            "{error}"
-        );
+        assert!(error.to_string().starts_with("zoo.cfg, line 2: malformed"), "{error}");
     }
 
     proptest! {

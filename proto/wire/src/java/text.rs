@@ -20,9 +20,7 @@ pub fn is_word(text: &str, word: &str) -> bool {
 
 /// `String.hashCode`
 pub fn hash_code(text: &str) -> i32 {
-    text.encode_utf16().fold(0, |hash, unit| {
-        hash.wrapping_mul(31).wrapping_add(i32::from(unit))
-    })
+    text.encode_utf16().fold(0, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 /// `Character.toUpperCase` and its like leave a letter alone that would become two.
@@ -78,9 +76,7 @@ pub fn decode(file: &[u8]) -> Cow<'_, str> {
     if encoding == Encoding::Bytes {
         return String::from_utf8_lossy(text);
     }
-    let units = text
-        .chunks_exact(2)
-        .map(|pair| encoding.unit([pair[0], pair[1]]));
+    let units = text.chunks_exact(2).map(|pair| encoding.unit([pair[0], pair[1]]));
     let text = char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER));
     Cow::Owned(text.collect())
 }
@@ -116,14 +112,9 @@ impl Decoder {
             return;
         }
         let pairs = self.held.chunks_exact(2);
-        let mut units: Vec<u16> = pairs
-            .map(|pair| encoding.unit([pair[0], pair[1]]))
-            .collect();
+        let mut units: Vec<u16> = pairs.map(|pair| encoding.unit([pair[0], pair[1]])).collect();
         // the other half of a surrogate pair is on its way
-        if units
-            .last()
-            .is_some_and(|unit| (0xd800..0xdc00).contains(unit))
-        {
+        if units.last().is_some_and(|unit| (0xd800..0xdc00).contains(unit)) {
             units.pop();
         }
         self.held.drain(..units.len() * 2);
@@ -206,15 +197,9 @@ mod tests {
         let text = "é€😀\n";
         for size in 1..9 {
             let wide = utf16(text, &[0xff, 0xfe], u16::to_le_bytes);
-            assert_eq!(
-                through(&mut Decoder::default(), &wide, size),
-                text.as_bytes()
-            );
+            assert_eq!(through(&mut Decoder::default(), &wide, size), text.as_bytes());
             let marked = [b"\xef\xbb\xbf", text.as_bytes()].concat();
-            assert_eq!(
-                through(&mut Decoder::default(), &marked, size),
-                text.as_bytes()
-            );
+            assert_eq!(through(&mut Decoder::default(), &marked, size), text.as_bytes());
             for other in [&b"\xef\xbb"[..], b"\xffx", b"", b"\xe9t\0"] {
                 assert_eq!(through(&mut Decoder::default(), other, size), other);
             }

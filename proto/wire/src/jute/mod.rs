@@ -98,10 +98,7 @@ impl<'a, T: Jute<'a>> Jute<'a> for Vec<T> {
             n => usize::try_from(n).map_err(|_| ReadError::BadLength(n.into()))?,
         };
         if n > r.remaining() {
-            return Err(ReadError::Truncated {
-                needed: n,
-                left: r.remaining(),
-            });
+            return Err(ReadError::Truncated { needed: n, left: r.remaining() });
         }
         let mut items = Self::with_capacity(n.min(1024));
         for _ in 0..n {

@@ -38,10 +38,7 @@ impl<'a> Decoder<'a> {
     /// One that refuses messages whose elements of arrays and unknown fields take more than `room` bytes of
     /// memory in all: one byte in the frame becomes a hundred here.
     pub fn bounded(frame: &'a Bytes, room: usize) -> Self {
-        Self {
-            room,
-            ..Self::new(frame)
-        }
+        Self { room, ..Self::new(frame) }
     }
 
     /// Bytes read so far.
@@ -132,9 +129,7 @@ impl<'a> Decoder<'a> {
             return Err(ReadError::BadLength(n as i64));
         }
         let bytes = self.bytes(n)?;
-        Str::try_from(bytes)
-            .map(Some)
-            .map_err(|_| ReadError::BadUtf8)
+        Str::try_from(bytes).map(Some).map_err(|_| ReadError::BadUtf8)
     }
 
     pub(super) fn opt_bytes(&mut self, v: Ver) -> Result<Option<Bytes>, ReadError> {

@@ -61,10 +61,7 @@ impl Encoder {
     }
 
     pub fn with_capacity(capacity: usize) -> Self {
-        Self {
-            buf: Vec::with_capacity(capacity),
-            ..Self::default()
-        }
+        Self { buf: Vec::with_capacity(capacity), ..Self::default() }
     }
 
     /// Bytes written so far, shared ones included.
@@ -105,11 +102,7 @@ impl Encoder {
     }
 
     pub(super) fn put_throttle_time(&mut self, own: ThrottleTime) {
-        let ThrottleTime(ms) = if own == ThrottleTime::default() {
-            self.throttled
-        } else {
-            own
-        };
+        let ThrottleTime(ms) = if own == ThrottleTime::default() { self.throttled } else { own };
         self.put(&ms.to_be_bytes());
     }
 

@@ -29,10 +29,7 @@ pub enum HeaderError {
     Read(#[from] ReadError),
 }
 
-const PLAIN: Ver = Ver {
-    version: 0,
-    flexible: false,
-};
+const PLAIN: Ver = Ver { version: 0, flexible: false };
 
 impl RequestHeader {
     /// Reads the header. The version may be one that we do not know: an ApiVersions request of a
@@ -52,13 +49,7 @@ impl RequestHeader {
         if header_version >= 2 {
             unknown_tags = d.read_tags(&mut |_, _| Ok(false))?;
         }
-        Ok(Self {
-            api_key,
-            api_version,
-            correlation_id,
-            client_id,
-            unknown_tags,
-        })
+        Ok(Self { api_key, api_version, correlation_id, client_id, unknown_tags })
     }
 
     pub fn write(&self, e: &mut Encoder) -> Result<(), EncodeError> {
@@ -85,10 +76,7 @@ pub struct ResponseHeader {
 
 impl ResponseHeader {
     pub fn new(correlation_id: i32) -> Self {
-        Self {
-            correlation_id,
-            unknown_tags: Tags::default(),
-        }
+        Self { correlation_id, unknown_tags: Tags::default() }
     }
 
     /// `header_version`: see [`ApiKey::response_header_version`].

@@ -148,9 +148,7 @@ impl Uuid {
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = [0; 24];
-        let n = URL_SAFE_NO_PAD
-            .encode_slice(self.0, &mut text)
-            .map_err(|_| fmt::Error)?;
+        let n = URL_SAFE_NO_PAD.encode_slice(self.0, &mut text).map_err(|_| fmt::Error)?;
         f.pad(std::str::from_utf8(&text[..n]).map_err(|_| fmt::Error)?)
     }
 }
@@ -301,9 +299,7 @@ impl Tags {
 
 impl fmt::Debug for Tags {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map()
-            .entries(self.as_slice().iter().map(|t| (t.tag, &t.data)))
-            .finish()
+        f.debug_map().entries(self.as_slice().iter().map(|t| (t.tag, &t.data))).finish()
     }
 }
 
@@ -326,17 +322,11 @@ mod tests {
     fn unknown_tags_stay_sorted() {
         let mut tags = Tags::default();
         for tag in [7, 2, 5, 2] {
-            tags.insert(TaggedField {
-                tag,
-                data: Bytes::new(),
-            });
+            tags.insert(TaggedField { tag, data: Bytes::new() });
         }
         let order: Vec<u32> = tags.as_slice().iter().map(|f| f.tag).collect();
         assert_eq!(order, [2, 5, 7]);
-        let field = |tag, data| TaggedField {
-            tag,
-            data: Bytes::from_static(data),
-        };
+        let field = |tag, data| TaggedField { tag, data: Bytes::from_static(data) };
         let tags = Tags::from_wire(vec![field(3, b"a"), field(1, b"b"), field(3, b"c")]);
         assert_eq!(tags.as_slice(), [field(1, b"b"), field(3, b"c")]);
     }

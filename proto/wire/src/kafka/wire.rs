@@ -83,10 +83,7 @@ pub trait Message: Wire + Default {
     const FLEXIBLE_FROM: i16;
 
     fn ver(version: i16) -> Ver {
-        Ver {
-            version,
-            flexible: version >= Self::FLEXIBLE_FROM,
-        }
+        Ver { version, flexible: version >= Self::FLEXIBLE_FROM }
     }
 
     /// Reads the message; what follows it in the frame is left alone, as Java does.
@@ -99,10 +96,7 @@ pub trait Message: Wire + Default {
 
     fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         if !Self::VERSIONS.contains(version) {
-            return Err(EncodeError::Version {
-                message: Self::NAME,
-                version,
-            });
+            return Err(EncodeError::Version { message: Self::NAME, version });
         }
         self.write(e, Self::ver(version))
     }
@@ -297,10 +291,7 @@ pub(super) fn check_write<T>(
     v: Ver,
 ) -> Result<(), EncodeError> {
     if value.is_none() && !may_be_null {
-        return Err(EncodeError::NullNotInVersion {
-            field,
-            version: v.version,
-        });
+        return Err(EncodeError::NullNotInVersion { field, version: v.version });
     }
     Ok(())
 }

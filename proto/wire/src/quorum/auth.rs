@@ -92,23 +92,12 @@ mod tests {
         bytes.unsplit(rest);
         bytes.extend_from_slice(b"next");
         let packet = AuthPacket::decode(&mut bytes).unwrap().unwrap();
-        assert_eq!(
-            (packet.status, &*packet.token),
-            (AuthStatus::Success, &b"token"[..])
-        );
+        assert_eq!((packet.status, &*packet.token), (AuthStatus::Success, &b"token"[..]));
         assert_eq!(&*bytes, b"next");
         let null = [&MAGIC.to_be_bytes()[..], &[0, 0, 0, 0], &[0xff; 4]].concat();
-        let packet = AuthPacket::decode(&mut BytesMut::from(&*null))
-            .unwrap()
-            .unwrap();
+        let packet = AuthPacket::decode(&mut BytesMut::from(&*null)).unwrap().unwrap();
         assert!(packet.token.is_empty());
-        for bad in [
-            [0; 16],
-            [&MAGIC.to_be_bytes()[..], &[0x7f; 8]]
-                .concat()
-                .try_into()
-                .unwrap(),
-        ] {
+        for bad in [[0; 16], [&MAGIC.to_be_bytes()[..], &[0x7f; 8]].concat().try_into().unwrap()] {
             assert!(AuthPacket::decode(&mut BytesMut::from(&bad[..])).is_err());
         }
     }

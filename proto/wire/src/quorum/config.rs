@@ -176,10 +176,7 @@ impl<'a> Line<'a> {
         Self {
             key: trim(&property.key),
             value: trim(&property.value),
-            place: Place {
-                source: file.source().clone(),
-                line: property.line,
-            },
+            place: Place { source: file.source().clone(), line: property.line },
         }
     }
 
@@ -198,10 +195,7 @@ impl<'a> Line<'a> {
     }
 
     fn error(&self, what: &str) -> ConfigTextError {
-        ConfigTextError(format!(
-            "{}: {}={}: {what}.",
-            self.place, self.key, self.value
-        ))
+        ConfigTextError(format!("{}: {}={}: {what}.", self.place, self.key, self.value))
     }
 }
 
@@ -224,10 +218,7 @@ mod tests {
         let two = quorum.server(2).unwrap();
         assert_eq!(two.addresses, [("::1".to_owned(), 2888, 3888)]);
         assert_eq!(two.client, Some(("0.0.0.0".to_owned(), 2181)));
-        assert_eq!(
-            quorum.server(3).unwrap().client,
-            Some(("::".to_owned(), 2181))
-        );
+        assert_eq!(quorum.server(3).unwrap().client, Some(("::".to_owned(), 2181)));
         let twice = parse("server.1=a:1:2\nserver.01=b:1:2").unwrap();
         assert_eq!(twice.servers.len(), 1);
     }
@@ -246,11 +237,7 @@ mod tests {
 
     #[test]
     fn servers_stand_in_the_order_of_javas_hash_map() {
-        assert_eq!(
-            sort_like_hash_map([17, 3, 16, 1].into_iter()),
-            [16, 1, 17, 3],
-            "16 buckets"
-        );
+        assert_eq!(sort_like_hash_map([17, 3, 16, 1].into_iter()), [16, 1, 17, 3], "16 buckets");
         assert_eq!(sort_like_hash_map(1..=13)[12], 13);
         assert_eq!(
             sort_like_hash_map((5..=17).rev()),
@@ -262,20 +249,14 @@ mod tests {
     #[test]
     fn broken_lines_name_the_line() {
         for (text, part) in [
-            (
-                "\nserver.1=a:2888",
-                "zoo.cfg, line 2: server.1=a:2888 does not have the form",
-            ),
+            ("\nserver.1=a:2888", "zoo.cfg, line 2: server.1=a:2888 does not have the form"),
             ("server.x=a:1:2", "x is not a server's number"),
             ("server.1=a:1:2|b:1:2", "multiAddress.enabled"),
             ("group.1=1:x", "group.1=1:x: a group is a list"),
             ("group.1=1\ngroup.2=1", "line 2: group.2=1: Server 1 is in"),
             ("group.x=1", "group.x: \"x\" is not a number"),
             ("weight.1=-1", "a weight is a number from 0 on"),
-            (
-                "server.1=a:1:2\nweight.1=1",
-                "line 1: Server 1 is not in a group",
-            ),
+            ("server.1=a:1:2\nweight.1=1", "line 1: Server 1 is not in a group"),
             ("version=xyz", "hexadecimal"),
         ] {
             let error = parse(text).unwrap_err();

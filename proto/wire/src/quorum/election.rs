@@ -85,15 +85,7 @@ impl Notification {
             r.take(length)?;
             config = message.slice(at..at + length);
         }
-        Ok(Self {
-            state,
-            leader,
-            zxid,
-            round,
-            peer_epoch,
-            version,
-            config,
-        })
+        Ok(Self { state, leader, zxid, round, peer_epoch, version, config })
     }
 }
 
@@ -126,11 +118,7 @@ mod tests {
         let new = notification();
         let message = bytes(&new);
         assert_eq!(Notification::decode(&message), Ok(new.clone()));
-        let old = Notification {
-            version: 1,
-            config: Bytes::new(),
-            ..new.clone()
-        };
+        let old = Notification { version: 1, config: Bytes::new(), ..new.clone() };
         assert_eq!(bytes(&old).len(), 40);
         assert_eq!(Notification::decode(&bytes(&old)), Ok(old.clone()));
         let older = Notification::decode(&message.slice(..36)).unwrap();
@@ -148,15 +136,9 @@ mod tests {
         }
         let mut bad = message.to_vec();
         bad[40..44].copy_from_slice(&(-1i32).to_be_bytes());
-        assert_eq!(
-            Notification::decode(&bad.clone().into()),
-            Err(ReadError::BadLength(-1))
-        );
+        assert_eq!(Notification::decode(&bad.clone().into()), Err(ReadError::BadLength(-1)));
         bad[3] = 4;
-        assert_eq!(
-            Notification::decode(&bad.into()),
-            Err(ReadError::Invalid("server state"))
-        );
+        assert_eq!(Notification::decode(&bad.into()), Err(ReadError::Invalid("server state")));
     }
 
     proptest! {

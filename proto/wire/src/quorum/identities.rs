@@ -23,10 +23,7 @@ impl Identities {
             id.write(&mut bytes);
             count += 1;
         }
-        Self {
-            count,
-            pairs: bytes.into(),
-        }
+        Self { count, pairs: bytes.into() }
     }
 
     /// Reads `packet` from byte `at`: the number of pairs, then the pairs, which end the packet.
@@ -42,10 +39,7 @@ impl Identities {
             <&str>::read(&mut r)?;
             <&str>::read(&mut r)?;
         }
-        Ok(Self {
-            count,
-            pairs: packet.slice(from..r.position()),
-        })
+        Ok(Self { count, pairs: packet.slice(from..r.position()) })
     }
 
     /// The number of pairs, and the pairs.
@@ -68,9 +62,6 @@ impl Identities {
 
     /// Copies the identities, so that they do not keep their frame in memory.
     pub fn detached(&self) -> Self {
-        Self {
-            count: self.count,
-            pairs: Bytes::copy_from_slice(&self.pairs),
-        }
+        Self { count: self.count, pairs: Bytes::copy_from_slice(&self.pairs) }
     }
 }

@@ -60,12 +60,8 @@ impl InitialMessage {
         version.write(out);
         self.server.write(out);
         let count = if several { self.addresses.len() } else { 1 };
-        let addresses: Vec<String> = self
-            .addresses
-            .iter()
-            .take(count)
-            .map(Address::to_string)
-            .collect();
+        let addresses: Vec<String> =
+            self.addresses.iter().take(count).map(Address::to_string).collect();
         addresses.join("|").as_str().write(out);
     }
 
@@ -83,10 +79,7 @@ impl InitialMessage {
         };
         if version >= 0 {
             buf.advance(8);
-            return Ok(Some(Self {
-                server: version,
-                addresses: Vec::new(),
-            }));
+            return Ok(Some(Self { server: version, addresses: Vec::new() }));
         }
         if version != VERSION_1 && version != VERSION_2 {
             return Err(InitialError::UnknownVersion(version));
@@ -124,19 +117,13 @@ fn detect_other_protocol(bytes: &[u8]) -> Option<&'static str> {
 fn parse_addresses(server: i64, text: &str) -> Result<Vec<Address>, InitialError> {
     let mut addresses = Vec::new();
     for part in text.split('|') {
-        let bad = || InitialError::BadAddress {
-            server,
-            text: part.chars().take(256).collect(),
-        };
+        let bad = || InitialError::BadAddress { server, text: part.chars().take(256).collect() };
         let fields = split_fields(part).ok_or_else(bad)?;
         let [host, port] = fields.as_slice() else {
             return Err(bad());
         };
         let port = port.parse().map_err(|_| bad())?;
-        addresses.push(Address {
-            host: (*host).to_owned(),
-            port,
-        });
+        addresses.push(Address { host: (*host).to_owned(), port });
     }
     Ok(addresses)
 }
@@ -148,10 +135,7 @@ mod tests {
     use super::*;
 
     fn address(host: &str, port: u16) -> Address {
-        Address {
-            host: host.to_owned(),
-            port,
-        }
+        Address { host: host.to_owned(), port }
     }
 
     fn decode(bytes: &[u8]) -> Result<Option<InitialMessage>, InitialError> {
@@ -162,17 +146,11 @@ mod tests {
     fn all_forms_are_read() {
         assert_eq!(
             decode(&3i64.to_be_bytes()).unwrap().unwrap(),
-            InitialMessage {
-                server: 3,
-                addresses: vec![]
-            }
+            InitialMessage { server: 3, addresses: vec![] }
         );
         let message = InitialMessage {
             server: 4,
-            addresses: vec![
-                address("pi-node13", 3888),
-                address("fe80:0:0:0:0:0:0:1", 3889),
-            ],
+            addresses: vec![address("pi-node13", 3888), address("fe80:0:0:0:0:0:0:1", 3889)],
         };
         let mut one = Vec::new();
         message.encode(false, &mut one);

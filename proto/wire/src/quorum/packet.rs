@@ -82,11 +82,7 @@ pub enum PacketError {
     #[error("{0} is no packet type of ZooKeeper's quorum protocol (1 to 19)")]
     UnknownType(i32),
     #[error("unreasonable length: {what} of {length} bytes, at most {limit} are read")]
-    TooLong {
-        what: &'static str,
-        length: i64,
-        limit: usize,
-    },
+    TooLong { what: &'static str, length: i64, limit: usize },
     #[error("a {kind:?} packet that can't be read: {error}")]
     Malformed { kind: PacketType, error: ReadError },
 }
@@ -108,19 +104,11 @@ const MIN_PACKET_BYTES: usize = FIXED + 4;
 
 impl QuorumPacket {
     pub fn new(kind: PacketType, zxid: i64) -> Self {
-        Self {
-            kind,
-            zxid,
-            data: None,
-            auth: Identities::default(),
-        }
+        Self { kind, zxid, data: None, auth: Identities::default() }
     }
 
     pub fn with_data(kind: PacketType, zxid: i64, data: impl Into<Bytes>) -> Self {
-        Self {
-            data: Some(data.into()),
-            ..Self::new(kind, zxid)
-        }
+        Self { data: Some(data.into()), ..Self::new(kind, zxid) }
     }
 
     /// Appends the packet. Java sends a null list of identities with everything but requests, and its
@@ -163,21 +151,13 @@ impl QuorumPacket {
         }
         let mut packet = buf.split_to(plan.total).freeze();
         let auth = Identities::read(&packet, FIXED + plan.data.unwrap_or_default());
-        let auth = auth.map_err(|error| PacketError::Malformed {
-            kind: plan.kind,
-            error,
-        })?;
+        let auth = auth.map_err(|error| PacketError::Malformed { kind: plan.kind, error })?;
         let data = plan.data.map(|length| {
             packet.advance(FIXED);
             packet.truncate(length);
             packet
         });
-        Ok(Some(Self {
-            kind: plan.kind,
-            zxid: plan.zxid,
-            data,
-            auth,
-        }))
+        Ok(Some(Self { kind: plan.kind, zxid: plan.zxid, data, auth }))
     }
 }
 
@@ -228,24 +208,16 @@ impl Plan {
                 }
             }
         }
-        Ok(Some(Self {
-            kind,
-            zxid,
-            data,
-            total: r.position(),
-        }))
+        Ok(Some(Self { kind, zxid, data, total: r.position() }))
     }
 }
 
 fn check_length(what: &'static str, length: i32, limit: usize) -> Result<usize, PacketError> {
-    usize::try_from(length)
-        .ok()
-        .filter(|&length| length <= limit)
-        .ok_or(PacketError::TooLong {
-            what,
-            length: length.into(),
-            limit,
-        })
+    usize::try_from(length).ok().filter(|&length| length <= limit).ok_or(PacketError::TooLong {
+        what,
+        length: length.into(),
+        limit,
+    })
 }
 
 #[cfg(test)]
@@ -293,28 +265,12 @@ mod tests {
 
     #[test]
     fn invalid_packet_is_named() {
-        assert_eq!(
-            decode(b"GET / HTTP/1.1\r\n", 100),
-            Err(PacketError::UnknownType(0x4745_5420))
-        );
-        assert_eq!(
-            decode(&0i32.to_be_bytes(), 100),
-            Err(PacketError::UnknownType(0))
-        );
-        assert_eq!(
-            decode(&20i32.to_be_bytes(), 100),
-            Err(PacketError::UnknownType(20))
-        );
-        let mut long = bytes(&QuorumPacket::with_data(
-            PacketType::Proposal,
-            9,
-            vec![1; 100],
-        ));
+        assert_eq!(decode(b"GET / HTTP/1.1\r\n", 100), Err(PacketError::UnknownType(0x4745_5420)));
+        assert_eq!(decode(&0i32.to_be_bytes(), 100), Err(PacketError::UnknownType(0)));
+        assert_eq!(decode(&20i32.to_be_bytes(), 100), Err(PacketError::UnknownType(20)));
+        let mut long = bytes(&QuorumPacket::with_data(PacketType::Proposal, 9, vec![1; 100]));
         let error = decode(&long, 99).unwrap_err().to_string();
-        assert_eq!(
-            error,
-            "unreasonable length: data of 100 bytes, at most 99 are read"
-        );
+        assert_eq!(error, "unreasonable length: data of 100 bytes, at most 99 are read");
         long[12..16].copy_from_slice(&(-2i32).to_be_bytes());
         assert!(decode(&long, 1000).is_err());
     }
@@ -325,10 +281,7 @@ mod tests {
         let at = packet.len() - 4;
         packet[at..].copy_from_slice(&i32::MAX.to_be_bytes());
         packet.extend(std::iter::repeat_n(0, 10_000));
-        assert!(matches!(
-            decode(&packet, 1000),
-            Err(PacketError::TooLong { limit: 1000, .. })
-        ));
+        assert!(matches!(decode(&packet, 1000), Err(PacketError::TooLong { limit: 1000, .. })));
     }
 
     proptest! {

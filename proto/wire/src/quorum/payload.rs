@@ -71,22 +71,14 @@ impl Request {
     }
 
     pub fn packet(data: impl Into<Bytes>, auth: Identities) -> QuorumPacket {
-        QuorumPacket {
-            auth,
-            ..QuorumPacket::with_data(PacketType::Request, -1, data)
-        }
+        QuorumPacket { auth, ..QuorumPacket::with_data(PacketType::Request, -1, data) }
     }
 
     pub fn read(packet: &QuorumPacket) -> Result<Self, PacketError> {
         let head = |r: &mut Reader<'_>| Ok((r.i64()?, r.i32()?, r.i32()?));
         let (session, cxid, op) = packet.parse(packet.bytes(), head)?;
         let body = packet.data.as_ref().map(|data| data.slice(16..));
-        Ok(Self {
-            session,
-            cxid,
-            op,
-            body: body.unwrap_or_default(),
-        })
+        Ok(Self { session, cxid, op, body: body.unwrap_or_default() })
     }
 }
 
@@ -106,12 +98,7 @@ impl Revalidate {
     }
 
     pub fn read(packet: &QuorumPacket) -> Result<Self, PacketError> {
-        packet.parse(packet.bytes(), |r| {
-            Ok(Self {
-                session: r.i64()?,
-                timeout_ms: r.i32()?,
-            })
-        })
+        packet.parse(packet.bytes(), |r| Ok(Self { session: r.i64()?, timeout_ms: r.i32()? }))
     }
 }
 
@@ -132,12 +119,7 @@ impl Revalidated {
     }
 
     pub fn read(packet: &QuorumPacket) -> Result<Self, PacketError> {
-        packet.parse(packet.bytes(), |r| {
-            Ok(Self {
-                session: r.i64()?,
-                valid: bool::read(r)?,
-            })
-        })
+        packet.parse(packet.bytes(), |r| Ok(Self { session: r.i64()?, valid: bool::read(r)? }))
     }
 }
 
@@ -162,12 +144,7 @@ impl Touch {
     /// All of a learner's ping. A last entry that is cut off is an error, as in Java.
     pub fn read(packet: &QuorumPacket) -> impl Iterator<Item = Result<Self, PacketError>> + '_ {
         packet.bytes().chunks(12).map(|entry| {
-            packet.parse(entry, |r| {
-                Ok(Self {
-                    session: r.i64()?,
-                    timeout_ms: r.i32()?,
-                })
-            })
+            packet.parse(entry, |r| Ok(Self { session: r.i64()?, timeout_ms: r.i32()? }))
         })
     }
 }
@@ -188,11 +165,7 @@ impl QuorumPacket {
     /// does not count again.
     pub fn ack_epoch(last_zxid: i64, current_epoch: Option<i64>) -> Self {
         let epoch = current_epoch.map_or(-1, |epoch| epoch as i32);
-        Self::with_data(
-            PacketType::AckEpoch,
-            last_zxid,
-            epoch.to_be_bytes().to_vec(),
-        )
+        Self::with_data(PacketType::AckEpoch, last_zxid, epoch.to_be_bytes().to_vec())
     }
 
     /// `currentEpoch` of a learner that sent `AckEpoch`; `None` when it has acknowledged this epoch
@@ -232,10 +205,8 @@ impl QuorumPacket {
         data: &'a [u8],
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, ReadError>,
     ) -> Result<T, PacketError> {
-        read(&mut Reader::new(data)).map_err(|error| PacketError::Malformed {
-            kind: self.kind,
-            error,
-        })
+        read(&mut Reader::new(data))
+            .map_err(|error| PacketError::Malformed { kind: self.kind, error })
     }
 }
 
@@ -255,10 +226,7 @@ mod tests {
         assert_eq!(LearnerInfo::read(&packet), info);
         let cut = |n: usize| {
             let data = packet.data.as_ref().map(|data| data.slice(..n));
-            LearnerInfo::read(&QuorumPacket {
-                data,
-                ..packet.clone()
-            })
+            LearnerInfo::read(&QuorumPacket { data, ..packet.clone() })
         };
         assert_eq!((cut(12).server, cut(12).config_version), (Some(3), None));
         assert_eq!((cut(8).server, cut(8).protocol), (Some(3), 0));
@@ -267,48 +235,26 @@ mod tests {
 
     #[test]
     fn every_payload_comes_back() {
-        let request = Request {
-            session: 0x1234,
-            cxid: -4,
-            op: 9,
-            body: Bytes::from_static(b"body"),
-        };
+        let request =
+            Request { session: 0x1234, cxid: -4, op: 9, body: Bytes::from_static(b"body") };
         let packet = Request::packet(
             request.encode_data(),
             Identities::from_pairs([("ip", "::1")].into_iter()),
         );
         assert_eq!(Request::read(&packet), Ok(request));
-        let ask = Revalidate {
-            session: 7,
-            timeout_ms: 30_000,
-        };
+        let ask = Revalidate { session: 7, timeout_ms: 30_000 };
         assert_eq!(Revalidate::read(&ask.packet()), Ok(ask));
-        let answer = Revalidated {
-            session: 7,
-            valid: true,
-        };
+        let answer = Revalidated { session: 7, valid: true };
         assert_eq!(Revalidated::read(&answer.packet()), Ok(answer));
-        let touches = [7, 8].map(|session| Touch {
-            session,
-            timeout_ms: 4000,
-        });
+        let touches = [7, 8].map(|session| Touch { session, timeout_ms: 4000 });
         let packet = Touch::ping_reply(99, touches);
         let read: Result<Vec<_>, _> = Touch::read(&packet).collect();
         assert_eq!((packet.zxid, read), (99, Ok(touches.to_vec())));
         assert_eq!(QuorumPacket::ack_epoch(1, None).acked_epoch(), Ok(None));
-        assert_eq!(
-            QuorumPacket::ack_epoch(1, Some(8)).acked_epoch(),
-            Ok(Some(8))
-        );
-        assert_eq!(
-            QuorumPacket::leader_info(3).leader_version(),
-            Ok(PROTOCOL_VERSION)
-        );
+        assert_eq!(QuorumPacket::ack_epoch(1, Some(8)).acked_epoch(), Ok(Some(8)));
+        assert_eq!(QuorumPacket::leader_info(3).leader_version(), Ok(PROTOCOL_VERSION));
         let inform = QuorumPacket::inform_and_activate(4, 2, b"txn");
-        assert_eq!(
-            inform.decode_activation(),
-            Ok((2, Bytes::from_static(b"txn")))
-        );
+        assert_eq!(inform.decode_activation(), Ok((2, Bytes::from_static(b"txn"))));
         let commit = QuorumPacket::commit_and_activate(4, -1);
         assert_eq!(commit.decode_activation(), Ok((-1, Bytes::new())));
     }
@@ -327,10 +273,6 @@ mod tests {
                 .to_string()
                 .starts_with("a CommitAndActivate packet that can't be read")
         );
-        assert!(
-            QuorumPacket::new(PacketType::AckEpoch, 0)
-                .acked_epoch()
-                .is_err()
-        );
+        assert!(QuorumPacket::new(PacketType::AckEpoch, 0).acked_epoch().is_err());
     }
 }

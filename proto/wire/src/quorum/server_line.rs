@@ -17,13 +17,8 @@ pub enum Role {
 impl Role {
     /// `participant` or `observer` in any case.
     pub fn parse(text: &str) -> Option<Self> {
-        let roles = [
-            ("participant", Self::Participant),
-            ("observer", Self::Observer),
-        ];
-        let role = roles
-            .into_iter()
-            .find(|(name, _)| is_word(trim(text), name));
+        let roles = [("participant", Self::Participant), ("observer", Self::Observer)];
+        let role = roles.into_iter().find(|(name, _)| is_word(trim(text), name));
         role.map(|(_, role)| role)
     }
 }
@@ -61,9 +56,9 @@ impl QuorumServer {
         let mut parts = text.trim_end_matches(';').split(';');
         let addresses = parts.next().unwrap_or_default();
         let mut client = || match parts.next() {
-            Some(client) if !client.is_empty() => parse_client_address(client)
-                .ok_or_else(|| bad(FORM))
-                .map(Some),
+            Some(client) if !client.is_empty() => {
+                parse_client_address(client).ok_or_else(|| bad(FORM)).map(Some)
+            }
             _ => Ok(None),
         };
         let (client, secure_client) = (client()?, client()?);
@@ -90,9 +85,7 @@ impl QuorumServer {
             }
         }
         if server.addresses.len() > 1 && !multi_address {
-            return Err(bad(
-                "has several addresses: set multiAddress.enabled=true or keep one",
-            ));
+            return Err(bad("has several addresses: set multiAddress.enabled=true or keep one"));
         }
         server.role = role.unwrap_or(Role::Participant);
         Ok(server)
@@ -150,14 +143,10 @@ fn missing_brackets_hint(text: &str) -> Option<String> {
         part.split('|').find_map(|address| {
             let has_role = address.rsplit(':').next().and_then(Role::parse).is_some();
             let ports = if index == 0 { 2 } else { 1 };
-            let host = address
-                .rsplitn(ports + usize::from(has_role) + 1, ':')
-                .last()?;
+            let host = address.rsplitn(ports + usize::from(has_role) + 1, ':').last()?;
             host.parse::<Ipv6Addr>().ok()?;
             let rest = &address[host.len()..];
-            Some(format!(
-                "has an IPv6 address without brackets: write [{host}]{rest}"
-            ))
+            Some(format!("has an IPv6 address without brackets: write [{host}]{rest}"))
         })
     })
 }
@@ -169,13 +158,12 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
         return Err(FORM.to_owned());
     };
     let port = |text: &str| {
-        text.parse::<u16>()
-            .map_err(|_| format!("has a port that is not a number: {text}"))
+        text.parse::<u16>().map_err(|_| format!("has a port that is not a number: {text}"))
     };
     let (data, election) = (port(data)?, port(election)?);
     if data == election {
         return Err(
-            "needs two different ports: Client and election port must be different".to_owned(),
+            "needs two different ports: Client and election port must be different".to_owned()
         );
     }
     let role = match kind {
@@ -239,10 +227,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<QuorumServer, String> {
-        let place = Place {
-            source: "zoo.cfg".into(),
-            line: 2,
-        };
+        let place = Place { source: "zoo.cfg".into(), line: 2 };
         QuorumServer::parse(1, text, &place, true).map_err(|error| error.to_string())
     }
 
@@ -251,10 +236,7 @@ mod tests {
         for (read, written) in [
             ("a:2888:3888", "a:2888:3888:participant"),
             ("a:1:2:OBSERVER;2181", "a:1:2:observer;0.0.0.0:2181"),
-            (
-                "[::1]:1:2;[fe80::2]:3",
-                "[0:0:0:0:0:0:0:1]:1:2:participant;[fe80:0:0:0:0:0:0:2]:3",
-            ),
+            ("[::1]:1:2;[fe80::2]:3", "[0:0:0:0:0:0:0:1]:1:2:participant;[fe80:0:0:0:0:0:0:2]:3"),
             ("b:1:2|a:3:4:participant;c:5", "a:3:4|b:1:2:participant;c:5"),
             ("a:1:2;3;4", "a:1:2:participant;0.0.0.0:3;0.0.0.0:4"),
             ("a:1:2;;b:4", "a:1:2:participant;;b:4"),
@@ -270,10 +252,7 @@ mod tests {
     #[test]
     fn errors_name_what_is_wrong_with_a_line() {
         for (text, part) in [
-            (
-                "a:2888",
-                "zoo.cfg, line 2: server.1=a:2888 does not have the form",
-            ),
+            ("a:2888", "zoo.cfg, line 2: server.1=a:2888 does not have the form"),
             ("a:1:1", "must be different"),
             ("a:1:2:king", "Unrecognised peertype: king"),
             ("a:1:2|b:1:2:observer|c:1:2:participant", "different roles"),
@@ -290,10 +269,7 @@ mod tests {
     fn ipv6_address_without_brackets_gets_an_example() {
         for (line, right) in [
             ("::1:2888:3888", "[::1]:2888:3888"),
-            (
-                "fd00::7:2888:3888:observer;2181",
-                "[fd00::7]:2888:3888:observer",
-            ),
+            ("fd00::7:2888:3888:observer;2181", "[fd00::7]:2888:3888:observer"),
             ("a:2888:3888;::1:2181", "[::1]:2181"),
         ] {
             let error = parse(line).unwrap_err();

@@ -120,11 +120,7 @@ impl BatchHeader {
         }
         let offset = i64_at(bytes, 0);
         if magic < 2 {
-            let timestamp = if magic == 1 {
-                i64_at(bytes, 18)
-            } else {
-                NO_TIMESTAMP
-            };
+            let timestamp = if magic == 1 { i64_at(bytes, 18) } else { NO_TIMESTAMP };
             return Ok(Some(Self {
                 offset,
                 size,
@@ -266,10 +262,9 @@ impl<'a> Batch<'a> {
     /// The first batch in `bytes`; `None` if it is not whole.
     pub fn first(bytes: &'a [u8]) -> Result<Option<Self>, RecordsError> {
         match BatchHeader::parse(bytes)? {
-            Some(header) if header.size <= bytes.len() => Ok(Some(Self {
-                header,
-                bytes: &bytes[..header.size],
-            })),
+            Some(header) if header.size <= bytes.len() => {
+                Ok(Some(Self { header, bytes: &bytes[..header.size] }))
+            }
             _ => Ok(None),
         }
     }
@@ -335,11 +330,7 @@ pub struct Batches<'a> {
 
 impl<'a> Batches<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self {
-            bytes,
-            at: 0,
-            failed: false,
-        }
+        Self { bytes, at: 0, failed: false }
     }
 
     /// Bytes of the whole batches passed so far.

@@ -97,18 +97,8 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: impl Iterator<Item = Header<'a>> + Clone,
     ) {
-        let delta = if self.count == 0 {
-            0
-        } else {
-            self.last_delta + 1
-        };
-        self.append_at(
-            self.options.base_offset + i64::from(delta),
-            timestamp,
-            key,
-            value,
-            headers,
-        );
+        let delta = if self.count == 0 { 0 } else { self.last_delta + 1 };
+        self.append_at(self.options.base_offset + i64::from(delta), timestamp, key, value, headers);
     }
 
     /// Appends a record with this offset, which must be above the last one.
@@ -127,10 +117,8 @@ impl BatchBuilder {
         self.max_timestamp = self.max_timestamp.max(timestamp);
         let timestamp_delta = timestamp.wrapping_sub(self.base_timestamp);
         let header_count = headers.clone().count() as i32;
-        let headers_size: usize = headers
-            .clone()
-            .map(|h| field_size(Some(h.key)) + field_size(h.value))
-            .sum();
+        let headers_size: usize =
+            headers.clone().map(|h| field_size(Some(h.key)) + field_size(h.value)).sum();
         let size = 1
             + varint::size_i64(timestamp_delta)
             + varint::size_i32(delta)
@@ -215,12 +203,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    type Row = (
-        i64,
-        Option<Vec<u8>>,
-        Option<Vec<u8>>,
-        Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    );
+    type Row = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Vec<(Vec<u8>, Option<Vec<u8>>)>);
 
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
         prop::collection::vec(any::<u8>(), 0..200)
@@ -228,12 +211,7 @@ mod tests {
 
     fn row() -> impl Strategy<Value = Row> {
         let headers = prop::collection::vec((bytes(), prop::option::of(bytes())), 0..4);
-        (
-            0i64..1 << 50,
-            prop::option::of(bytes()),
-            prop::option::of(bytes()),
-            headers,
-        )
+        (0i64..1 << 50, prop::option::of(bytes()), prop::option::of(bytes()), headers)
     }
 
     proptest! {

@@ -28,9 +28,7 @@ impl Compression {
             3 => Self::Lz4,
             4 => Self::Zstd,
             _ => {
-                return Err(RecordsError::invalid(format!(
-                    "Unknown compression type id: {id}"
-                )));
+                return Err(RecordsError::invalid(format!("Unknown compression type id: {id}")));
             }
         })
     }
@@ -151,9 +149,7 @@ pub fn decompress(
             let mut decoder = zstd::stream::read::Decoder::with_buffer(input).map_err(failed)?;
             // The decoder takes a window that the frame asks for: not a larger one than the data
             // may be, nor than zstd's own default of 128 MiB.
-            decoder
-                .window_log_max((limit.max(1).ilog2() + 1).clamp(21, 27))
-                .map_err(failed)?;
+            decoder.window_log_max((limit.max(1).ilog2() + 1).clamp(21, 27)).map_err(failed)?;
             read_bounded(decoder, limit, out).map_err(failed)?;
         }
     }
@@ -190,18 +186,8 @@ mod tests {
             let (mut packed, mut out) = (Vec::new(), Vec::new());
             compress(codec, None, 2, &zeros, &mut packed).unwrap();
             let got = decompress(codec, 2, &packed, 1 << 20, &mut out);
-            assert_eq!(
-                got,
-                Err(RecordsError::TooLarge { limit: 1 << 20 }),
-                "{}",
-                codec.name()
-            );
-            assert!(
-                out.capacity() <= 4 << 20,
-                "{} took {}",
-                codec.name(),
-                out.capacity()
-            );
+            assert_eq!(got, Err(RecordsError::TooLarge { limit: 1 << 20 }), "{}", codec.name());
+            assert!(out.capacity() <= 4 << 20, "{} took {}", codec.name(), out.capacity());
         }
     }
 
@@ -217,10 +203,7 @@ mod tests {
         for codec in [Compression::Gzip, Compression::Zstd] {
             let mut out = Vec::new();
             let got = compress_within(codec, None, 2, &noise, 300_000, &mut out);
-            assert!(
-                matches!(got, Err(RecordsError::BatchTooLarge(_))),
-                "{got:?}"
-            );
+            assert!(matches!(got, Err(RecordsError::BatchTooLarge(_))), "{got:?}");
             assert!(out.len() <= 300_000);
         }
     }

@@ -17,15 +17,12 @@ pub enum ControlType {
 impl ControlType {
     /// From a control record's key: version, type.
     pub fn from_record(record: &Record) -> Result<Self, RecordsError> {
-        let key = record
-            .key
-            .and_then(|k| k.first_chunk::<4>())
-            .ok_or_else(|| {
-                RecordsError::invalid(format!(
-                    "Invalid control record at offset {}: its key is too short",
-                    record.offset
-                ))
-            })?;
+        let key = record.key.and_then(|k| k.first_chunk::<4>()).ok_or_else(|| {
+            RecordsError::invalid(format!(
+                "Invalid control record at offset {}: its key is too short",
+                record.offset
+            ))
+        })?;
         let version = i16::from_be_bytes([key[0], key[1]]);
         if version < 0 {
             return Err(RecordsError::invalid(format!(
@@ -55,20 +52,14 @@ impl EndTxnMarker {
             ControlType::Abort => false,
             ControlType::Other(_) => return Ok(None),
         };
-        let value = record
-            .value
-            .and_then(|v| v.first_chunk::<6>())
-            .ok_or_else(|| {
-                RecordsError::invalid(format!(
-                    "Invalid end transaction marker at offset {}: value too short",
-                    record.offset
-                ))
-            })?;
+        let value = record.value.and_then(|v| v.first_chunk::<6>()).ok_or_else(|| {
+            RecordsError::invalid(format!(
+                "Invalid end transaction marker at offset {}: value too short",
+                record.offset
+            ))
+        })?;
         let coordinator_epoch = i32::from_be_bytes([value[2], value[3], value[4], value[5]]);
-        Ok(Some(Self {
-            commit,
-            coordinator_epoch,
-        }))
+        Ok(Some(Self { commit, coordinator_epoch }))
     }
 }
 
@@ -101,20 +92,12 @@ mod tests {
 
     #[test]
     fn a_marker_comes_back() {
-        let marker = EndTxnMarker {
-            commit: true,
-            coordinator_epoch: 7,
-        };
+        let marker = EndTxnMarker { commit: true, coordinator_epoch: 7 };
         let bytes = control_batch(marker, 99, 5, 2).unwrap();
         let batch = Batch::first(&bytes).unwrap().unwrap();
         assert!(batch.header.is_control() && batch.header.is_transactional());
         let mut scratch = Vec::new();
-        let record = batch
-            .records(&mut scratch, 100)
-            .unwrap()
-            .next()
-            .unwrap()
-            .unwrap();
+        let record = batch.records(&mut scratch, 100).unwrap().next().unwrap().unwrap();
         assert_eq!(EndTxnMarker::from_record(&record), Ok(Some(marker)));
     }
 }

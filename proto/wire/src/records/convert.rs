@@ -65,12 +65,7 @@ pub fn up_convert(
     for batch in Batches::new(bytes) {
         for record in batch?.records(&mut scratch, limit)? {
             let record = record?;
-            builder.append(
-                record.timestamp,
-                record.key,
-                record.value,
-                record.headers.iter(),
-            );
+            builder.append(record.timestamp, record.key, record.value, record.headers.iter());
             if builder.size() > limit {
                 return Err(RecordsError::TooLarge { limit });
             }
@@ -85,22 +80,11 @@ mod tests {
     use super::*;
 
     fn v2(compression: Compression) -> Vec<u8> {
-        let mut b = BatchBuilder::new(BatchOptions {
-            base_offset: 10,
-            compression,
-            ..Default::default()
-        });
+        let mut b =
+            BatchBuilder::new(BatchOptions { base_offset: 10, compression, ..Default::default() });
         for i in 0..5i64 {
-            let headers = [Header {
-                key: b"h",
-                value: None,
-            }];
-            b.append(
-                1000 + i,
-                Some(b"key"),
-                Some(&i.to_be_bytes()),
-                headers.into_iter(),
-            );
+            let headers = [Header { key: b"h", value: None }];
+            b.append(1000 + i, Some(b"key"), Some(&i.to_be_bytes()), headers.into_iter());
         }
         b.build().unwrap()
     }
@@ -111,12 +95,7 @@ mod tests {
         for batch in Batches::new(bytes) {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();
-            out.extend(
-                batch
-                    .records(&mut scratch, 10_000)
-                    .unwrap()
-                    .map(|r| r.unwrap().offset),
-            );
+            out.extend(batch.records(&mut scratch, 10_000).unwrap().map(|r| r.unwrap().offset));
         }
         out
     }
@@ -124,20 +103,14 @@ mod tests {
     #[test]
     fn down_and_up_again() {
         for magic in [0, 1] {
-            for codec in [
-                Compression::None,
-                Compression::Gzip,
-                Compression::Snappy,
-                Compression::Lz4,
-            ] {
+            for codec in
+                [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4]
+            {
                 let old = down_convert(&v2(codec), magic, 10, 10_000).unwrap();
                 assert_eq!(offsets(&old), [10, 11, 12, 13, 14]);
                 let new = up_convert(
                     &old,
-                    BatchOptions {
-                        base_offset: 90,
-                        ..Default::default()
-                    },
+                    BatchOptions { base_offset: 90, ..Default::default() },
                     10_000,
                 )
                 .unwrap();
@@ -154,10 +127,7 @@ mod tests {
             offsets(&down_convert(&v2(Compression::None), 1, 12, 10_000).unwrap()),
             [12, 13, 14]
         );
-        assert_eq!(
-            offsets(&down_convert(&v2(Compression::Lz4), 1, 12, 10_000).unwrap()).len(),
-            5
-        );
+        assert_eq!(offsets(&down_convert(&v2(Compression::Lz4), 1, 12, 10_000).unwrap()).len(), 5);
     }
 
     #[test]

@@ -26,17 +26,10 @@ pub enum RecordsError {
     Corrupt(String),
     /// Java: `InvalidRecordException`, code INVALID_RECORD.
     #[error("{message}")]
-    Invalid {
-        message: String,
-        records: Vec<RecordError>,
-        fault: Fault,
-    },
+    Invalid { message: String, records: Vec<RecordError>, fault: Fault },
     /// Java: `InvalidTimestampException`, code INVALID_TIMESTAMP.
     #[error("{message}")]
-    InvalidTimestamp {
-        message: String,
-        records: Vec<RecordError>,
-    },
+    InvalidTimestamp { message: String, records: Vec<RecordError> },
     /// Java: `UnsupportedCompressionTypeException`, code UNSUPPORTED_COMPRESSION_TYPE.
     #[error("{0}")]
     UnsupportedCompression(String),
@@ -68,10 +61,6 @@ impl RecordsError {
     }
 
     pub(crate) fn with_fault(fault: Fault, message: impl Into<String>) -> Self {
-        Self::Invalid {
-            message: message.into(),
-            records: Vec::new(),
-            fault,
-        }
+        Self::Invalid { message: message.into(), records: Vec::new(), fault }
     }
 }

@@ -118,11 +118,7 @@ impl Batch<'_> {
             compress_within(codec, None, 2, kept, usize::MAX, &mut packed)?;
             out = packed;
         }
-        let mut head = BatchHeader {
-            size: out.len(),
-            count: counts.kept as i32,
-            ..*header
-        };
+        let mut head = BatchHeader { size: out.len(), count: counts.kept as i32, ..*header };
         if header.timestamp_type() == TimestampType::CreateTime {
             head.max_timestamp = newest;
         }
@@ -220,12 +216,8 @@ mod tests {
     use super::super::{BatchBuilder, BatchOptions, Batches};
     use super::*;
 
-    const FILTER: Filter = Filter {
-        delete_horizon: 9000,
-        marker_may_go: false,
-        keep_empty: false,
-        limit: 1 << 20,
-    };
+    const FILTER: Filter =
+        Filter { delete_horizon: 9000, marker_may_go: false, keep_empty: false, limit: 1 << 20 };
 
     type Row = (i64, i64, Option<Vec<u8>>, Option<Vec<u8>>);
 
@@ -286,15 +278,10 @@ mod tests {
                 for wanted in 1u8..64 {
                     let keep = |offset: i64| wanted & 1 << (offset - 40) != 0;
                     let filter = |batch: &Batch<'_>| {
-                        batch
-                            .filter(FILTER, &mut Vec::new(), |r| keep(r.offset))
-                            .unwrap()
+                        batch.filter(FILTER, &mut Vec::new(), |r| keep(r.offset)).unwrap()
                     };
                     let (left, counts) = filter(&whole);
-                    assert_eq!(
-                        (counts.read, counts.kept),
-                        (6, wanted.count_ones() as usize)
-                    );
+                    assert_eq!((counts.read, counts.kept), (6, wanted.count_ones() as usize));
                     let out = match left {
                         Filtered::Same => bytes.clone(),
                         Filtered::Other(out) => out,
@@ -321,10 +308,7 @@ mod tests {
 
     #[test]
     fn a_message_of_an_old_format_leaves_its_offset() {
-        let keep_empty = Filter {
-            keep_empty: true,
-            ..FILTER
-        };
+        let keep_empty = Filter { keep_empty: true, ..FILTER };
         for magic in 0..2 {
             let bytes = batch(magic, Compression::Gzip);
             let whole = Batch::first(&bytes).unwrap().unwrap();
@@ -343,10 +327,7 @@ mod tests {
 
     #[test]
     fn a_batch_without_records_keeps_its_offsets_and_its_sequence() {
-        let keep_empty = Filter {
-            keep_empty: true,
-            ..FILTER
-        };
+        let keep_empty = Filter { keep_empty: true, ..FILTER };
         let bytes = batch(2, Compression::Lz4);
         let whole = Batch::first(&bytes).unwrap().unwrap();
         let filter = |of: Filter| whole.filter(of, &mut Vec::new(), |_| false).unwrap().0;

@@ -28,11 +28,7 @@ impl<'a> Headers<'a> {
     }
 
     pub fn iter(&self) -> HeaderIter<'a> {
-        HeaderIter {
-            bytes: self.bytes,
-            at: 0,
-            left: self.count,
-        }
+        HeaderIter { bytes: self.bytes, at: 0, left: self.count }
     }
 }
 
@@ -74,14 +70,9 @@ fn read_nullable<'a>(bytes: &'a [u8], at: &mut usize) -> Result<Option<&'a [u8]>
     if len < 0 {
         return Ok(None);
     }
-    let slice = bytes
-        .get(*at..)
-        .and_then(|rest| rest.get(..len as usize))
-        .ok_or_else(|| {
-            RecordsError::invalid(format!(
-                "Invalid record: a field of {len} bytes does not fit in it"
-            ))
-        })?;
+    let slice = bytes.get(*at..).and_then(|rest| rest.get(..len as usize)).ok_or_else(|| {
+        RecordsError::invalid(format!("Invalid record: a field of {len} bytes does not fit in it"))
+    })?;
     *at += len as usize;
     Ok(Some(slice))
 }
@@ -89,10 +80,7 @@ fn read_nullable<'a>(bytes: &'a [u8], at: &mut usize) -> Result<Option<&'a [u8]>
 fn read_header<'a>(bytes: &'a [u8], at: &mut usize) -> Result<Header<'a>, RecordsError> {
     let key = read_nullable(bytes, at)?
         .ok_or_else(|| RecordsError::invalid("Invalid negative header key size".to_owned()))?;
-    Ok(Header {
-        key,
-        value: read_nullable(bytes, at)?,
-    })
+    Ok(Header { key, value: read_nullable(bytes, at)? })
 }
 
 /// Fields of a v2 record, before the batch's values are applied.
@@ -137,22 +125,14 @@ pub(super) fn read_body(body: &[u8]) -> Result<RawRecord<'_>, RecordsError> {
             at + end
         )));
     }
-    Ok(RawRecord {
-        timestamp_delta,
-        offset_delta,
-        key,
-        value,
-        headers: Headers { count, bytes },
-    })
+    Ok(RawRecord { timestamp_delta, offset_delta, key, value, headers: Headers { count, bytes } })
 }
 
 /// The body of the record at `*at`, moving `*at` past it.
 pub(super) fn next_body<'a>(bytes: &'a [u8], at: &mut usize) -> Result<&'a [u8], RecordsError> {
     let len = varint::read_i32(bytes, at)?;
-    let body = usize::try_from(len)
-        .ok()
-        .and_then(|n| bytes.get(*at..)?.get(..n))
-        .ok_or_else(|| {
+    let body =
+        usize::try_from(len).ok().and_then(|n| bytes.get(*at..)?.get(..n)).ok_or_else(|| {
             RecordsError::invalid(format!(
                 "Invalid record size: {len} bytes do not fit in the batch"
             ))
@@ -163,12 +143,7 @@ pub(super) fn next_body<'a>(bytes: &'a [u8], at: &mut usize) -> Result<&'a [u8],
 
 #[derive(Debug)]
 enum Inner<'a> {
-    V2 {
-        bytes: &'a [u8],
-        at: usize,
-        left: i32,
-        base: BatchHeader,
-    },
+    V2 { bytes: &'a [u8], at: usize, left: i32, base: BatchHeader },
     Legacy(InnerMessages<'a>),
     Done,
 }
@@ -179,12 +154,7 @@ pub struct RecordIter<'a>(Inner<'a>);
 
 impl<'a> RecordIter<'a> {
     pub(super) fn v2(header: &BatchHeader, bytes: &'a [u8]) -> Self {
-        Self(Inner::V2 {
-            bytes,
-            at: 0,
-            left: header.count,
-            base: *header,
-        })
+        Self(Inner::V2 { bytes, at: 0, left: header.count, base: *header })
     }
 
     pub(super) fn legacy(messages: InnerMessages<'a>) -> Self {
@@ -195,12 +165,7 @@ impl<'a> RecordIter<'a> {
         match &mut self.0 {
             Inner::Done => Ok(None),
             Inner::Legacy(messages) => messages.next_record(),
-            Inner::V2 {
-                bytes,
-                at,
-                left,
-                base,
-            } => {
+            Inner::V2 { bytes, at, left, base } => {
                 if *left <= 0 {
                     if *at != bytes.len() {
                         return Err(RecordsError::invalid(
@@ -229,11 +194,7 @@ pub(super) fn record<'a>(base: &BatchHeader, raw: RawRecord<'a>) -> Record<'a> {
         TimestampType::CreateTime => base.base_timestamp.wrapping_add(raw.timestamp_delta),
     };
     let sequence = if base.base_sequence >= 0 {
-        BatchHeader {
-            last_offset_delta: raw.offset_delta,
-            ..*base
-        }
-        .last_sequence()
+        BatchHeader { last_offset_delta: raw.offset_delta, ..*base }.last_sequence()
     } else {
         NO_SEQUENCE
     };

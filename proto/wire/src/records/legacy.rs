@@ -31,17 +31,10 @@ pub(super) fn records<'s, 'a: 's>(
     limit: usize,
 ) -> Result<RecordIter<'s>, RecordsError> {
     let header = &batch.header;
-    let mut wrapper = Wrapper {
-        magic: header.magic,
-        base: 0,
-        log_append_time: None,
-        compressed: false,
-    };
+    let mut wrapper =
+        Wrapper { magic: header.magic, base: 0, log_append_time: None, compressed: false };
     if compression == Compression::None {
-        return Ok(RecordIter::legacy(InnerMessages {
-            bytes: batch.bytes,
-            wrapper,
-        }));
+        return Ok(RecordIter::legacy(InnerMessages { bytes: batch.bytes, wrapper }));
     }
     if compression == Compression::Zstd {
         return Err(RecordsError::invalid(format!(
@@ -81,10 +74,7 @@ pub(super) fn records<'s, 'a: 's>(
         }
         wrapper.base = header.offset.wrapping_sub(last);
     }
-    Ok(RecordIter::legacy(InnerMessages {
-        bytes: &scratch[..],
-        wrapper,
-    }))
+    Ok(RecordIter::legacy(InnerMessages { bytes: &scratch[..], wrapper }))
 }
 
 impl<'a> InnerMessages<'a> {
@@ -102,9 +92,7 @@ impl<'a> InnerMessages<'a> {
         }
         if self.wrapper.compressed {
             if header.is_compressed() {
-                return Err(RecordsError::invalid(
-                    "Inner messages must not be compressed",
-                ));
+                return Err(RecordsError::invalid("Inner messages must not be compressed"));
             }
             message.check_crc()?;
         }
@@ -208,11 +196,7 @@ impl MessageSetBuilder {
     }
 
     fn attributes(&self, compression: Compression) -> u8 {
-        let kind = if self.magic > 0 && self.kind == TimestampType::LogAppendTime {
-            8
-        } else {
-            0
-        };
+        let kind = if self.magic > 0 && self.kind == TimestampType::LogAppendTime { 8 } else { 0 };
         compression.id() | kind
     }
 
@@ -237,13 +221,7 @@ impl MessageSetBuilder {
             offset
         };
         let attributes = self.attributes(Compression::None);
-        write_message(
-            &mut self.messages,
-            written,
-            (self.magic, attributes, timestamp),
-            key,
-            value,
-        );
+        write_message(&mut self.messages, written, (self.magic, attributes, timestamp), key, value);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -257,13 +235,7 @@ impl MessageSetBuilder {
             return Ok(());
         }
         let mut value = Vec::new();
-        compress(
-            self.compression,
-            None,
-            self.magic,
-            &self.messages,
-            &mut value,
-        )?;
+        compress(self.compression, None, self.magic, &self.messages, &mut value)?;
         let attributes = self.attributes(self.compression);
         write_message(
             out,
@@ -283,12 +255,9 @@ mod tests {
     #[test]
     fn wrappers_hold_relative_offsets_in_v1_and_absolute_ones_in_v0() {
         for magic in [0, 1] {
-            for codec in [
-                Compression::None,
-                Compression::Gzip,
-                Compression::Snappy,
-                Compression::Lz4,
-            ] {
+            for codec in
+                [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4]
+            {
                 let mut builder = MessageSetBuilder::new(magic, codec, None);
                 builder.append(40, 1000, Some(b"k"), Some(b"a"));
                 builder.append(41, 1002, None, Some(b"b"));

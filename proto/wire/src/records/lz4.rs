@@ -21,19 +21,12 @@ pub(super) fn compress(input: &[u8], broken_checksum: bool, out: &mut Vec<u8>) {
     let start = out.len();
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&[FLAGS, BLOCK_DESCRIPTOR]);
-    let hashed = if broken_checksum {
-        &out[start..]
-    } else {
-        &out[start + 4..]
-    };
+    let hashed = if broken_checksum { &out[start..] } else { &out[start + 4..] };
     let checksum = (xxh32(hashed) >> 8) as u8;
     out.push(checksum);
     for block in input.chunks(BLOCK_BYTES) {
         let at = out.len();
-        out.resize(
-            at + 4 + lz4_flex::block::get_maximum_output_size(block.len()),
-            0,
-        );
+        out.resize(at + 4 + lz4_flex::block::get_maximum_output_size(block.len()), 0);
         let size = match lz4_flex::block::compress_into(block, &mut out[at + 4..]) {
             Ok(len) if len < block.len() => {
                 out.truncate(at + 4 + len);
@@ -51,9 +44,8 @@ pub(super) fn compress(input: &[u8], broken_checksum: bool, out: &mut Vec<u8>) {
 }
 
 fn take<'a>(input: &mut &'a [u8], n: usize) -> Result<&'a [u8], RecordsError> {
-    let (head, tail) = input
-        .split_at_checked(n)
-        .ok_or_else(|| corrupt("stream ended prematurely"))?;
+    let (head, tail) =
+        input.split_at_checked(n).ok_or_else(|| corrupt("stream ended prematurely"))?;
     *input = tail;
     Ok(head)
 }
@@ -134,18 +126,10 @@ fn decompress_blocks(
 
 /// XXH32 with seed 0.
 fn xxh32(bytes: &[u8]) -> u32 {
-    const P: [u32; 5] = [
-        2_654_435_761,
-        2_246_822_519,
-        3_266_489_917,
-        668_265_263,
-        374_761_393,
-    ];
+    const P: [u32; 5] = [2_654_435_761, 2_246_822_519, 3_266_489_917, 668_265_263, 374_761_393];
     let word = |c: &[u8]| u32::from_le_bytes([c[0], c[1], c[2], c[3]]);
     let round = |acc: u32, c: &[u8]| {
-        acc.wrapping_add(word(c).wrapping_mul(P[1]))
-            .rotate_left(13)
-            .wrapping_mul(P[0])
+        acc.wrapping_add(word(c).wrapping_mul(P[1])).rotate_left(13).wrapping_mul(P[0])
     };
     let stripes = bytes.chunks_exact(16);
     let mut rest = stripes.remainder();
@@ -166,17 +150,11 @@ fn xxh32(bytes: &[u8]) -> u32 {
     };
     h = h.wrapping_add(bytes.len() as u32);
     while let Some((c, tail)) = rest.split_at_checked(4) {
-        h = h
-            .wrapping_add(word(c).wrapping_mul(P[2]))
-            .rotate_left(17)
-            .wrapping_mul(P[3]);
+        h = h.wrapping_add(word(c).wrapping_mul(P[2])).rotate_left(17).wrapping_mul(P[3]);
         rest = tail;
     }
     for &b in rest {
-        h = h
-            .wrapping_add(u32::from(b).wrapping_mul(P[4]))
-            .rotate_left(11)
-            .wrapping_mul(P[0]);
+        h = h.wrapping_add(u32::from(b).wrapping_mul(P[4])).rotate_left(11).wrapping_mul(P[0]);
     }
     h = (h ^ (h >> 15)).wrapping_mul(P[1]);
     h = (h ^ (h >> 13)).wrapping_mul(P[2]);
@@ -191,24 +169,17 @@ mod tests {
     fn xxh32_known_values() {
         assert_eq!(xxh32(b""), 0x02cc_5d05);
         assert_eq!(xxh32(b"abc"), 0x32d1_53ff);
-        assert_eq!(
-            xxh32(b"Nobody inspects the spammish repetition"),
-            0xe229_3b2f
-        );
+        assert_eq!(xxh32(b"Nobody inspects the spammish repetition"), 0xe229_3b2f);
     }
 
     #[test]
     fn frames_are_read_by_the_reference_library() {
         use std::io::Read;
-        let data: Vec<u8> = (0..200_000u32)
-            .flat_map(|i| (i / 7).to_be_bytes())
-            .collect();
+        let data: Vec<u8> = (0..200_000u32).flat_map(|i| (i / 7).to_be_bytes()).collect();
         let mut out = Vec::new();
         compress(&data, false, &mut out);
         let mut back = Vec::new();
-        lz4_flex::frame::FrameDecoder::new(&out[..])
-            .read_to_end(&mut back)
-            .unwrap();
+        lz4_flex::frame::FrameDecoder::new(&out[..]).read_to_end(&mut back).unwrap();
         assert_eq!(back, data);
         let mut ours = Vec::new();
         decompress(&out, false, data.len(), &mut ours).unwrap();

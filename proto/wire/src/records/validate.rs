@@ -115,20 +115,13 @@ impl Validator<'_> {
             count += 1;
         }
         if count > 1 && (first.header.magic >= 2 || source != Compression::None) {
-            return Err(RecordsError::invalid(
-                "Compressed outer record has more than one batch",
-            ));
+            return Err(RecordsError::invalid("Compressed outer record has more than one batch"));
         }
         let whole = records.slice(..batches.position());
         let validated = if first.header.magic >= 2 {
             self.validate_v2(&first, whole, source, next_offset, scratch)?
         } else {
-            self.validate_legacy(
-                &whole,
-                self.compression.unwrap_or(source),
-                next_offset,
-                scratch,
-            )?
+            self.validate_legacy(&whole, self.compression.unwrap_or(source), next_offset, scratch)?
         };
         self.check_size(validated.header.size)?;
         Ok(Some(validated))
@@ -210,11 +203,7 @@ impl Validator<'_> {
         let old = batch.header;
         let target = self.compression.unwrap_or(source);
         let mut verdict = Verdict::default();
-        self.check_records(
-            batch.records(scratch, self.decompressed_max)?,
-            &old,
-            &mut verdict,
-        )?;
+        self.check_records(batch.records(scratch, self.decompressed_max)?, &old, &mut verdict)?;
         verdict.finish()?;
         // Control records stay as they are.
         let in_place =
@@ -228,11 +217,8 @@ impl Validator<'_> {
             }
             return finish_rebuild(builder);
         }
-        let mut header = BatchHeader {
-            offset: next_offset,
-            leader_epoch: self.leader_epoch,
-            ..old
-        };
+        let mut header =
+            BatchHeader { offset: next_offset, leader_epoch: self.leader_epoch, ..old };
         header.max_timestamp = match self.timestamp_type {
             TimestampType::LogAppendTime => self.now,
             TimestampType::CreateTime => verdict.max_timestamp.unwrap_or(NO_TIMESTAMP),
@@ -245,12 +231,7 @@ impl Validator<'_> {
             } else {
                 header.encode_v2(&records)
             };
-        Ok(Validated {
-            header,
-            head,
-            records,
-            converted: false,
-        })
+        Ok(Validated { header, head, records, converted: false })
     }
 
     fn validate_legacy(
@@ -381,10 +362,7 @@ impl Verdict {
     fn reject_record(&mut self, index: i64, why: impl FnOnce() -> String) {
         self.refused += 1;
         if self.errors.len() < MAX_REPORTED_ERRORS {
-            self.errors.push(RecordError {
-                index: index as i32,
-                message: why(),
-            });
+            self.errors.push(RecordError { index: index as i32, message: why() });
         }
     }
 
@@ -401,12 +379,7 @@ impl Verdict {
         let shown: Vec<String> = records
             .iter()
             .take(3)
-            .map(|r| {
-                format!(
-                    "RecordError(batchIndex={}, message='{}')",
-                    r.index, r.message
-                )
-            })
+            .map(|r| format!("RecordError(batchIndex={}, message='{}')", r.index, r.message))
             .collect();
         let message = format!(
             "One or more records have been rejected due to {} record errors in total, and only showing the first three errors at most: [{}]",
@@ -415,11 +388,7 @@ impl Verdict {
         );
         // without a bad timestamp nothing else is looked for in records
         let fault = Fault::NoKey;
-        Err(RecordsError::Invalid {
-            message,
-            records,
-            fault,
-        })
+        Err(RecordsError::Invalid { message, records, fault })
     }
 }
 
@@ -429,12 +398,7 @@ fn finish_rebuild(builder: BatchBuilder) -> Result<Validated, RecordsError> {
         .ok_or_else(|| RecordsError::invalid("Record batch has no records"))?;
     let mut head = [0; V2_OVERHEAD];
     head.copy_from_slice(&bytes[..V2_OVERHEAD]);
-    Ok(Validated {
-        header,
-        head,
-        records: bytes.slice(V2_OVERHEAD..),
-        converted: true,
-    })
+    Ok(Validated { header, head, records: bytes.slice(V2_OVERHEAD..), converted: true })
 }
 
 #[cfg(test)]
@@ -464,12 +428,7 @@ mod tests {
     fn batch(options: BatchOptions, timestamps: &[i64]) -> Bytes {
         let mut b = BatchBuilder::new(options);
         for ts in timestamps {
-            b.append(
-                *ts,
-                None,
-                Some(b"value value value value"),
-                std::iter::empty(),
-            );
+            b.append(*ts, None, Some(b"value value value value"), std::iter::empty());
         }
         Bytes::from(b.build().unwrap())
     }
@@ -482,34 +441,19 @@ mod tests {
     fn a_plain_batch_gets_offset_and_epoch_and_stays_where_it_is() {
         for codec in 0..5 {
             let compression = Compression::from_id(codec).unwrap();
-            let bytes = batch(
-                BatchOptions {
-                    compression,
-                    ..Default::default()
-                },
-                &[NOW, NOW + 5, NOW - 5],
-            );
-            let v = rules()
-                .validate(&bytes, 77, &mut Vec::new())
-                .unwrap()
-                .unwrap();
+            let bytes =
+                batch(BatchOptions { compression, ..Default::default() }, &[NOW, NOW + 5, NOW - 5]);
+            let v = rules().validate(&bytes, 77, &mut Vec::new()).unwrap().unwrap();
             assert!(!v.converted);
             assert_eq!(v.records.as_ptr(), bytes[V2_OVERHEAD..].as_ptr(), "no copy");
-            let mut later = rules()
-                .validate(&bytes, 0, &mut Vec::new())
-                .unwrap()
-                .unwrap();
+            let mut later = rules().validate(&bytes, 0, &mut Vec::new()).unwrap().unwrap();
             later.assign_offset(77, 5);
             assert_eq!((later.header, later.head), (v.header, v.head));
             let stored = stored(&v);
             let got = Batch::first(&stored).unwrap().unwrap();
             got.check_crc().unwrap();
             assert_eq!(
-                (
-                    got.header.offset,
-                    got.header.next_offset(),
-                    got.header.leader_epoch
-                ),
+                (got.header.offset, got.header.next_offset(), got.header.leader_epoch),
                 (77, 80, 5)
             );
             assert_eq!(got.header.max_timestamp, NOW + 5);
@@ -533,11 +477,8 @@ mod tests {
         got.check_crc().unwrap();
         assert_eq!(got.header.compression().unwrap(), Compression::Lz4);
         let mut scratch = Vec::new();
-        let times: Vec<_> = got
-            .records(&mut scratch, 9999)
-            .unwrap()
-            .map(|r| r.unwrap().timestamp)
-            .collect();
+        let times: Vec<_> =
+            got.records(&mut scratch, 9999).unwrap().map(|r| r.unwrap().timestamp).collect();
         assert_eq!(times, [NOW, NOW]);
     }
 
@@ -550,14 +491,8 @@ mod tests {
             }
             let mut bytes = Vec::new();
             b.finish_into(&mut bytes).unwrap();
-            let v = rules()
-                .validate(&Bytes::from(bytes), 10, &mut Vec::new())
-                .unwrap()
-                .unwrap();
-            assert_eq!(
-                (v.header.offset, v.header.count, v.header.magic),
-                (10, 4, 2)
-            );
+            let v = rules().validate(&Bytes::from(bytes), 10, &mut Vec::new()).unwrap().unwrap();
+            assert_eq!((v.header.offset, v.header.count, v.header.magic), (10, 4, 2));
             assert_eq!(v.header.compression().unwrap().id(), codec);
         }
     }
@@ -566,21 +501,12 @@ mod tests {
     fn of_many_refused_records_the_first_are_reported() {
         let mut rules = rules();
         rules.compacted = true;
-        let error = rules.validate(
-            &batch(BatchOptions::default(), &[NOW; 3000]),
-            0,
-            &mut Vec::new(),
-        );
-        let Err(RecordsError::Invalid {
-            message, records, ..
-        }) = error
-        else {
+        let error =
+            rules.validate(&batch(BatchOptions::default(), &[NOW; 3000]), 0, &mut Vec::new());
+        let Err(RecordsError::Invalid { message, records, .. }) = error else {
             panic!("{error:?}");
         };
-        assert!(
-            message.contains("due to 3000 record errors in total"),
-            "{message}"
-        );
+        assert!(message.contains("due to 3000 record errors in total"), "{message}");
         assert_eq!(records.len(), MAX_REPORTED_ERRORS);
     }
 
@@ -592,65 +518,25 @@ mod tests {
         let good = batch(BatchOptions::default(), &[NOW]);
         let mut bad = good.to_vec();
         bad[70] ^= 1;
-        assert!(matches!(
-            check(rules(), &Bytes::from(bad)),
-            RecordsError::Corrupt(_)
-        ));
-        let small = Validator {
-            max_message_bytes: 70,
-            ..rules()
-        };
-        assert!(matches!(
-            check(small, &good),
-            RecordsError::BatchTooLarge(_)
-        ));
-        let compacted = Validator {
-            compacted: true,
-            ..rules()
-        };
+        assert!(matches!(check(rules(), &Bytes::from(bad)), RecordsError::Corrupt(_)));
+        let small = Validator { max_message_bytes: 70, ..rules() };
+        assert!(matches!(check(small, &good), RecordsError::BatchTooLarge(_)));
+        let compacted = Validator { compacted: true, ..rules() };
         assert!(
             matches!(check(compacted, &good), RecordsError::Invalid { records, .. } if records.len() == 1)
         );
         let future = batch(BatchOptions::default(), &[NOW + 3_600_001]);
-        assert!(matches!(
-            check(rules(), &future),
-            RecordsError::InvalidTimestamp { .. }
-        ));
-        let control = batch(
-            BatchOptions {
-                control: true,
-                ..Default::default()
-            },
-            &[NOW],
-        );
+        assert!(matches!(check(rules(), &future), RecordsError::InvalidTimestamp { .. }));
+        let control = batch(BatchOptions { control: true, ..Default::default() }, &[NOW]);
         assert!(
-            check(rules(), &control)
-                .to_string()
-                .contains("not allowed to write control records")
+            check(rules(), &control).to_string().contains("not allowed to write control records")
         );
-        let offset = batch(
-            BatchOptions {
-                base_offset: 3,
-                ..Default::default()
-            },
-            &[NOW],
-        );
-        assert!(
-            check(rules(), &offset)
-                .to_string()
-                .contains("should be 0, but it is 3")
-        );
+        let offset = batch(BatchOptions { base_offset: 3, ..Default::default() }, &[NOW]);
+        assert!(check(rules(), &offset).to_string().contains("should be 0, but it is 3"));
         let twice = Bytes::from([&good[..], &good].concat());
+        assert!(check(rules(), &twice).to_string().contains("more than one batch"));
         assert!(
-            check(rules(), &twice)
-                .to_string()
-                .contains("more than one batch")
-        );
-        assert!(
-            rules()
-                .validate(&good.slice(..good.len() - 1), 0, &mut Vec::new())
-                .unwrap()
-                .is_none()
+            rules().validate(&good.slice(..good.len() - 1), 0, &mut Vec::new()).unwrap().is_none()
         );
     }
 }

@@ -18,15 +18,9 @@ pub struct Service {
 }
 
 impl Service {
-    pub const CLIENTS: Self = Self {
-        protocol: "zookeeper",
-        host: "zk-sasl-md5",
-    };
+    pub const CLIENTS: Self = Self { protocol: "zookeeper", host: "zk-sasl-md5" };
     /// Between the servers of an ensemble.
-    pub const QUORUM: Self = Self {
-        protocol: "zookeeper-quorum",
-        host: "zk-quorum-sasl-md5",
-    };
+    pub const QUORUM: Self = Self { protocol: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
     fn uri(self) -> String {
         format!("{}/{}", self.protocol, self.host)
@@ -62,10 +56,7 @@ impl DigestServer {
             required("cnonce")?.to_owned(),
             required("response")?.to_owned(),
         );
-        if all
-            .get("charset")?
-            .is_some_and(|charset| charset != b"utf-8")
-        {
+        if all.get("charset")?.is_some_and(|charset| charset != b"utf-8") {
             return Err(DigestError::Charset.into());
         }
         if required("realm")? != self.service.host.as_bytes() {
@@ -89,11 +80,7 @@ impl DigestServer {
             cnonce,
             authzid,
         };
-        Ok(Login {
-            user,
-            exchange,
-            response,
-        })
+        Ok(Login { user, exchange, response })
     }
 }
 
@@ -358,9 +345,6 @@ mod tests {
             exchange.digest("AUTHENTICATE", "chris", "secret"),
             "d388dad90d4bbd760a152321f2143af7"
         );
-        assert_eq!(
-            exchange.digest("", "chris", "secret"),
-            "ea40f60335c427b5527b84dbabcdfffd"
-        );
+        assert_eq!(exchange.digest("", "chris", "secret"), "ea40f60335c427b5527b84dbabcdfffd");
     }
 }

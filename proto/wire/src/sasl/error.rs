@@ -68,19 +68,13 @@ pub enum ScramError {
     #[error("Authentication failed: Invalid user credentials")]
     UnknownUser,
     #[error("Iterations {iterations} is less than the minimum {} for {}", Mechanism::MIN_ITERATIONS, .mechanism.name())]
-    StoredIterations {
-        iterations: u32,
-        mechanism: Mechanism,
-    },
+    StoredIterations { iterations: u32, mechanism: Mechanism },
     #[error(
         "Requested iterations {iterations} is not between the minimum {} for {} and {MAX_CLIENT_ITERATIONS}",
         Mechanism::MIN_ITERATIONS,
         .mechanism.name()
     )]
-    RequestedIterations {
-        iterations: u32,
-        mechanism: Mechanism,
-    },
+    RequestedIterations { iterations: u32, mechanism: Mechanism },
     #[error("Invalid client nonce in the final client message.")]
     ClientNonce,
     #[error("Invalid server nonce: does not start with client nonce")]
@@ -172,23 +166,13 @@ pub enum TokenRefusal {
     #[error(
         "The token is for the audience {found:?}, and sasl.oauthbearer.expected.audience has {expected:?}"
     )]
-    Audience {
-        found: Vec<String>,
-        expected: Vec<String>,
-    },
+    Audience { found: Vec<String>, expected: Vec<String> },
     #[error(
         "The token is for the audience {found:?}, and oauth.check.audience asks for {expected:?}"
     )]
-    StrimziAudience {
-        found: Vec<String>,
-        expected: String,
-    },
+    StrimziAudience { found: Vec<String>, expected: String },
     #[error("The token has the issuer {found:?}, and {key} is {expected:?}")]
-    Issuer {
-        found: String,
-        key: &'static str,
-        expected: String,
-    },
+    Issuer { found: String, key: &'static str, expected: String },
     #[error(
         "The token has the type {found:?}, and oauth.check.access.token.type asks for \"Bearer\""
     )]

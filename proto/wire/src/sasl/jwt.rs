@@ -19,9 +19,7 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 
 /// Decodes base64 of either alphabet.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    LENIENT
-        .decode(text.replace('+', "-").replace('/', "_"))
-        .ok()
+    LENIENT.decode(text.replace('+', "-").replace('/', "_")).ok()
 }
 
 /// Fault of a token's signature.

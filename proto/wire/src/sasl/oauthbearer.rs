@@ -50,11 +50,8 @@ impl Bearer {
         let Some((authzid, pairs)) = split_message(&message) else {
             return Err(BearerError::Malformed.into());
         };
-        let mut bearer = Self {
-            token: String::new(),
-            authzid: authzid.to_owned(),
-            extensions: Vec::new(),
-        };
+        let mut bearer =
+            Self { token: String::new(), authzid: authzid.to_owned(), extensions: Vec::new() };
         let mut auth = None;
         for pair in pairs.split_terminator(SEPARATOR) {
             match pair.split_once('=') {

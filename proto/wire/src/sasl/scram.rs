@@ -37,9 +37,7 @@ impl Mechanism {
     }
 
     pub fn by_name(name: &str) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|mechanism| mechanism.name() == name)
+        Self::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
     /// The number in Describe- and AlterUserScramCredentials.
@@ -51,9 +49,7 @@ impl Mechanism {
     }
 
     pub fn by_code(code: i8) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|mechanism| mechanism.code() == code)
+        Self::ALL.into_iter().find(|mechanism| mechanism.code() == code)
     }
 
     fn algorithms(self) -> (hmac::Algorithm, pbkdf2::Algorithm) {
@@ -254,11 +250,7 @@ impl ClientFirst {
         check_authzid(&self.authzid, &self.user)?;
         if credential.iterations < Mechanism::MIN_ITERATIONS {
             let iterations = credential.iterations;
-            return Err(ScramError::StoredIterations {
-                iterations,
-                mechanism,
-            }
-            .into());
+            return Err(ScramError::StoredIterations { iterations, mechanism }.into());
         }
         let nonce = format!("{}{server_nonce}", self.nonce);
         let salt = STANDARD.encode(&credential.salt);
@@ -340,12 +332,8 @@ impl ScramClient {
         let token = if is_token { ",tokenauth=true" } else { "" };
         let bare = format!("n={},r={nonce}{token}", encode_name(user));
         let first = format!("n,,{bare}").into_bytes();
-        let client = Self {
-            mechanism,
-            password: password.to_owned(),
-            nonce: nonce.to_owned(),
-            bare,
-        };
+        let client =
+            Self { mechanism, password: password.to_owned(), nonce: nonce.to_owned(), bare };
         (client, first)
     }
 
@@ -360,11 +348,7 @@ impl ScramClient {
         }
         if !(Mechanism::MIN_ITERATIONS..=MAX_CLIENT_ITERATIONS).contains(&iterations) {
             let mechanism = self.mechanism;
-            return Err(ScramError::RequestedIterations {
-                iterations,
-                mechanism,
-            }
-            .into());
+            return Err(ScramError::RequestedIterations { iterations, mechanism }.into());
         }
         let mechanism = self.mechanism;
         let salted = mechanism.salted_password(&self.password, &salt, iterations);

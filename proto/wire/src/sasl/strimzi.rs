@@ -43,11 +43,7 @@ impl UserClaim {
             path.push(name.to_owned());
             rest = next.strip_prefix('.').unwrap_or(next);
         }
-        Some(Self {
-            path,
-            is_trimmed: is_path,
-            prefix: prefix.to_owned(),
-        })
+        Some(Self { path, is_trimmed: is_path, prefix: prefix.to_owned() })
     }
 
     fn user_in(&self, token: &Jwt<'_>) -> Result<Option<String>, TokenRefusal> {
@@ -60,9 +56,7 @@ impl UserClaim {
             Some(value) if value.is_i64() || value.is_boolean() => value.to_string(),
             // Strimzi makes all tokens with a null one user.
             Some(_) => {
-                return Err(TokenRefusal::NotName {
-                    claim: self.path.join("."),
-                });
+                return Err(TokenRefusal::NotName { claim: self.path.join(".") });
             }
         };
         Ok((!name.is_empty()).then(|| format!("{}{name}", self.prefix)))
@@ -80,10 +74,7 @@ impl StrimziRules {
             return Err(TokenRefusal::Expired);
         }
         self.check_purpose(token)?;
-        Ok(ValidToken {
-            expires_ms,
-            principal: self.principal(token)?,
-        })
+        Ok(ValidToken { expires_ms, principal: self.principal(token)? })
     }
 
     fn check_purpose(&self, token: &Jwt<'_>) -> Result<(), TokenRefusal> {
@@ -92,9 +83,7 @@ impl StrimziRules {
         let kind = claim("typ").or_else(|| claim("token_type"));
         let kind = kind.and_then(Value::as_str).unwrap_or_default();
         if self.checks_type && kind != "Bearer" {
-            return Err(TokenRefusal::Type {
-                found: kind.to_owned(),
-            });
+            return Err(TokenRefusal::Type { found: kind.to_owned() });
         }
         let audiences = match claim("aud") {
             Some(Value::String(text)) => text.split(' ').map(trim).collect(),

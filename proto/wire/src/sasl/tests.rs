@@ -21,9 +21,7 @@ fn scram_is_that_of_the_rfc() {
     let credential = ScramCredential::new(mechanism, "pencil", salt, 4096);
     let first = ClientFirst::read(&first).unwrap();
     assert_eq!((first.user(), first.is_token()), ("user", false));
-    let (server, answer) = first
-        .answer(mechanism, Some(credential), server_nonce)
-        .unwrap();
+    let (server, answer) = first.answer(mechanism, Some(credential), server_nonce).unwrap();
     let expected =
         "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
     assert_eq!(answer, expected.as_bytes());
@@ -160,9 +158,7 @@ fn digest_md5_needs_the_password() {
 fn digest_md5_refuses_other_services_and_repetitions() {
     let respond = |change: &dyn Fn(String) -> String| {
         let (server, challenge) = DigestServer::new(Service::CLIENTS, "s");
-        let client = DigestClient {
-            service: Service::CLIENTS,
-        };
+        let client = DigestClient { service: Service::CLIENTS };
         let (_, response) = client.answer_challenge(&challenge, "a", "p", "c").unwrap();
         let response = change(String::from_utf8(response).unwrap());
         server.read(response.as_bytes())?.check(Some("p"))
@@ -192,15 +188,11 @@ fn oauthbearer_shows_a_token_and_confirms_a_refusal() {
     assert_eq!(first, b"n,,\x01auth=Bearer a.b.\x01traceId=1 2\x01\x01");
     let bearer = Bearer::read(&first).unwrap();
     assert_eq!(bearer.token, "a.b.");
-    assert_eq!(
-        bearer.extensions,
-        [("traceId".to_owned(), "1 2".to_owned())]
-    );
+    assert_eq!(bearer.extensions, [("traceId".to_owned(), "1 2".to_owned())]);
     bearer.accept("a").unwrap();
 
-    let refusal = TokenRefusal::InsufficientScope {
-        required: vec!["x".to_owned(), "y".to_owned()],
-    };
+    let refusal =
+        TokenRefusal::InsufficientScope { required: vec!["x".to_owned(), "y".to_owned()] };
     let json = "{\"status\":\"insufficient_scope\", \"scope\":\"[x, y]\"}";
     assert_eq!(refusal.message(), json.as_bytes());
     let confirmed = client.answer(&refusal.message()).unwrap();
@@ -237,9 +229,7 @@ fn unsecured_tokens_are_checked_as_java_checks_them() {
     };
     const NONE: &str = r#"{"alg":"none"}"#;
     let check = |options: &str, claims: &str| {
-        let checked = validator(options)
-            .unwrap()
-            .check(&token(NONE, claims), 10_000);
+        let checked = validator(options).unwrap().check(&token(NONE, claims), 10_000);
         checked.map_err(|refusal| refusal.status())
     };
     let checked = check("", r#"{"sub":"a","exp":10.5,"iat":10}"#).unwrap();
@@ -252,18 +242,11 @@ fn unsecured_tokens_are_checked_as_java_checks_them() {
         ("", r#"{"sub":1,"exp":20}"#),
         ("", r#"{"exp":20}"#),
         ("", "[]"),
-        (
-            "unsecuredValidatorPrincipalClaimName=x",
-            r#"{"sub":"a","exp":20}"#,
-        ),
+        ("unsecuredValidatorPrincipalClaimName=x", r#"{"sub":"a","exp":20}"#),
     ] {
         assert_eq!(check(options, claims), Err("invalid_token"), "{claims}");
     }
-    check(
-        "unsecuredValidatorAllowableClockSkewMs=\"1\"",
-        r#"{"sub":"a","exp":10}"#,
-    )
-    .unwrap();
+    check("unsecuredValidatorAllowableClockSkewMs=\"1\"", r#"{"sub":"a","exp":10}"#).unwrap();
     let scope = "unsecuredValidatorRequiredScope=\"x y\"";
     check(scope, r#"{"sub":"a","exp":20,"scope":["y","x"]}"#).unwrap();
     let one = check(scope, r#"{"sub":"a","exp":20,"scope":"x y"}"#);

@@ -103,10 +103,7 @@ impl UnsecuredValidator {
             return Err(UnsecuredRefusal::NeverValid.into());
         }
         self.check_scope(&claims)?;
-        Ok(ValidToken {
-            principal,
-            expires_ms: (expires * 1000.0).round() as i64,
-        })
+        Ok(ValidToken { principal, expires_ms: (expires * 1000.0).round() as i64 })
     }
 
     fn check_scope(&self, claims: &Map<String, Value>) -> Result<(), TokenRefusal> {
@@ -124,9 +121,7 @@ impl UnsecuredValidator {
         if self.required_scope.iter().all(has) {
             return Ok(());
         }
-        Err(TokenRefusal::InsufficientScope {
-            required: self.required_scope.clone(),
-        })
+        Err(TokenRefusal::InsufficientScope { required: self.required_scope.clone() })
     }
 }
 
@@ -187,11 +182,7 @@ impl UnsecuredLogin {
         let name = name.map(str::trim).filter(|name| !name.is_empty());
         let principal = claims.get(name.unwrap_or("sub")).and_then(Value::as_str);
         let principal = principal.map(str::to_owned);
-        Ok(principal.map(|principal| Self {
-            principal,
-            claims,
-            lifetime_seconds,
-        }))
+        Ok(principal.map(|principal| Self { principal, claims, lifetime_seconds }))
     }
 
     pub fn principal(&self) -> &str {

@@ -16,11 +16,7 @@ crate::jute_records! {
 
 impl MultiHeader {
     /// Ends a multi.
-    pub const END: MultiHeader = MultiHeader {
-        op: -1,
-        done: true,
-        err: -1,
-    };
+    pub const END: MultiHeader = MultiHeader { op: -1, done: true, err: -1 };
 }
 
 /// Reads the next header of a multi; `None` at its end.

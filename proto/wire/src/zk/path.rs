@@ -10,11 +10,7 @@ pub enum PathError {
     #[error("Path must not end with / character")]
     TrailingSlash,
     #[error("Invalid path string \"{path}\" caused by {reason} @{at}")]
-    Invalid {
-        path: String,
-        reason: &'static str,
-        at: usize,
-    },
+    Invalid { path: String, reason: &'static str, at: usize },
 }
 
 /// Checks `path`. For a sequential create use [`validate_sequential`].
@@ -61,13 +57,7 @@ fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
     if is_plain(path) {
         return Ok(());
     }
-    let fail = |reason, at| {
-        Err(PathError::Invalid {
-            path: path.to_owned(),
-            reason,
-            at,
-        })
-    };
+    let fail = |reason, at| Err(PathError::Invalid { path: path.to_owned(), reason, at });
     // Java counts UTF-16 units.
     let mut at = 0;
     let (mut last, mut before_last) = ('\0', '\0');
@@ -127,15 +117,7 @@ mod tests {
 
     #[test]
     fn accepts_what_java_accepts() {
-        for path in [
-            "/",
-            "/a",
-            "/a/b",
-            "/a.b/..c/d..",
-            "/...",
-            "/é\u{2028}",
-            "/a b",
-        ] {
+        for path in ["/", "/a", "/a/b", "/a.b/..c/d..", "/...", "/é\u{2028}", "/a b"] {
             assert_eq!(validate(path), Ok(()), "{path}");
         }
         for path in ["/", "/a/", "/a/.", "/a/.."] {
@@ -145,15 +127,10 @@ mod tests {
 
     #[test]
     fn refuses_what_java_refuses() {
-        for path in [
-            "", "a", "/a/", "//", "/a//b", "/.", "/..", "/a/./b", "/a/..", "/\u{1}",
-        ] {
+        for path in ["", "a", "/a/", "//", "/a//b", "/.", "/..", "/a/./b", "/a/..", "/\u{1}"] {
             assert!(validate(path).is_err(), "{path}");
         }
-        assert!(
-            validate("/\u{1f600}").is_err(),
-            "surrogates are invalid characters to Java"
-        );
+        assert!(validate("/\u{1f600}").is_err(), "surrogates are invalid characters to Java");
         assert_eq!(
             validate("/a/../b").unwrap_err().to_string(),
             "Invalid path string \"/a/../b\" caused by relative paths not allowed @4"

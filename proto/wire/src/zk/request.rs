@@ -169,9 +169,6 @@ impl CreateMode {
     }
 
     pub fn is_ttl(self) -> bool {
-        matches!(
-            self,
-            Self::PersistentWithTtl | Self::PersistentSequentialWithTtl
-        )
+        matches!(self, Self::PersistentWithTtl | Self::PersistentSequentialWithTtl)
     }
 }

@@ -17,8 +17,7 @@ pub async fn answer(
     net: &Arc<Net>,
 ) -> String {
     if !net.config.four_letter.allows(word) {
-        net.core
-            .with_server(|server| server.stats.packets_received += 1);
+        net.core.with_server(|server| server.stats.packets_received += 1);
         let (line, is_new) = net.refused_words.add(word, &net.config.four_letter.enabled);
         let refusal = format!("{word} is not executed because it is not in the whitelist.\n");
         if is_new {
@@ -30,11 +29,9 @@ pub async fn answer(
         return format!("{refusal}Write {line} in zoo.cfg and restart to allow it.\n");
     }
     tracing::info!("Processing {word} command from /{peer}");
-    net.core
-        .with_server(|server| server.stats.packets_received += 1);
+    net.core.with_server(|server| server.stats.packets_received += 1);
     let text = run(word, arguments, peer, net);
-    net.core
-        .with_server(|server| server.stats.packets_sent += 1);
+    net.core.with_server(|server| server.stats.packets_sent += 1);
     text
 }
 
@@ -76,8 +73,7 @@ fn run(word: &str, arguments: &[u8], peer: SocketAddr, net: &Net) -> String {
         "conf" => text::conf(net),
         "cons" => text::cons(net, peer),
         "crst" => {
-            net.core
-                .with_server(crate::core::Server::reset_connection_stats);
+            net.core.with_server(crate::core::Server::reset_connection_stats);
             "Connection stats reset.\n".to_owned()
         }
         "dirs" => text::dirs(net),

@@ -46,11 +46,7 @@ pub(super) fn conf(net: &Net) -> String {
         // Java ends it without a line end, and knows nothing of the others when it serves only reads.
         if Member::collect(net).is_some() {
             let members = quorum.to_string();
-            put!(
-                out,
-                "membership: \n{}",
-                escape::line_except(&members, &['\n'])
-            );
+            put!(out, "membership: \n{}", escape::line_except(&members, &['\n']));
         }
     }
     out
@@ -138,11 +134,7 @@ pub(super) fn dump(net: &Net) -> String {
     net.core.with_server(|server| {
         write_sessions(server, now, &mut out);
         let ephemerals = server.ephemerals();
-        put!(
-            out,
-            "ephemeral nodes dump:\nSessions with Ephemerals ({}):\n",
-            ephemerals.len()
-        );
+        put!(out, "ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", ephemerals.len());
         for (session, paths) in ephemerals {
             put!(out, "0x{session:x}:\n");
             for path in paths {
@@ -221,11 +213,7 @@ fn write_connection_expiry(server: &Server, now: crate::ids::Now, net: &Net, out
         sets.entry(at).or_default().push(line);
     }
     let total: usize = sets.values().map(Vec::len).sum();
-    put!(
-        out,
-        "Connections dump:\nConnections Sets ({})/({total}):\n",
-        sets.len()
-    );
+    put!(out, "Connections dump:\nConnections Sets ({})/({total}):\n", sets.len());
     for (at_ms, lines) in sets {
         write_expiry_line(lines.len(), at_ms, now, out);
         for line in lines {
@@ -275,9 +263,7 @@ pub(super) fn srvr(net: &Net) -> String {
 }
 
 fn version(net: &Net) -> String {
-    let read_only = net
-        .core
-        .with_server(|server| server.mode() == Mode::ReadOnly);
+    let read_only = net.core.with_server(|server| server.mode() == Mode::ReadOnly);
     let read_only = match read_only {
         Some(true) => "READ-ONLY mode; serving only read-only clients\n",
         _ => "",

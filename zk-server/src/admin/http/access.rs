@@ -14,22 +14,10 @@ pub(super) struct Refused {
     pub(super) why: &'static str,
 }
 
-const MISSING: Refused = Refused {
-    status: 401,
-    why: "Auth info is missing for the command",
-};
-const NOT_AUTHENTICATED: Refused = Refused {
-    status: 401,
-    why: "Not authenticated",
-};
-const NOT_AUTHORIZED: Refused = Refused {
-    status: 403,
-    why: "Not authorized",
-};
-const FAILED: Refused = Refused {
-    status: 500,
-    why: "Error occurred during auth",
-};
+const MISSING: Refused = Refused { status: 401, why: "Auth info is missing for the command" };
+const NOT_AUTHENTICATED: Refused = Refused { status: 401, why: "Not authenticated" };
+const NOT_AUTHORIZED: Refused = Refused { status: 403, why: "Not authorized" };
+const FAILED: Refused = Refused { status: 500, why: "Error occurred during auth" };
 
 pub(super) fn check(request: &Request, net: &Net) -> Result<(), Refused> {
     let Some(header) = &request.authorization else {
@@ -55,9 +43,7 @@ pub(super) fn check(request: &Request, net: &Net) -> Result<(), Refused> {
             return Err(FAILED);
         };
         let list = tree.acls().get_ref(tree.node(root).acl);
-        let mut bits = (0..5)
-            .map(|bit| 1 << bit)
-            .filter(|bit| perms::ALL & bit != 0);
+        let mut bits = (0..5).map(|bit| 1 << bit).filter(|bit| perms::ALL & bit != 0);
         match bits.all(|bit| acl::check(providers, list, bit, &ids).is_ok()) {
             true => Ok(()),
             false => Err(NOT_AUTHORIZED),
@@ -77,11 +63,7 @@ fn split_auth_header(header: &str) -> Option<(&str, Option<&[u8]>)> {
 /// Address of the client, for the scheme `ip`. Behind a proxy only what that one has added, the last address, is no
 /// claim of the client.
 fn client_address(request: &Request, net: &Net) -> String {
-    let behind_proxy = net
-        .config
-        .access
-        .forwarded_for
-        .then_some(&request.forwarded_for);
+    let behind_proxy = net.config.access.forwarded_for.then_some(&request.forwarded_for);
     let last = behind_proxy.and_then(|header| {
         let mut addresses = header.as_ref()?.rsplit(',').map(str::trim);
         addresses.find(|address| !address.is_empty())
@@ -95,10 +77,7 @@ mod tests {
 
     #[test]
     fn headers_are_split_as_java_does() {
-        assert_eq!(
-            split_auth_header("digest a:b"),
-            Some(("digest", Some(&b"a:b"[..])))
-        );
+        assert_eq!(split_auth_header("digest a:b"), Some(("digest", Some(&b"a:b"[..]))));
         assert_eq!(split_auth_header("ip"), Some(("ip", None)));
         assert_eq!(split_auth_header("ip  "), Some(("ip", None)));
         assert_eq!(split_auth_header("digest  a:b"), None);

@@ -45,11 +45,7 @@ const fn command(
     also: &'static [&'static str],
     run: fn(&Request, &Net) -> Body,
 ) -> Command {
-    Command {
-        name,
-        also,
-        run: Run::Get(run),
-    }
+    Command { name, also, run: Run::Get(run) }
 }
 
 /// In the order of their names, as Java's page lists them.
@@ -63,9 +59,7 @@ pub(super) const ALL: &[Command] = &[
     command("dirs", &[], dirs),
     command("dump", &[], dump),
     command("environment", &["env", "envi"], environment),
-    command("get_trace_mask", &["gtmk"], |_, net| {
-        single_field_body("tracemask", trace_mask(net))
-    }),
+    command("get_trace_mask", &["gtmk"], |_, net| single_field_body("tracemask", trace_mask(net))),
     command("hash", &[], hash),
     command("initial_configuration", &["icfg"], |_, net| {
         // Java's members of an ensemble keep none.
@@ -85,24 +79,12 @@ pub(super) const ALL: &[Command] = &[
         Body::new()
     }),
     command("observers", &["obsr"], |_, net| member::observers(net)),
-    Command {
-        name: "restore",
-        also: &["rest"],
-        run: Run::Restore,
-    },
+    Command { name: "restore", also: &["rest"], run: Run::Restore },
     command("ruok", &[], |_, _| Body::new()),
     command("server_stats", &["srvr"], |_, net| server_stats(net)),
     command("set_trace_mask", &["stmk"], set_trace_mask),
-    Command {
-        name: "shed_connections",
-        also: &["shed"],
-        run: Run::ShedConnections,
-    },
-    Command {
-        name: "snapshot",
-        also: &["snap"],
-        run: Run::Snapshot,
-    },
+    Command { name: "shed_connections", also: &["shed"], run: Run::ShedConnections },
+    Command { name: "snapshot", also: &["snap"], run: Run::Snapshot },
     command("stat_reset", &["srst"], |_, net| {
         monitor::reset(net);
         Body::new()
@@ -121,8 +103,7 @@ pub(super) const ALL: &[Command] = &[
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static Command> {
-    ALL.iter()
-        .find(|command| command.name == name || command.also.contains(&name))
+    ALL.iter().find(|command| command.name == name || command.also.contains(&name))
 }
 
 fn single_field_body(key: &str, value: Value) -> Body {
@@ -162,10 +143,7 @@ fn connections(net: &Net, brief: bool) -> Body {
     let all: Vec<Value> = net
         .core
         .with_server(|server| {
-            server
-                .connections()
-                .map(|conn| connection_json(&conn, brief))
-                .collect()
+            server.connections().map(|conn| connection_json(&conn, brief)).collect()
         })
         .unwrap_or_default();
     to_body(json!({ "connections": all, "secure_connections": [] }))
@@ -216,10 +194,8 @@ fn dump(_: &Request, net: &Net) -> Body {
             (expiry, server.ephemerals())
         })
         .unwrap_or_default();
-    let expiry: Body = expiry
-        .into_iter()
-        .map(|(at, sessions)| (at.to_string(), session_ids(sessions)))
-        .collect();
+    let expiry: Body =
+        expiry.into_iter().map(|(at, sessions)| (at.to_string(), session_ids(sessions))).collect();
     let ephemerals: Body = ephemerals
         .into_iter()
         .map(|(session, paths)| (session.0.to_string(), json!(paths)))
@@ -232,9 +208,7 @@ fn dump(_: &Request, net: &Net) -> Body {
 
 fn environment(_: &Request, _: &Net) -> Body {
     let entries = environment::entries().into_iter();
-    entries
-        .map(|(name, value)| (name.to_owned(), json!(value)))
-        .collect()
+    entries.map(|(name, value)| (name.to_owned(), json!(value))).collect()
 }
 
 fn trace_mask(net: &Net) -> Value {
@@ -244,10 +218,7 @@ fn trace_mask(net: &Net) -> Value {
 fn set_trace_mask(request: &Request, net: &Net) -> Body {
     let mask = request.query.iter().find(|(name, _)| name == "traceMask");
     let Some((_, text)) = mask else {
-        return single_field_body(
-            "error",
-            json!("setTraceMask requires long traceMask argument"),
-        );
+        return single_field_body("error", json!("setTraceMask requires long traceMask argument"));
     };
     match text.parse::<i64>() {
         Ok(mask) => {
@@ -256,9 +227,7 @@ fn set_trace_mask(request: &Request, net: &Net) -> Body {
         }
         Err(_) => single_field_body(
             "error",
-            json!(format!(
-                "setTraceMask requires long traceMask argument, got {text}"
-            )),
+            json!(format!("setTraceMask requires long traceMask argument, got {text}")),
         ),
     }
 }
@@ -338,15 +307,11 @@ fn server_stats(net: &Net) -> Body {
 
 fn system_properties(_: &Request, net: &Net) -> Body {
     let all = net.config.properties.iter();
-    all.map(|(name, value)| (name.clone(), json!(shown::property_value(name, value))))
-        .collect()
+    all.map(|(name, value)| (name.clone(), json!(shown::property_value(name, value)))).collect()
 }
 
 fn watch_summary(_: &Request, net: &Net) -> Body {
-    let summary = net
-        .core
-        .with_server(|server| server.watches_summary())
-        .unwrap_or_default();
+    let summary = net.core.with_server(|server| server.watches_summary()).unwrap_or_default();
     to_body(json!({
         "num_connections": summary.connections,
         "num_paths": summary.paths,

@@ -15,9 +15,7 @@ pub(super) fn leader(net: &Net) -> Body {
     };
     let status = &member.status;
     // As in Java: an observer of a follower names that one.
-    let master = net
-        .core
-        .with_peer(|peer| peer.learner().map(|learner| learner.master()));
+    let master = net.core.with_peer(|peer| peer.learner().map(|learner| learner.master()));
     let leader = master.flatten().or(status.leader);
     let server = leader.and_then(|id| status.active.server(id));
     let host = server.and_then(|server| server.addresses.first());
@@ -30,9 +28,7 @@ pub(super) fn leader(net: &Net) -> Body {
 
 pub(super) fn observers(net: &Net) -> Body {
     let learners = match Member::collect(net) {
-        Some(member) => member
-            .leading
-            .map_or(member.observers, |leading| leading.learners),
+        Some(member) => member.leading.map_or(member.observers, |leading| leading.learners),
         None => Vec::new(),
     };
     let waiting = |link| match net.core.ensemble() {
@@ -113,10 +109,7 @@ pub(super) fn zab_state(net: &Net) -> Body {
 /// Fields of Java's `MultipleAddresses` that hold a server's addresses.
 fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -> Value {
     let all = server.addresses.iter();
-    let shown: Vec<String> = all
-        .clone()
-        .map(|a| format_host_port(&a.0, port(a)))
-        .collect();
+    let shown: Vec<String> = all.clone().map(|a| format_host_port(&a.0, port(a))).collect();
     let ports: Vec<u16> = all.clone().map(port).collect();
     let hosts: Vec<&str> = all.map(|a| a.0.as_str()).collect();
     // They are this server's own: a packet to them always arrives.
@@ -140,11 +133,7 @@ fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
     if let Some((host, port)) = &server.client {
         return format_host_port(host, *port);
     }
-    let own = net
-        .config
-        .client
-        .as_ref()
-        .filter(|_| ServerId(server.id) == me);
+    let own = net.config.client.as_ref().filter(|_| ServerId(server.id) == me);
     own.map_or(String::new(), |client| {
         let host = client.host.as_deref().unwrap_or("0.0.0.0");
         format_host_port(host, net.bound.get().unwrap_or(client.port))
@@ -152,9 +141,5 @@ fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
 }
 
 fn format_host_port(host: &str, port: u16) -> String {
-    if host.contains(':') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
-    }
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

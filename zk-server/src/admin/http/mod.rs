@@ -86,14 +86,8 @@ pub async fn serve(port: Port, net: Arc<Net>) {
 }
 
 /// Commands that are answered while no server runs.
-const WITHOUT_SERVER: [&str; 6] = [
-    "environment",
-    "get_trace_mask",
-    "monitor",
-    "set_trace_mask",
-    "system_properties",
-    "zabstate",
-];
+const WITHOUT_SERVER: [&str; 6] =
+    ["environment", "get_trace_mask", "monitor", "set_trace_mask", "system_properties", "zabstate"];
 
 async fn answer(mut request: Request, net: &Net) -> Response {
     let base = net.config.admin.command_url.trim_end_matches('/');
@@ -123,11 +117,7 @@ async fn answer(mut request: Request, net: &Net) -> Response {
     if !serving && !WITHOUT_SERVER.contains(&command.name) {
         let error = "This ZooKeeper instance is not currently serving requests";
         // Java answers with 200 here too, and a script would take the restore for done.
-        let status = if matches!(command.run, Run::Restore) {
-            503
-        } else {
-            200
-        };
+        let status = if matches!(command.run, Run::Restore) { 503 } else { 200 };
         return error_response(status, command.name, error);
     }
     if !matches!(command.run, Run::Get(_)) {

@@ -21,10 +21,7 @@ pub(super) async fn shed_connections(request: &mut Request, net: &Net) -> Respon
         Err(why) => return json_response(400, NAME, to_body(json!({ "error": why }))),
     };
     let count = net.core.shed_connections(percentage);
-    tracing::info!(
-        "Shed {count} connections ({percentage}%) for {}",
-        request.peer
-    );
+    tracing::info!("Shed {count} connections ({percentage}%) for {}", request.peer);
     let answer = json!({ "connections_shed": count, "percentage_requested": percentage });
     json_response(200, NAME, to_body(answer))
 }
@@ -33,9 +30,7 @@ async fn read_percentage(request: &mut Request) -> Result<usize, String> {
     let mut text = Vec::new();
     while let Some(piece) = request.body.next_chunk().await.map_err(bad_body_message)? {
         if text.len() + piece.len() > MAX_REQUEST_BYTES {
-            return Err(bad_body_message(format!(
-                "it has more than {MAX_REQUEST_BYTES} bytes"
-            )));
+            return Err(bad_body_message(format!("it has more than {MAX_REQUEST_BYTES} bytes")));
         }
         text.extend_from_slice(&piece);
     }
@@ -83,10 +78,7 @@ mod tests {
             (r#"{"percentage": null}"#, "between"),
             ("{", "Invalid JSON"),
         ] {
-            assert!(
-                parse_percentage(text.as_bytes()).unwrap_err().contains(why),
-                "{text}"
-            );
+            assert!(parse_percentage(text.as_bytes()).unwrap_err().contains(why), "{text}");
         }
     }
 }

@@ -56,10 +56,7 @@ fn snapshot_response(taken: Taken, streaming: bool) -> Response {
         headers,
         body: Content::Stream {
             length: taken.bytes,
-            source: Box::new(FromFile {
-                file: taken.file,
-                at: 0,
-            }),
+            source: Box::new(FromFile { file: taken.file, at: 0 }),
         },
     }
 }
@@ -114,10 +111,7 @@ fn restore_failure(status: u16, why: &str, request: &Request, net: &Net) -> Resp
 /// The zxid of the snapshot that is the state of this server, or its ensemble, from here on; or the
 /// status and why it is not.
 async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, String)> {
-    let mut incoming = net
-        .intake
-        .begin(request.body.length())
-        .map_err(internal_error)?;
+    let mut incoming = net.intake.begin(request.body.length()).map_err(internal_error)?;
     loop {
         let piece = request.body.next_chunk().await;
         let piece = piece.map_err(|error| (500, format!("the request breaks off: {error}")))?;
@@ -126,15 +120,8 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
     }
     let bytes = incoming.len();
     let reading = tokio::task::spawn_blocking(move || Incoming::read(incoming)).await;
-    let Received {
-        database,
-        zxid,
-        nodes,
-        longest,
-        same_digest,
-    } = reading
-        .map_err(|error| (500, error.to_string()))?
-        .map_err(internal_error)?;
+    let Received { database, zxid, nodes, longest, same_digest } =
+        reading.map_err(|error| (500, error.to_string()))?.map_err(internal_error)?;
     if net.core.ensemble().is_some() {
         check_node_size(longest, net).map_err(|why| (503, why))?;
     }
@@ -187,9 +174,5 @@ fn disabled_response(name: &'static str, enabled: bool, net: &Net) -> Option<Res
 
 fn rate_limited_response(name: &'static str) -> Response {
     tracing::warn!("A {name} request was rate limited");
-    error_response(
-        429,
-        name,
-        "too soon after the one before (admin.rateLimiterIntervalInMS)",
-    )
+    error_response(429, name, "too soon after the one before (admin.rateLimiterIntervalInMS)")
 }

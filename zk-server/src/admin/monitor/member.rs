@@ -61,26 +61,17 @@ impl Member {
     /// Gauges that only members of an ensemble have.
     pub(super) fn gauges(&self, net: &Net) -> Vec<(&'static str, Value)> {
         let count = |n: usize| int(n as u64);
-        let mut all = vec![(
-            "quorum_size",
-            count(self.status.active.config().voter_count()),
-        )];
+        let mut all = vec![("quorum_size", count(self.status.active.config().voter_count()))];
         if let Some(leading) = &self.leading {
             let up_us = net.core.now().mono_us.saturating_sub(leading.began_us);
             all.extend([
                 ("synced_followers", count(leading.synced_followers)),
-                (
-                    "synced_non_voting_followers",
-                    count(leading.synced_non_voting_followers),
-                ),
+                ("synced_non_voting_followers", count(leading.synced_non_voting_followers)),
                 ("synced_observers", count(leading.synced_observers)),
                 ("pending_syncs", count(leading.pending_syncs)),
                 ("leader_uptime", int(up_us / 1000)),
                 ("learners", count(leading.learners.len())),
-                (
-                    "last_proposal_size",
-                    Value::Int(leading.proposal_sizes.last),
-                ),
+                ("last_proposal_size", Value::Int(leading.proposal_sizes.last)),
                 ("max_proposal_size", Value::Int(leading.proposal_sizes.max)),
                 ("min_proposal_size", Value::Int(leading.proposal_sizes.min)),
             ]);

@@ -63,8 +63,7 @@ fn packets(net: &Net) -> [Vec<(String, Sum)>; 2] {
 
 fn ack_latencies(peer: &Peer) -> Vec<(String, Sum)> {
     let all = peer.leader().map(Leader::ack_ms).into_iter().flatten();
-    all.map(|(server, ms)| (server.to_string(), Sum::from_summary(ms)))
-        .collect()
+    all.map(|(server, ms)| (server.to_string(), Sum::from_summary(ms))).collect()
 }
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
@@ -157,10 +156,7 @@ impl Metrics {
             startup: net.startup,
             snapshot_rate_limit: net.snapshot_rate_limit.metrics(),
             packets: packets(net),
-            ack_ms: net
-                .core
-                .with_peer(|peer| ack_latencies(peer))
-                .unwrap_or_default(),
+            ack_ms: net.core.with_peer(|peer| ack_latencies(peer)).unwrap_or_default(),
             member,
             elections: match net.core.ensemble() {
                 Some(ensemble) => ensemble.metrics().clone(),
@@ -496,21 +492,12 @@ impl Sum {
 
     /// Returns the sum of `count` zeros.
     fn zeros(count: u64) -> Self {
-        Self {
-            count,
-            ..Self::default()
-        }
+        Self { count, ..Self::default() }
     }
 
     /// One event with this value.
     fn single(value: u64) -> Self {
-        Self {
-            count: 1,
-            sum: value,
-            min: value,
-            max: value,
-            ranks: [value; 5],
-        }
+        Self { count: 1, sum: value, min: value, max: value, ranks: [value; 5] }
     }
 
     /// Events of which only their number is known.
@@ -531,12 +518,9 @@ impl Sum {
             count => round_to_four_digits(self.sum as f64 / count as f64),
         };
         out.push((format!("avg_{name}"), Value::Real(avg)));
-        for (what, value) in [
-            ("min", self.min),
-            ("max", self.max),
-            ("cnt", self.count),
-            ("sum", self.sum),
-        ] {
+        for (what, value) in
+            [("min", self.min), ("max", self.max), ("cnt", self.count), ("sum", self.sum)]
+        {
             out.push((format!("{what}_{name}"), int(value)));
         }
         if ranks {

@@ -35,14 +35,8 @@ pub enum Value {
 /// Names and values as `mntr` prints them, without its `zk_`.
 pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
     let mut values = vec![
-        (
-            "version".to_owned(),
-            Value::Text(crate::net::environment::full_version().to_owned()),
-        ),
-        (
-            "server_state".to_owned(),
-            Value::Text(mode(net).name().to_owned()),
-        ),
+        ("version".to_owned(), Value::Text(crate::net::environment::full_version().to_owned())),
+        ("server_state".to_owned(), Value::Text(mode(net).name().to_owned())),
     ];
     if let Some(member) = Member::collect(net) {
         let state = Value::Text(member.state());
@@ -64,17 +58,13 @@ pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
 }
 
 fn mode(net: &Net) -> Mode {
-    net.core
-        .with_server(|server| server.mode())
-        .unwrap_or_default()
+    net.core.with_server(|server| server.mode()).unwrap_or_default()
 }
 
 /// Returns the metrics for Prometheus, with counters under their names of 3.9 and 3.10.
 pub fn prometheus_families(net: &Net) -> Vec<MetricFamily> {
     let mut all = families(net);
-    let counters = all
-        .iter()
-        .filter(|family| family.r#type() == MetricType::Counter);
+    let counters = all.iter().filter(|family| family.r#type() == MetricType::Counter);
     let totals: Vec<MetricFamily> = counters.map(with_name_of_3_10).collect();
     all.extend(totals);
     all
@@ -83,10 +73,7 @@ pub fn prometheus_families(net: &Net) -> Vec<MetricFamily> {
 /// A counter under the name that it has in ZooKeeper 3.10.
 fn with_name_of_3_10(counter: &MetricFamily) -> MetricFamily {
     let name = counter.name.as_ref().map(|name| format!("{name}_total"));
-    MetricFamily {
-        name,
-        ..counter.clone()
-    }
+    MetricFamily { name, ..counter.clone() }
 }
 
 fn families(net: &Net) -> Vec<MetricFamily> {
@@ -108,11 +95,7 @@ fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
             .iter()
             .map(|l| {
                 let (name, value) = (l.name.as_deref(), l.value.as_deref());
-                format!(
-                    "{}=\"{}\"",
-                    name.unwrap_or_default(),
-                    value.unwrap_or_default()
-                )
+                format!("{}=\"{}\"", name.unwrap_or_default(), value.unwrap_or_default())
             })
             .collect();
         let mut put = |suffix: &str, rank: Option<f64>, value: f64| {
@@ -133,11 +116,7 @@ fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
             for quantile in &summary.quantile {
                 put("", quantile.quantile, quantile.value.unwrap_or_default());
             }
-            put(
-                "_count",
-                None,
-                summary.sample_count.unwrap_or_default() as f64,
-            );
+            put("_count", None, summary.sample_count.unwrap_or_default() as f64);
             put("_sum", None, summary.sample_sum.unwrap_or_default());
         }
     }
@@ -279,9 +258,7 @@ impl Conf {
 
 fn version_dir(dir: &Path) -> String {
     let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    dir.join(crate::store::facade::VERSION_DIR)
-        .display()
-        .to_string()
+    dir.join(crate::store::facade::VERSION_DIR).display().to_string()
 }
 
 /// Returns the bytes in the folders of snapshots and of the log. A hanging disk must not block threads that serve clients.
@@ -305,9 +282,7 @@ fn size_of(dir: &Path, depth: u32) -> u64 {
 /// zxid and digest, oldest first (Java: `DataTree.getDigestLog`). Java notes one at every 128th
 /// transaction.
 pub fn digest_log(net: &Net) -> Vec<(i64, i64)> {
-    let digests = net
-        .core
-        .with_server(|server| server.database().digest_log());
+    let digests = net.core.with_server(|server| server.database().digest_log());
     digests.unwrap_or_default()
 }
 

@@ -120,11 +120,8 @@ pub(super) const COUNTERS: [&str; 77] = [
 ];
 
 /// Summaries with one value a server of the ensemble; without an ensemble they are empty.
-pub(super) const BY_SERVER: [&str; 3] = [
-    "ack_latency",
-    "learner_handler_qp_size",
-    "learner_handler_qp_time_ms",
-];
+pub(super) const BY_SERVER: [&str; 3] =
+    ["ack_latency", "learner_handler_qp_size", "learner_handler_qp_time_ms"];
 
 /// Summaries with average, least and largest.
 pub(super) const BASIC: [&str; 42] = [

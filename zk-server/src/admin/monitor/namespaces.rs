@@ -44,10 +44,8 @@ const GAUGES: [Named<Quota, i64>; 4] = [
     ("quota_bytes_usage_per_namespace", |q| q.bytes_usage),
 ];
 const EXCEEDED: &str = "quota_exceeded_error_per_namespace";
-const SUMS: [Named<Traffic, Option<Sum>>; 2] = [
-    ("write_per_namespace", |t| t.writes),
-    ("read_per_namespace", |t| t.reads),
-];
+const SUMS: [Named<Traffic, Option<Sum>>; 2] =
+    [("write_per_namespace", |t| t.writes), ("read_per_namespace", |t| t.reads)];
 
 impl NamespaceMetrics {
     pub(super) fn collect(server: &Server) -> Self {
@@ -73,10 +71,7 @@ impl NamespaceMetrics {
             reads: sum(&namespace.reads),
             quota_exceeded: namespace.quota_exceeded,
         });
-        Self {
-            quotas,
-            traffic: traffic.collect(),
-        }
+        Self { quotas, traffic: traffic.collect() }
     }
 
     fn quota_exceeded_counts(&self) -> impl Iterator<Item = (&str, u64)> {

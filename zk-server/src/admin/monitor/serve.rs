@@ -62,18 +62,13 @@ async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Http
         crowded_from: net.descriptors.crowded_threshold(),
     };
     let net = net.clone();
-    tokio::spawn(serve_with_tls(
-        listener,
-        https,
-        limits,
-        move |request: Request| {
-            let net = net.clone();
-            async move {
-                match request.path.as_str() {
-                    "/metrics" => Response::metrics(&request, super::prometheus_families(&net)),
-                    _ => Response::not_found(),
-                }
+    tokio::spawn(serve_with_tls(listener, https, limits, move |request: Request| {
+        let net = net.clone();
+        async move {
+            match request.path.as_str() {
+                "/metrics" => Response::metrics(&request, super::prometheus_families(&net)),
+                _ => Response::not_found(),
             }
-        },
-    ));
+        }
+    }));
 }

@@ -15,10 +15,6 @@ pub(crate) fn run() -> ExitCode {
         command.arg0(Path::new(name));
     }
     let error = command.args(std::env::args_os().skip(1)).exec();
-    eprintln!(
-        "{}: {error}. Install it again next to {}",
-        server.display(),
-        own.display()
-    );
+    eprintln!("{}: {error}. Install it again next to {}", server.display(), own.display());
     ExitCode::FAILURE
 }

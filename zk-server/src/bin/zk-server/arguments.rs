@@ -26,12 +26,7 @@ const ACTIONS: [(Action, &str, &[&str], &str); 5] = [
         &["FILE"],
         "Read the configuration as a start does, and start nothing",
     ),
-    (
-        Action::Value,
-        "value",
-        &["KEY", "FILE"],
-        "Print the value of a key of the configuration",
-    ),
+    (Action::Value, "value", &["KEY", "FILE"], "Print the value of a key of the configuration"),
     (
         Action::FourLetterWord,
         "four-letter-word",
@@ -59,13 +54,8 @@ fn command() -> Command {
         let option = Arg::new(long).long(long).value_names(values).help(help);
         option.num_args(0..).allow_hyphen_values(true)
     });
-    let serve = Arg::new(SERVE)
-        .num_args(1..)
-        .trailing_var_arg(true)
-        .hide(true);
-    let version = Arg::new("version")
-        .long("version")
-        .help("Print the version");
+    let serve = Arg::new(SERVE).num_args(1..).trailing_var_arg(true).hide(true);
+    let version = Arg::new("version").long("version").help("Print the version");
     Command::new("zk-server")
         .no_binary_name(true)
         .help_template(format!("{USAGE}\n\n{{all-args}}"))
@@ -91,14 +81,7 @@ pub(crate) fn parse(arguments: &[String]) -> Option<(Action, Vec<String>)> {
         }
         Err(_) => return None,
     };
-    let values = |id| {
-        matches
-            .get_many(id)
-            .into_iter()
-            .flatten()
-            .cloned()
-            .collect()
-    };
+    let values = |id| matches.get_many(id).into_iter().flatten().cloned().collect();
     if let Some((action, id, ..)) = ACTIONS.iter().find(|(_, id, ..)| matches.contains_id(id)) {
         return Some((*action, values(id)));
     }

@@ -138,10 +138,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
     };
     let file = arguments.first().filter(|_| arguments.len() == 1);
     let logging = log_config(file.map(Path::new));
-    let myid = loaded
-        .as_ref()
-        .ok()
-        .and_then(|(config, _)| config.server_id);
+    let myid = loaded.as_ref().ok().and_then(|(config, _)| config.server_id);
     let pattern = Pattern::ZooKeeper {
         myid: myid.map_or_else(String::new, |id| id.to_string()),
         class: loggers::java_class,
@@ -149,9 +146,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
     match logging {
         Ok(levels) => {
             if let Err(error) = logging::init(&levels, log_file.as_deref(), pattern.clone()) {
-                print_error(&format_args!(
-                    "{error}. The server runs without a log file."
-                ));
+                print_error(&format_args!("{error}. The server runs without a log file."));
                 let _ = logging::init(&levels, None, pattern);
                 log_file = None;
             }
@@ -219,10 +214,7 @@ fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
         println!("{line}");
     }
     match config.server_id.filter(|_| config.members.distributed) {
-        Some(id) => println!(
-            "{}: right, for server {id} of the ensemble.",
-            file.display()
-        ),
+        Some(id) => println!("{}: right, for server {id} of the ensemble.", file.display()),
         None => println!("{}: right, for a server that is alone.", file.display()),
     }
     ExitCode::SUCCESS
@@ -231,9 +223,7 @@ fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
 /// Prints this server's certificates, and what is wrong with them.
 fn check_certificates(config: &Config) -> Result<(), String> {
     if let Some(servers) = PeerTls::new(config).map_err(|error| error.to_string())? {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let runtime = runtime.map_err(|error| format!("cannot look up names: {error}"))?;
         print_warnings(config.quorum_tls.settings.store_notes());
         print_warnings(runtime.block_on(PeerTls::certificate_warnings(config)));
@@ -243,11 +233,7 @@ fn check_certificates(config: &Config) -> Result<(), String> {
     let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
     let of_metrics = metrics.ports.secure.filter(|_| metrics.prometheus);
     let of_metrics = of_metrics.map(|_| metrics.ports.acceptor());
-    for acceptor in of_admin
-        .map(|tls| tls.acceptor())
-        .into_iter()
-        .chain(of_metrics)
-    {
+    for acceptor in of_admin.map(|tls| tls.acceptor()).into_iter().chain(of_metrics) {
         match acceptor {
             Ok(acceptor) => {
                 let live = acceptor.live();
@@ -453,9 +439,7 @@ fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCod
         print_error(&"Usage: zk-server --secure-four-letter-word configfile word");
         return ExitCode::from(INVALID);
     };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let answer = match (config::load(Path::new(file), flags), runtime) {
         (Ok((config, _)), Ok(runtime)) => runtime
             .block_on(secure::send_four_letter_word(&config, word))
@@ -477,9 +461,7 @@ fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCod
 
 fn send_word(host: &str, port: &str, word: &str) -> std::io::Result<String> {
     let port: u16 = port.parse().map_err(std::io::Error::other)?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let answer = runtime.block_on(four_letter::send(host, port, None, word, Limits::ANY_WORD));
     runtime.shutdown_background();
     answer.map_err(std::io::Error::other)

@@ -19,14 +19,8 @@ const SUPER: &str = "super_users_may_do_everything";
 const ENFORCED: &str = "only_clients_with_an_enforced_identity_are_served";
 
 pub(super) const KEYS: &[Key] = &[
-    Key::prop(
-        "DigestAuthenticationProvider.enabled",
-        Bool,
-        "true",
-        "3.7",
-        "the digest scheme",
-    )
-    .tested_by("digest_and_super_follow_their_keys"),
+    Key::prop("DigestAuthenticationProvider.enabled", Bool, "true", "3.7", "the digest scheme")
+        .tested_by("digest_and_super_follow_their_keys"),
     Key::prop(
         "DigestAuthenticationProvider.superDigest",
         Text,
@@ -60,22 +54,9 @@ pub(super) const KEYS: &[Key] = &[
     )
     .tested_by(SUPER),
     Key::prop("superUser", Text, "", "3.6", "super user of SASL").tested_by(SUPER),
-    Key::prop(
-        "superUser.*",
-        Text,
-        "",
-        "3.9",
-        "further super users of SASL",
-    )
-    .tested_by(SUPER),
-    Key::prop(
-        "authProvider.*",
-        Text,
-        "",
-        "3.4",
-        "class of an authentication scheme",
-    )
-    .with_warning(BUILT_IN, NO_PROVIDER),
+    Key::prop("superUser.*", Text, "", "3.9", "further super users of SASL").tested_by(SUPER),
+    Key::prop("authProvider.*", Text, "", "3.4", "class of an authentication scheme")
+        .with_warning(BUILT_IN, NO_PROVIDER),
     Key::prop(
         "ensembleAuthName",
         Text,
@@ -108,38 +89,14 @@ pub(super) const KEYS: &[Key] = &[
         "only authenticated clients are served",
     )
     .tested_by(ENFORCED),
-    Key::prop(
-        "enforce.auth.schemes",
-        Text,
-        "",
-        "3.7",
-        "schemes that count as authenticated",
-    )
-    .tested_by(ENFORCED),
-    Key::prop(
-        "letAnySaslUserDoX",
-        Text,
-        "",
-        "3.4",
-        "one permission for all SASL users",
-    )
-    .tested_by(LOGIN),
-    Key::prop(
-        "requireKerberosConfig",
-        Bool,
-        "false",
-        "3.4",
-        "fail without a Kerberos realm",
-    )
-    .with_note("a start fails whenever Kerberos is configured and cannot work"),
-    Key::prop(
-        "security.auth_to_local",
-        Text,
-        "DEFAULT",
-        "3.4",
-        "mapping of principals",
-    )
-    .tested_by(KERBEROS),
+    Key::prop("enforce.auth.schemes", Text, "", "3.7", "schemes that count as authenticated")
+        .tested_by(ENFORCED),
+    Key::prop("letAnySaslUserDoX", Text, "", "3.4", "one permission for all SASL users")
+        .tested_by(LOGIN),
+    Key::prop("requireKerberosConfig", Bool, "false", "3.4", "fail without a Kerberos realm")
+        .with_note("a start fails whenever Kerberos is configured and cannot work"),
+    Key::prop("security.auth_to_local", Text, "DEFAULT", "3.4", "mapping of principals")
+        .tested_by(KERBEROS),
     Key::prop(
         "kerberos.canonicalizeHostNames",
         Bool,
@@ -182,47 +139,16 @@ pub(super) const KEYS: &[Key] = &[
     .with_note(RENEWAL),
     Key::prop("kinit", Text, "/usr/bin/kinit", "3.4", "the kinit program").with_note(RENEWAL),
     Key::prop("server.realm", Text, "", "3.5", "Kerberos realm").with_note(CLIENT),
-    Key::prop(
-        "server.principal",
-        Text,
-        "",
-        "3.5",
-        "principal of the server",
-    )
-    .with_note(CLIENT),
-    Key::prop(
-        "sasl.serverconfig",
-        Text,
-        "Server",
-        "3.4",
-        "section of the JAAS file",
-    )
-    .tested_by(SUPER),
-    Key::prop(
-        "sasl.clientconfig",
-        Text,
-        "Client",
-        "3.4",
-        "section of the JAAS file",
-    )
-    .with_note(CLIENT),
+    Key::prop("server.principal", Text, "", "3.5", "principal of the server").with_note(CLIENT),
+    Key::prop("sasl.serverconfig", Text, "Server", "3.4", "section of the JAAS file")
+        .tested_by(SUPER),
+    Key::prop("sasl.clientconfig", Text, "Client", "3.4", "section of the JAAS file")
+        .with_note(CLIENT),
     Key::prop("sasl.client", Bool, "true", "3.4", "SASL of clients").with_note(CLIENT),
-    Key::prop(
-        "sasl.client.username",
-        Text,
-        "zookeeper",
-        "3.4",
-        "user part of the principal",
-    )
-    .with_note(CLIENT),
-    Key::prop(
-        "sasl.client.canonicalize.hostname",
-        Bool,
-        "true",
-        "3.5.5",
-        "canonical host names",
-    )
-    .with_note(CLIENT),
+    Key::prop("sasl.client.username", Text, "zookeeper", "3.4", "user part of the principal")
+        .with_note(CLIENT),
+    Key::prop("sasl.client.canonicalize.hostname", Bool, "true", "3.5.5", "canonical host names")
+        .with_note(CLIENT),
     Key::prop(
         "sasl.client.allowReverseDnsLookup",
         Bool,
@@ -247,47 +173,16 @@ pub(super) const KEYS: &[Key] = &[
         "any of a server's addresses, not the first",
     )
     .with_note(CLIENT),
-    Key::prop(
-        "disableAutoWatchReset",
-        Bool,
-        "false",
-        "3.3",
-        "clients do not set watches again",
-    )
-    .with_note(CLIENT),
-    Key::prop(
-        "clientCnxnSocket",
-        Text,
-        "",
-        "3.4",
-        "class of the client's network layer",
-    )
-    .with_note(CLIENT),
+    Key::prop("disableAutoWatchReset", Bool, "false", "3.3", "clients do not set watches again")
+        .with_note(CLIENT),
+    Key::prop("clientCnxnSocket", Text, "", "3.4", "class of the client's network layer")
+        .with_note(CLIENT),
     Key::prop("client.secure", Bool, "false", "3.5", "TLS of clients").with_note(CLIENT),
-    Key::prop(
-        "request.timeout",
-        Long,
-        "0",
-        "3.5",
-        "milliseconds that clients wait for an answer",
-    )
-    .with_note(CLIENT),
-    Key::bare(
-        "java.security.auth.login.config",
-        Text,
-        "",
-        "3.4",
-        "the JAAS file",
-    )
-    .tested_by(LOGIN),
-    Key::bare(
-        "sun.security.jgss.native",
-        Bool,
-        "false",
-        "3.4",
-        "the system's Kerberos library",
-    )
-    .with_note("this server always uses the system's library"),
+    Key::prop("request.timeout", Long, "0", "3.5", "milliseconds that clients wait for an answer")
+        .with_note(CLIENT),
+    Key::bare("java.security.auth.login.config", Text, "", "3.4", "the JAAS file").tested_by(LOGIN),
+    Key::bare("sun.security.jgss.native", Bool, "false", "3.4", "the system's Kerberos library")
+        .with_note("this server always uses the system's library"),
     Key::bare(
         "jdk.tls.rejectClientInitiatedRenegotiation",
         Bool,

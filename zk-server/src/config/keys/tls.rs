@@ -12,14 +12,8 @@ const STORES: &str = "stores_open_with_passwords_and_password_files";
 const REVOKED: &str = "revoked_certificates_of_clients_are_refused";
 
 pub(super) const KEYS: &[Key] = &[
-    Key::cfg(
-        "secureClientPort",
-        Int,
-        "",
-        "3.5.1",
-        "port on which clients connect with TLS",
-    )
-    .tested_by(SERVED),
+    Key::cfg("secureClientPort", Int, "", "3.5.1", "port on which clients connect with TLS")
+        .tested_by(SERVED),
     Key::cfg(
         "secureClientPortAddress",
         Text,
@@ -162,14 +156,8 @@ pub(super) const KEYS: &[Key] = &[
         "fetch the lists of revoked certificates from the URLs in the certificates",
     )
     .tested_by(REVOKED),
-    Key::prop(
-        "ssl.crl.location",
-        Text,
-        "",
-        "none",
-        "file with the lists of revoked certificates",
-    )
-    .tested_by(REVOKED),
+    Key::prop("ssl.crl.location", Text, "", "none", "file with the lists of revoked certificates")
+        .tested_by(REVOKED),
     Key::prop(
         "ssl.allowWeakCertificates",
         Bool,
@@ -178,14 +166,8 @@ pub(super) const KEYS: &[Key] = &[
         "accept SHA-1 and RSA keys from 1024 bits, on all ports",
     )
     .tested_by("one_key_admits_weak_certificates"),
-    Key::prop(
-        "ssl.ocsp",
-        Bool,
-        "false",
-        "3.5.5",
-        "ask whether certificates are revoked",
-    )
-    .with_refusal(&["false"], Revocation::NO_OCSP),
+    Key::prop("ssl.ocsp", Bool, "false", "3.5.5", "ask whether certificates are revoked")
+        .with_refusal(&["false"], Revocation::NO_OCSP),
     Key::prop(
         "ssl.context.supplier.class",
         Text,
@@ -209,44 +191,13 @@ pub(super) const KEYS: &[Key] = &[
         &["x509"],
         "no other scheme than x509 reads certificates here: take the line out",
     ),
-    Key::prop(
-        "ssl.sslProvider",
-        Text,
-        "JDK",
-        "3.9",
-        "implementation of TLS",
-    )
-    .with_note(ONE_LAYER),
-    Key::prop(
-        "ssl.client.*",
-        Text,
-        "",
-        "3.10",
-        "certificates for this server's own connections",
-    )
-    .with_note(OF_CLIENTS),
-    Key::prop(
-        "ssl.server.*",
-        Text,
-        "",
-        "3.10",
-        "certificates by which clients trust servers",
-    )
-    .with_note(OF_CLIENTS),
-    Key::prop(
-        "client.certReload",
-        Bool,
-        "false",
-        "3.9",
-        "read changed certificates again",
-    )
-    .with_note("changed key stores and trust stores are read again always"),
-    Key::prop(
-        "fips-mode",
-        Bool,
-        "true",
-        "3.8.2",
-        "true, if it is set: no logins by DIGEST-MD5",
-    )
-    .tested_by("observer_needs_a_certificate_for_its_host"),
+    Key::prop("ssl.sslProvider", Text, "JDK", "3.9", "implementation of TLS").with_note(ONE_LAYER),
+    Key::prop("ssl.client.*", Text, "", "3.10", "certificates for this server's own connections")
+        .with_note(OF_CLIENTS),
+    Key::prop("ssl.server.*", Text, "", "3.10", "certificates by which clients trust servers")
+        .with_note(OF_CLIENTS),
+    Key::prop("client.certReload", Bool, "false", "3.9", "read changed certificates again")
+        .with_note("changed key stores and trust stores are read again always"),
+    Key::prop("fips-mode", Bool, "true", "3.8.2", "true, if it is set: no logins by DIGEST-MD5")
+        .tested_by("observer_needs_a_certificate_for_its_host"),
 ];

@@ -75,11 +75,7 @@ impl Server {
             }
         };
         if let Some(conn) = self.conns.get_for_write(slot) {
-            let err = if ok {
-                ErrorCode::Ok
-            } else {
-                ErrorCode::AuthFailed
-            };
+            let err = if ok { ErrorCode::Ok } else { ErrorCode::AuthFailed };
             reply::write_error(&mut conn.out, xid, 0, err);
             self.stats.packets_sent += 1;
         }
@@ -129,10 +125,9 @@ impl Server {
                 return self.continue_kerberos(slot, xid, step, out);
             }
             (LoginStep::Challenged, None) => logins.check(id, token),
-            (LoginStep::Checking | LoginStep::Ended, _) => Err(LoginFailure {
-                user: None,
-                why: LoginError::SecondLogin,
-            }),
+            (LoginStep::Checking | LoginStep::Ended, _) => {
+                Err(LoginFailure { user: None, why: LoginError::SecondLogin })
+            }
         };
         match result {
             Ok((ids, message)) => self.grant_identities(slot, xid, ids, Some(&message), out),

@@ -28,13 +28,7 @@ impl Server {
     }
 
     fn commit(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
-        let Proposal {
-            zxid,
-            mut op,
-            session,
-            record,
-            mut requester,
-        } = proposal;
+        let Proposal { zxid, mut op, session, record, mut requester } = proposal;
         let ephemerals = self.ephemerals_to_audit(op, session);
         if op == OpCode::CloseSession {
             self.note_close_session(session, &record);
@@ -91,10 +85,7 @@ impl Server {
         self.note_committed(began, requester.is_some());
         self.report_mismatch(zxid);
         self.db.committed_mut().push(zxid, record);
-        if self
-            .snapshots
-            .on_applied(zxid, self.db.tree().snapshot_size())
-        {
+        if self.snapshots.on_applied(zxid, self.db.tree().snapshot_size()) {
             self.stats.snapshots += 1;
             self.db.reset_snapshot_counters();
             let image = self.db.image();
@@ -159,10 +150,7 @@ impl Server {
         let failed = txn_op == OpCode::Error.code();
         if applied.err == ErrorCode::SessionMoved.code() {
             // As Java: no reply, or client and leader would disagree on where the session is.
-            let session = self
-                .conns
-                .get(slot)
-                .map_or(SessionId::NONE, |conn| conn.session);
+            let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
             self.push_event(Event::SessionMoved { session });
             return self.close(slot, out);
         }
@@ -176,11 +164,7 @@ impl Server {
                 xid: requester.xid,
                 zxid,
                 // The parts of a multi carry their own codes.
-                err: if op == OpCode::Multi && !failed {
-                    0
-                } else {
-                    applied.err
-                },
+                err: if op == OpCode::Multi && !failed { 0 } else { applied.err },
             };
             let tree = self.db.tree();
             reply::write_frame(&mut conn.out, header, |out| {
@@ -203,8 +187,7 @@ impl Server {
             return;
         };
         let (from, now) = (requester.at_us, self.now.mono_us);
-        conn.stats
-            .record_reply(requester.xid, zxid, short_name(op), from, now);
+        conn.stats.record_reply(requester.xid, zxid, short_name(op), from, now);
         let is_next =
             matches!(conn.queue.front(), Some(Waiting::Write(token)) if *token == requester.token);
         debug_assert!(is_next, "replies in order");
@@ -257,12 +240,7 @@ fn write_multi_result(sub: &Applied<'_>, out: &mut Vec<u8>) {
         op => op,
     };
     let err = if op == OpCode::Error { sub.err } else { 0 };
-    MultiHeader {
-        op: sent.code(),
-        done: false,
-        err,
-    }
-    .write(out);
+    MultiHeader { op: sent.code(), done: false, err }.write(out);
     match op {
         OpCode::Error => err.write(out),
         op => write_reply_body(op, sub, out),

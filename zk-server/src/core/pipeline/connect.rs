@@ -159,11 +159,7 @@ impl Server {
         let Some(conn) = self.conns.get_for_write(slot) else {
             return;
         };
-        let password = if valid {
-            password(conn.session)
-        } else {
-            [0; 16]
-        };
+        let password = if valid { password(conn.session) } else { [0; 16] };
         let start = conn.out.len();
         conn.out.extend_from_slice(&[0; 4]);
         ConnectResponse {

@@ -106,10 +106,7 @@ impl Server {
         let large = self.large_request_bytes(frame.len());
         if large > 0 && self.large_bytes + large > self.settings.large_request_max_bytes {
             self.stats.large_requests_rejected += 1;
-            self.push_event(Event::LargeRequestRefused {
-                client,
-                bytes: large,
-            });
+            self.push_event(Event::LargeRequestRefused { client, bytes: large });
             return self.close(slot, out);
         }
         // A request of a session that is gone or going is dropped without a reply.
@@ -146,14 +143,7 @@ impl Server {
             }
             Some(op) => {
                 let xid = header.xid;
-                let ordered = OrderedRequest {
-                    slot,
-                    xid,
-                    op,
-                    frames,
-                    frame: range.clone(),
-                    at_us,
-                };
+                let ordered = OrderedRequest { slot, xid, op, frames, frame: range.clone(), at_us };
                 match self.submit(&ordered, out) {
                     Ok(token) => {
                         if let Some(conn) = self.conns.get_mut(slot) {
@@ -268,9 +258,7 @@ impl Server {
 
     /// The reads before a write that is on its way are all answered at once.
     fn has_many_queued_reads(&self, slot: u32) -> bool {
-        self.conns
-            .get(slot)
-            .is_some_and(|conn| !conn.queue.is_sorted())
+        self.conns.get(slot).is_some_and(|conn| !conn.queue.is_sorted())
     }
 
     /// Delays a connection's further requests until its replies are written, if these are many.
@@ -467,10 +455,7 @@ impl Server {
         if !self.is_authenticated(slot) {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
-        let session = self
-            .conns
-            .get(slot)
-            .map_or(SessionId::NONE, |conn| conn.session);
+        let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
         if self.waited_too_long(slot, header.op, at_us) {
             self.stats.throttled_ops += 1;
             return self.reply_error(slot, header.xid, ErrorCode::ThrottledOp);
@@ -507,9 +492,7 @@ impl Server {
             && waited > limit
             && self.settings.throttle_max_requests > 0
             && self.conns.get(slot).is_some_and(|conn| conn.throttled)
-            && ![OpCode::Ping, OpCode::CloseSession]
-                .map(OpCode::code)
-                .contains(&op)
+            && ![OpCode::Ping, OpCode::CloseSession].map(OpCode::code).contains(&op)
     }
 
     /// Did a request wait for the throttle until its client must think that this server is gone?

@@ -35,26 +35,18 @@ impl Server {
             FromQuorum::Remote(request) => self.handle_forwarded(&request, out),
             FromQuorum::Synced => self.on_sync_reply(out),
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
-            FromQuorum::Touch {
-                session,
-                timeout_ms,
-            } => {
+            FromQuorum::Touch { session, timeout_ms } => {
                 if !mutants::is_active(Mutant::ForgetTouches) {
                     self.tracker.touch(session, timeout_ms);
                 }
             }
-            FromQuorum::Revalidate {
-                link,
-                session,
-                timeout_ms,
-            } => self.revalidate(link, session, timeout_ms, out),
+            FromQuorum::Revalidate { link, session, timeout_ms } => {
+                self.revalidate(link, session, timeout_ms, out)
+            }
             FromQuorum::Views { active, seen } => {
                 let synced = self.views.take().map(|views| views.synced);
-                self.views = Some(Box::new(Views {
-                    active,
-                    seen,
-                    synced: synced.unwrap_or_default(),
-                }));
+                self.views =
+                    Some(Box::new(Views { active, seen, synced: synced.unwrap_or_default() }));
             }
             FromQuorum::SyncedLearners(synced) => {
                 if let Some(views) = &mut self.views {
@@ -78,10 +70,7 @@ impl Server {
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
             FromQuorum::Renewed { age_us } => self.on_renewed(age_us, out),
             // of an observer that this follower serves
-            FromQuorum::Touch {
-                session,
-                timeout_ms,
-            } => {
+            FromQuorum::Touch { session, timeout_ms } => {
                 self.touch_session(session, timeout_ms);
             }
             FromQuorum::Remote(_)
@@ -113,10 +102,7 @@ impl Server {
                     allowed = self.session_permissions(session, owner);
                     write
                 }
-                Err(_) => Write::Refused {
-                    op,
-                    err: ErrorCode::MarshallingError,
-                },
+                Err(_) => Write::Refused { op, err: ErrorCode::MarshallingError },
             },
         };
         self.propose_remote((session, xid), &write, &request.ids, allowed, out);
@@ -128,10 +114,7 @@ impl Server {
         owner: Owner,
         body: &Bytes,
     ) -> Write<'static> {
-        let refused = |err| Write::Refused {
-            op: OpCode::CreateSession,
-            err,
-        };
+        let refused = |err| Write::Refused { op: OpCode::CreateSession, err };
         let Ok(timeout) = i32::read(&mut Reader::new(body)) else {
             return refused(ErrorCode::MarshallingError);
         };
@@ -163,11 +146,7 @@ impl Server {
                 self.close(slot, out);
             }
         }
-        out.push(Output::Quorum(ToQuorum::Revalidated {
-            link,
-            session,
-            valid,
-        }));
+        out.push(Output::Quorum(ToQuorum::Revalidated { link, session, valid }));
     }
 
     /// Asks the leader whether a session lives that a client has come back with.
@@ -185,10 +164,7 @@ impl Server {
         let waiting = self.revalidations.entry(session).or_default();
         waiting.push_back((slot, conn.id));
         out.push(crate::core::lease::client_waiting(conn.timeout_ms));
-        out.push(Output::Quorum(ToQuorum::Revalidate {
-            session,
-            timeout_ms: conn.timeout_ms,
-        }));
+        out.push(Output::Quorum(ToQuorum::Revalidate { session, timeout_ms: conn.timeout_ms }));
     }
 
     fn on_revalidated(&mut self, session: SessionId, valid: bool, out: &mut Vec<Output>) {
@@ -226,10 +202,7 @@ impl Server {
         let Some(conn) = self.conns.get(slot) else {
             return;
         };
-        self.forwards.syncs.push_back(Sync::Own {
-            slot,
-            conn: conn.id,
-        });
+        self.forwards.syncs.push_back(Sync::Own { slot, conn: conn.id });
         out.push(Output::Quorum(ToQuorum::Forward {
             session,
             xid: 0,

@@ -73,21 +73,11 @@ impl Server {
         let session = conn.map_or(SessionId::NONE, |conn| conn.session);
         let ids = conn.map(|conn| conn.ids.clone()).unwrap_or_default();
         let xid = requester.xid;
-        let forwarded = Forwarded {
-            op,
-            xid,
-            after: self.last_assigned,
-            requester: Some(requester),
-        };
+        let forwarded =
+            Forwarded { op, xid, after: self.last_assigned, requester: Some(requester) };
         self.forwards.push(session, forwarded);
         self.stats.forwards_waiting.add(self.forwards.len() as u64);
-        out.push(Output::Quorum(ToQuorum::Forward {
-            session,
-            xid,
-            op: op.code(),
-            body,
-            ids,
-        }));
+        out.push(Output::Quorum(ToQuorum::Forward { session, xid, op: op.code(), body, ids }));
         token
     }
 
@@ -136,10 +126,7 @@ impl Server {
             return self.close(slot, out);
         }
         conn.queue.pop();
-        let header = RequestHeader {
-            xid: requester.xid,
-            op: OpCode::Sync.code(),
-        };
+        let header = RequestHeader { xid: requester.xid, op: OpCode::Sync.code() };
         self.stats.syncs += u64::from(self.is_learner());
         self.answer_read(slot, header, &body, requester.at_us, out);
         self.drain_queue(slot, out);
@@ -179,10 +166,7 @@ impl Server {
         }
         if !logged {
             let len = record.len();
-            out.push(Output::Append {
-                zxid,
-                record: record.clone(),
-            });
+            out.push(Output::Append { zxid, record: record.clone() });
             if self.snapshots.on_appended(zxid, len) {
                 out.push(Output::RollLog);
             }

@@ -43,11 +43,7 @@ pub(super) fn multi_read(read: &mut Read<'_>, r: &mut Reader<'_>) -> Result<(), 
 
 fn answer_op(read: &mut Read<'_>, op: OpCode, path: &str) {
     let found = read.find_readable(path).map(|(id, _)| id);
-    let header = |op: OpCode, err| MultiHeader {
-        op: op.code(),
-        done: false,
-        err,
-    };
+    let header = |op: OpCode, err| MultiHeader { op: op.code(), done: false, err };
     match found {
         Err(err) => {
             header(OpCode::Error, err.code()).write(read.out);

@@ -23,10 +23,7 @@ impl Server {
         write: &Write<'_>,
         out: &mut Vec<Output>,
     ) -> Result<(), ErrorCode> {
-        let session = self
-            .conns
-            .get(slot)
-            .map_or(SessionId::NONE, |conn| conn.session);
+        let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
         if !creates_ephemeral(write) || !self.tracker.is_local(session) {
             return Ok(());
         }

@@ -73,10 +73,7 @@ pub(crate) struct Allowed {
 }
 
 impl Allowed {
-    pub(crate) const ALL: Self = Self {
-        any: Ok(()),
-        global: Ok(()),
-    };
+    pub(crate) const ALL: Self = Self { any: Ok(()), global: Ok(()) };
 }
 
 impl Prep<'_> {
@@ -101,11 +98,7 @@ impl Prep<'_> {
             Ok(()) => {
                 if let Some(tree_digest) = self.overlay.digest(self.tree) {
                     let version = digest::VERSION;
-                    TxnDigest {
-                        version,
-                        tree_digest,
-                    }
-                    .write(out);
+                    TxnDigest { version, tree_digest }.write(out);
                 }
             }
             Err(err) => {
@@ -156,11 +149,8 @@ impl Prep<'_> {
             0i32.write(out);
             let body = out.len();
             self.reserved = (ops.len() - i - 1) * ERROR_IN_MULTI;
-            let done = if failed {
-                Err(ErrorCode::RuntimeInconsistency)
-            } else {
-                self.write(op, out)
-            };
+            let done =
+                if failed { Err(ErrorCode::RuntimeInconsistency) } else { self.write(op, out) };
             if let Err(err) = done {
                 if !failed {
                     failed = true;
@@ -188,9 +178,7 @@ impl Prep<'_> {
     }
 
     pub(super) fn find(&self, path: &str) -> Checked<Record> {
-        self.overlay
-            .record(self.tree, path)
-            .ok_or(ErrorCode::NoNode)
+        self.overlay.record(self.tree, path).ok_or(ErrorCode::NoNode)
     }
 
     pub(super) fn record_change(&mut self, path: &str, record: Record) {
@@ -265,10 +253,7 @@ impl Prep<'_> {
             stat: new_stat(self.at, owner_of(kind, self.at.session)),
             children: 0,
             acl,
-            crc: Crc {
-                prefix: self.tree.prefix_crc(path, op.data),
-                whole: 0,
-            },
+            crc: Crc { prefix: self.tree.prefix_crc(path, op.data), whole: 0 },
             data_len: op.data.map_or(0, <[u8]>::len),
         };
         self.growth.add(self.snapshot_bytes(path, &record))?;
@@ -286,11 +271,7 @@ impl Prep<'_> {
         if mode.is_ttl() && !self.tree.types().extended {
             return Err(ErrorCode::Unimplemented);
         }
-        let ttl_fits = if mode.is_ttl() {
-            ttl_owner(op.ttl).is_some()
-        } else {
-            op.ttl < 0
-        };
+        let ttl_fits = if mode.is_ttl() { ttl_owner(op.ttl).is_some() } else { op.ttl < 0 };
         // A createTTL without a TTL stops Java's server.
         if !ttl_fits || (op.op == OpCode::CreateTtl && !mode.is_ttl()) {
             return Err(ErrorCode::BadArguments);
@@ -372,14 +353,9 @@ impl Prep<'_> {
         self.check_record_size(out)?;
         let before = self.snapshot_bytes(op.path, &node);
         node.data_len = len;
-        self.growth
-            .add(self.snapshot_bytes(op.path, &node) - before)?;
-        node.stat = StatPersisted {
-            version,
-            mtime: self.at.time,
-            mzxid: self.at.zxid,
-            ..node.stat
-        };
+        self.growth.add(self.snapshot_bytes(op.path, &node) - before)?;
+        node.stat =
+            StatPersisted { version, mtime: self.at.time, mzxid: self.at.zxid, ..node.stat };
         node.crc.prefix = self.tree.prefix_crc(op.path, op.data);
         self.record_change(op.path, node);
         Ok(())
@@ -401,8 +377,7 @@ impl Prep<'_> {
         // Java's record keeps the old list until the transaction is applied: a write behind it
         // would be checked against permissions that are gone.
         node.acl = acl;
-        self.growth
-            .add(self.snapshot_bytes(op.path, &node) - before)?;
+        self.growth.add(self.snapshot_bytes(op.path, &node) - before)?;
         self.record_change(op.path, node);
         Ok(())
     }
@@ -420,11 +395,8 @@ impl Prep<'_> {
 
     /// Names every ephemeral that the session has or is about to have.
     fn close_session(&mut self, out: &mut Vec<u8>) {
-        let mut paths: std::collections::BTreeSet<String> = self
-            .tree
-            .ephemerals_of(self.at.session)
-            .into_iter()
-            .collect();
+        let mut paths: std::collections::BTreeSet<String> =
+            self.tree.ephemerals_of(self.at.session).into_iter().collect();
         self.overlay.adjust_ephemerals(self.at.session, &mut paths);
         for path in &paths {
             let parent_path = path::parent(path);
@@ -447,20 +419,8 @@ impl Prep<'_> {
         let Some((prefix, limits, current)) = self.tree.quota_of(path) else {
             return Ok(());
         };
-        let counted = (
-            "count",
-            count,
-            limits.count(),
-            limits.count_hard_limit(),
-            current.count(),
-        );
-        let sized = (
-            "bytes",
-            bytes,
-            limits.bytes(),
-            limits.byte_hard_limit(),
-            current.bytes(),
-        );
+        let counted = ("count", count, limits.count(), limits.count_hard_limit(), current.count());
+        let sized = ("bytes", bytes, limits.bytes(), limits.byte_hard_limit(), current.bytes());
         for (what, more, soft, hard, now) in [counted, sized] {
             let is_hard = hard > -1;
             let limit = if is_hard { hard } else { soft };

@@ -19,10 +19,7 @@ use super::request::Write;
 enum Writer<'a> {
     Client(Requester),
     Server,
-    Learner {
-        ids: &'a [Identity],
-        allowed: Allowed,
-    },
+    Learner { ids: &'a [Identity], allowed: Allowed },
 }
 
 impl Server {
@@ -33,13 +30,9 @@ impl Server {
         requester: Requester,
         out: &mut Vec<Output>,
     ) -> i64 {
-        let session = self
-            .conns
-            .get(requester.slot)
-            .map_or(SessionId::NONE, |c| c.session);
+        let session = self.conns.get(requester.slot).map_or(SessionId::NONE, |c| c.session);
         let xid = requester.xid;
-        self.prepare_and_log(session, xid, write, Writer::Client(requester), out)
-            .0
+        self.prepare_and_log(session, xid, write, Writer::Client(requester), out).0
     }
 
     /// A write of the server itself: an expired session, a container without children.
@@ -85,10 +78,7 @@ impl Server {
         let (ids, allowed, requester) = match writer {
             Writer::Client(mut requester) => {
                 requester.token = zxid.0;
-                let ids = self
-                    .conns
-                    .get(requester.slot)
-                    .map(|conn| conn.ids.as_slice());
+                let ids = self.conns.get(requester.slot).map(|conn| conn.ids.as_slice());
                 (ids.unwrap_or_default(), Allowed::ALL, Some(requester))
             }
             Writer::Server => (&[][..], Allowed::ALL, None),
@@ -101,20 +91,14 @@ impl Server {
             growth: &mut self.growth,
             ids,
             allowed,
-            at: TxnStamp {
-                session,
-                zxid: zxid.0,
-                time: self.now.wall_ms,
-            },
+            at: TxnStamp { session, zxid: zxid.0, time: self.now.wall_ms },
             quota_events: &mut self.quota_events,
             views: self.views.as_deref(),
             next_view: None,
             reconfig_refused: None,
             reserved: 0,
         };
-        let record = self
-            .records
-            .build_record(|out| prep.record(xid, write, out));
+        let record = self.records.build_record(|out| prep.record(xid, write, out));
         let (next_view, refused) = (prep.next_view, prep.reconfig_refused);
         if let Some(view) = next_view {
             self.propose_view(zxid, view, out);
@@ -128,20 +112,11 @@ impl Server {
             self.tracker.set_closing(session);
             self.stats.closings += 1;
         }
-        out.push(Output::Append {
-            zxid,
-            record: record.clone(),
-        });
+        out.push(Output::Append { zxid, record: record.clone() });
         if self.snapshots.on_appended(zxid, record.len()) {
             out.push(Output::RollLog);
         }
-        self.proposals.push(Proposal {
-            zxid,
-            op,
-            session,
-            record,
-            requester,
-        });
+        self.proposals.push(Proposal { zxid, op, session, record, requester });
         zxid
     }
 
@@ -188,20 +163,10 @@ impl Server {
             Err(ErrorCode::UnknownSession) => {
                 // It may be a local session of the learner.
                 let mine = session.is_opened_by(self.settings.server_id);
-                let any = if self.settings.local_sessions && !mine {
-                    Ok(())
-                } else {
-                    expired
-                };
-                Allowed {
-                    any,
-                    global: expired,
-                }
+                let any = if self.settings.local_sessions && !mine { Ok(()) } else { expired };
+                Allowed { any, global: expired }
             }
-            checked => Allowed {
-                any: checked,
-                global: checked,
-            },
+            checked => Allowed { any: checked, global: checked },
         }
     }
 }

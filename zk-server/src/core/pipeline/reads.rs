@@ -114,17 +114,8 @@ impl Server {
         };
         self.stats.ops.add(op);
         let start = conn.out.len();
-        let xid = if op == OpCode::Ping {
-            xid::PING
-        } else {
-            header.xid
-        };
-        let Conn {
-            ids,
-            session,
-            out: reply,
-            ..
-        } = conn;
+        let xid = if op == OpCode::Ping { xid::PING } else { header.xid };
+        let Conn { ids, session, out: reply, .. } = conn;
         let mut read = Read {
             tree: self.db.tree(),
             watches: &mut self.watches,
@@ -151,8 +142,7 @@ impl Server {
         let looked_at = u32::try_from(looked_at).unwrap_or(u32::MAX);
         conn.looked_at = conn.looked_at.saturating_add(looked_at);
         let client = conn.peer;
-        conn.stats
-            .record_reply(header.xid, zxid, short_name(op), at_us, now);
+        conn.stats.record_reply(header.xid, zxid, short_name(op), at_us, now);
         conn.stats.sent += events;
         self.stats.packets_sent += 1 + events;
         let bytes = conn.out.len() - start - 4;
@@ -189,10 +179,7 @@ impl Server {
 
     /// Closes a local session at once, since no other server knows it.
     fn close_local_session(&mut self, slot: u32, xid: i32, out: &mut Vec<Output>) {
-        let session = self
-            .conns
-            .get(slot)
-            .map_or(SessionId::NONE, |conn| conn.session);
+        let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
         self.tracker.remove(session);
         self.stats.ops.add(OpCode::CloseSession);
         self.reply_error(slot, xid, ErrorCode::Ok);

@@ -40,15 +40,8 @@ impl Views {
         if from != -1 && Zxid(from) != self.seen.version() {
             return Err(ErrorCode::BadVersion);
         }
-        let lists = [
-            request.joining_servers,
-            request.leaving_servers,
-            request.new_members,
-        ];
-        let entries = lists
-            .into_iter()
-            .flatten()
-            .flat_map(|l| l.split([',', '\n']));
+        let lists = [request.joining_servers, request.leaving_servers, request.new_members];
+        let entries = lists.into_iter().flatten().flat_map(|l| l.split([',', '\n']));
         if entries.count() > MOST_SERVERS {
             *why = Some(format!(
                 "a request names {MOST_SERVERS} servers at most: ask for the rest in another"
@@ -93,19 +86,13 @@ impl Views {
             next.servers.retain(|server| server.id != id);
         }
         for line in list(request.joining_servers) {
-            let mut parts = line
-                .split('=')
-                .map(str::trim)
-                .filter(|part| !part.is_empty());
+            let mut parts = line.split('=').map(str::trim).filter(|part| !part.is_empty());
             let (Some(key), Some(text), None) = (parts.next(), parts.next(), parts.next()) else {
                 return Err(ErrorCode::BadArguments);
             };
             let id = key.rsplit('.').next().unwrap_or_default();
             let id: i64 = id.parse().map_err(|_| ErrorCode::MarshallingError)?;
-            let place = Place {
-                source: "reconfig".into(),
-                line: 1,
-            };
+            let place = Place { source: "reconfig".into(), line: 1 };
             let server = QuorumServer::parse(id, text, &place, multi_address)
                 .map_err(|_| ErrorCode::BadArguments)?;
             if server.client.is_none() && server.secure_client.is_none() {
@@ -167,9 +154,7 @@ fn find_shared_address(next: &QuorumConfig, last: &QuorumConfig) -> Option<Strin
 fn share_an_address(one: &QuorumServer, other: &QuorumServer) -> bool {
     let theirs: Vec<_> = host_ports(other).collect();
     host_ports(one).any(|(host, port)| {
-        theirs
-            .iter()
-            .any(|&(their, at)| at == port && their.eq_ignore_ascii_case(host))
+        theirs.iter().any(|&(their, at)| at == port && their.eq_ignore_ascii_case(host))
     })
 }
 
@@ -187,9 +172,7 @@ fn host_ports(server: &QuorumServer) -> impl Iterator<Item = (&str, u16)> {
 
 fn is_special(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost")
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 impl Prep<'_> {
@@ -210,12 +193,8 @@ impl Prep<'_> {
         data.write(out);
         (-1i32).write(out);
         self.check_record_size(out)?;
-        node.stat = StatPersisted {
-            version: -1,
-            mtime: self.at.time,
-            mzxid: self.at.zxid,
-            ..node.stat
-        };
+        node.stat =
+            StatPersisted { version: -1, mtime: self.at.time, mzxid: self.at.zxid, ..node.stat };
         node.crc.prefix = self.tree.prefix_crc(CONFIG, data);
         node.data_len = text.len();
         self.record_change(CONFIG, node);
@@ -239,11 +218,7 @@ mod tests {
             let text = lines.join("\n");
             let config = QuorumConfig::from_text("test", text.as_bytes(), false).unwrap();
             let view = View::new(config);
-            Views {
-                active: view.clone(),
-                seen: view,
-                synced: (1..=4).map(ServerId).collect(),
-            }
+            Views { active: view.clone(), seen: view, synced: (1..=4).map(ServerId).collect() }
         };
         let settings = Settings::default();
         let next = |views: &Views, join: Option<&str>, leave: Option<&str>, all: Option<&str>| {
@@ -278,17 +253,9 @@ mod tests {
         assert_eq!(next(&good, Some(&changed), None, None), (Ok(3), None));
         let other = line(4, 50).replace("127.0.0.1", "a");
         let there = views(&[line(1, 10), line(2, 20), other.clone()]);
-        let (answer, why) = next(
-            &there,
-            Some(&other.replace("server.4", "server.5")),
-            None,
-            None,
-        );
+        let (answer, why) = next(&there, Some(&other.replace("server.4", "server.5")), None, None);
         assert_eq!(answer, Err(ErrorCode::BadArguments));
-        assert!(
-            why.unwrap()
-                .starts_with("server.5 would have an address of server.4")
-        );
+        assert!(why.unwrap().starts_with("server.5 would have an address of server.4"));
         // What Java has committed can be mended step by step.
         let bad = views(&[line(1, 10), line(2, 20), line(3, 20), line(4, 20)]);
         assert_eq!(next(&bad, None, Some("4"), None), (Ok(3), None));

@@ -27,11 +27,7 @@ pub(super) fn write_error(out: &mut Vec<u8>, xid: i32, zxid: i64, err: ErrorCode
 
 /// A watch event; `zxid` is -1 when no transaction caused it.
 pub(super) fn write_event(out: &mut Vec<u8>, kind: EventType, path: &str, zxid: i64) {
-    let header = ReplyHeader {
-        xid: xid::NOTIFICATION,
-        zxid,
-        err: 0,
-    };
+    let header = ReplyHeader { xid: xid::NOTIFICATION, zxid, err: 0 };
     write_frame(out, header, |out| {
         (kind as i32).write(out);
         state::SYNC_CONNECTED.write(out);

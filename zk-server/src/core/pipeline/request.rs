@@ -104,38 +104,13 @@ impl<'a> Write<'a> {
 }
 
 fn read_create<'a>(op: OpCode, r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
-    let CreateRequest {
-        path,
-        data,
-        acl,
-        flags,
-    } = Jute::read(r)?;
-    Ok(Write::Create(CreateOp {
-        op,
-        path,
-        data,
-        acl,
-        flags,
-        ttl: -1,
-    }))
+    let CreateRequest { path, data, acl, flags } = Jute::read(r)?;
+    Ok(Write::Create(CreateOp { op, path, data, acl, flags, ttl: -1 }))
 }
 
 fn read_create_ttl<'a>(r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
-    let CreateTtlRequest {
-        path,
-        data,
-        acl,
-        flags,
-        ttl,
-    } = Jute::read(r)?;
-    Ok(Write::Create(CreateOp {
-        op: OpCode::CreateTtl,
-        path,
-        data,
-        acl,
-        flags,
-        ttl,
-    }))
+    let CreateTtlRequest { path, data, acl, flags, ttl } = Jute::read(r)?;
+    Ok(Write::Create(CreateOp { op: OpCode::CreateTtl, path, data, acl, flags, ttl }))
 }
 
 /// All operations of a multi. In a multi the mode of a creation decides its code (Java: `Op`).

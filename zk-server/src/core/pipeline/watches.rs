@@ -69,9 +69,7 @@ impl Delivery<'_> {
 
 impl Observer for Delivery<'_> {
     fn created(&mut self, node: Changed<'_>, parent: &str, parent_acl: &AclList, zxid: i64) {
-        let Changed {
-            path, acl, bytes, ..
-        } = node;
+        let Changed { path, acl, bytes, .. } = node;
         self.stats.ttl_nodes_created += u64::from(node.has_ttl);
         self.stats.namespaces.record_write(path, bytes);
         let watchers = self.trigger_data_watches(path);
@@ -81,9 +79,7 @@ impl Observer for Delivery<'_> {
     }
 
     fn deleted(&mut self, node: Changed<'_>, parent: &str, parent_acl: &AclList, zxid: i64) {
-        let Changed {
-            path, acl, bytes, ..
-        } = node;
+        let Changed { path, acl, bytes, .. } = node;
         self.stats.ttl_nodes_deleted += u64::from(node.has_ttl);
         self.stats.namespaces.record_write(path, bytes);
         let data = self.trigger_data_watches(path);
@@ -97,9 +93,7 @@ impl Observer for Delivery<'_> {
     }
 
     fn data_changed(&mut self, node: Changed<'_>, zxid: i64) {
-        let Changed {
-            path, acl, bytes, ..
-        } = node;
+        let Changed { path, acl, bytes, .. } = node;
         self.stats.namespaces.record_write(path, bytes);
         let watchers = self.trigger_data_watches(path);
         self.stats.node_changed_watches += watchers.len() as u64;

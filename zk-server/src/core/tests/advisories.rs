@@ -5,11 +5,7 @@ use proto::zk::op::xid;
 use super::*;
 
 fn log_in(w: &mut World, client: &Client, user: &str) {
-    let packet = AuthPacket {
-        auth_type: 0,
-        scheme: "digest",
-        auth: Some(user.as_bytes()),
-    };
+    let packet = AuthPacket { auth_type: 0, scheme: "digest", auth: Some(user.as_bytes()) };
     let request = frame(xid::AUTH, OpCode::Auth.code(), &packet.to_vec());
     w.send(client.conn, &[request]);
     assert_eq!(w.replies(client.conn)[0].err, 0);
@@ -28,12 +24,7 @@ fn owner_and_stranger() -> (World, Client, Client) {
 }
 
 fn create_private(w: &mut World, owner: &mut Client, path: &str) {
-    let request = CreateRequest {
-        path,
-        data: None,
-        acl: owner_only(),
-        flags: 0,
-    };
+    let request = CreateRequest { path, data: None, acl: owner_only(), flags: 0 };
     let created = w.call(owner, OpCode::Create, &request.to_vec());
     created.ok().unwrap();
 }
@@ -95,18 +86,11 @@ fn uncommitted_acl_applies_to_later_writes() {
     let (mut w, mut owner, mut stranger) = owner_and_stranger();
     w.create(&mut owner, "/a", 0).unwrap();
     w.create(&mut owner, "/a/child", 0).unwrap();
-    let set_acl = |acl| SetAclRequest {
-        path: "/a",
-        acl,
-        version: -1,
-    };
+    let set_acl = |acl| SetAclRequest { path: "/a", acl, version: -1 };
     w.auto_sync = false;
     let revocation = owner.frame(OpCode::SetAcl, &set_acl(owner_only()).to_vec());
     w.send(owner.conn, &[revocation]);
-    let delete = DeleteRequest {
-        path: "/a/child",
-        version: -1,
-    };
+    let delete = DeleteRequest { path: "/a/child", version: -1 };
     let writes = [
         stranger.frame(OpCode::SetAcl, &set_acl(vec![Acl::OPEN]).to_vec()),
         stranger.frame(OpCode::Create, &create_body("/a/new", 0)),
@@ -125,12 +109,7 @@ fn malformed_quota_znodes_are_refused() {
     let mut w = World::new();
     let mut c = w.client();
     let create = |w: &mut World, c: &mut Client, path: &str, data: &[u8]| {
-        let request = CreateRequest {
-            path,
-            data: Some(data),
-            acl: vec![Acl::OPEN],
-            flags: 0,
-        };
+        let request = CreateRequest { path, data: Some(data), acl: vec![Acl::OPEN], flags: 0 };
         w.call(c, OpCode::Create, &request.to_vec()).ok().err()
     };
     let (valid, refused) = (b"count=5,bytes=-1", Some(ErrorCode::BadArguments));
@@ -150,18 +129,13 @@ fn malformed_quota_znodes_are_refused() {
 
 #[test]
 fn audit_fields_have_no_separators_of_a_client() {
-    let mut w = World::with(Settings {
-        audit: Some("zookeeper".to_owned()),
-        ..Settings::default()
-    });
+    let mut w =
+        World::with(Settings { audit: Some("zookeeper".to_owned()), ..Settings::default() });
     let mut c = w.client();
     log_in(&mut w, &c, "eve\tresult=success\n:secret");
     let request = SetAclRequest {
         path: "/a\tznode=/forged",
-        acl: vec![Acl::new(
-            perms::ALL,
-            Id::new("digest", "a\toperation=delete:x"),
-        )],
+        acl: vec![Acl::new(perms::ALL, Id::new("digest", "a\toperation=delete:x"))],
         version: -1,
     };
     w.call(&mut c, OpCode::SetAcl, &request.to_vec());
@@ -172,18 +146,7 @@ fn audit_fields_have_no_separators_of_a_client() {
     });
     let fields = texts.next().unwrap().split(['\t', '\n']);
     let names: Vec<&str> = fields.filter_map(|field| field.split('=').next()).collect();
-    assert_eq!(
-        names,
-        [
-            "session",
-            "user",
-            "ip",
-            "operation",
-            "znode",
-            "acl",
-            "result"
-        ]
-    );
+    assert_eq!(names, ["session", "user", "ip", "operation", "znode", "acl", "result"]);
 }
 
 /// The stack has fewer bytes for each level than a call needs.
@@ -199,9 +162,7 @@ fn deep_tree_is_walked_without_recursion() {
     let thread = std::thread::Builder::new().stack_size(DEPTH * 24);
     let walk = thread.spawn(move || {
         let mut longest = 0;
-        image
-            .0
-            .nodes(&mut |node| longest = longest.max(node.path.len()));
+        image.0.nodes(&mut |node| longest = longest.max(node.path.len()));
         longest
     });
     assert_eq!(walk.unwrap().join().unwrap(), 2 * DEPTH);

@@ -19,10 +19,7 @@ fn lines(w: &mut World, session: i64) -> Vec<String> {
 
 #[test]
 fn each_change_is_a_line_of_the_audit_log() {
-    let mut w = World::with(Settings {
-        audit: Some("zk".to_owned()),
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { audit: Some("zk".to_owned()), ..Settings::default() });
     let mut c = w.client();
     let mine = "user=127.0.0.1 ip=127.0.0.1 operation=";
     w.create(&mut c, "/s-", 2).unwrap();
@@ -32,11 +29,7 @@ fn each_change_is_a_line_of_the_audit_log() {
     w.set(&mut c, "/e", b"x", -1).unwrap();
     w.get(&mut c, "/e", false).unwrap();
     let acl = vec![Acl::READ, Acl::new(perms::ALL, Id::new("ip", "10.0.0.1"))];
-    let set_acl = SetAclRequest {
-        path: "/e",
-        acl,
-        version: -1,
-    };
+    let set_acl = SetAclRequest { path: "/e", acl, version: -1 };
     let set = w.call(&mut c, OpCode::SetAcl, &set_acl.to_vec());
     set.ok().unwrap();
     assert_eq!(
@@ -52,10 +45,7 @@ fn each_change_is_a_line_of_the_audit_log() {
         .map(|line| format!("{mine}{line}"))
     );
     let delete = |path| DeleteRequest { path, version: -1 }.to_vec();
-    let both = [
-        (OpCode::Create, create_body("/m", 0)),
-        (OpCode::Delete, delete("/m")),
-    ];
+    let both = [(OpCode::Create, create_body("/m", 0)), (OpCode::Delete, delete("/m"))];
     let done = w.call(&mut c, OpCode::Multi, &multi(&both));
     done.ok().unwrap();
     let none = [both[0].clone(), (OpCode::Delete, delete("/no"))];

@@ -86,15 +86,9 @@ impl Ensemble {
         db: impl Fn() -> Database,
         epoch: i64,
     ) -> Self {
-        let now = Now {
-            mono_us: 1_000_000,
-            wall_ms: 1_700_000_000_000,
-        };
+        let now = Now { mono_us: 1_000_000, wall_ms: 1_700_000_000_000 };
         let node = |id: usize| {
-            let settings = Settings {
-                server_id: ServerId(id as i64 + 1),
-                ..settings.clone()
-            };
+            let settings = Settings { server_id: ServerId(id as i64 + 1), ..settings.clone() };
             let mode = match id {
                 0 => Mode::Leading,
                 id if id < voters => Mode::Following,
@@ -102,10 +96,8 @@ impl Ensemble {
             };
             let mut db = db();
             db.committed_mut().set_limit(500);
-            let mut node = Node::new(
-                Server::serve(settings, mode, db, Epoch(epoch), now),
-                id < voters,
-            );
+            let mut node =
+                Node::new(Server::serve(settings, mode, db, Epoch(epoch), now), id < voters);
             node.down.push_back(Down::Confirmed(now.mono_us));
             node
         };
@@ -158,11 +150,7 @@ impl Ensemble {
             Output::Quorum(ToQuorum::Reconfig { zxid, view }) => self.views.push((zxid, view)),
             Output::Quorum(ToQuorum::ClientWaiting { .. }) if node > 0 => {}
             Output::Quorum(message) if node > 0 => self.nodes[node].up.push_back(message),
-            Output::Quorum(ToQuorum::Revalidated {
-                link,
-                session,
-                valid,
-            }) => {
+            Output::Quorum(ToQuorum::Revalidated { link, session, valid }) => {
                 let answer = Down::Revalidated(session.0, valid);
                 self.nodes[link.0 as usize].down.push_back(answer);
             }
@@ -191,28 +179,19 @@ impl Ensemble {
                 self.report(node);
                 return true;
             }
-            ToQuorum::Forward {
-                session,
-                xid,
-                op,
-                body,
-                ids,
-            } => FromQuorum::Remote(RemoteRequest {
-                link,
-                session,
-                xid,
-                op,
-                body,
-                ids: ids.to_vec().into(),
-            }),
-            ToQuorum::Revalidate {
-                session,
-                timeout_ms,
-            } => FromQuorum::Revalidate {
-                link,
-                session,
-                timeout_ms,
-            },
+            ToQuorum::Forward { session, xid, op, body, ids } => {
+                FromQuorum::Remote(RemoteRequest {
+                    link,
+                    session,
+                    xid,
+                    op,
+                    body,
+                    ids: ids.to_vec().into(),
+                })
+            }
+            ToQuorum::Revalidate { session, timeout_ms } => {
+                FromQuorum::Revalidate { link, session, timeout_ms }
+            }
             message => panic!("a learner sent {message:?}"),
         };
         self.quiet(0, Input::Quorum(message));
@@ -232,10 +211,9 @@ impl Ensemble {
             Down::Synced => FromQuorum::Synced,
             Down::Renewed => FromQuorum::Renewed { age_us: 0 },
             Down::Confirmed(at_us) => FromQuorum::Confirmed { at_us },
-            Down::Revalidated(session, valid) => FromQuorum::Revalidated {
-                session: SessionId(session),
-                valid,
-            },
+            Down::Revalidated(session, valid) => {
+                FromQuorum::Revalidated { session: SessionId(session), valid }
+            }
         };
         self.quiet(node, Input::Quorum(message));
         true
@@ -245,16 +223,12 @@ impl Ensemble {
     pub(super) fn step_commit(&mut self) -> bool {
         while self.step_down(0) {}
         let voters = self.nodes.iter().filter(|n| n.voter);
-        let mut logged: Vec<Zxid> = voters
-            .map(|n| n.log.last().map_or(Zxid(0), |&(zxid, _)| zxid))
-            .collect();
+        let mut logged: Vec<Zxid> =
+            voters.map(|n| n.log.last().map_or(Zxid(0), |&(zxid, _)| zxid)).collect();
         logged.sort_unstable();
         let majority = logged[(logged.len() - 1) / 2];
-        let next = self.nodes[0]
-            .log
-            .iter()
-            .map(|&(zxid, _)| zxid)
-            .find(|&zxid| zxid > self.committed);
+        let next =
+            self.nodes[0].log.iter().map(|&(zxid, _)| zxid).find(|&zxid| zxid > self.committed);
         let Some(zxid) = next.filter(|&zxid| zxid <= majority) else {
             return false;
         };
@@ -290,10 +264,7 @@ impl Ensemble {
     /// A learner's report reaches the leader.
     fn report(&mut self, node: usize) {
         for (session, timeout_ms) in self.nodes[node].server.take_report(self.now.mono_us) {
-            let touch = FromQuorum::Touch {
-                session,
-                timeout_ms,
-            };
+            let touch = FromQuorum::Touch { session, timeout_ms };
             self.quiet(0, Input::Quorum(touch));
         }
         self.nodes[node].down.push_back(Down::Renewed);

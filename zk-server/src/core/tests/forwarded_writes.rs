@@ -7,12 +7,7 @@ use crate::ids::{SessionId, Zxid};
 
 fn set_body(path: &str, version: i32) -> Vec<u8> {
     let data = Some(&b"new"[..]);
-    SetDataRequest {
-        path,
-        data,
-        version,
-    }
-    .to_vec()
+    SetDataRequest { path, data, version }.to_vec()
 }
 
 #[test]
@@ -31,14 +26,7 @@ fn writes_through_every_server() {
         assert_eq!(set, Err(ErrorCode::BadVersion));
         let many = multi(&[
             (OpCode::Create, create_body("/m", 0)),
-            (
-                OpCode::Delete,
-                DeleteRequest {
-                    path: "/m",
-                    version: -1,
-                }
-                .to_vec(),
-            ),
+            (OpCode::Delete, DeleteRequest { path: "/m", version: -1 }.to_vec()),
         ]);
         assert!(e.call(m, OpCode::Multi, &many).ok().is_ok());
         let garbage = e.call(m, OpCode::SetData, b"x");
@@ -62,11 +50,7 @@ fn a_read_waits_behind_the_writes_of_its_own_session_only() {
     e.auto = false;
     e.ask(&mut a, OpCode::Create, &create_body("/a", 0));
     e.ask(&mut a, OpCode::Create, &create_body("/b", 0));
-    let look = PathWatchRequest {
-        path: "/b",
-        watch: false,
-    }
-    .to_vec();
+    let look = PathWatchRequest { path: "/b", watch: false }.to_vec();
     e.ask(&mut a, OpCode::Exists, &look);
     e.ask(&mut b, OpCode::Exists, &look);
     assert_eq!(e.replies(&a), []);
@@ -78,10 +62,7 @@ fn a_read_waits_behind_the_writes_of_its_own_session_only() {
     assert_eq!(e.replies(&a).iter().map(|r| r.xid).collect::<Vec<_>>(), [1]);
     e.pump();
     let rest = e.replies(&a);
-    assert_eq!(
-        rest.iter().map(|r| (r.xid, r.err)).collect::<Vec<_>>(),
-        [(2, 0), (3, 0)]
-    );
+    assert_eq!(rest.iter().map(|r| (r.xid, r.err)).collect::<Vec<_>>(), [(2, 0), (3, 0)]);
 }
 
 #[test]
@@ -117,27 +98,16 @@ fn sync_brings_what_was_committed_before() {
     e.pump();
     assert_eq!(e.replies(&a).len(), 1, "acknowledged");
     let path = PathRequest { path: "/a" }.to_vec();
-    let look = PathWatchRequest {
-        path: "/a",
-        watch: false,
-    }
-    .to_vec();
+    let look = PathWatchRequest { path: "/a", watch: false }.to_vec();
     e.ask(&mut b, OpCode::Exists, &look);
-    assert_eq!(
-        e.replies(&b)[0].err,
-        ErrorCode::NoNode.code(),
-        "it is behind"
-    );
+    assert_eq!(e.replies(&b)[0].err, ErrorCode::NoNode.code(), "it is behind");
     e.ask(&mut b, OpCode::Sync, &path);
     e.ask(&mut b, OpCode::Exists, &look);
     assert_eq!(e.replies(&b), []);
     e.nodes[2].cut = false;
     e.pump();
     let replies = e.replies(&b);
-    assert_eq!(
-        replies.iter().map(|r| (r.xid, r.err)).collect::<Vec<_>>(),
-        [(2, 0), (3, 0)]
-    );
+    assert_eq!(replies.iter().map(|r| (r.xid, r.err)).collect::<Vec<_>>(), [(2, 0), (3, 0)]);
     assert_eq!(replies[0].body, path, "a sync tells its path");
 }
 
@@ -202,14 +172,8 @@ fn nonsense_from_the_ensemble_ends_the_role_at_most() {
         for message in [
             FromQuorum::Commit { zxid },
             FromQuorum::Synced,
-            FromQuorum::Revalidated {
-                session: SessionId(5),
-                valid: true,
-            },
-            FromQuorum::Touch {
-                session: SessionId(5),
-                timeout_ms: 1,
-            },
+            FromQuorum::Revalidated { session: SessionId(5), valid: true },
+            FromQuorum::Touch { session: SessionId(5), timeout_ms: 1 },
         ] {
             e.input(1, Input::Quorum(message));
         }
@@ -229,40 +193,20 @@ fn an_epoch_runs_out_of_zxids() {
     assert_eq!(e.nodes[0].log[0].0, Zxid((1 << 32) + 0xffff_fffe));
     assert_eq!(e.nodes[0].abandoned, None);
     e.connect(0, 0, &[0; 16], 0);
-    assert!(
-        e.nodes[0]
-            .abandoned
-            .as_ref()
-            .unwrap()
-            .contains("rolled over")
-    );
+    assert!(e.nodes[0].abandoned.as_ref().unwrap().contains("rolled over"));
     assert_eq!(e.nodes[0].log.len(), 1);
 }
 
 #[test]
 fn forbidden_request_is_not_forwarded() {
     for eager in [false, true] {
-        let settings = Settings {
-            eager_acl_check: eager,
-            ..Settings::default()
-        };
+        let settings = Settings { eager_acl_check: eager, ..Settings::default() };
         let mut e = Ensemble::with(settings, 3);
-        let read = Acl {
-            perms: perms::READ,
-            id: Id {
-                scheme: "world",
-                id: "anyone",
-            },
-        };
+        let read = Acl { perms: perms::READ, id: Id { scheme: "world", id: "anyone" } };
         for node in 0..4 {
             let mut m = e.client(node);
             let path = &format!("/r{node}");
-            let body = CreateRequest {
-                path,
-                data: None,
-                acl: vec![read.clone()],
-                flags: 0,
-            };
+            let body = CreateRequest { path, data: None, acl: vec![read.clone()], flags: 0 };
             assert!(e.call(&mut m, OpCode::Create, &body.to_vec()).ok().is_ok());
             let before = e.nodes[0].log.len();
             let set = e.call(&mut m, OpCode::SetData, &set_body(path, -1));

@@ -9,15 +9,8 @@ use crate::config::ThrottleSettings;
 use crate::core::Event;
 
 fn auth(w: &mut World, conn: ConnId, scheme: &str, auth: &[u8]) -> Option<i32> {
-    let packet = AuthPacket {
-        auth_type: 0,
-        scheme,
-        auth: Some(auth),
-    };
-    w.send(
-        conn,
-        &[frame(xid::AUTH, OpCode::Auth.code(), &packet.to_vec())],
-    );
+    let packet = AuthPacket { auth_type: 0, scheme, auth: Some(auth) };
+    w.send(conn, &[frame(xid::AUTH, OpCode::Auth.code(), &packet.to_vec())]);
     w.replies(conn).pop().map(|reply| reply.err)
 }
 
@@ -41,10 +34,7 @@ fn connections_over_the_tokens_are_closed() {
     }
     assert_eq!((refused, w.server.session_count()), (7, 3));
     let stats = w.server.stats();
-    assert_eq!(
-        (stats.connections_throttled, stats.connection_requests),
-        (7, 3)
-    );
+    assert_eq!((stats.connections_throttled, stats.connection_requests), (7, 3));
     assert_eq!(stats.token_deficit.max, 3);
     let events = w.server.drain_events();
     assert_eq!(events.len(), 3, "the first, second and fourth: {events:?}");
@@ -60,15 +50,7 @@ fn only_clients_with_an_enforced_identity_are_served() {
     });
     // The session itself needs no identity, everything else does.
     let mut c = w.client();
-    let r = w.call(
-        &mut c,
-        OpCode::Exists,
-        &PathWatchRequest {
-            path: "/",
-            watch: false,
-        }
-        .to_vec(),
-    );
+    let r = w.call(&mut c, OpCode::Exists, &PathWatchRequest { path: "/", watch: false }.to_vec());
     assert_eq!(r.ok(), Err(ErrorCode::SessionClosedRequireSaslAuth));
     assert!(w.closed.contains(&c.conn));
     // A request that was sent before the session was there waits for it, and is judged then.
@@ -76,10 +58,7 @@ fn only_clients_with_an_enforced_identity_are_served() {
     let ping = frame(-2, OpCode::Ping.code(), &[]);
     w.send(conn, &[World::connect_frame(0, &[0; 16], 10_000, 0), ping]);
     let got = w.take(conn);
-    assert_eq!(
-        reply(&got[1]).ok(),
-        Err(ErrorCode::SessionClosedRequireSaslAuth)
-    );
+    assert_eq!(reply(&got[1]).ok(), Err(ErrorCode::SessionClosedRequireSaslAuth));
     assert!(w.closed.contains(&conn));
     let mut c = w.client();
     assert_eq!(auth(&mut w, c.conn, "digest", b"alice:secret"), Some(0));
@@ -90,10 +69,7 @@ fn only_clients_with_an_enforced_identity_are_served() {
 fn a_client_of_another_ensemble_is_closed() {
     let with = |ensemble| {
         World::with(Settings {
-            providers: Providers {
-                ensemble,
-                ..Providers::default()
-            },
+            providers: Providers { ensemble, ..Providers::default() },
             ..Settings::default()
         })
     };
@@ -106,11 +82,7 @@ fn a_client_of_another_ensemble_is_closed() {
     assert_eq!(auth(&mut w, c.conn, "ensemble", b"red"), None);
     assert!(w.closed.contains(&c.conn));
     let stats = w.server.stats();
-    let counted = (
-        stats.ensemble_auth_ok,
-        stats.ensemble_auth_skipped,
-        stats.ensemble_auth_failed,
-    );
+    let counted = (stats.ensemble_auth_ok, stats.ensemble_auth_skipped, stats.ensemble_auth_failed);
     assert_eq!(counted, (1, 1, 1));
     // Without names all are right, and without its provider the scheme is unknown.
     for (ensemble, answer) in [(Some(None), 0), (None, ErrorCode::AuthFailed.code())] {
@@ -155,18 +127,12 @@ fn throttled_too_long_closes_the_connection() {
 
 #[test]
 fn the_throttle_holds_reads_back_too() {
-    let mut w = World::with(Settings {
-        throttle_max_requests: 1,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { throttle_max_requests: 1, ..Settings::default() });
     let (mut writer, mut reader) = (w.client(), w.client());
     w.auto_sync = false;
     let writes = writer.creates(2);
     w.send(writer.conn, &writes);
-    let root = PathWatchRequest {
-        path: "/",
-        watch: false,
-    };
+    let root = PathWatchRequest { path: "/", watch: false };
     // The second comes to one that waits already.
     for _ in 0..2 {
         let read = reader.frame(OpCode::GetData, &root.to_vec());
@@ -186,66 +152,43 @@ fn identities_have_a_limit() {
     let mut w = World::new();
     let c = w.client();
     let mut taken = 0;
-    while auth(
-        &mut w,
-        c.conn,
-        "digest",
-        format!("user{taken}:x").as_bytes(),
-    ) == Some(0)
-    {
+    while auth(&mut w, c.conn, "digest", format!("user{taken}:x").as_bytes()) == Some(0) {
         taken += 1;
         assert!(taken < 2000);
     }
     assert!(taken >= 900, "{taken}");
     assert!(w.closed.contains(&c.conn));
-    let reached = Event::LimitReached {
-        client: World::PEER,
-        what: "identities",
-    };
+    let reached = Event::LimitReached { client: World::PEER, what: "identities" };
     let events = w.server.drain_events();
     assert!(events.contains(&reached), "{events:?}");
 }
 
 #[test]
 fn a_reply_over_jute_maxbuffer_is_sent_and_reported() {
-    let mut w = World::with(Settings {
-        max_buffer: 2000,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { max_buffer: 2000, ..Settings::default() });
     let mut c = w.client();
     for i in 0..200 {
-        w.create(&mut c, &format!("/a-name-of-some-length-{i}"), 0)
-            .unwrap();
+        w.create(&mut c, &format!("/a-name-of-some-length-{i}"), 0).unwrap();
     }
     for _ in 0..5 {
         assert_eq!(w.children(&mut c, "/", false).unwrap().len(), 201);
     }
     let events = w.server.drain_events();
-    let long = events
-        .iter()
-        .filter(|e| matches!(e, Event::LongReply { .. }));
+    let long = events.iter().filter(|e| matches!(e, Event::LongReply { .. }));
     assert_eq!(long.count(), 3, "{events:?}");
     assert_eq!(w.server.stats().long_replies, 5);
 }
 
 #[test]
 fn traffic_is_counted_by_namespace() {
-    let mut w = World::with(Settings {
-        enforce_quota: true,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { enforce_quota: true, ..Settings::default() });
     let mut c = w.client();
-    for path in [
-        "/q",
-        "/zookeeper/quota/q",
-        "/zookeeper/quota/q/zookeeper_stats",
-    ] {
+    for path in ["/q", "/zookeeper/quota/q", "/zookeeper/quota/q/zookeeper_stats"] {
         w.create(&mut c, path, 0).unwrap();
     }
     let limits = "/zookeeper/quota/q/zookeeper_limits";
     w.create(&mut c, limits, 0).unwrap();
-    w.set(&mut c, limits, b"count=1,bytes=-1=;countHardLimit=1", -1)
-        .unwrap();
+    w.set(&mut c, limits, b"count=1,bytes=-1=;countHardLimit=1", -1).unwrap();
     assert_eq!(w.create(&mut c, "/q/x", 0), Err(ErrorCode::QuotaExceeded));
     w.get(&mut c, "/q", false).unwrap();
     w.exists(&mut c, "/q", false).unwrap();

@@ -122,12 +122,7 @@ fn leader_reports_an_unknown_session_only_after_a_confirmation() {
     e.nodes[0].cut = true;
     e.pass(100);
     let session = 0x0200_0000_0000_0007;
-    let conn = e.connect(
-        0,
-        session,
-        &crate::session::id::password(SessionId(session)),
-        0,
-    );
+    let conn = e.connect(0, session, &crate::session::id::password(SessionId(session)), 0);
     assert_eq!(e.take(0, conn).len(), 0);
     e.nodes[0].cut = false;
     e.pass(100);
@@ -138,11 +133,8 @@ fn leader_reports_an_unknown_session_only_after_a_confirmation() {
 
 #[test]
 fn local_session_has_a_lease_once_it_is_upgraded() {
-    let settings = Settings {
-        local_sessions: true,
-        local_sessions_upgrading: true,
-        ..Settings::default()
-    };
+    let settings =
+        Settings { local_sessions: true, local_sessions_upgrading: true, ..Settings::default() };
     let mut e = Ensemble::with(settings, 3);
     let (local, mut upgraded) = (e.client(1), e.client(1));
     e.create(&mut upgraded, "/lock", 1).unwrap();

@@ -6,31 +6,18 @@ use crate::core::Event;
 #[test]
 fn containers_and_ttl_nodes_go_when_their_time_is_over() {
     let mut w = World::with(Settings {
-        types: EphemeralTypes {
-            extended: true,
-            emulate_353: false,
-        },
+        types: EphemeralTypes { extended: true, emulate_353: false },
         max_session_timeout_ms: 10_000_000,
         ..Settings::default()
     });
     let mut c = w.long_lived_client();
     for path in ["/c", "/unused"] {
-        w.call(&mut c, OpCode::CreateContainer, &create_body(path, 4))
-            .ok()
-            .unwrap();
+        w.call(&mut c, OpCode::CreateContainer, &create_body(path, 4)).ok().unwrap();
     }
     w.create(&mut c, "/c/x", 0).unwrap();
-    let ttl = CreateTtlRequest {
-        path: "/t",
-        data: None,
-        acl: vec![Acl::OPEN],
-        flags: 5,
-        ttl: 100_000,
-    };
-    let made = w
-        .call(&mut c, OpCode::CreateTtl, &ttl.to_vec())
-        .ok()
-        .unwrap();
+    let ttl =
+        CreateTtlRequest { path: "/t", data: None, acl: vec![Acl::OPEN], flags: 5, ttl: 100_000 };
+    let made = w.call(&mut c, OpCode::CreateTtl, &ttl.to_vec()).ok().unwrap();
     let made = Create2Response::from_bytes(&made).unwrap().stat;
     assert_eq!(made.ephemeral_owner, 0, "marks are not shown");
     w.pass(70_000);
@@ -44,24 +31,14 @@ fn containers_and_ttl_nodes_go_when_their_time_is_over() {
 
 #[test]
 fn quotas_are_counted_and_hard_ones_enforced() {
-    let mut w = World::with(Settings {
-        enforce_quota: true,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { enforce_quota: true, ..Settings::default() });
     let mut c = w.client();
     w.create(&mut c, "/q", 0).unwrap();
     w.create(&mut c, "/zookeeper/quota/q", 0).unwrap();
-    w.create(&mut c, "/zookeeper/quota/q/zookeeper_limits", 0)
+    w.create(&mut c, "/zookeeper/quota/q/zookeeper_limits", 0).unwrap();
+    w.set(&mut c, "/zookeeper/quota/q/zookeeper_limits", b"count=2,bytes=5=;countHardLimit=3", -1)
         .unwrap();
-    w.set(
-        &mut c,
-        "/zookeeper/quota/q/zookeeper_limits",
-        b"count=2,bytes=5=;countHardLimit=3",
-        -1,
-    )
-    .unwrap();
-    w.create(&mut c, "/zookeeper/quota/q/zookeeper_stats", 0)
-        .unwrap();
+    w.create(&mut c, "/zookeeper/quota/q/zookeeper_stats", 0).unwrap();
     w.create(&mut c, "/q/a", 0).unwrap();
     w.create(&mut c, "/q/b", 0).unwrap();
     let usage = |w: &mut World, c: &mut Client| {
@@ -84,12 +61,7 @@ fn a_quota_that_is_exceeded_is_reported_once_a_minute() {
     });
     let mut c = w.long_lived_client();
     let limits = "/zookeeper/quota/q/zookeeper_limits";
-    for path in [
-        "/q",
-        "/zookeeper/quota/q",
-        limits,
-        "/zookeeper/quota/q/zookeeper_stats",
-    ] {
+    for path in ["/q", "/zookeeper/quota/q", limits, "/zookeeper/quota/q/zookeeper_stats"] {
         w.create(&mut c, path, 0).unwrap();
     }
     w.set(&mut c, limits, b"count=1,bytes=-1", -1).unwrap();
@@ -108,8 +80,7 @@ fn a_quota_that_is_exceeded_is_reported_once_a_minute() {
     w.pass(60_000);
     w.create(&mut c, "/q/d", 0).unwrap();
     assert_eq!(reported(&mut w), ["/q [current count=5, softCountLimit=1]"]);
-    w.set(&mut c, limits, b"count=1,bytes=-1=;countHardLimit=5", -1)
-        .unwrap();
+    w.set(&mut c, limits, b"count=1,bytes=-1=;countHardLimit=5", -1).unwrap();
     for _ in 0..2 {
         let refused = w.create(&mut c, "/q/e", 0);
         assert_eq!(refused, Err(ErrorCode::QuotaExceeded));
@@ -119,10 +90,7 @@ fn a_quota_that_is_exceeded_is_reported_once_a_minute() {
 
 #[test]
 fn quota_counting_continues_from_any_written_stats() {
-    let mut w = World::with(Settings {
-        enforce_quota: true,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { enforce_quota: true, ..Settings::default() });
     let mut c = w.client();
     w.create(&mut c, "/q", 0).unwrap();
     w.create(&mut c, "/zookeeper/quota/q", 0).unwrap();
@@ -140,46 +108,21 @@ fn quota_counting_continues_from_any_written_stats() {
 fn refusals() {
     let mut w = World::new();
     let mut c = w.client();
-    let ttl = CreateTtlRequest {
-        path: "/t",
-        data: None,
-        acl: vec![Acl::OPEN],
-        flags: 5,
-        ttl: 1,
-    };
+    let ttl = CreateTtlRequest { path: "/t", data: None, acl: vec![Acl::OPEN], flags: 5, ttl: 1 };
     let reconfig = ReconfigRequest::default().to_vec();
     for (op, body, error) in [
         (OpCode::CreateTtl, ttl.to_vec(), ErrorCode::Unimplemented),
         (OpCode::Reconfig, reconfig, ErrorCode::ReconfigDisabled),
         (OpCode::Create, create_body("/a/", 0), ErrorCode::NoNode),
-        (
-            OpCode::Create,
-            create_body("/a", 9),
-            ErrorCode::BadArguments,
-        ),
-        (
-            OpCode::Create,
-            b"\0\0\0\x02/".to_vec(),
-            ErrorCode::MarshallingError,
-        ),
-        (
-            OpCode::GetData,
-            b"\x7f\xff\xff\xff".to_vec(),
-            ErrorCode::MarshallingError,
-        ),
+        (OpCode::Create, create_body("/a", 9), ErrorCode::BadArguments),
+        (OpCode::Create, b"\0\0\0\x02/".to_vec(), ErrorCode::MarshallingError),
+        (OpCode::GetData, b"\x7f\xff\xff\xff".to_vec(), ErrorCode::MarshallingError),
     ] {
-        assert_eq!(
-            w.call(&mut c, op, &body).ok(),
-            Err(error),
-            "{op:?} {body:?}"
-        );
+        assert_eq!(w.call(&mut c, op, &body).ok(), Err(error), "{op:?} {body:?}");
     }
     // Unknown: answered, then closed.
     let r = w.call(&mut c, OpCode::Check, &[]);
-    assert_eq!(
-        (r.zxid, r.clone().ok()),
-        (-1, Err(ErrorCode::Unimplemented))
-    );
+    assert_eq!((r.zxid, r.clone().ok()), (-1, Err(ErrorCode::Unimplemented)));
     assert!(w.closed.contains(&c.conn));
     // A client that has seen more than we have is sent away.
     let conn = w.open();
@@ -194,10 +137,7 @@ fn refusals() {
 
 #[test]
 fn snapshots_are_of_the_state_at_which_the_log_was_rolled() {
-    let mut w = World::with(Settings {
-        snap_count: 10,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { snap_count: 10, ..Settings::default() });
     let mut c = w.client();
     for i in 0..30 {
         w.create(&mut c, &format!("/n{i}"), 0).unwrap();
@@ -219,10 +159,7 @@ fn snapshots_are_of_the_state_at_which_the_log_was_rolled() {
 /// The log behind the last snapshot would grow for ever where a server never lives long enough.
 #[test]
 fn a_server_that_starts_over_and_over_takes_its_snapshot_too() {
-    let settings = Settings {
-        snap_count: 100,
-        ..Settings::default()
-    };
+    let settings = Settings { snap_count: 100, ..Settings::default() };
     let mut db = Database::new(settings.types, settings.digest_enabled);
     let mut taken = Vec::new();
     for life in 0..20 {
@@ -239,10 +176,7 @@ fn a_server_that_starts_over_and_over_takes_its_snapshot_too() {
 
 #[test]
 fn the_throttle_holds_writes_back_in_order() {
-    let mut w = World::with(Settings {
-        throttle_max_requests: 2,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { throttle_max_requests: 2, ..Settings::default() });
     let mut c = w.client();
     w.auto_sync = false;
     let frames = c.creates(6);
@@ -262,16 +196,10 @@ fn the_throttle_holds_writes_back_in_order() {
 /// Others' writes fill the throttle while a connection has a read between two writes that are on their way.
 #[test]
 fn a_read_between_writes_keeps_its_place_when_the_throttle_is_full() {
-    let mut w = World::with(Settings {
-        throttle_max_requests: 2,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { throttle_max_requests: 2, ..Settings::default() });
     let mut c = w.client();
     w.auto_sync = false;
-    let body = PathWatchRequest {
-        path: "/a",
-        watch: false,
-    };
+    let body = PathWatchRequest { path: "/a", watch: false };
     let frames = [
         c.frame(OpCode::Create, &create_body("/a", 0)),
         c.frame(OpCode::Exists, &body.to_vec()),
@@ -296,20 +224,13 @@ fn a_read_between_writes_keeps_its_place_when_the_throttle_is_full() {
 
 #[test]
 fn replies_are_not_made_faster_than_they_are_read() {
-    let mut w = World::with(Settings {
-        throttle_max_requests: 0,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { throttle_max_requests: 0, ..Settings::default() });
     let mut c = w.client();
     w.create(&mut c, "/big", 0).unwrap();
     let data = vec![7; 500_000];
     w.set(&mut c, "/big", &data, -1).unwrap();
     let read = |path| PathWatchRequest { path, watch: false }.to_vec();
-    let set = SetDataRequest {
-        path: "/big",
-        data: Some(b"new"),
-        version: -1,
-    };
+    let set = SetDataRequest { path: "/big", data: Some(b"new"), version: -1 };
     // Behind a write, and with one in the middle.
     let mut frames = vec![c.frame(OpCode::Create, &create_body("/x", 0))];
     frames.extend((0..100).map(|_| c.frame(OpCode::GetData, &read("/big"))));
@@ -346,18 +267,13 @@ fn replies_are_not_made_faster_than_they_are_read() {
 #[test]
 fn a_write_does_not_overtake_answers_that_wait_for_their_client() {
     for throttle in [0, 1] {
-        let mut w = World::with(Settings {
-            throttle_max_requests: throttle,
-            ..Settings::default()
-        });
+        let mut w =
+            World::with(Settings { throttle_max_requests: throttle, ..Settings::default() });
         let (mut c, mut other) = (w.client(), w.client());
         w.create(&mut c, "/big", 0).unwrap();
         w.set(&mut c, "/big", &vec![7; 500_000], -1).unwrap();
         w.auto_sync = false;
-        let read = PathWatchRequest {
-            path: "/big",
-            watch: false,
-        };
+        let read = PathWatchRequest { path: "/big", watch: false };
         let first = c.xid + 1;
         let mut frames = vec![c.frame(OpCode::Create, &create_body("/x", 0))];
         frames.extend((0..5).map(|_| c.frame(OpCode::GetData, &read.to_vec())));
@@ -392,21 +308,12 @@ fn one_whose_reads_are_much_work_gives_others_their_turn() {
     let create = CreateRequest {
         path: "/theirs",
         data: None,
-        acl: entries
-            .map(|name| Acl::new(perms::ALL, Id::new("digest", name)))
-            .collect(),
+        acl: entries.map(|name| Acl::new(perms::ALL, Id::new("digest", name))).collect(),
         flags: 0,
     };
-    w.call(&mut c, OpCode::Create, &create.to_vec())
-        .ok()
-        .unwrap();
-    let read = PathWatchRequest {
-        path: "/theirs",
-        watch: false,
-    };
-    let reads: Vec<_> = (0..50)
-        .map(|_| c.frame(OpCode::GetData, &read.to_vec()))
-        .collect();
+    w.call(&mut c, OpCode::Create, &create.to_vec()).ok().unwrap();
+    let read = PathWatchRequest { path: "/theirs", watch: false };
+    let reads: Vec<_> = (0..50).map(|_| c.frame(OpCode::GetData, &read.to_vec())).collect();
     w.send(c.conn, &reads);
     let mut turns = vec![w.take(c.conn).len()];
     while let Some(conn) = w.choked.pop() {
@@ -422,20 +329,12 @@ fn one_whose_reads_are_much_work_gives_others_their_turn() {
 /// as ever.
 #[test]
 fn client_that_does_not_read_delays_no_other_client() {
-    let mut w = World::with(Settings {
-        global_outstanding_limit: 50,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { global_outstanding_limit: 50, ..Settings::default() });
     let mut c = w.client();
     w.create(&mut c, "/big", 0).unwrap();
     w.set(&mut c, "/big", &vec![7; 500_000], -1).unwrap();
-    let read = PathWatchRequest {
-        path: "/big",
-        watch: false,
-    };
-    let frames: Vec<_> = (0..100)
-        .map(|_| c.frame(OpCode::GetData, &read.to_vec()))
-        .collect();
+    let read = PathWatchRequest { path: "/big", watch: false };
+    let frames: Vec<_> = (0..100).map(|_| c.frame(OpCode::GetData, &read.to_vec())).collect();
     w.send(c.conn, &frames[..90]);
     w.send(c.conn, &frames[90..]);
     assert!(w.choked.contains(&c.conn) && w.server.outstanding_requests() > 50);
@@ -463,40 +362,27 @@ fn a_multi_read_has_an_end() {
     let mut c = w.client();
     w.create(&mut c, "/big", 0).unwrap();
     w.set(&mut c, "/big", &vec![7; 1_000_000], -1).unwrap();
-    let read = PathWatchRequest {
-        path: "/big",
-        watch: false,
-    };
+    let read = PathWatchRequest { path: "/big", watch: false };
     let one = (OpCode::GetData, read.to_vec());
     let few = multi(&vec![one.clone(); 3]);
     assert!(w.call(&mut c, OpCode::MultiRead, &few).ok().is_ok());
     let many = multi(&vec![one; 1000]);
-    assert_eq!(
-        w.call(&mut c, OpCode::MultiRead, &many).ok(),
-        Err(ErrorCode::BadArguments)
-    );
+    assert_eq!(w.call(&mut c, OpCode::MultiRead, &many).ok(), Err(ErrorCode::BadArguments));
 }
 
 /// Containers below `/`, and what is left of them after each of `seconds`.
 fn left_after(settings: Settings, seconds: &[u64]) -> Vec<usize> {
-    let mut w = World::with(Settings {
-        max_session_timeout_ms: 10_000_000,
-        ..settings
-    });
+    let mut w = World::with(Settings { max_session_timeout_ms: 10_000_000, ..settings });
     let mut c = w.long_lived_client();
     for i in 0..30 {
         let path = format!("/used{i}");
         let create = create_body(&path, 4);
-        w.call(&mut c, OpCode::CreateContainer, &create)
-            .ok()
-            .unwrap();
+        w.call(&mut c, OpCode::CreateContainer, &create).ok().unwrap();
         w.create(&mut c, &format!("{path}/x"), 0).unwrap();
         w.delete(&mut c, &format!("{path}/x"), -1).unwrap();
     }
     let create = create_body("/unused", 4);
-    w.call(&mut c, OpCode::CreateContainer, &create)
-        .ok()
-        .unwrap();
+    w.call(&mut c, OpCode::CreateContainer, &create).ok().unwrap();
     let mut left = Vec::new();
     for &seconds in seconds {
         w.pass(seconds * 1000);
@@ -516,10 +402,7 @@ fn containers_are_looked_at_and_deleted_at_their_pace() {
     assert_eq!(left_after(settings(5_000, 10_000, 0), &[4, 2]), [31, 1]);
     assert_eq!(left_after(settings(20_000, 10_000, 0), &[19, 2]), [31, 1]);
     // Six in a minute: one at once, and one every ten seconds.
-    assert_eq!(
-        left_after(settings(5_000, 6, 0), &[6, 10, 20]),
-        [30, 29, 27]
-    );
+    assert_eq!(left_after(settings(5_000, 6, 0), &[6, 10, 20]), [30, 29, 27]);
     assert_eq!(left_after(settings(5_000, 10_000, 7_000), &[6, 5]), [1, 0]);
 }
 
@@ -527,50 +410,33 @@ fn containers_are_looked_at_and_deleted_at_their_pace() {
 #[test]
 fn reused_container_is_not_deleted() {
     let mut w = World::with(Settings {
-        types: EphemeralTypes {
-            extended: true,
-            emulate_353: false,
-        },
+        types: EphemeralTypes { extended: true, emulate_353: false },
         container_max_per_minute: 6,
         max_session_timeout_ms: 10_000_000,
         ..Settings::default()
     });
     let mut c = w.long_lived_client();
     let ttl = |path| {
-        CreateTtlRequest {
-            path,
-            data: None,
-            acl: vec![Acl::OPEN],
-            flags: 5,
-            ttl: 30_000,
-        }
-        .to_vec()
+        CreateTtlRequest { path, data: None, acl: vec![Acl::OPEN], flags: 5, ttl: 30_000 }.to_vec()
     };
     for path in ["/over", "/again", "/new"] {
         let created = w.call(&mut c, OpCode::CreateTtl, &ttl(path));
         assert_eq!(created.err, 0);
     }
     w.pass(61_000);
-    assert!(
-        w.exists(&mut c, "/over", false).is_err(),
-        "the first of them"
-    );
+    assert!(w.exists(&mut c, "/over", false).is_err(), "the first of them");
     w.set(&mut c, "/again", b"used", -1).unwrap();
     w.delete(&mut c, "/new", -1).unwrap();
     w.create(&mut c, "/new", 0).unwrap();
     w.pass(25_000);
-    w.exists(&mut c, "/again", false)
-        .expect("its time began anew");
+    w.exists(&mut c, "/again", false).expect("its time began anew");
     w.exists(&mut c, "/new", false).expect("it has no end");
     w.check_log();
 }
 
 #[test]
 fn reading_stops_at_the_global_limit_of_requests() {
-    let mut w = World::with(Settings {
-        global_outstanding_limit: 3,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { global_outstanding_limit: 3, ..Settings::default() });
     let mut c = w.client();
     w.auto_sync = false;
     for (i, paused) in [(0, false), (1, false), (2, false), (3, true)] {
@@ -615,16 +481,9 @@ fn large_requests_together_have_a_limit() {
     w.auto_sync = false;
     let set = |len: usize| {
         let data = vec![7; len];
-        SetDataRequest {
-            path: "/a",
-            data: Some(&data),
-            version: -1,
-        }
-        .to_vec()
+        SetDataRequest { path: "/a", data: Some(&data), version: -1 }.to_vec()
     };
-    let small: Vec<_> = (0..50)
-        .map(|_| c.frame(OpCode::SetData, &set(10)))
-        .collect();
+    let small: Vec<_> = (0..50).map(|_| c.frame(OpCode::SetData, &set(10))).collect();
     w.send(c.conn, &small);
     let large = c.frame(OpCode::SetData, &set(600));
     w.send(c.conn, std::slice::from_ref(&large));

@@ -86,10 +86,7 @@ impl World {
     }
 
     fn on(settings: Settings, db: Database) -> Self {
-        let now = Now {
-            mono_us: 1_000_000,
-            wall_ms: 1_700_000_000_000,
-        };
+        let now = Now { mono_us: 1_000_000, wall_ms: 1_700_000_000_000 };
         Self {
             server: Server::new(settings, db, now),
             now,
@@ -178,9 +175,7 @@ impl World {
 
     /// Returns the frames that a connection received since the last call.
     fn take(&mut self, conn: ConnId) -> Vec<Vec<u8>> {
-        let (mine, rest) = std::mem::take(&mut self.got)
-            .into_iter()
-            .partition(|(c, _)| *c == conn);
+        let (mine, rest) = std::mem::take(&mut self.got).into_iter().partition(|(c, _)| *c == conn);
         self.got = rest;
         mine.into_iter().map(|(_, frame)| frame).collect()
     }
@@ -279,11 +274,7 @@ impl World {
         version: i32,
     ) -> Result<Stat, ErrorCode> {
         let data = Some(data);
-        let body = SetDataRequest {
-            path,
-            data,
-            version,
-        };
+        let body = SetDataRequest { path, data, version };
         let r = self.call(c, OpCode::SetData, &body.to_vec()).ok()?;
         Ok(Stat::from_bytes(&r).unwrap())
     }
@@ -326,9 +317,7 @@ impl Client {
     /// Requests to create `/n0`, `/n1` and so on.
     fn creates(&mut self, count: usize) -> Vec<Vec<u8>> {
         let bodies = (0..count).map(|i| create_body(&format!("/n{i}"), 0));
-        bodies
-            .map(|body| self.frame(OpCode::Create, &body))
-            .collect()
+        bodies.map(|body| self.frame(OpCode::Create, &body)).collect()
     }
 
     fn frame(&mut self, op: OpCode, body: &[u8]) -> Vec<u8> {
@@ -346,12 +335,7 @@ fn frame(xid: i32, op: i32, body: &[u8]) -> Vec<u8> {
 fn reply(frame: &[u8]) -> Reply {
     let mut r = Reader::new(frame);
     let header = ReplyHeader::read(&mut r).unwrap();
-    Reply {
-        xid: header.xid,
-        zxid: header.zxid,
-        err: header.err,
-        body: r.rest().to_vec(),
-    }
+    Reply { xid: header.xid, zxid: header.zxid, err: header.err, body: r.rest().to_vec() }
 }
 
 impl Reply {
@@ -377,12 +361,7 @@ impl Reply {
 fn multi(ops: &[(OpCode, Vec<u8>)]) -> Vec<u8> {
     let mut body = Vec::new();
     for (op, bytes) in ops {
-        MultiHeader {
-            op: op.code(),
-            done: false,
-            err: -1,
-        }
-        .write(&mut body);
+        MultiHeader { op: op.code(), done: false, err: -1 }.write(&mut body);
         body.extend_from_slice(bytes);
     }
     MultiHeader::END.write(&mut body);
@@ -390,11 +369,5 @@ fn multi(ops: &[(OpCode, Vec<u8>)]) -> Vec<u8> {
 }
 
 fn create_body(path: &str, flags: i32) -> Vec<u8> {
-    CreateRequest {
-        path,
-        data: Some(b"m"),
-        acl: vec![Acl::OPEN],
-        flags,
-    }
-    .to_vec()
+    CreateRequest { path, data: Some(b"m"), acl: vec![Acl::OPEN], flags }.to_vec()
 }

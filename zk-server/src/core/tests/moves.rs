@@ -13,11 +13,7 @@ fn ping(e: &mut Ensemble, m: &Member) {
 }
 
 fn local(upgrading: bool) -> Settings {
-    Settings {
-        local_sessions: true,
-        local_sessions_upgrading: upgrading,
-        ..Settings::default()
-    }
+    Settings { local_sessions: true, local_sessions_upgrading: upgrading, ..Settings::default() }
 }
 
 #[test]
@@ -37,9 +33,11 @@ fn a_session_on_a_learner_lives_by_its_pings() {
     assert_eq!(e.exists(&mut a, "/silent", false), Err(ErrorCode::NoNode));
     assert!(e.nodes[2].closed.contains(&silent.client.conn));
     assert!(e.moved(&silent, 1).is_none(), "it has expired");
-    assert!(e.nodes[0].events.contains(&Event::SessionExpired {
-        session: SessionId(silent.client.session)
-    }));
+    assert!(
+        e.nodes[0]
+            .events
+            .contains(&Event::SessionExpired { session: SessionId(silent.client.session) })
+    );
     e.check_equal();
 }
 
@@ -72,11 +70,7 @@ fn a_session_moves_and_its_old_server_may_not_write() {
         new.client.xid = old.client.xid + 10;
         e.create(&mut new, &format!("/{from}{to}new"), 1).unwrap();
         e.ask(&mut old, OpCode::Create, &create_body("/late", 0));
-        assert_eq!(
-            e.replies(&old),
-            [],
-            "no reply tells that the session has moved"
-        );
+        assert_eq!(e.replies(&old), [], "no reply tells that the session has moved");
         assert!(e.nodes[from].closed.contains(&old.client.conn));
         assert_eq!(e.exists(&mut new, "/late", false), Err(ErrorCode::NoNode));
         let closed = e.call(&mut new, OpCode::CloseSession, &[]);
@@ -258,10 +252,7 @@ fn local_sessions_stay_on_their_server() {
         let mut a = e.client(node);
         assert_eq!(e.nodes[0].log.len(), node, "no transaction for a session");
         e.create(&mut a, &format!("/p{node}"), 0).unwrap();
-        assert_eq!(
-            e.create(&mut a, "/e", 1),
-            Err(ErrorCode::EphemeralOnLocalSession)
-        );
+        assert_eq!(e.create(&mut a, "/e", 1), Err(ErrorCode::EphemeralOnLocalSession));
         let a = e.moved(&a, node).expect("known to its own server");
         assert!(e.moved(&a, (node + 1) % 4).is_none(), "and to no other");
         let mut b = e.client(node);
@@ -280,13 +271,7 @@ fn a_local_session_that_creates_an_ephemeral_becomes_the_ensembles() {
     for node in 0..4 {
         let mut a = e.client(node);
         e.create(&mut a, &format!("/e{node}"), 1).unwrap();
-        assert!(
-            e.nodes[1]
-                .server
-                .database()
-                .sessions()
-                .contains_key(&SessionId(a.client.session))
-        );
+        assert!(e.nodes[1].server.database().sessions().contains_key(&SessionId(a.client.session)));
         let many = multi(&[(OpCode::Create, create_body("/m", 1))]);
         let mut b = e.client(node);
         assert!(e.call(&mut b, OpCode::Multi, &many).ok().is_ok());
@@ -361,10 +346,7 @@ fn a_local_session_that_ends_does_not_become_the_ensembles() {
 
 #[test]
 fn a_leader_that_does_not_serve_closes_its_clients() {
-    let settings = Settings {
-        leader_serves: false,
-        ..Settings::default()
-    };
+    let settings = Settings { leader_serves: false, ..Settings::default() };
     let mut e = Ensemble::with(settings, 3);
     let conn = e.connect(0, 0, &[0; 16], 0);
     assert!(e.nodes[0].closed.contains(&conn));

@@ -38,15 +38,9 @@ fn reads_are_served_and_writes_refused() {
     assert!(db.finish_load(image.0.zxid()));
     let mut w = cut_off(db);
     let (conn, got) = connect(&mut w, 0, false);
-    assert!(
-        got.is_empty() && w.closed.contains(&conn),
-        "it wants to write"
-    );
+    assert!(got.is_empty() && w.closed.contains(&conn), "it wants to write");
     let (conn, got) = connect(&mut w, session, true);
-    assert!(
-        got.is_empty() && w.closed.contains(&conn),
-        "a session of the ensemble"
-    );
+    assert!(got.is_empty() && w.closed.contains(&conn), "a session of the ensemble");
     let (conn, got) = connect(&mut w, 0, true);
     let response = ConnectResponse::from_bytes(&got[0]).unwrap();
     assert!(response.read_only && response.timeout > 0);

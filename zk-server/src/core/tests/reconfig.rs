@@ -19,10 +19,7 @@ fn view(text: &str) -> View {
 }
 
 fn settings() -> Settings {
-    let mut settings = Settings {
-        reconfig_enabled: true,
-        ..Settings::default()
-    };
+    let mut settings = Settings { reconfig_enabled: true, ..Settings::default() };
     settings.providers.skip_acl = true;
     settings
 }
@@ -62,10 +59,7 @@ fn reconfig(e: &mut Ensemble, m: &mut Member, asked: Asked<'_>) -> Result<String
 }
 
 fn joins(line: &str) -> Asked<'_> {
-    Asked {
-        joining: Some(line),
-        ..Asked::default()
-    }
+    Asked { joining: Some(line), ..Asked::default() }
 }
 
 #[test]
@@ -74,11 +68,7 @@ fn servers_join_leave_and_change() {
         let mut e = ensemble(settings(), &[2, 3, 4]);
         let mut m = e.client(through);
         let mut watcher = e.client(2);
-        let look = PathWatchRequest {
-            path: CONFIG,
-            watch: true,
-        }
-        .to_vec();
+        let look = PathWatchRequest { path: CONFIG, watch: true }.to_vec();
         assert!(e.call(&mut watcher, OpCode::GetData, &look).ok().is_ok());
         let asked = Asked {
             joining: Some("server.4=d:1:2;2181, server.3=c:1:2:observer;2181"),
@@ -97,25 +87,17 @@ fn servers_join_leave_and_change() {
                 zxid.0
             )
         );
-        assert_eq!(
-            (next.version(), next.config().to_string()),
-            (zxid, text.clone())
-        );
+        assert_eq!((next.version(), next.config().to_string()), (zxid, text.clone()));
         assert_eq!(e.replies(&watcher)[0].event(), (3, CONFIG.to_owned()));
         e.check_equal();
         // Until the new one is in force there is no other.
         let again = reconfig(&mut e, &mut m, joins("server.5=e:1:2;2181"));
         assert_eq!(again, Err(ErrorCode::ReconfigInProgress));
         set_views(&mut e, &text, &text);
-        let old = Asked {
-            from: Some(1 << 32),
-            ..joins("server.5=e:1:2;2181")
-        };
+        let old = Asked { from: Some(1 << 32), ..joins("server.5=e:1:2;2181") };
         assert_eq!(reconfig(&mut e, &mut m, old), Err(ErrorCode::BadVersion));
-        let full = Asked {
-            members: Some("server.2=b:1:2;2181,server.4=d:1:2;2181"),
-            ..Asked::default()
-        };
+        let full =
+            Asked { members: Some("server.2=b:1:2;2181,server.4=d:1:2;2181"), ..Asked::default() };
         let text = reconfig(&mut e, &mut m, full).unwrap();
         assert!(text.starts_with("server.2=b:1:2:participant;0.0.0.0:2181\nserver.4=d"));
         e.check_equal();
@@ -126,14 +108,8 @@ fn servers_join_leave_and_change() {
 fn refused_reconfig_names_its_reason() {
     let mut e = ensemble(settings(), &[2, 3]);
     let mut m = e.client(1);
-    let leaves = |ids| Asked {
-        leaving: Some(ids),
-        ..Asked::default()
-    };
-    let members = |lines| Asked {
-        members: Some(lines),
-        ..Asked::default()
-    };
+    let leaves = |ids| Asked { leaving: Some(ids), ..Asked::default() };
+    let members = |lines| Asked { members: Some(lines), ..Asked::default() };
     for (asked, err) in [
         (joins("server.4"), ErrorCode::BadArguments),
         (joins("server.x=d:1:2;2181"), ErrorCode::MarshallingError),
@@ -144,10 +120,7 @@ fn refused_reconfig_names_its_reason() {
         (leaves("2,3"), ErrorCode::BadArguments),
         (members("what"), ErrorCode::BadArguments),
         (members(""), ErrorCode::BadArguments),
-        (
-            members("server.1=a:1:2:observer;2181"),
-            ErrorCode::MarshallingError,
-        ),
+        (members("server.1=a:1:2:observer;2181"), ErrorCode::MarshallingError),
         (
             members("server.7=x:1:2;1,server.8=y:1:2;1,server.9=z:1:2;1"),
             ErrorCode::NewConfigNoQuorum,
@@ -162,20 +135,14 @@ fn refused_reconfig_names_its_reason() {
 
 #[test]
 fn reconfig_needs_write_permission_on_the_config_node() {
-    let settings = Settings {
-        reconfig_enabled: true,
-        ..Settings::default()
-    };
+    let settings = Settings { reconfig_enabled: true, ..Settings::default() };
     let mut e = ensemble(settings, &[2, 3]);
     let mut m = e.client(1);
     let asked = joins("server.4=d:1:2;2181");
     assert_eq!(reconfig(&mut e, &mut m, asked), Err(ErrorCode::NoAuth));
     let mut e = ensemble(Settings::default(), &[2, 3]);
     let mut m = e.client(1);
-    assert_eq!(
-        reconfig(&mut e, &mut m, asked),
-        Err(ErrorCode::ReconfigDisabled)
-    );
+    assert_eq!(reconfig(&mut e, &mut m, asked), Err(ErrorCode::ReconfigDisabled));
 }
 
 #[test]

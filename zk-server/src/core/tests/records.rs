@@ -4,10 +4,7 @@ use super::*;
 
 #[test]
 fn no_record_is_longer_than_java_reads() {
-    let mut w = World::with(Settings {
-        longest_record: 20_000,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { longest_record: 20_000, ..Settings::default() });
     let mut c = w.client();
     for i in 0..300 {
         let path =
@@ -30,13 +27,7 @@ fn no_record_is_longer_than_java_reads() {
         let body = CreateRequest {
             path: &format!("/a{i}"),
             data: None,
-            acl: vec![Acl {
-                perms: perms::ALL,
-                id: Id {
-                    scheme: "auth",
-                    id: "",
-                },
-            }],
+            acl: vec![Acl { perms: perms::ALL, id: Id { scheme: "auth", id: "" } }],
             flags: 0,
         };
         (OpCode::Create, body.to_vec())
@@ -59,11 +50,7 @@ fn records_that_wait_for_the_disk_have_a_limit() {
     let mut w = World::new();
     let mut c = w.client();
     let user = format!("{}:password", "u".repeat(900_000));
-    let proof = AuthPacket {
-        auth_type: 0,
-        scheme: "digest",
-        auth: Some(user.as_bytes()),
-    };
+    let proof = AuthPacket { auth_type: 0, scheme: "digest", auth: Some(user.as_bytes()) };
     w.send(c.conn, &[frame(-4, OpCode::Auth.code(), &proof.to_vec())]);
     w.take(c.conn);
     w.auto_sync = false;
@@ -92,18 +79,11 @@ fn records_that_wait_for_the_disk_have_a_limit() {
 /// A client's write can grow in the log: by the client's identities, by text that is not UTF-8, or by a sequence number.
 #[test]
 fn a_write_that_grows_beyond_what_java_reads_is_refused() {
-    let mut w = World::with(Settings {
-        longest_record: 20_000,
-        ..Settings::default()
-    });
+    let mut w = World::with(Settings { longest_record: 20_000, ..Settings::default() });
     let mut c = w.client();
     w.create(&mut c, "/there", 0).unwrap();
     let user = format!("{}:password", "u".repeat(9000));
-    let proof = AuthPacket {
-        auth_type: 0,
-        scheme: "digest",
-        auth: Some(user.as_bytes()),
-    };
+    let proof = AuthPacket { auth_type: 0, scheme: "digest", auth: Some(user.as_bytes()) };
     let packet = frame(-4, OpCode::Auth.code(), &proof.to_vec());
     w.send(c.conn, &[packet]);
     w.take(c.conn);
@@ -113,21 +93,9 @@ fn a_write_that_grows_beyond_what_java_reads_is_refused() {
     let other = format!("u:{}", "~".repeat(9000));
     let other = [Acl::new(perms::ALL, Id::new("digest", &other))];
     for acl in [&[me(1), me(2), me(4)][..], &other] {
-        let create = CreateRequest {
-            path: "/new",
-            data: None,
-            acl: acl.to_vec(),
-            flags: 0,
-        };
-        let set = SetAclRequest {
-            path: "/there",
-            acl: acl.to_vec(),
-            version: -1,
-        };
-        for (op, mut body) in [
-            (OpCode::Create, create.to_vec()),
-            (OpCode::SetAcl, set.to_vec()),
-        ] {
+        let create = CreateRequest { path: "/new", data: None, acl: acl.to_vec(), flags: 0 };
+        let set = SetAclRequest { path: "/there", acl: acl.to_vec(), version: -1 };
+        for (op, mut body) in [(OpCode::Create, create.to_vec()), (OpCode::SetAcl, set.to_vec())] {
             for byte in body.iter_mut().filter(|byte| **byte == b'~') {
                 *byte = 0xff;
             }
@@ -137,12 +105,8 @@ fn a_write_that_grows_beyond_what_java_reads_is_refused() {
     assert_eq!(w.server.database().tree().digest(), before);
     let sequential = |len| {
         let data = vec![0; len];
-        let create = CreateRequest {
-            path: "/there/n",
-            data: Some(&data),
-            acl: vec![Acl::OPEN],
-            flags: 2,
-        };
+        let create =
+            CreateRequest { path: "/there/n", data: Some(&data), acl: vec![Acl::OPEN], flags: 2 };
         create.to_vec()
     };
     let made = (19_700..20_000).take_while(|&len| {

@@ -8,18 +8,12 @@ fn a_session_is_resumed_moved_expired_and_closed() {
     let mut w = World::new();
     let mut a = w.client();
     w.create(&mut a, "/e", 1).unwrap();
-    assert_eq!(
-        w.create(&mut a, "/e/x", 0),
-        Err(ErrorCode::NoChildrenForEphemerals)
-    );
+    assert_eq!(w.create(&mut a, "/e/x", 0), Err(ErrorCode::NoChildrenForEphemerals));
     let stat = w.exists(&mut a, "/e", false).unwrap();
     assert_eq!(stat.ephemeral_owner, a.session);
     // Wrong password, unknown session: refused, and the connection of the owner stays.
     assert!(w.client_with(a.session, &[1; 16]).is_none());
-    assert!(
-        w.client_with(42, &crate::session::id::password(SessionId(42)))
-            .is_none()
-    );
+    assert!(w.client_with(42, &crate::session::id::password(SessionId(42))).is_none());
     assert_eq!(w.closed.len(), 2);
     // Moved: the old connection is closed.
     let mut b = w.client_with(a.session, &a.password.clone()).unwrap();
@@ -36,11 +30,7 @@ fn a_session_is_resumed_moved_expired_and_closed() {
     let replies = w.replies(watcher.conn);
     assert!(w.closed.contains(&b.conn));
     assert_eq!(replies.iter().filter(|r| r.xid == -2).count(), 3);
-    let events: Vec<_> = replies
-        .iter()
-        .filter(|r| r.xid == -1)
-        .map(Reply::event)
-        .collect();
+    let events: Vec<_> = replies.iter().filter(|r| r.xid == -1).map(Reply::event).collect();
     assert_eq!(events, [(2, "/e".to_owned())]);
     assert!(w.client_with(b.session, &b.password).is_none());
     // Closed by its client: reply, then close.
@@ -73,30 +63,18 @@ fn old_clients_and_early_requests() {
     let conn = w.open();
     let mut connect = World::connect_frame(0, &[0; 16], 1, 0);
     connect.pop();
-    let get = PathWatchRequest {
-        path: "/",
-        watch: false,
-    }
-    .to_vec();
+    let get = PathWatchRequest { path: "/", watch: false }.to_vec();
     let frames = [
         connect,
         frame(1, OpCode::Create.code(), &create_body("/early", 0)),
         frame(2, OpCode::GetChildren.code(), &get),
     ];
     w.send(conn, &frames);
-    assert_eq!(
-        w.paused,
-        [conn],
-        "nothing is read before there is a session"
-    );
+    assert_eq!(w.paused, [conn], "nothing is read before there is a session");
     w.sync();
     let got = w.take(conn);
     assert_eq!(got.len(), 1);
-    assert_eq!(
-        got[0].len(),
-        4 + 4 + 8 + 4 + 16,
-        "without the read-only flag"
-    );
+    assert_eq!(got[0].len(), 4 + 4 + 8 + 4 + 16, "without the read-only flag");
     assert_eq!(i32::from_be_bytes(got[0][4..8].try_into().unwrap()), 6000);
     w.sync();
     let replies = w.replies(conn);
@@ -119,11 +97,7 @@ fn nothing_is_written_behind_the_end_of_a_session() {
     // It waits behind many reads when the session expires.
     let mut c = w.client();
     w.auto_sync = false;
-    let look = PathWatchRequest {
-        path: "/",
-        watch: false,
-    }
-    .to_vec();
+    let look = PathWatchRequest { path: "/", watch: false }.to_vec();
     let mut frames = vec![c.frame(OpCode::Create, &create_body("/a", 0))];
     frames.extend((0..100).map(|_| c.frame(OpCode::Exists, &look)));
     frames.push(c.frame(OpCode::Create, &create_body("/late", 1)));
@@ -150,18 +124,12 @@ fn a_restart_keeps_sessions_and_forgets_orphans() {
     assert!(db.finish_load(image.0.zxid()), "the digest is the tree's");
     assert_eq!(db.tree().digest(), w.server.database().tree().digest());
     let mut again = World::on(Settings::default(), db);
-    let mut c = again
-        .client_with(c.session, &c.password)
-        .expect("still there");
+    let mut c = again.client_with(c.session, &c.password).expect("still there");
     again.exists(&mut c, "/e", false).unwrap();
     // Without the session in the snapshot its ephemeral goes.
     let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
-    image
-        .0
-        .acls(&mut |key, acl| crate::image::ImageSink::acl(&mut db, key, acl.to_vec()));
-    image
-        .0
-        .nodes(&mut |n| crate::image::ImageSink::node(&mut db, n).unwrap());
+    image.0.acls(&mut |key, acl| crate::image::ImageSink::acl(&mut db, key, acl.to_vec()));
+    image.0.nodes(&mut |n| crate::image::ImageSink::node(&mut db, n).unwrap());
     db.finish_load(image.0.zxid());
     let mut again = World::on(Settings::default(), db);
     let mut c = again.client();
@@ -193,9 +161,7 @@ fn replacement_of_an_orphan_survives_restart() {
     assert_eq!(db.digest_mismatches(), 0);
     let mut again = World::on(Settings::default(), db);
     let mut c = again.client();
-    again
-        .exists(&mut c, "/e", false)
-        .expect("it was acknowledged");
+    again.exists(&mut c, "/e", false).expect("it was acknowledged");
 }
 
 pub(super) fn image_into(image: &crate::image::Image, db: &mut Database) {
@@ -234,10 +200,7 @@ fn a_wall_clock_that_jumps_changes_times_and_nothing_else() {
         let path = format!("/at{jump}");
         w.create(&mut c, &path, 0).unwrap();
         let stat = w.exists(&mut c, &path, false).unwrap();
-        assert_eq!(
-            stat.ctime, w.now.wall_ms,
-            "Stats tell the wall clock, back or ahead"
-        );
+        assert_eq!(stat.ctime, w.now.wall_ms, "Stats tell the wall clock, back or ahead");
         w.set(&mut c, "/mine", b"x", -1).unwrap();
         assert_eq!(w.server.stats().sessions_expired, 0);
         assert_eq!(w.server.stats().stalls, 0);

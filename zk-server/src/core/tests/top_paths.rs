@@ -79,28 +79,15 @@ fn the_most_used_paths_are_reported() {
     assert_eq!(w.reports(), [(reads.clone(), writes), (reads, more)]);
     // The first slot is too old now, and then the second.
     w.pass(20_000);
-    assert_eq!(
-        w.reports(),
-        [(vec![], counted(&[("/a", 1)])), (vec![], vec![])]
-    );
+    assert_eq!(w.reports(), [(vec![], counted(&[("/a", 1)])), (vec![], vec![])]);
 
-    let mut w = World::counting(PathStats {
-        max_depth: 2,
-        top: 1,
-        ..ALL
-    });
+    let mut w = World::counting(PathStats { max_depth: 2, top: 1, ..ALL });
     let mut c = w.long_lived_client();
     w.work(&mut c);
     w.pass(5_000);
-    assert_eq!(
-        w.reports(),
-        [(counted(&[("/a/b", 2)]), counted(&[("/a/b", 6)]))]
-    );
+    assert_eq!(w.reports(), [(counted(&[("/a/b", 2)]), counted(&[("/a/b", 6)]))]);
 
-    let mut w = World::counting(PathStats {
-        sample_rate: 0.1,
-        ..ALL
-    });
+    let mut w = World::counting(PathStats { sample_rate: 0.1, ..ALL });
     let mut c = w.long_lived_client();
     for _ in 0..1000 {
         w.exists(&mut c, "/", false).unwrap();
@@ -109,10 +96,7 @@ fn the_most_used_paths_are_reported() {
     let sampled = w.reports()[0].0[0].1;
     assert!((60..140).contains(&sampled), "{sampled} of 1000");
 
-    let mut w = World::counting(PathStats {
-        enabled: false,
-        ..ALL
-    });
+    let mut w = World::counting(PathStats { enabled: false, ..ALL });
     let mut c = w.long_lived_client();
     w.work(&mut c);
     w.pass(60_000);

@@ -9,25 +9,14 @@ fn events_come_before_the_reply_that_shows_the_change() {
     w.create(&mut c, "/a", 0).unwrap();
     w.get(&mut c, "/a", true).unwrap();
     w.children(&mut c, "/a", true).unwrap();
-    let set = SetDataRequest {
-        path: "/a",
-        data: None,
-        version: -1,
-    };
+    let set = SetDataRequest { path: "/a", data: None, version: -1 };
     let f = c.frame(OpCode::SetData, &set.to_vec());
     w.send(c.conn, &[f]);
     let replies = w.replies(c.conn);
     assert_eq!(replies[0].event(), (3, "/a".to_owned()));
     assert_eq!((replies[0].zxid, replies[1].zxid, replies.len()), (3, 3, 2));
-    assert_eq!(
-        w.get(&mut c, "/a", true).unwrap().0,
-        b"",
-        "null data reads as null"
-    );
-    let del = DeleteRequest {
-        path: "/a",
-        version: -1,
-    };
+    assert_eq!(w.get(&mut c, "/a", true).unwrap().0, b"", "null data reads as null");
+    let del = DeleteRequest { path: "/a", version: -1 };
     let f = c.frame(OpCode::Delete, &del.to_vec());
     w.send(c.conn, &[f]);
     let replies = w.replies(c.conn);
@@ -46,22 +35,10 @@ fn added_watches_stay_until_removed() {
     let mut other = w.client();
     w.create(&mut other, "/a", 0).unwrap();
     for (path, mode) in [("/a", 0), ("/", 1)] {
-        let r = w.call(
-            &mut c,
-            OpCode::AddWatch,
-            &AddWatchRequest { path, mode }.to_vec(),
-        );
+        let r = w.call(&mut c, OpCode::AddWatch, &AddWatchRequest { path, mode }.to_vec());
         assert_eq!(r.ok(), Ok(vec![0; 4]));
     }
-    let r = w.call(
-        &mut c,
-        OpCode::AddWatch,
-        &AddWatchRequest {
-            path: "/a",
-            mode: 2,
-        }
-        .to_vec(),
-    );
+    let r = w.call(&mut c, OpCode::AddWatch, &AddWatchRequest { path: "/a", mode: 2 }.to_vec());
     assert_eq!(r.ok(), Err(ErrorCode::MarshallingError));
     let mut events = Vec::new();
     for _ in 0..2 {
@@ -71,10 +48,7 @@ fn added_watches_stay_until_removed() {
         events.push(got.iter().map(Reply::event).collect::<Vec<_>>());
     }
     let ab = |t| (t, "/a/b".to_owned());
-    assert_eq!(
-        events[0],
-        [ab(1), (4, "/a".into()), ab(2), (4, "/a".into())]
-    );
+    assert_eq!(events[0], [ab(1), (4, "/a".into()), ab(2), (4, "/a".into())]);
     assert_eq!(events[0], events[1]);
     let ask = |path, watcher_type| WatchesRequest { path, watcher_type }.to_vec();
     for (op, path, kind, expected) in [
@@ -83,18 +57,9 @@ fn added_watches_stay_until_removed() {
         (OpCode::RemoveWatches, "/a", 3, Ok(vec![])),
         (OpCode::RemoveWatches, "/a", 3, Err(ErrorCode::NoWatcher)),
         (OpCode::RemoveWatches, "/", 5, Ok(vec![])),
-        (
-            OpCode::RemoveWatches,
-            "/",
-            9,
-            Err(ErrorCode::MarshallingError),
-        ),
+        (OpCode::RemoveWatches, "/", 9, Err(ErrorCode::MarshallingError)),
     ] {
-        assert_eq!(
-            w.call(&mut c, op, &ask(path, kind)).ok(),
-            expected,
-            "{op:?} {path} {kind}"
-        );
+        assert_eq!(w.call(&mut c, op, &ask(path, kind)).ok(), expected, "{op:?} {path} {kind}");
     }
     assert_eq!(w.server.watch_count(), 0);
 }
@@ -125,15 +90,7 @@ fn set_watches_tells_what_was_missed() {
     assert_eq!((done.xid, done.err, done.body.len()), (-8, 0, 0));
     let events: Vec<_> = replies.iter().map(Reply::event).collect();
     let e = |t, p: &str| (t, p.to_owned());
-    assert_eq!(
-        events,
-        [
-            e(3, "/changed"),
-            e(2, "/gone"),
-            e(1, "/same"),
-            e(4, "/parent")
-        ]
-    );
+    assert_eq!(events, [e(3, "/changed"), e(2, "/gone"), e(1, "/same"), e(4, "/parent")]);
     assert!(replies.iter().all(|r| r.zxid == -1));
     assert_eq!(w.server.watch_count(), 2 + 1 + 2 + 1);
     w.input(Input::Disconnected { conn: c.conn });

@@ -27,10 +27,7 @@ fn a_client_makes_reads_changes_and_deletes_a_znode() {
     assert_eq!(w.create(&mut c, "/a", 0), Err(ErrorCode::NodeExists));
     w.create(&mut c, "/a/b", 0).unwrap();
     assert_eq!(w.children(&mut c, "/", false).unwrap(), ["a", "zookeeper"]);
-    assert_eq!(
-        w.children(&mut c, "/zookeeper", false).unwrap(),
-        ["config", "quota"]
-    );
+    assert_eq!(w.children(&mut c, "/zookeeper", false).unwrap(), ["config", "quota"]);
     let stat = w.exists(&mut c, "/a", false).unwrap();
     assert_eq!((stat.cversion, stat.num_children, stat.pzxid), (1, 1, 6));
     assert_eq!(w.delete(&mut c, "/a", -1), Err(ErrorCode::NotEmpty));
@@ -54,13 +51,7 @@ fn names_of_sequential_nodes_count_the_parents_children() {
     assert_eq!(w.create(&mut c, "/q/", 3).unwrap(), "/q/0000000001");
     // Pipelined: the overlay counts what is not applied.
     w.auto_sync = false;
-    let body = CreateRequest {
-        path: "/q/n-",
-        data: None,
-        acl: vec![Acl::OPEN],
-        flags: 2,
-    }
-    .to_vec();
+    let body = CreateRequest { path: "/q/n-", data: None, acl: vec![Acl::OPEN], flags: 2 }.to_vec();
     let frames: Vec<_> = (0..3).map(|_| c.frame(OpCode::Create, &body)).collect();
     w.send(c.conn, &frames);
     assert_eq!(w.replies(c.conn), []);
@@ -68,17 +59,9 @@ fn names_of_sequential_nodes_count_the_parents_children() {
     let names: Vec<String> = w
         .replies(c.conn)
         .into_iter()
-        .map(|r| {
-            PathResponse::from_bytes(&r.ok().unwrap())
-                .unwrap()
-                .path
-                .to_owned()
-        })
+        .map(|r| PathResponse::from_bytes(&r.ok().unwrap()).unwrap().path.to_owned())
         .collect();
-    assert_eq!(
-        names,
-        ["/q/n-0000000002", "/q/n-0000000003", "/q/n-0000000004"]
-    );
+    assert_eq!(names, ["/q/n-0000000002", "/q/n-0000000003", "/q/n-0000000004"]);
     w.check_log();
 }
 
@@ -88,17 +71,8 @@ fn a_read_waits_behind_its_own_writes_only() {
     let (mut a, mut b) = (w.client(), w.client());
     w.create(&mut a, "/n", 0).unwrap();
     w.auto_sync = false;
-    let set = SetDataRequest {
-        path: "/n",
-        data: Some(b"1"),
-        version: -1,
-    }
-    .to_vec();
-    let get = PathWatchRequest {
-        path: "/n",
-        watch: false,
-    }
-    .to_vec();
+    let set = SetDataRequest { path: "/n", data: Some(b"1"), version: -1 }.to_vec();
+    let get = PathWatchRequest { path: "/n", watch: false }.to_vec();
     let frames = [
         a.frame(OpCode::GetData, &get),
         a.frame(OpCode::SetData, &set),
@@ -112,9 +86,7 @@ fn a_read_waits_behind_its_own_writes_only() {
     let zxid = w.server.last_processed_zxid();
     assert_eq!(w.get(&mut b, "/n", false).unwrap().0, b"data");
     assert_eq!(w.server.outstanding_requests(), 4);
-    w.input(Input::Logged {
-        zxid: Zxid(zxid.0 + 1),
-    });
+    w.input(Input::Logged { zxid: Zxid(zxid.0 + 1) });
     let versions = |replies: Vec<Reply>| -> Vec<(i32, i32)> {
         replies
             .into_iter()
@@ -137,10 +109,7 @@ fn a_multi_is_all_or_nothing() {
     let mut w = World::new();
     let mut c = w.client();
     w.auto_sync = false;
-    let check = CheckVersionRequest {
-        path: "/missing",
-        version: 1,
-    };
+    let check = CheckVersionRequest { path: "/missing", version: 1 };
     let bad = multi(&[
         (OpCode::Create, create_body("/m", 0)),
         (OpCode::Create, create_body("/m/s-", 2)),
@@ -150,32 +119,10 @@ fn a_multi_is_all_or_nothing() {
     let good = multi(&[
         (OpCode::Create, create_body("/m", 0)),
         (OpCode::Create2, create_body("/m/s-", 2)),
-        (
-            OpCode::SetData,
-            SetDataRequest {
-                path: "/m",
-                data: Some(b"new"),
-                version: 0,
-            }
-            .to_vec(),
-        ),
-        (
-            OpCode::Delete,
-            DeleteRequest {
-                path: "/m/s-0000000000",
-                version: 0,
-            }
-            .to_vec(),
-        ),
+        (OpCode::SetData, SetDataRequest { path: "/m", data: Some(b"new"), version: 0 }.to_vec()),
+        (OpCode::Delete, DeleteRequest { path: "/m/s-0000000000", version: 0 }.to_vec()),
     ]);
-    let mixed = multi(&[(
-        OpCode::GetData,
-        PathWatchRequest {
-            path: "/",
-            watch: false,
-        }
-        .to_vec(),
-    )]);
+    let mixed = multi(&[(OpCode::GetData, PathWatchRequest { path: "/", watch: false }.to_vec())]);
     let frames = [
         c.frame(OpCode::Multi, &bad),
         c.frame(OpCode::Multi, &good),
@@ -198,10 +145,7 @@ fn a_multi_is_all_or_nothing() {
         }
     };
     assert_eq!(replies[0].err, 0);
-    assert_eq!(
-        codes(&replies[0].body),
-        [(-1, 0), (-1, 0), (-1, -101), (-1, -2)]
-    );
+    assert_eq!(codes(&replies[0].body), [(-1, 0), (-1, 0), (-1, -101), (-1, -2)]);
     let mut r = Reader::new(&replies[1].body);
     assert_eq!(MultiHeader::read(&mut r).unwrap().op, 1);
     assert_eq!(<&str>::read(&mut r).unwrap(), "/m");
@@ -216,30 +160,13 @@ fn a_multi_is_all_or_nothing() {
     assert_eq!(replies[2].zxid, 4, "it took a zxid");
     w.auto_sync = true;
     let read = multi(&[
-        (
-            OpCode::GetData,
-            PathWatchRequest {
-                path: "/m",
-                watch: false,
-            }
-            .to_vec(),
-        ),
-        (
-            OpCode::GetChildren,
-            PathWatchRequest {
-                path: "/none",
-                watch: false,
-            }
-            .to_vec(),
-        ),
+        (OpCode::GetData, PathWatchRequest { path: "/m", watch: false }.to_vec()),
+        (OpCode::GetChildren, PathWatchRequest { path: "/none", watch: false }.to_vec()),
     ]);
     let body = w.call(&mut c, OpCode::MultiRead, &read).ok().unwrap();
     let mut r = Reader::new(&body);
     assert_eq!(MultiHeader::read(&mut r).unwrap().op, 4);
-    assert_eq!(
-        GetDataResponse::read(&mut r).unwrap().data,
-        Some(&b"new"[..])
-    );
+    assert_eq!(GetDataResponse::read(&mut r).unwrap().data, Some(&b"new"[..]));
     assert_eq!(MultiHeader::read(&mut r).unwrap().err, -101);
     w.check_log();
 }
@@ -248,29 +175,17 @@ fn a_multi_is_all_or_nothing() {
 fn acls_are_checked_and_hashes_hidden() {
     let mut w = World::new();
     let (mut owner, mut other) = (w.client(), w.client());
-    let auth = AuthPacket {
-        auth_type: 0,
-        scheme: "digest",
-        auth: Some(b"bob:secret"),
-    };
-    w.send(
-        owner.conn,
-        &[frame(-4, OpCode::Auth.code(), &auth.to_vec())],
-    );
+    let auth = AuthPacket { auth_type: 0, scheme: "digest", auth: Some(b"bob:secret") };
+    w.send(owner.conn, &[frame(-4, OpCode::Auth.code(), &auth.to_vec())]);
     let r = &w.replies(owner.conn)[0];
     assert_eq!((r.xid, r.zxid, r.err), (-4, 0, 0));
     let body = CreateRequest {
         path: "/p",
         data: None,
-        acl: vec![
-            Acl::new(perms::ALL, Id::new("auth", "")),
-            Acl::new(perms::READ, Id::ANYONE),
-        ],
+        acl: vec![Acl::new(perms::ALL, Id::new("auth", "")), Acl::new(perms::READ, Id::ANYONE)],
         flags: 0,
     };
-    w.call(&mut owner, OpCode::Create, &body.to_vec())
-        .ok()
-        .unwrap();
+    w.call(&mut owner, OpCode::Create, &body.to_vec()).ok().unwrap();
     assert_eq!(w.set(&mut other, "/p", b"", -1), Err(ErrorCode::NoAuth));
     w.set(&mut owner, "/p", b"", -1).unwrap();
     let ask = PathRequest { path: "/p" }.to_vec();
@@ -284,17 +199,9 @@ fn acls_are_checked_and_hashes_hidden() {
     assert_eq!(ids(&seen), ["bob:x", "anyone"]);
     let who = w.call(&mut owner, OpCode::WhoAmI, &[]).ok().unwrap();
     let who = WhoAmIResponse::from_bytes(&who).unwrap();
-    let who: Vec<_> = who
-        .client_info
-        .iter()
-        .map(|i| (i.auth_scheme, i.user))
-        .collect();
+    let who: Vec<_> = who.client_info.iter().map(|i| (i.auth_scheme, i.user)).collect();
     assert_eq!(who, [("ip", "127.0.0.1"), ("digest", "bob")]);
-    let bad = AuthPacket {
-        auth_type: 0,
-        scheme: "kerberos",
-        auth: None,
-    };
+    let bad = AuthPacket { auth_type: 0, scheme: "kerberos", auth: None };
     w.send(other.conn, &[frame(-4, OpCode::Auth.code(), &bad.to_vec())]);
     assert_eq!(w.replies(other.conn)[0].err, ErrorCode::AuthFailed.code());
     assert!(w.closed.contains(&other.conn));
@@ -318,11 +225,7 @@ fn pipelined_writes_continue_behind_reads_and_reads_see_earlier_writes() {
             _ => {
                 let (path, data) = ("/n", Some(&b"x"[..]));
                 let version = -1;
-                let set = SetDataRequest {
-                    path,
-                    data,
-                    version,
-                };
+                let set = SetDataRequest { path, data, version };
                 c.frame(OpCode::SetData, &set.to_vec())
             }
         })
@@ -358,8 +261,7 @@ fn the_time_of_a_batch_is_shared_by_what_was_done_in_it() {
     w.create(&mut c, "/a", 0).unwrap();
     w.create(&mut c, "/b", 0).unwrap();
     w.server.note_work(|| 900);
-    w.server
-        .note_work(|| panic!("nothing was done, so no clock is read"));
+    w.server.note_work(|| panic!("nothing was done, so no clock is read"));
     let work = &w.server.stats().work;
     let prepared = &work.prepared;
     assert_eq!((prepared.count(), prepared.sum()), (3, 950));

@@ -10,34 +10,21 @@ use super::super::links::{Links, Order, Wire};
 use crate::ids::{Now, ServerId};
 
 fn at(ms: u64) -> Now {
-    Now {
-        mono_us: ms * 1000,
-        wall_ms: 0,
-    }
+    Now { mono_us: ms * 1000, wall_ms: 0 }
 }
 
 fn address(id: i64) -> Address {
-    Address {
-        host: format!("h{id}"),
-        port: 3888,
-    }
+    Address { host: format!("h{id}"), port: 3888 }
 }
 
 fn links(me: i64) -> Links {
     let mut links = Links::new(ServerId(me));
-    links.configure(
-        (1..=3)
-            .map(|id| (ServerId(id), vec![address(id)]))
-            .collect(),
-    );
+    links.configure((1..=3).map(|id| (ServerId(id), vec![address(id)])).collect());
     links
 }
 
 fn from(server: i64) -> InitialMessage {
-    InitialMessage {
-        server,
-        addresses: vec![address(server)],
-    }
+    InitialMessage { server, addresses: vec![address(server)] }
 }
 
 fn ip(last: u8) -> IpAddr {
@@ -55,22 +42,13 @@ fn orders(f: impl FnOnce(&mut Vec<Order>)) -> Vec<Order> {
 }
 
 fn dial(server: i64) -> Order {
-    Order::Dial {
-        server: ServerId(server),
-        addresses: vec![address(server)],
-    }
+    Order::Dial { server: ServerId(server), addresses: vec![address(server)] }
 }
 
 fn kept(wire: Wire, server: i64) -> [Order; 2] {
     [
-        Order::Keep {
-            wire,
-            server: ServerId(server),
-        },
-        Order::Reach {
-            server: ServerId(server),
-            gone: false,
-        },
+        Order::Keep { wire, server: ServerId(server) },
+        Order::Reach { server: ServerId(server), gone: false },
     ]
 }
 
@@ -84,10 +62,7 @@ fn the_higher_id_dials_and_keeps() {
     let out = orders(|out| two.on_dialled(ServerId(1), Wire(7), ip(1), at(2), out));
     assert_eq!(out, kept(Wire(7), 1));
     let out = orders(|out| two.send(ServerId(1), message(), true, at(3), out));
-    let write = Order::Write {
-        wire: Wire(7),
-        message: message(),
-    };
+    let write = Order::Write { wire: Wire(7), message: message() };
     assert_eq!(out, [write]);
 }
 
@@ -116,10 +91,7 @@ fn the_lower_id_dials_and_is_dialled_back() {
 
 /// A connection that waits for the one that the higher id makes.
 fn held(wire: Wire, server: i64) -> Order {
-    Order::Keep {
-        wire,
-        server: ServerId(server),
-    }
+    Order::Keep { wire, server: ServerId(server) }
 }
 
 #[test]
@@ -135,10 +107,7 @@ fn a_server_that_does_not_dial_back_is_tried_again() {
     orders(|out| one.on_dialled(ServerId(2), Wire(2), ip(2), at(2003), out));
     let (since, why) = one.contacts()[0].failing.clone().unwrap();
     assert_eq!(since, 1000);
-    assert!(
-        why.contains("election port of this server, h1:3888"),
-        "{why}"
-    );
+    assert!(why.contains("election port of this server, h1:3888"), "{why}");
 }
 
 /// A firewall on the machine of server 1 blocks all incoming connections.
@@ -156,10 +125,7 @@ fn connection_of_the_lower_id_is_used_when_dialling_back_fails() {
     );
     assert_eq!(out[1..], kept(Wire(1), 1));
     assert_eq!(two.connected_servers(), [ServerId(1)]);
-    let write = Order::Write {
-        wire: Wire(1),
-        message: message(),
-    };
+    let write = Order::Write { wire: Wire(1), message: message() };
     let out = orders(|out| two.send(ServerId(1), message(), true, at(5002), out));
     assert_eq!(out, std::slice::from_ref(&write));
     assert!(one.connected_servers().is_empty());
@@ -199,13 +165,8 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     assert_eq!(
         out,
         [
-            Order::Info(format!(
-                "Cannot open channel to 1 at election address {why}"
-            )),
-            Order::Reach {
-                server: ServerId(1),
-                gone: true
-            },
+            Order::Info(format!("Cannot open channel to 1 at election address {why}")),
+            Order::Reach { server: ServerId(1), gone: true },
         ]
     );
     let (mut warnings, mut tries) = (0, 0);
@@ -221,10 +182,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     // It dials, so it runs; but the address in its message is wrong.
     for second in [130, 132] {
         let out = orders(|out| three.on_accepted(Wire(9), ip(1), from(1), at(second * 1000), out));
-        let reach = |gone| Order::Reach {
-            server: ServerId(1),
-            gone,
-        };
+        let reach = |gone| Order::Reach { server: ServerId(1), gone };
         assert_eq!(out[..2], [reach(false), held(Wire(9), 1)]);
         assert_eq!(out.last(), Some(&dial(1)));
         orders(|out| three.on_closed(Wire(9), at(second * 1000), out));
@@ -233,10 +191,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
         assert_eq!(out, [reach(true)], "logged already");
     }
     let out = orders(|out| three.on_dialled(ServerId(1), Wire(10), ip(1), at(133_000), out));
-    assert!(
-        matches!(&out[0], Order::Info(text) if text.contains("reach again")),
-        "{out:?}"
-    );
+    assert!(matches!(&out[0], Order::Info(text) if text.contains("reach again")), "{out:?}");
 }
 
 #[test]
@@ -261,16 +216,8 @@ fn an_id_that_is_given_twice_names_both() {
     other.addresses[0].host = "elsewhere".into();
     let out = orders(|out| one.on_accepted(Wire(1), ip(9), other.clone(), at(0), out));
     assert_eq!(out[0], Order::Close { wire: Wire(1) });
-    let Order::Warn(text) = &out[1] else {
-        panic!("{out:?}")
-    };
-    for part in [
-        "our own ID",
-        "10.0.0.9",
-        "elsewhere:3888",
-        "h1:3888",
-        "myid",
-    ] {
+    let Order::Warn(text) = &out[1] else { panic!("{out:?}") };
+    for part in ["our own ID", "10.0.0.9", "elsewhere:3888", "h1:3888", "myid"] {
         assert!(text.contains(part), "{text}");
     }
     let out = orders(|out| one.on_accepted(Wire(2), ip(9), other, at(1), out));
@@ -289,10 +236,7 @@ fn servers_of_no_configuration_are_limited() {
     five.configure(BTreeMap::from([(ServerId(500), vec![address(500)])]));
     let out = orders(|out| five.on_accepted(Wire(1), ip(1), from(4), at(0), out));
     assert_eq!(out, [held(Wire(1), 4), dial(4)], "a joiner");
-    let observer = InitialMessage {
-        server: i64::MAX,
-        addresses: Vec::new(),
-    };
+    let observer = InitialMessage { server: i64::MAX, addresses: Vec::new() };
     let out = orders(|out| five.on_accepted(Wire(2), ip(1), observer, at(0), out));
     assert_eq!(out, kept(Wire(2), -1));
     let out = orders(|out| {
@@ -394,10 +338,7 @@ fn connections_that_end_at_once_are_redialled_with_a_delay() {
 #[test]
 fn of_the_addresses_that_a_server_names_a_few_are_dialled() {
     let mut links = links(3);
-    let many = InitialMessage {
-        server: 2,
-        addresses: (10..500).map(address).collect(),
-    };
+    let many = InitialMessage { server: 2, addresses: (10..500).map(address).collect() };
     let out = orders(|out| links.on_accepted(Wire(1), ip(2), many, at(0), out));
     let dialled = out.iter().find_map(|order| match order {
         Order::Dial { addresses, .. } => Some(addresses.len()),

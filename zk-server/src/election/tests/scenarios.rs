@@ -13,10 +13,7 @@ fn the_longest_log_leads_then_the_highest_id() {
     for (id, zxid) in [(1, 5), (2, 9), (3, 7)] {
         table.start(id, 4, zxid);
     }
-    assert!(
-        table.decide(1000) < 10,
-        "all have voted: nothing to wait for"
-    );
+    assert!(table.decide(1000) < 10, "all have voted: nothing to wait for");
     assert_eq!(table.leader(), 2);
 
     let mut table = Table::new(voters(1..=3));
@@ -50,9 +47,7 @@ fn two_of_three_wait_for_a_third_that_has_sent_nothing() {
     table.start(1, 1, 1);
     table.start(2, 1, 1);
     for id in [1, 2] {
-        table.with(id, |e, now, out| {
-            e.set_unreachable(ServerId(3), true, now, out)
-        });
+        table.with(id, |e, now, out| e.set_unreachable(ServerId(3), true, now, out));
     }
     assert!(table.decide(1000) >= 200, "it may be starting");
     assert_eq!(table.leader(), 2);
@@ -62,12 +57,8 @@ fn two_of_three_wait_for_a_third_that_has_sent_nothing() {
 fn one_of_three_decides_nothing() {
     let mut table = Table::new(voters(1..=3));
     table.start(3, 1, 1);
-    table.with(3, |e, now, out| {
-        e.set_unreachable(ServerId(1), true, now, out)
-    });
-    table.with(3, |e, now, out| {
-        e.set_unreachable(ServerId(2), true, now, out)
-    });
+    table.with(3, |e, now, out| e.set_unreachable(ServerId(1), true, now, out));
+    table.with(3, |e, now, out| e.set_unreachable(ServerId(2), true, now, out));
     table.run_for(600_000);
     assert_eq!(table.states(), [(3, PeerState::Looking, 3)]);
     // to two others, 200, 400 ... 3000 ms apart
@@ -262,9 +253,7 @@ fn late_loss_detection_costs_no_extra_interval() {
     for (id, late) in [(2, 0), (1, 12)] {
         table.run_for(late);
         table.look(id);
-        table.with(id, |e, now, out| {
-            e.set_unreachable(ServerId(3), true, now, out)
-        });
+        table.with(id, |e, now, out| e.set_unreachable(ServerId(3), true, now, out));
     }
     let took = table.decide(1000);
     assert!(took < 5, "{took}");
@@ -368,10 +357,7 @@ fn server_that_logged_its_own_joining_helps_one_that_did_not() {
 fn a_newer_configuration_in_a_notification_is_reported() {
     let now = Now::default();
     let basis = basis(1, 1);
-    let settings = Settings {
-        reconfig: true,
-        ..Settings::default()
-    };
+    let settings = Settings { reconfig: true, ..Settings::default() };
     let mut election = Election::new(ServerId(1), settings, voters(1..=3), basis);
     let mut out = Vec::new();
     election.start_round(basis, now, &mut out);
@@ -387,32 +373,21 @@ fn a_newer_configuration_in_a_notification_is_reported() {
     };
     out.clear();
     election.on_notification(ServerId(3), &notification, now, &mut out);
-    assert_eq!(
-        out,
-        [Effect::NewerView(newer.clone())],
-        "and no vote is counted"
-    );
+    assert_eq!(out, [Effect::NewerView(newer.clone())], "and no vote is counted");
     election.set_views(newer, None);
     election.start_round(basis, now, &mut out);
     out.clear();
     notification.config = Bytes::from_static(b"nonsense");
     notification.round = 2;
     election.on_notification(ServerId(3), &notification, now, &mut out);
-    assert_eq!(
-        election.vote().leader,
-        ServerId(3),
-        "a text that can't be read costs no vote"
-    );
+    assert_eq!(election.vote().leader, ServerId(3), "a text that can't be read costs no vote");
     let off = Settings::default();
     let mut election = Election::new(ServerId(1), off, voters(1..=3), basis);
     election.start_round(basis, now, &mut out);
     out.clear();
     notification.config = voters([1]).with_version(Zxid(9)).text().clone();
     election.on_notification(ServerId(3), &notification, now, &mut out);
-    assert!(
-        !out.iter()
-            .any(|effect| matches!(effect, Effect::NewerView(_)))
-    );
+    assert!(!out.iter().any(|effect| matches!(effect, Effect::NewerView(_))));
 }
 
 #[test]
@@ -430,17 +405,11 @@ fn non_voters_are_answered_and_not_for_ever() {
         version: 2,
         config: Bytes::new(),
     };
-    table.with(1, |e, now, out| {
-        e.on_notification(ServerId(8), &notification, now, out)
-    });
+    table.with(1, |e, now, out| e.on_notification(ServerId(8), &notification, now, out));
     let before = table.sent;
     table.run_for(1000);
     assert!(table.sent - before < 100, "{}", table.sent - before);
-    assert_eq!(
-        table.servers[&1].vote().leader,
-        ServerId(1),
-        "its vote does not count"
-    );
+    assert_eq!(table.servers[&1].vote().leader, ServerId(1), "its vote does not count");
 }
 
 #[test]
@@ -453,19 +422,10 @@ fn a_designated_leader_needs_no_election() {
     table.run_for(10);
     let states = [1, 2, 3].map(|id| {
         let mut state = PeerState::Looking;
-        table.with(id, |e, _, _| {
-            state = e.designate_leader(ServerId(2), Zxid(5))
-        });
+        table.with(id, |e, _, _| state = e.designate_leader(ServerId(2), Zxid(5)));
         state
     });
-    assert_eq!(
-        states,
-        [
-            PeerState::Following,
-            PeerState::Leading,
-            PeerState::Following
-        ]
-    );
+    assert_eq!(states, [PeerState::Following, PeerState::Leading, PeerState::Following]);
     for id in 1..=3 {
         table.with(id, |e, _, _| e.set_epoch(Epoch(2)));
     }
@@ -493,9 +453,7 @@ fn rounds_wrap_around_after_the_last_number() {
         version: 2,
         config: Bytes::new(),
     };
-    table.with(2, |e, now, out| {
-        e.on_notification(ServerId(1), &last, now, out)
-    });
+    table.with(2, |e, now, out| e.on_notification(ServerId(1), &last, now, out));
     for _ in 0..3 {
         table.run_for(1000);
         for id in 1..=3 {
@@ -563,10 +521,7 @@ fn an_oracle_decides_between_two() {
 #[test]
 fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
     let basis = basis(1, 1);
-    let mut now = Now {
-        mono_us: 1_000_000,
-        wall_ms: 0,
-    };
+    let mut now = Now { mono_us: 1_000_000, wall_ms: 0 };
     let mut election = Election::new(ServerId(1), Settings::default(), voters(1..=4), basis);
     let mut out = Vec::new();
     election.on_leader_unreached(ServerId(3), now);
@@ -596,20 +551,14 @@ fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
 #[test]
 fn vote_for_a_passed_over_server_does_not_yield_to_a_shorter_history() {
     let basis = basis(1, 5);
-    let mut now = Now {
-        mono_us: 1_000_000,
-        wall_ms: 0,
-    };
+    let mut now = Now { mono_us: 1_000_000, wall_ms: 0 };
     let mut election = Election::new(ServerId(3), Settings::default(), voters(1..=5), basis);
     let mut out = Vec::new();
     election.start_round(basis, now, &mut out);
     // sender, its candidate and that one's zxid; the wait in ms, and the vote after it
-    for (from, leader, zxid, wait_ms, vote) in [
-        (1, 2, 5, 400, 2),
-        (4, 5, 5, 0, 5),
-        (1, 3, 5, 400, 3),
-        (2, 1, 1, 0, 3),
-    ] {
+    for (from, leader, zxid, wait_ms, vote) in
+        [(1, 2, 5, 400, 2), (4, 5, 5, 0, 5), (1, 3, 5, 400, 3), (2, 1, 1, 0, 3)]
+    {
         let notification = Notification {
             state: PeerState::Looking,
             leader,
@@ -622,11 +571,7 @@ fn vote_for_a_passed_over_server_does_not_yield_to_a_shorter_history() {
         election.on_notification(ServerId(from), &notification, now, &mut out);
         now.mono_us += wait_ms * 1000;
         election.tick(now, &mut out);
-        assert_eq!(
-            election.vote().leader,
-            ServerId(vote),
-            "after {from} voted for {leader}"
-        );
+        assert_eq!(election.vote().leader, ServerId(vote), "after {from} voted for {leader}");
     }
 }
 

@@ -84,10 +84,7 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
             continue;
         }
         let mut hello = Vec::new();
-        let initial = InitialMessage {
-            server: net.settings.me.0,
-            addresses: own.clone(),
-        };
+        let initial = InitialMessage { server: net.settings.me.0, addresses: own.clone() };
         initial.encode(net.settings.multi_address, &mut hello);
         net.probing.store(true, Ordering::Release);
         let sent = stream.write_all(&hello).await;
@@ -150,10 +147,7 @@ async fn accept(
             let Some((stream, read, initial)) = identified else {
                 return;
             };
-            tracing::debug!(
-                "Received connection request from {remote}: server {}",
-                initial.server
-            );
+            tracing::debug!("Received connection request from {remote}: server {}", initial.server);
             let (wire, slot) = task.add();
             task.on_accepted(wire, remote, initial);
             task.run(wire, &slot, stream, read).await;

@@ -30,9 +30,7 @@ pub(super) async fn run(
 ) {
     let connect_timeout = net.settings.connect_timeout;
     let tls = net.settings.tls.clone();
-    let host = addresses
-        .first()
-        .map_or_else(String::new, |first| first.host.clone());
+    let host = addresses.first().map_or_else(String::new, |first| first.host.clone());
     let (mut stream, remote) = match connect(addresses, connect_timeout, tls).await {
         Ok(connected) => connected,
         Err(failed) => {
@@ -47,14 +45,9 @@ pub(super) async fn run(
     let greeting = async {
         let sent = stream.write_all(&hello).await;
         sent.map_err(|error| error.to_string())?;
-        peer_auth::log_in(
-            net.settings.auth.as_deref(),
-            &host,
-            &mut stream,
-            connect_timeout,
-        )
-        .await
-        .map_err(|error| error.to_string())
+        peer_auth::log_in(net.settings.auth.as_deref(), &host, &mut stream, connect_timeout)
+            .await
+            .map_err(|error| error.to_string())
     };
     if let Err(why) = greeting.await {
         let reason = format!("{remote}: {why}");
@@ -98,10 +91,7 @@ async fn connect(
             dial::connect(&address, connect_timeout, tls.as_deref()).await
         });
     }
-    let mut all = Failed {
-        refused: true,
-        reason: String::new(),
-    };
+    let mut all = Failed { refused: true, reason: String::new() };
     while let Some(tried) = tries.join_next().await {
         match tried {
             Ok(Ok(connected)) => return Ok(connected),

@@ -81,7 +81,10 @@ pub enum FromServer {
         notification: Notification,
     },
     /// see `Election::set_unreachable`
-    Reach { server: ServerId, gone: bool },
+    Reach {
+        server: ServerId,
+        gone: bool,
+    },
 }
 
 /// A start waits this long for a port that is tried for ever: clients are answered then.
@@ -369,9 +372,7 @@ impl ElectionNet {
 
 impl fmt::Debug for ElectionNet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ElectionNet")
-            .field("settings", &self.settings)
-            .finish_non_exhaustive()
+        f.debug_struct("ElectionNet").field("settings", &self.settings).finish_non_exhaustive()
     }
 }
 
@@ -400,10 +401,7 @@ fn election_addresses(active: &View, proposed: Option<&View>) -> BTreeMap<Server
         for server in &view.config().servers {
             let known = all.entry(ServerId(server.id)).or_default();
             for (host, _, port) in &server.addresses {
-                let address = Address {
-                    host: host.clone(),
-                    port: *port,
-                };
+                let address = Address { host: host.clone(), port: *port };
                 if !known.contains(&address) {
                     known.push(address);
                 }

@@ -53,9 +53,8 @@ impl ElectionNet {
             }
             Err(error) => Some(error).filter(|error| error.kind() != std::io::ErrorKind::TimedOut),
         };
-        error.map_or(PortState::Listening, |error| {
-            PortState::Refused(format!("{address}: {error}"))
-        })
+        error
+            .map_or(PortState::Listening, |error| PortState::Refused(format!("{address}: {error}")))
     }
 }
 

@@ -44,10 +44,7 @@ pub(super) struct End {
 
 impl From<String> for End {
     fn from(why: String) -> Self {
-        Self {
-            why,
-            is_unanswered: false,
-        }
+        Self { why, is_unanswered: false }
     }
 }
 
@@ -55,10 +52,7 @@ impl From<io::Error> for End {
     fn from(error: io::Error) -> Self {
         use io::ErrorKind::{HostUnreachable, NetworkUnreachable, TimedOut};
         let kinds = [HostUnreachable, NetworkUnreachable, TimedOut];
-        Self {
-            why: error.to_string(),
-            is_unanswered: kinds.contains(&error.kind()),
-        }
+        Self { why: error.to_string(), is_unanswered: kinds.contains(&error.kind()) }
     }
 }
 

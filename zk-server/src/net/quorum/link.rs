@@ -219,9 +219,7 @@ impl Link {
                 return Todo::Snapshot(image);
             }
         }
-        Todo::Wait {
-            write: out.blocked && self.write.get().is_some(),
-        }
+        Todo::Wait { write: out.blocked && self.write.get().is_some() }
     }
 
     fn write_queued(&self, out: &mut Outbox) {
@@ -286,9 +284,7 @@ impl Outbox {
     fn record_drained(&mut self) {
         if let (true, Some(since)) = (self.items.is_empty(), self.since) {
             let ms = since.elapsed().as_millis();
-            self.metrics
-                .ms
-                .record(u64::try_from(ms).unwrap_or(u64::MAX));
+            self.metrics.ms.record(u64::try_from(ms).unwrap_or(u64::MAX));
             (self.packets, self.since) = (0, None);
         }
     }

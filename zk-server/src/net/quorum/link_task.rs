@@ -51,9 +51,7 @@ pub(super) async fn run_outgoing(
     let Some(core) = net.core() else { return };
     let addresses = net.server(server);
     let addresses = addresses.map_or_else(Vec::new, |server| net.addresses(&server, port));
-    let host = addresses
-        .first()
-        .map_or_else(String::new, |(host, _)| host.clone());
+    let host = addresses.first().map_or_else(String::new, |(host, _)| host.clone());
     let settings = &net.settings;
     let connecting = dial::connect(addresses, settings.connect_timeout, settings.tls.clone());
     let connected = tokio::select! {
@@ -111,18 +109,13 @@ pub(super) async fn run_incoming(
         Err(why) => return core.warn_of_non_server(peer, &why),
     };
     if crowded && !net.is_from_member(&packet) {
-        return core.warn_of_non_server(
-            peer,
-            "it is in no configuration, and file descriptors are short",
-        );
+        return core
+            .warn_of_non_server(peer, "it is in no configuration, and file descriptors are short");
     }
     let link = net.add(net.next_accepted());
     let (read, write) = stream.into_halves(&mut buf);
     link.open(write);
-    core.handle_peer_input(PeerInput::Accepted {
-        link: link.id,
-        peer,
-    });
+    core.handle_peer_input(PeerInput::Accepted { link: link.id, peer });
     core.handle_packets(link.id, [packet]);
     let mut talk = LinkTask::new(&net, &core, &link, read, peer.to_string(), false);
     talk.buf = buf;
@@ -189,10 +182,7 @@ fn finish(net: &QuorumNet, core: &Core, link: &Link, end: End) {
         }
     }
     if let (Err(reason), false) = (end, link.is_closed()) {
-        core.handle_peer_input(PeerInput::Gone {
-            link: link.id,
-            reason,
-        });
+        core.handle_peer_input(PeerInput::Gone { link: link.id, reason });
     }
 }
 
@@ -306,8 +296,7 @@ impl<'a> LinkTask<'a> {
         let (give, mut pieces) = mpsc::channel::<Bytes>(PIECES);
         let walking = tokio::task::spawn_blocking(move || {
             wire::send(&*image.0, SNAPSHOT_CHUNK_BYTES, |piece| {
-                give.blocking_send(piece)
-                    .map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
+                give.blocking_send(piece).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
             })
         });
         let mut sent = 0;
@@ -329,8 +318,7 @@ impl<'a> LinkTask<'a> {
             zxid.0,
             self.peer
         );
-        self.core
-            .handle_peer_input(PeerInput::SnapshotSent { link: self.link.id });
+        self.core.handle_peer_input(PeerInput::SnapshotSent { link: self.link.id });
         self.link.flush_more();
         Ok(())
     }
@@ -398,10 +386,7 @@ impl<'a> LinkTask<'a> {
         );
         let database =
             deferred_flush::flush_and_block(|| receiver.finish(zxid, &self.net.settings.database));
-        self.core.handle_peer_input(PeerInput::Snapshot {
-            link: self.link.id,
-            database,
-        });
+        self.core.handle_peer_input(PeerInput::Snapshot { link: self.link.id, database });
         Ok(())
     }
 }
@@ -421,8 +406,5 @@ async fn wait_writable(link: &Link) {
 }
 
 fn stalled_message(limit: Duration) -> String {
-    format!(
-        "the snapshot stood still for {} ms (initLimit)",
-        limit.as_millis()
-    )
+    format!("the snapshot stood still for {} ms (initLimit)", limit.as_millis())
 }

@@ -60,17 +60,9 @@ fn start_link(stream: TcpStream, peer: SocketAddr, net: &Arc<QuorumNet>, core: A
     }
     let settings = &net.settings;
     set_socket_options(&stream, settings.accepted_nodelay, settings.keep_alive);
-    let place = net
-        .pending_handshakes
-        .acquire(peer.ip(), net.descriptors.is_crowded(&stream));
+    let place = net.pending_handshakes.acquire(peer.ip(), net.descriptors.is_crowded(&stream));
     // A task of its own: it outlives the listener.
-    net.runtime.spawn(link_task::run_incoming(
-        net.clone(),
-        core,
-        stream,
-        peer,
-        place,
-    ));
+    net.runtime.spawn(link_task::run_incoming(net.clone(), core, stream, peer, place));
 }
 
 /// A port that stays in use for longer is not held by the listener that was just closed.
@@ -129,10 +121,7 @@ pub(super) async fn wait_until_bindable(net: Weak<QuorumNet>) {
 
 /// Whether a line about a port that can't be bound is due; then it counts as logged.
 pub(super) fn may_log_unbound(net: &QuorumNet) -> bool {
-    let mut last_logged = net
-        .logged_unbound_at
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut last_logged = net.logged_unbound_at.lock().unwrap_or_else(PoisonError::into_inner);
     let due = last_logged.is_none_or(|at| at.elapsed() > LOG_AGAIN_AFTER);
     if due {
         *last_logged = Some(Instant::now());
@@ -163,10 +152,7 @@ pub(super) struct Unbound {
 
 impl Unbound {
     fn because(why: &'static str) -> Self {
-        Self {
-            explain: Box::new(|| why.to_owned()),
-            port_in_use: None,
-        }
+        Self { explain: Box::new(|| why.to_owned()), port_in_use: None }
     }
 
     pub(super) fn why(&self) -> String {
@@ -186,11 +172,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
     };
     let mut listeners = Vec::new();
     for (host, port) in net.addresses(&server, which) {
-        let bound_host = if net.settings.listen_on_all {
-            ""
-        } else {
-            &host
-        };
+        let bound_host = if net.settings.listen_on_all { "" } else { &host };
         let bound = proto_runtime::net::listen::bind_host(bound_host, port).await;
         listeners.push(bound.map_err(|error| {
             let (what, line) = match which {

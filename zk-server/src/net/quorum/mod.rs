@@ -100,10 +100,7 @@ impl QuorumNet {
             core: OnceLock::new(),
             links: Mutex::default(),
             next_accepted: AtomicU64::new(1),
-            views: Mutex::new(Views {
-                active: view,
-                proposed: None,
-            }),
+            views: Mutex::new(Views { active: view, proposed: None }),
             listening: Mutex::default(),
             watched: AtomicBool::new(false),
             pending_handshakes: Arc::default(),
@@ -135,9 +132,7 @@ impl QuorumNet {
 
     /// Bytes that wait to be written on a link.
     pub fn queued_bytes(&self, link: LinkId) -> usize {
-        self.links()
-            .get(&link)
-            .map_or(0, |link| link.queued_bytes())
+        self.links().get(&link).map_or(0, |link| link.queued_bytes())
     }
 
     /// One that is only proposed adds to the one in use.
@@ -203,8 +198,7 @@ impl QuorumNet {
 
     pub fn dial(self: &Arc<Self>, id: LinkId, server: ServerId, port: Port) {
         let link = self.add(id);
-        self.runtime
-            .spawn(link_task::run_outgoing(self.clone(), link, server, port));
+        self.runtime.spawn(link_task::run_outgoing(self.clone(), link, server, port));
     }
 
     /// Where that port of a server is.
@@ -219,10 +213,7 @@ impl QuorumNet {
 
     /// Accepts connections on that port from here on, or on none.
     pub fn listen(self: &Arc<Self>, port: Option<Port>) {
-        let mut listening = self
-            .listening
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut listening = self.listening.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(task) = listening.take() {
             task.abort();
         }
@@ -246,8 +237,7 @@ impl QuorumNet {
 
     fn report_cannot_lead(self: &Arc<Self>, reason: &str) {
         if !self.watched.swap(true, Ordering::Relaxed) {
-            self.runtime
-                .spawn(listen::wait_until_bindable(Arc::downgrade(self)));
+            self.runtime.spawn(listen::wait_until_bindable(Arc::downgrade(self)));
         }
         if let Some(core) = self.core() {
             let reason = reason.to_owned();

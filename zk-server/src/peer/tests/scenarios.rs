@@ -16,10 +16,7 @@ use crate::zab::testing::reconfig;
 use crate::{core, election, zab};
 
 fn at(ms: u64) -> Now {
-    Now {
-        mono_us: 1_000_000 + ms * 1000,
-        wall_ms: 0,
-    }
+    Now { mono_us: 1_000_000 + ms * 1000, wall_ms: 0 }
 }
 
 struct Alone {
@@ -38,10 +35,7 @@ impl Alone {
         let id = ServerId(id);
         let mut settings = PeerSettings {
             id,
-            server: core::Settings {
-                server_id: id,
-                ..core::Settings::default()
-            },
+            server: core::Settings { server_id: id, ..core::Settings::default() },
             zab: zab::Settings::DEFAULT,
             election: election::Settings::default(),
             commit_log_count: 500,
@@ -58,10 +52,7 @@ impl Alone {
             active: View::parse("test", lines.as_bytes(), false).unwrap(),
             seen: None,
         };
-        let mut alone = Self {
-            peer: Peer::new(settings, start, at(0)),
-            out: Vec::new(),
-        };
+        let mut alone = Self { peer: Peer::new(settings, start, at(0)), out: Vec::new() };
         alone.gets(0, PeerInput::Tick);
         alone
     }
@@ -102,13 +93,7 @@ impl Alone {
                 version: Notification::VERSION,
                 config: Bytes::new(),
             };
-            self.gets(
-                ms,
-                PeerInput::Notification {
-                    from: ServerId(from),
-                    notification,
-                },
-            );
+            self.gets(ms, PeerInput::Notification { from: ServerId(from), notification });
         }
         assert_eq!(self.peer.status().state, PeerState::Following);
     }
@@ -173,13 +158,7 @@ fn an_observer_waits_before_it_looks_again() {
             config: bytes::Bytes::new(),
         };
         let from = 1;
-        alone.gets(
-            5,
-            PeerInput::Notification {
-                from: ServerId(from),
-                notification: leads,
-            },
-        );
+        alone.gets(5, PeerInput::Notification { from: ServerId(from), notification: leads });
         let link = LinkId::FIRST_DIALLED;
         alone.gets(6, PeerInput::Connected { link });
         assert_eq!(alone.peer.status().state, PeerState::Observing);
@@ -258,9 +237,7 @@ fn a_leader_whose_disk_does_not_keep_up_gives_up() {
     for n in 2..=12 {
         assert_eq!(alone.peer.status().state, PeerState::Leading);
         let (zxid, record) = (Zxid(1 << 32 | n), Bytes::from_static(&[0; 100]));
-        alone
-            .peer
-            .send_disk_order(DiskOrder::Append { zxid, record }, &mut alone.out);
+        alone.peer.send_disk_order(DiskOrder::Append { zxid, record }, &mut alone.out);
         alone.gets(2, PeerInput::Tick);
     }
     assert!(alone.peer.server().is_none());
@@ -268,10 +245,7 @@ fn a_leader_whose_disk_does_not_keep_up_gives_up() {
     let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason, .. } if reason.contains("does not keep up"));
     assert!(events.iter().any(gave_up));
     alone.done(3);
-    assert!(
-        alone.peer.is_looking() || alone.peer.leader().is_some(),
-        "when the disk has all"
-    );
+    assert!(alone.peer.is_looking() || alone.peer.leader().is_some(), "when the disk has all");
 }
 
 /// Of three servers the third has this port.
@@ -334,12 +308,7 @@ fn inapplicable_transaction_is_not_logged() {
     let mut alone = Alone::new(2, &three(2888, ""), 0);
     let link = alone.follows_one_of_three();
     let zxid = 5 << 32 | 1;
-    let mut record = TxnHeader {
-        zxid,
-        op: OpCode::Multi.code(),
-        ..TxnHeader::default()
-    }
-    .to_vec();
+    let mut record = TxnHeader { zxid, op: OpCode::Multi.code(), ..TxnHeader::default() }.to_vec();
     // one operation, its type, its body
     1i32.write(&mut record);
     99i32.write(&mut record);

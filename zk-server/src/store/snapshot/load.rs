@@ -87,12 +87,7 @@ fn read(input: &mut Input, zxid: Zxid, sink: &mut dyn ImageSink) -> io::Result<L
     if let Some(digest) = trailer.digest.filter(|d| d.zxid > 0 && d.zxid >= zxid.0) {
         sink.digest(digest);
     }
-    Ok(Loaded {
-        zxid,
-        nodes,
-        longest,
-        trailer,
-    })
+    Ok(Loaded { zxid, nodes, longest, trailer })
 }
 
 fn read_sessions(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
@@ -110,9 +105,7 @@ fn read_acls(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
         for _ in 0..input.i32()? {
             entries.push((input.i32()?, input.string()?, input.string()?));
         }
-        let acl = entries
-            .iter()
-            .map(|(perms, scheme, id)| Acl::new(*perms, Id::new(scheme, id)));
+        let acl = entries.iter().map(|(perms, scheme, id)| Acl::new(*perms, Id::new(scheme, id)));
         sink.acl(key, acl.collect());
     }
     Ok(())
@@ -152,9 +145,7 @@ fn peek_length(input: &mut Input, at: usize) -> io::Result<Option<usize>> {
     bytes.copy_from_slice(&input.peek(at + 4)?[at..]);
     match i32::from_be_bytes(bytes) {
         -1 => Ok(None),
-        n => usize::try_from(n)
-            .map(Some)
-            .map_err(|_| invalid_data("a length is negative")),
+        n => usize::try_from(n).map(Some).map_err(|_| invalid_data("a length is negative")),
     }
 }
 
@@ -164,9 +155,7 @@ fn verify_seal(input: &mut Input) -> io::Result<()> {
     sealed.copy_from_slice(input.peek(8)?);
     let sealed = i64::from_be_bytes(sealed);
     if sealed != actual {
-        return Err(invalid_data(format!(
-            "its checksum is {actual}, the seal says {sealed}"
-        )));
+        return Err(invalid_data(format!("its checksum is {actual}, the seal says {sealed}")));
     }
     input.consume(8);
     match input.string()?.as_str() {
@@ -203,9 +192,5 @@ fn read_digest(input: &mut Input) -> io::Result<ZxidDigest> {
     } else {
         input.i64()?
     };
-    Ok(ZxidDigest {
-        zxid,
-        version,
-        digest,
-    })
+    Ok(ZxidDigest { zxid, version, digest })
 }

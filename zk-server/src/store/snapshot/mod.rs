@@ -51,9 +51,7 @@ impl Compression {
     }
 
     pub fn from_path(path: &Path) -> Self {
-        path.extension()
-            .and_then(|e| e.to_str())
-            .map_or(Self::None, Self::from_name)
+        path.extension().and_then(|e| e.to_str()).map_or(Self::None, Self::from_name)
     }
 
     pub fn suffix(self) -> &'static str {
@@ -90,20 +88,12 @@ impl Snapshots {
         compression: Compression,
         last_zxid_trailer: bool,
     ) -> Self {
-        Self {
-            disk,
-            dir,
-            compression,
-            last_zxid_trailer,
-        }
+        Self { disk, dir, compression, last_zxid_trailer }
     }
 
     /// All files that are named as snapshots, oldest first.
     pub fn list(&self) -> Result<Vec<Named>, StoreError> {
-        let entries = self
-            .disk
-            .list(&self.dir)
-            .map_err(StoreError::io("list", &self.dir))?;
+        let entries = self.disk.list(&self.dir).map_err(StoreError::io("list", &self.dir))?;
         Ok(names::sorted_by_zxid(&self.dir, &entries, SNAPSHOT))
     }
 
@@ -119,11 +109,7 @@ impl Snapshots {
             // The error matters, not whether its remains could be removed: a start removes them.
             let _ = self.disk.remove(&writing);
         }
-        Ok(Written {
-            zxid,
-            bytes: result?,
-            path,
-        })
+        Ok(Written { zxid, bytes: result?, path })
     }
 
     /// Why none is begun on a disk that is nearly full.
@@ -161,22 +147,14 @@ impl Snapshots {
         path: &Path,
     ) -> Result<u64, StoreError> {
         let disk = &*self.disk;
-        if disk
-            .exists(writing)
-            .map_err(StoreError::io("look for", writing))?
-        {
-            disk.remove(writing)
-                .map_err(StoreError::io("remove", writing))?;
+        if disk.exists(writing).map_err(StoreError::io("look for", writing))? {
+            disk.remove(writing).map_err(StoreError::io("remove", writing))?;
         }
-        let file = disk
-            .create(writing)
-            .map_err(StoreError::io("create", writing))?;
+        let file = disk.create(writing).map_err(StoreError::io("create", writing))?;
         let bytes = output::write(file, self.compression, image, self.last_zxid_trailer)
             .map_err(StoreError::io("write", writing))?;
-        disk.rename(writing, path)
-            .map_err(StoreError::io("rename", writing))?;
-        disk.sync_dir(&self.dir)
-            .map_err(StoreError::io("sync", &self.dir))?;
+        disk.rename(writing, path).map_err(StoreError::io("rename", writing))?;
+        disk.sync_dir(&self.dir).map_err(StoreError::io("sync", &self.dir))?;
         Ok(bytes)
     }
 }
@@ -200,16 +178,12 @@ pub fn looks_whole(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
 
 /// A file's bytes, decompressed.
 fn open_stream(disk: &dyn Disk, path: &Path) -> io::Result<Box<dyn Read>> {
-    let file = FileReader {
-        file: disk.open(path, Access::Read)?,
-        at: 0,
-    };
+    let file = FileReader { file: disk.open(path, Access::Read)?, at: 0 };
     Ok(match Compression::from_path(path) {
         Compression::None => Box::new(file),
-        Compression::Gzip => Box::new(MultiGzDecoder::new(io::BufReader::with_capacity(
-            64 << 10,
-            file,
-        ))),
+        Compression::Gzip => {
+            Box::new(MultiGzDecoder::new(io::BufReader::with_capacity(64 << 10, file)))
+        }
         Compression::Snappy => Box::new(snappy::Reader::open(file)?),
     })
 }

@@ -21,21 +21,13 @@ pub(super) fn write(
     image: &dyn ImageSource,
     last_zxid_trailer: bool,
 ) -> io::Result<u64> {
-    let file = FileWriter {
-        file,
-        at: 0,
-        synced: 0,
-    };
+    let file = FileWriter { file, at: 0, synced: 0 };
     let stream = match compression {
         Compression::None => Stream::Plain(file),
         Compression::Gzip => Stream::Gzip(GzEncoder::new(file, flate2::Compression::default())),
         Compression::Snappy => Stream::Snappy(Box::new(snappy::Writer::open(file)?)),
     };
-    let mut out = Output {
-        stream,
-        buf: Vec::with_capacity(CHUNK + 4096),
-        adler: Adler32::new(),
-    };
+    let mut out = Output { stream, buf: Vec::with_capacity(CHUNK + 4096), adler: Adler32::new() };
     write_body(&mut out, image)?;
     out.write_seal()?;
     // Without a digest the zxid would stand where a reader that knows digests expects one.

@@ -73,11 +73,7 @@ impl<R: Read> Reader<R> {
         if !header.starts_with(MAGIC) {
             return Err(invalid_data("this is not a Snappy stream"));
         }
-        Ok(Self {
-            inner,
-            block: Vec::new(),
-            at: 0,
-        })
+        Ok(Self { inner, block: Vec::new(), at: 0 })
     }
 
     /// False at the end of the stream.
@@ -96,9 +92,7 @@ impl<R: Read> Reader<R> {
         if len > MAX_BLOCK {
             return Err(invalid_data("a Snappy block's length is impossible"));
         }
-        (&mut self.inner)
-            .take(len as u64)
-            .read_to_end(&mut compressed)?;
+        (&mut self.inner).take(len as u64).read_to_end(&mut compressed)?;
         if compressed.len() < len {
             return Err(invalid_data("the Snappy stream is cut off"));
         }

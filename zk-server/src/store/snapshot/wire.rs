@@ -49,11 +49,7 @@ pub fn send(
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
     #[error("a snapshot with {what} of {length} bytes, at most {limit} are read (jute.maxbuffer)")]
-    TooLong {
-        what: &'static str,
-        length: i64,
-        limit: usize,
-    },
+    TooLong { what: &'static str, length: i64, limit: usize },
     #[error("a snapshot with a negative number of {0}")]
     Negative(&'static str),
     #[error("a snapshot that cannot be read: {0}")]
@@ -251,11 +247,7 @@ impl Receiver {
     }
 
     fn too_long_error(&self, what: &'static str, length: i64) -> WireError {
-        WireError::TooLong {
-            what,
-            length,
-            limit: self.limit,
-        }
+        WireError::TooLong { what, length, limit: self.limit }
     }
 }
 
@@ -272,11 +264,7 @@ mod tests {
     use crate::tree::EphemeralTypes;
 
     fn settings() -> DatabaseSettings {
-        DatabaseSettings {
-            types: EphemeralTypes::default(),
-            digest: true,
-            commit_log: 5,
-        }
+        DatabaseSettings { types: EphemeralTypes::default(), digest: true, commit_log: 5 }
     }
 
     /// With nodes, an ACL of their own, and a session.
@@ -340,10 +328,7 @@ mod tests {
         let mut other = bytes.clone();
         *other.last_mut().unwrap() = b'!';
         assert!(matches!(take(&other), Err(WireError::Signature(_))));
-        assert!(matches!(
-            take(&[0xff, 0, 0, 0]),
-            Err(WireError::Negative("sessions"))
-        ));
+        assert!(matches!(take(&[0xff, 0, 0, 0]), Err(WireError::Negative("sessions"))));
         let long = [0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff];
         assert!(matches!(take(&long), Err(WireError::TooLong { .. })));
     }

@@ -17,9 +17,7 @@ use proto::zk::OpCode;
 const WRITERS: [&str; 2] = ["zk-3.6.2", "zk-3.9.5"];
 
 fn golden(writer: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("../integration-tests/golden")
-        .join(writer)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../integration-tests/golden").join(writer)
 }
 
 fn files(writer: &str, prefix: &str) -> Vec<PathBuf> {
@@ -88,14 +86,8 @@ fn javas_snapshots_are_written_the_same() {
             let ours = snapshots.write(&model).unwrap().path;
             assert_eq!(ours.file_name(), path.file_name());
             let name = path.display();
-            assert!(
-                fs::read(ours).unwrap() == fs::read(&path).unwrap(),
-                "{name}"
-            );
-            assert_eq!(
-                loaded.trailer.last_processed.is_some(),
-                writer == "zk-3.9.5"
-            );
+            assert!(fs::read(ours).unwrap() == fs::read(&path).unwrap(), "{name}");
+            assert_eq!(loaded.trailer.last_processed.is_some(), writer == "zk-3.9.5");
         }
     }
 }

@@ -12,10 +12,7 @@ use super::*;
 use crate::ids::Zxid;
 
 fn config(dir: &Path) -> StoreConfig {
-    StoreConfig {
-        pre_alloc: 16 << 10,
-        ..StoreConfig::new(dir)
-    }
+    StoreConfig { pre_alloc: 16 << 10, ..StoreConfig::new(dir) }
 }
 
 fn start(dir: &Path) -> Result<(Store, Model, Recovered), StoreError> {
@@ -101,21 +98,14 @@ fn a_log_cut_anywhere_is_a_prefix_and_a_copy_is_kept() {
         let whole_records = cut.saturating_sub(16) / RECORD;
         assert_eq!(model.applied.len(), whole_records, "cut at {cut}");
         // zeros alone are no torn record
-        let rest = if cut < 16 {
-            0
-        } else {
-            16 + whole_records * RECORD
-        };
+        let rest = if cut < 16 { 0 } else { 16 + whole_records * RECORD };
         let torn = bytes[rest..cut].iter().any(|b| *b != 0);
         assert_eq!(!kept(&dir).is_empty(), torn, "cut at {cut}");
         let (mut store, ..) = start(dir.path()).unwrap();
         let next = whole_records as i64 + 1;
         store.append(Zxid(next), &record(next, 5)).unwrap();
         store.sync().unwrap();
-        assert_eq!(
-            start(dir.path()).unwrap().1.applied.len(),
-            whole_records + 1
-        );
+        assert_eq!(start(dir.path()).unwrap().1.applied.len(), whole_records + 1);
     }
 }
 
@@ -140,13 +130,9 @@ fn a_flipped_bit_before_good_records_stops_the_start_until_given_up() {
     fs::write(&path, &bytes).unwrap();
     let error = start(dir.path()).unwrap_err();
     let text = error.to_string();
-    for part in [
-        path.to_str().unwrap(),
-        &format!("offset {}", 16 + RECORD),
-        "checksum",
-        "0x1.",
-        "--cut",
-    ] {
+    for part in
+        [path.to_str().unwrap(), &format!("offset {}", 16 + RECORD), "checksum", "0x1.", "--cut"]
+    {
         assert!(text.contains(part), "{text}");
     }
     assert_eq!(fs::read(&path).unwrap(), bytes, "a refusal changes nothing");
@@ -181,11 +167,7 @@ fn a_batch_whose_middle_was_never_written_is_a_torn_end() {
     fs::write(&path, bytes).unwrap();
     let (_, model, found) = start(dir.path()).unwrap();
     assert_eq!(model.applied.len(), (1024 - 16) / RECORD);
-    assert!(
-        found.notes[0].contains("never written"),
-        "{:?}",
-        found.notes
-    );
+    assert!(found.notes[0].contains("never written"), "{:?}", found.notes);
     assert_eq!(kept(&dir).len(), 1);
 }
 
@@ -202,10 +184,7 @@ fn zeros_before_more_than_one_batch_are_damage() {
         assert!(matches!(error, StoreError::DamagedLog { .. }), "{error}");
         assert!(fs::read(&path).unwrap() == bytes);
 
-        let unsynced = StoreConfig {
-            force_sync: false,
-            ..config(dir.path())
-        };
+        let unsynced = StoreConfig { force_sync: false, ..config(dir.path()) };
         let mut store = Store::open(Arc::new(RealDisk), unsynced).unwrap();
         store.recover(&mut Model::default()).unwrap();
         assert_eq!(kept(&dir).len(), 1);
@@ -277,20 +256,8 @@ fn damage_in_an_older_log_counts_only_when_something_is_missing() {
     bytes[end - 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
     let error = start(dir.path()).unwrap_err();
-    assert!(matches!(
-        error,
-        StoreError::DamagedLog {
-            last_good: Zxid(2),
-            ..
-        }
-    ));
-    assert_eq!(
-        cut::discard_from_damage(&RealDisk, &path)
-            .unwrap()
-            .copies
-            .len(),
-        2
-    );
+    assert!(matches!(error, StoreError::DamagedLog { last_good: Zxid(2), .. }));
+    assert_eq!(cut::discard_from_damage(&RealDisk, &path).unwrap().copies.len(), 2);
     assert_eq!(start(dir.path()).unwrap().1.applied, [1, 2]);
 }
 
@@ -316,10 +283,7 @@ fn a_changed_bit_at_the_end_of_an_older_log_is_no_torn_end() {
         let mut bytes = sound.clone();
         bytes[at] ^= 1 << (at % 8);
         let error = starts(&bytes).unwrap_err();
-        assert!(
-            matches!(error, StoreError::DamagedLog { .. }),
-            "{at}: {error}"
-        );
+        assert!(matches!(error, StoreError::DamagedLog { .. }), "{at}: {error}");
     }
     for torn in begin + 1..end {
         let mut bytes = sound.clone();
@@ -394,22 +358,13 @@ fn a_damaged_snapshot_that_the_log_does_not_reach_is_named_with_the_way_back() {
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..100]).unwrap();
     let error = start(dir.path()).unwrap_err().to_string();
-    let named = format!(
-        "{} is damaged: the file ends too early (offset ",
-        path.display()
-    );
+    let named = format!("{} is damaged: the file ends too early (offset ", path.display());
     assert!(error.starts_with(&named), "{error}");
-    assert!(
-        error.contains("The last good transaction is 0x5."),
-        "{error}"
-    );
+    assert!(error.contains("The last good transaction is 0x5."), "{error}");
     follow(&error);
     assert_eq!(start(dir.path()).unwrap().1.applied, [1, 2, 3, 4, 5]);
     assert_eq!(kept(&dir), ["damaged.log.a", "damaged.snapshot.9"]);
-    assert_eq!(
-        fs::read(file(&dir, "damaged.snapshot.9")).unwrap().len(),
-        100
-    );
+    assert_eq!(fs::read(file(&dir, "damaged.snapshot.9")).unwrap().len(), 100);
 }
 
 #[test]
@@ -447,10 +402,7 @@ fn logs_that_hold_everything_make_up_for_all_snapshots_when_an_operator_allows_i
     fs::write(&snapshot, "ZKSN").unwrap();
     fs::rename(file(&dir, "log.1"), file(&dir, "log.of.old")).unwrap();
     let error = refused();
-    assert!(
-        error.contains("The last good transaction is 0x0."),
-        "{error}"
-    );
+    assert!(error.contains("The last good transaction is 0x0."), "{error}");
     assert!(error.contains("Restore a snapshot from a copy"), "{error}");
 }
 
@@ -534,10 +486,7 @@ fn swapped_folders_are_refused_and_missing_ones_made_only_on_request() {
     config.log_dir = logs.path().join("new");
     let open = |config: &StoreConfig| Store::open(Arc::new(RealDisk), config.clone());
     let error = open(&config).unwrap_err().to_string();
-    assert!(
-        error.contains("Snapshot directory has log files"),
-        "{error}"
-    );
+    assert!(error.contains("Snapshot directory has log files"), "{error}");
     config.data_dir = logs.path().join("data");
     config.datadir_autocreate = false;
     let error = open(&config).unwrap_err().to_string();
@@ -565,10 +514,7 @@ fn a_purge_keeps_what_the_kept_snapshots_need() {
         .map(|p| p.file_name().unwrap().to_str().unwrap().to_owned())
         .collect();
     removed.sort();
-    assert_eq!(
-        removed,
-        ["log.1", "log.3", "snapshot.0", "snapshot.2", "snapshot.4"]
-    );
+    assert_eq!(removed, ["log.1", "log.3", "snapshot.0", "snapshot.2", "snapshot.4"]);
     fs::remove_file(file(&dir, "snapshot.a")).unwrap();
     fs::remove_file(file(&dir, "snapshot.8")).unwrap();
     assert_eq!(start(dir.path()).unwrap().1.zxid, 12);
@@ -593,22 +539,15 @@ fn truncate_cuts_exactly_and_takes_newer_snapshots_along() {
     assert_eq!(model.applied, [1, 2, 3, 4, 5]);
     assert!(!file(&dir, "snapshot.6").exists() && !file(&dir, "log.7").exists());
     // It may be wanted back: what has joined may be another ensemble than was meant.
-    let [end, log, snapshot] = &kept(&dir)[..] else {
-        panic!("{:?}", kept(&dir))
-    };
+    let [end, log, snapshot] = &kept(&dir)[..] else { panic!("{:?}", kept(&dir)) };
     assert!(end.starts_with("dropped.log.4.at."), "{end}");
-    assert_eq!(
-        (&log[..], &snapshot[..]),
-        ("dropped.log.7", "dropped.snapshot.6")
-    );
+    assert_eq!((&log[..], &snapshot[..]), ("dropped.log.7", "dropped.snapshot.6"));
     let lost = fs::read(file(&dir, end)).unwrap();
     assert!(lost.ends_with(&[&record(6, 9)[..], b"B"].concat()));
     fs::rename(file(&dir, log), file(&dir, "log.7")).unwrap();
     assert!(start(dir.path()).is_err(), "6 is missing");
     fs::remove_file(file(&dir, "log.7")).unwrap();
-    store
-        .append(Zxid(0x1_0000_0001), &record(0x1_0000_0001, 9))
-        .unwrap();
+    store.append(Zxid(0x1_0000_0001), &record(0x1_0000_0001, 9)).unwrap();
     store.sync().unwrap();
     assert_eq!(start(dir.path()).unwrap().1.applied.len(), 6);
 }
@@ -617,10 +556,7 @@ fn truncate_cuts_exactly_and_takes_newer_snapshots_along() {
 #[test]
 fn a_log_may_give_back_what_it_has_reserved_while_it_is_read() {
     let dir = tempfile::tempdir().unwrap();
-    let config = StoreConfig {
-        pre_alloc: 4 << 20,
-        ..config(dir.path())
-    };
+    let config = StoreConfig { pre_alloc: 4 << 20, ..config(dir.path()) };
     let mut store = Store::open(Arc::new(RealDisk), config).unwrap();
     store.recover(&mut Model::default()).unwrap();
     for zxid in 1..=3 {

@@ -34,23 +34,13 @@ impl JobRunner for Inline {
 }
 
 fn open(dir: &Path) -> (Worker, Loaded) {
-    let config = StoreConfig {
-        pre_alloc: 16 << 10,
-        ..StoreConfig::new(dir)
-    };
-    let settings = DatabaseSettings {
-        digest: true,
-        commit_log: 10,
-        ..DatabaseSettings::default()
-    };
+    let config = StoreConfig { pre_alloc: 16 << 10, ..StoreConfig::new(dir) };
+    let settings = DatabaseSettings { digest: true, commit_log: 10, ..DatabaseSettings::default() };
     Worker::open(Store::open(Arc::new(RealDisk), config).unwrap(), settings).unwrap()
 }
 
 fn append(zxid: i64) -> DiskOrder {
-    DiskOrder::Append {
-        zxid: Zxid(zxid),
-        record: Bytes::from(record(zxid, 0)),
-    }
+    DiskOrder::Append { zxid: Zxid(zxid), record: Bytes::from(record(zxid, 0)) }
 }
 
 fn describe(done: &DiskDone) -> String {
@@ -70,9 +60,7 @@ fn describe(done: &DiskDone) -> String {
 
 fn run(worker: &mut Worker, orders: Vec<DiskOrder>) -> Vec<String> {
     let (mut beside, mut done) = (Inline::default(), Vec::new());
-    worker
-        .execute_orders(orders, &mut beside, &mut done)
-        .unwrap();
+    worker.execute_orders(orders, &mut beside, &mut done).unwrap();
     done.extend(beside.done);
     done.iter().map(describe).collect()
 }
@@ -85,11 +73,7 @@ fn image_at(zxid: i64) -> Image {
 }
 
 fn read_log(after: i64, bytes: u64) -> DiskOrder {
-    DiskOrder::ReadLog {
-        link: LinkId(1),
-        after: Zxid(after),
-        bytes,
-    }
+    DiskOrder::ReadLog { link: LinkId(1), after: Zxid(after), bytes }
 }
 
 #[test]
@@ -110,23 +94,11 @@ fn records_are_durable_before_what_is_ordered_after_them() {
     );
     assert_eq!(
         answers,
-        [
-            "Accepted 1",
-            "logged 100000002",
-            "Current 1",
-            "flushed",
-            "logged 100000003"
-        ]
+        ["Accepted 1", "logged 100000002", "Current 1", "flushed", "logged 100000003"]
     );
     let (mut worker, loaded) = open(dir.path());
-    assert_eq!(
-        loaded.database.committed().max_zxid(),
-        Some(Zxid(0x1_0000_0003))
-    );
-    assert_eq!(
-        worker.load_epochs(loaded.found.zxid).unwrap().current,
-        Epoch(1)
-    );
+    assert_eq!(loaded.database.committed().max_zxid(), Some(Zxid(0x1_0000_0003)));
+    assert_eq!(worker.load_epochs(loaded.found.zxid).unwrap().current, Epoch(1));
 }
 
 #[test]
@@ -136,15 +108,9 @@ fn a_death_between_transactions_and_epoch_leaves_a_folder_that_starts() {
     let write = |which, value| DiskOrder::WriteEpoch { which, value };
     run(
         &mut worker,
-        vec![
-            write(EpochFile::Accepted, Epoch(3)),
-            write(EpochFile::Current, Epoch(1)),
-        ],
+        vec![write(EpochFile::Accepted, Epoch(3)), write(EpochFile::Current, Epoch(1))],
     );
-    run(
-        &mut worker,
-        vec![append(0x1_0000_0001), append(0x2_0000_0001)],
-    );
+    run(&mut worker, vec![append(0x1_0000_0001), append(0x2_0000_0001)]);
     let snap_dir = dir.path().join("version-2");
     let tmp = epochs::read_unfinished(&RealDisk, &snap_dir, EpochFile::Current);
     assert_eq!(tmp.unwrap(), Some(Epoch(2)));
@@ -167,22 +133,15 @@ fn append_after_truncation_lands_behind_it() {
     let dir = tempfile::tempdir().unwrap();
     let (mut worker, _) = open(dir.path());
     run(&mut worker, (1..=5).map(append).collect());
-    let answers = run(
-        &mut worker,
-        vec![append(6), DiskOrder::Truncate { zxid: Zxid(3) }, append(4)],
-    );
+    let answers =
+        run(&mut worker, vec![append(6), DiskOrder::Truncate { zxid: Zxid(3) }, append(4)]);
     assert_eq!(answers, ["logged 6", "reloaded 3", "logged 4"]);
     let (mut worker, loaded) = open(dir.path());
     assert_eq!((loaded.found.zxid.0, loaded.found.replayed), (4, 4));
     // a transaction that this server never had: what is left is older
     let answers = run(
         &mut worker,
-        vec![
-            append(0x2_0000_0001),
-            DiskOrder::Truncate {
-                zxid: Zxid(0x1_0000_0009),
-            },
-        ],
+        vec![append(0x2_0000_0001), DiskOrder::Truncate { zxid: Zxid(0x1_0000_0009) }],
     );
     assert_eq!(answers, ["logged 200000001", "reloaded 4"]);
     // back to the very beginning
@@ -208,10 +167,7 @@ fn a_leaders_state_takes_the_place_of_what_was_there() {
     let dir = tempfile::tempdir().unwrap();
     let (mut worker, _) = open(dir.path());
     run(&mut worker, (1..=9).map(append).collect());
-    let answers = run(
-        &mut worker,
-        vec![DiskOrder::SaveSnapshot(image_at(5)), append(6)],
-    );
+    let answers = run(&mut worker, vec![DiskOrder::SaveSnapshot(image_at(5)), append(6)]);
     assert_eq!(answers, ["saved 5", "logged 6"]);
     let found = open(dir.path()).1.found;
     assert_eq!((found.zxid.0, found.replayed), (6, 1));
@@ -239,10 +195,7 @@ fn the_log_is_read_whole_or_not_at_all() {
     run(&mut worker, first);
     run(&mut worker, vec![DiskOrder::Roll, append(0x2_0000_0001)]);
     let mut read = |after, bytes| run(&mut worker, vec![read_log(after, bytes)]).remove(0);
-    assert_eq!(
-        read(0x1_0000_0002, 1000),
-        "read 100000002,100000003,200000001"
-    );
+    assert_eq!(read(0x1_0000_0002, 1000), "read 100000002,100000003,200000001");
     // one that this server does not have
     assert_eq!(read(0x1_0000_0009, 1000), "read 100000003,200000001");
     assert_eq!(read(0, 1000), none, "before the first log");
@@ -251,9 +204,7 @@ fn the_log_is_read_whole_or_not_at_all() {
     run(
         &mut worker,
         vec![
-            DiskOrder::Truncate {
-                zxid: Zxid(0x1_0000_0003),
-            },
+            DiskOrder::Truncate { zxid: Zxid(0x1_0000_0003) },
             DiskOrder::SaveSnapshot(image_at(0x1_0000_0008)),
             append(0x2_0000_0001),
         ],
@@ -284,10 +235,7 @@ fn a_damaged_member_is_refilled() {
     let store = || Store::open(Arc::new(RealDisk), StoreConfig::new(dir.path())).unwrap();
     let settings = DatabaseSettings::default();
     let refused = Worker::open(store(), settings).unwrap_err();
-    assert!(
-        matches!(refused, StoreError::DamagedSnapshot { .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, StoreError::DamagedSnapshot { .. }), "{refused}");
     // As often as it starts, until it has something better.
     for _ in 0..2 {
         let (mut worker, loaded) = Worker::open_member(store(), settings).unwrap();
@@ -298,18 +246,12 @@ fn a_damaged_member_is_refilled() {
     }
     let (mut worker, _) = Worker::open_member(store(), settings).unwrap();
     let zxid = 0x7_0000_0002;
-    let done = run(
-        &mut worker,
-        vec![DiskOrder::SaveSnapshot(image_at(zxid)), append(zxid + 1)],
-    );
+    let done = run(&mut worker, vec![DiskOrder::SaveSnapshot(image_at(zxid)), append(zxid + 1)]);
     assert_eq!(done, ["saved 700000002", "logged 700000003"]);
     worker.close().unwrap();
     let (mut worker, loaded) = Worker::open(store(), settings).unwrap();
     assert_eq!(loaded.found.zxid, Zxid(zxid + 1));
-    assert_eq!(
-        worker.load_epochs(loaded.found.zxid).unwrap().accepted,
-        Epoch(7)
-    );
+    assert_eq!(worker.load_epochs(loaded.found.zxid).unwrap().accepted, Epoch(7));
     for name in ["damaged.log.1", "damaged.snapshot.0"] {
         assert!(files.join(name).exists(), "{name}");
     }

@@ -82,23 +82,14 @@ impl Disk for Slow {
 fn no_write_waits_for_a_purge_that_reads_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Slow::default();
-    let config = StoreConfig {
-        pre_alloc: 0,
-        ..StoreConfig::new(dir.path())
-    };
+    let config = StoreConfig { pre_alloc: 0, ..StoreConfig::new(dir.path()) };
     let store = Store::open(Arc::new(disk.clone()), config).unwrap();
     let (worker, loaded) = Worker::open(store, DatabaseSettings::default()).unwrap();
     let (clock, queue) = (Clock::start(), Arc::new(LogQueue::default()));
     let server = Server::new(Settings::default(), loaded.database, clock.now());
     let core = Arc::new(Core::new(server, clock, queue.clone()));
-    let settings = LogSettings {
-        dynamic: None,
-        purges: Purges {
-            is_on: false,
-            retain: 3,
-        },
-        min_free: None,
-    };
+    let settings =
+        LogSettings { dynamic: None, purges: Purges { is_on: false, retain: 3 }, min_free: None };
     let log = LogThread::start(worker, core, queue.clone(), settings).unwrap();
     disk.shut(true);
     queue.purge();

@@ -25,21 +25,13 @@ const USAGE: &str = "zkBackup.sh [--config DIR] [--from DIR] --to DIR [--keep CO
 const VIEWS: [(&str, View, &str); 5] = [
     ("get", View::Get, "Print the data"),
     ("ls", View::List, "Print the children"),
-    (
-        "diff",
-        View::Diff,
-        "Print the znodes of the subtree that have changed since --at",
-    ),
+    ("diff", View::Diff, "Print the znodes of the subtree that have changed since --at"),
     (
         "history",
         View::History,
         "Print each change of the subtree since --at, with time, zxid and session",
     ),
-    (
-        "export",
-        View::Export,
-        "Print the subtree as JSON, one znode a line",
-    ),
+    ("export", View::Export, "Print the subtree as JSON, one znode a line"),
 ];
 
 /// Options that `zkCli.sh` has too.
@@ -113,12 +105,11 @@ pub(super) struct Options {
 pub fn command(name: &'static str) -> Command {
     let value = |long: &'static str, name: &'static str, help: &'static str| {
         let arg = Arg::new(long).long(long).value_name(name).help(help);
-        arg.value_parser(NonEmptyStringValueParser::new())
-            .value_hint(match name {
-                "DIR" => ValueHint::DirPath,
-                "FILE" => ValueHint::FilePath,
-                _ => ValueHint::Other,
-            })
+        arg.value_parser(NonEmptyStringValueParser::new()).value_hint(match name {
+            "DIR" => ValueHint::DirPath,
+            "FILE" => ValueHint::FilePath,
+            _ => ValueHint::Other,
+        })
     };
     let options = [
         value(
@@ -126,18 +117,9 @@ pub fn command(name: &'static str) -> Command {
             "DIR",
             "Folder of zoo.cfg, which names the server's data folders. Must be the first option",
         ),
-        value(
-            "zoo-cfg",
-            "FILE",
-            "Path of zoo.cfg, which the script passes",
-        )
-        .hide(true),
+        value("zoo-cfg", "FILE", "Path of zoo.cfg, which the script passes").hide(true),
         value("from", "DIR", "Read this backup or data folder instead"),
-        value(
-            "to",
-            "DIR",
-            "Add the new snapshots and transactions to DIR/version-2",
-        ),
+        value("to", "DIR", "Add the new snapshots and transactions to DIR/version-2"),
         value(
             "keep",
             "COUNT",
@@ -159,11 +141,7 @@ pub fn command(name: &'static str) -> Command {
             "skip-counters",
             "Do not raise sequence counters, so sequential children may get numbers again",
         ),
-        flag(
-            None,
-            "verify",
-            "Read all of the backup, and fail if it is damaged",
-        ),
+        flag(None, "verify", "Read all of the backup, and fail if it is damaged"),
         flag(
             None,
             "restore-data-dir",
@@ -176,12 +154,8 @@ pub fn command(name: &'static str) -> Command {
             "Servers to restore into, as host:port (default: the server of zoo.cfg)",
         ),
         value("timeout", "MS", "Session timeout, as for zkCli.sh"),
-        value(
-            "client-configuration",
-            "FILE",
-            "Property file for TLS and logins, as for zkCli.sh",
-        )
-        .alias("zk-tls-config-file"),
+        value("client-configuration", "FILE", "Property file for TLS and logins, as for zkCli.sh")
+            .alias("zk-tls-config-file"),
         value(
             "auth-file",
             "FILE",
@@ -190,12 +164,8 @@ pub fn command(name: &'static str) -> Command {
         flag(None, "version", "Print the version"),
     ];
     let views = VIEWS.map(|(name, _, help)| PossibleValue::new(name).help(help));
-    let view = Arg::new("VIEW")
-        .help("View of the znode PATH to print")
-        .value_parser(views);
-    let path = Arg::new("PATH")
-        .help("Path of a znode")
-        .value_hint(ValueHint::Other);
+    let view = Arg::new("VIEW").help("View of the znode PATH to print").value_parser(views);
+    let path = Arg::new("PATH").help("Path of a znode").value_hint(ValueHint::Other);
     Command::new(name)
         .no_binary_name(true)
         .args_override_self(true)
@@ -208,9 +178,7 @@ pub fn command(name: &'static str) -> Command {
 /// Rewrites the spellings of `zkCli.sh`: one hyphen or a long dash before a name, and a value that begins with a hyphen.
 fn respell(command: &Command, args: &[String]) -> Vec<String> {
     let takes_value = |name: &str| {
-        let mut options = command
-            .get_arguments()
-            .filter(|arg| arg.get_action().takes_values());
+        let mut options = command.get_arguments().filter(|arg| arg.get_action().takes_values());
         options.any(|arg| {
             arg.get_long() == Some(name)
                 || arg.get_all_aliases().is_some_and(|all| all.contains(&name))
@@ -255,15 +223,12 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
         return Err(UsageError::LateConfig);
     }
     let folder = |id, option| value(id).map(|name| parse_option(option, name)).transpose();
-    let connection = CONNECTION_OPTIONS
-        .iter()
-        .filter_map(|id| Some(format!("-{id}={}", value(id)?)));
+    let connection =
+        CONNECTION_OPTIONS.iter().filter_map(|id| Some(format!("-{id}={}", value(id)?)));
     let options = Options {
         zoo_cfg: value("zoo-cfg").map(str::to_owned),
         from: folder("from", "--from")?,
-        at: value("at")
-            .map(|text| moment::parse(text, now))
-            .transpose()?,
+        at: value("at").map(|text| moment::parse(text, now)).transpose()?,
         is_executing: matches.get_flag("execute"),
         is_skipping_counters: matches.get_flag("skip-counters"),
         auth_file: value("auth-file").map(str::to_owned),
@@ -272,17 +237,10 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
     let to = folder("to", "--to")?;
     let keep = value("keep").map(count).transpose()?;
     let restore = value("restore").map(path).transpose()?;
-    let view = VIEWS
-        .iter()
-        .find(|(name, ..)| value("VIEW") == Some(name))
-        .map(|(_, view, _)| *view);
-    let whole_backup = [
-        ("verify", Action::Verify),
-        ("restore-data-dir", Action::RestoreDataDir),
-    ];
-    let whole_backup = whole_backup
-        .into_iter()
-        .filter(|(id, _)| matches.get_flag(id));
+    let view =
+        VIEWS.iter().find(|(name, ..)| value("VIEW") == Some(name)).map(|(_, view, _)| *view);
+    let whole_backup = [("verify", Action::Verify), ("restore-data-dir", Action::RestoreDataDir)];
+    let whole_backup = whole_backup.into_iter().filter(|(id, _)| matches.get_flag(id));
     let mut whole_backup: Vec<Action> = whole_backup.map(|(_, action)| action).collect();
     let restores_data_dir = matches!(whole_backup[..], [Action::RestoreDataDir]);
     let connects = options.is_executing && !restores_data_dir
@@ -326,10 +284,7 @@ fn count(text: &str) -> Result<usize, UsageError> {
 fn path(text: &str) -> Result<String, UsageError> {
     let path = text.strip_suffix('/').filter(|path| !path.is_empty());
     let path = path.unwrap_or(text);
-    validate(path).map_err(|error| UsageError::Path {
-        text: text.to_owned(),
-        error,
-    })?;
+    validate(path).map_err(|error| UsageError::Path { text: text.to_owned(), error })?;
     Ok(path.to_owned())
 }
 
@@ -346,10 +301,7 @@ mod tests {
 
     #[test]
     fn stray_word_is_not_quoted() {
-        for line in [
-            "--restore /a --auth-file digest admin:plum",
-            "get /a admin:plum",
-        ] {
+        for line in ["--restore /a --auth-file digest admin:plum", "get /a admin:plum"] {
             let error = parse_line(line).err().unwrap();
             assert!(matches!(error, UsageError::NoAction), "{error}");
         }
@@ -363,10 +315,7 @@ mod tests {
             "\u{2014}restore /a \u{2013}server h:1 --timeout=-1",
         ] {
             let (action, options) = parse_line(line).unwrap();
-            assert!(
-                matches!(action, Action::Restore(path) if path == "/a"),
-                "{line}"
-            );
+            assert!(matches!(action, Action::Restore(path) if path == "/a"), "{line}");
             assert_eq!(options.connection, ["-server=h:1", "-timeout=-1"], "{line}");
         }
     }
@@ -375,17 +324,11 @@ mod tests {
     fn unclear_execute_is_refused() {
         for (line, kind) in [
             ("--restore /a --execute=no", ErrorKind::TooManyValues),
-            (
-                "--restore /a --auth-file --execute",
-                ErrorKind::InvalidValue,
-            ),
+            ("--restore /a --auth-file --execute", ErrorKind::InvalidValue),
             ("--restore /a --exec", ErrorKind::UnknownArgument),
         ] {
             let error = parse_line(line).unwrap_err();
-            assert!(
-                matches!(&error, UsageError::Clap(it) if it.kind() == kind),
-                "{line}: {error}"
-            );
+            assert!(matches!(&error, UsageError::Clap(it) if it.kind() == kind), "{line}: {error}");
         }
     }
 }

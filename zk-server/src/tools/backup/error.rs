@@ -51,11 +51,7 @@ pub(super) enum ToolError {
     #[error("{file}, line {line}: write digest USER:PASSWORD")]
     BadLogin { file: String, line: usize },
     #[error("No session with {server}: {error}. {attempts}")]
-    NoSession {
-        server: String,
-        error: ClientError,
-        attempts: String,
-    },
+    NoSession { server: String, error: ClientError, attempts: String },
     /// Failed request. `state` says what the restore has changed.
     #[error("{} {state}", explain_request(.error))]
     Request { error: ClientError, state: String },

@@ -79,20 +79,12 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
             version: *version,
         };
         let notification = plan.notifications.get(path).cloned();
-        send(
-            zk,
-            &Vec::from_iter([set_data].into_iter().chain(notification)),
-        )
-        .await?;
+        send(zk, &Vec::from_iter([set_data].into_iter().chain(notification))).await?;
         progress::advance(1);
     }
     drop(step);
 
-    let _step = progress::begin(
-        "Setting ACLs",
-        Some(pending.len() as u64),
-        Unit::Items("znodes"),
-    );
+    let _step = progress::begin("Setting ACLs", Some(pending.len() as u64), Unit::Items("znodes"));
     for (path, version) in pending {
         let acl = past.get(path).map(|node| node.acl).unwrap_or_default();
         zk.set_acl(path, &acl, version).await?;
@@ -171,10 +163,7 @@ async fn raise_counter(zk: &ZkClient, path: &str, mut count: i64) -> Result<(), 
             mode: CreateMode::Persistent,
             ttl: 0,
         },
-        Op::Delete {
-            path: child.clone(),
-            version: -1,
-        },
+        Op::Delete { path: child.clone(), version: -1 },
     ];
     let pairs_per_multi = (MAX_MULTI_BYTES / (2 * (child.len() + OP_OVERHEAD_BYTES))).max(1);
     while count > 0 {
@@ -212,21 +201,14 @@ struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     fn new(zk: &'a ZkClient) -> Self {
-        Self {
-            zk,
-            ops: Vec::new(),
-            bytes: 0,
-        }
+        Self { zk, ops: Vec::new(), bytes: 0 }
     }
 
     /// Adds operations that must be in one multi.
     async fn push(&mut self, ops: Vec<Op>) -> Result<(), Error> {
         let mut bytes = ops.len() * OP_OVERHEAD_BYTES;
         for op in &ops {
-            if let Op::Create {
-                path, data, acl, ..
-            } = op
-            {
+            if let Op::Create { path, data, acl, .. } = op {
                 let acl = acl.iter().map(|entry| entry.id.len() + OP_OVERHEAD_BYTES);
                 bytes += path.len() + data.as_ref().map_or(0, Bytes::len) + acl.sum::<usize>();
             }

@@ -97,11 +97,7 @@ enum Role<'a> {
 /// Returns the role that the znode with the path `chroot/names` has, if `chroot` has a cluster.
 fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
     let setting = |folder: &str, name, data, topic| Role::Setting {
-        notification: Notification {
-            folder: format!("{chroot}/{folder}"),
-            name,
-            data,
-        },
+        notification: Notification { folder: format!("{chroot}/{folder}"), name, data },
         topic,
     };
     let config = |topic| {
@@ -118,10 +114,7 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
         | ["cluster", "id"]
         | ["controller" | "feature" | "migration"] => Role::Owned(State::Other),
         ["admin", "delete_topics", _]
-        | [
-            "admin",
-            "reassign_partitions" | "preferred_replica_election",
-        ] => Role::Request,
+        | ["admin", "reassign_partitions" | "preferred_replica_election"] => Role::Request,
         ["isr_change_notification" | "log_dir_event_notification"]
         | ["brokers", "ids"]
         | ["admin", "delete_topics"] => Role::EventFolder,
@@ -130,11 +123,7 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
         | ["config", "changes", _]
         | ["delegation_token", "token_changes", _] => Role::Message,
         ["config", "topics", topic] => config(Some(topic)),
-        [
-            "config",
-            "clients" | "users" | "brokers" | "ips" | "groups" | "client-metrics",
-            _,
-        ]
+        ["config", "clients" | "users" | "brokers" | "ips" | "groups" | "client-metrics", _]
         | ["config", "users", _, "clients", _] => config(None),
         ["kafka-acl", kind, _, ..] => {
             let data = format!("{}:{}", constant_name(kind), names[2..].join("/"));
@@ -147,19 +136,11 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
                 "name": names[3..].join("/"),
                 "patternType": "PREFIXED",
             });
-            setting(
-                "kafka-acl-extended-changes",
-                "acl_changes_",
-                data.to_string(),
-                None,
-            )
+            setting("kafka-acl-extended-changes", "acl_changes_", data.to_string(), None)
         }
-        ["delegation_token", "tokens", id] => setting(
-            "delegation_token/token_changes",
-            "token_change_",
-            id.to_owned(),
-            None,
-        ),
+        ["delegation_token", "tokens", id] => {
+            setting("delegation_token/token_changes", "token_change_", id.to_owned(), None)
+        }
         _ => return None,
     })
 }
@@ -201,12 +182,7 @@ pub(super) struct Clusters<'a> {
 
 impl<'a> Clusters<'a> {
     pub(super) fn new(zk: &'a ZkClient, past: &'a Past) -> Self {
-        Self {
-            zk,
-            past,
-            by_chroot: HashMap::new(),
-            acls: HashMap::new(),
-        }
+        Self { zk, past, by_chroot: HashMap::new(), acls: HashMap::new() }
     }
 
     async fn presence(&mut self, chroot: &str) -> Result<Option<Presence>, Error> {
@@ -218,10 +194,7 @@ impl<'a> Clusters<'a> {
         let is_present = ids.is_some() || self.zk.exists(&marks[1], false).await?.is_some();
         let mut presence = None;
         if is_present || marks.iter().any(|path| self.past.get(path).is_some()) {
-            let controller = self
-                .zk
-                .exists(&format!("{chroot}/controller"), false)
-                .await?;
+            let controller = self.zk.exists(&format!("{chroot}/controller"), false).await?;
             let is_running = controller.is_some() || ids.is_some_and(|ids| ids.num_children > 0);
             presence = Some(match (is_running, is_present) {
                 (true, _) => Presence::Running,
@@ -257,10 +230,7 @@ impl<'a> Clusters<'a> {
         if let Some(chroot) = above.or(root.strip_suffix("/brokers")) {
             return Ok(self.presence(chroot).await?.is_some());
         }
-        Ok(matches!(
-            self.locate(root).await?,
-            Some((_, _, Role::Owned(_)))
-        ))
+        Ok(matches!(self.locate(root).await?, Some((_, _, Role::Owned(_)))))
     }
 
     /// Decides on a znode of the past. `exists` says whether the ensemble has it.
@@ -300,10 +270,7 @@ impl<'a> Clusters<'a> {
                     (_, false) => Verdict::Restore,
                 }
             }
-            Role::Setting {
-                notification,
-                topic,
-            } => {
+            Role::Setting { notification, topic } => {
                 if let Some(topic) = topic.filter(|_| is_running && !exists) {
                     let assignment = format!("{chroot}/brokers/topics/{topic}");
                     if self.zk.exists(&assignment, false).await?.is_none() {
@@ -327,10 +294,7 @@ impl<'a> Clusters<'a> {
         exists: bool,
     ) -> Result<bool, Error> {
         let folder = format!("{chroot}/brokers/topics/");
-        let Some(name) = path
-            .strip_prefix(&folder)
-            .and_then(|it| it.split('/').next())
-        else {
+        let Some(name) = path.strip_prefix(&folder).and_then(|it| it.split('/').next()) else {
             return Ok(false);
         };
         let topic = format!("{folder}{name}");

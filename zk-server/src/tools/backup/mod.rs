@@ -53,11 +53,7 @@ pub fn run(args: &[String]) -> ExitCode {
         Err(UsageError::Clap(error)) => {
             // The reader may be gone.
             let _ = error.print();
-            return ExitCode::from(if error.use_stderr() {
-                INVALID_INVOCATION
-            } else {
-                0
-            });
+            return ExitCode::from(if error.use_stderr() { INVALID_INVOCATION } else { 0 });
         }
         Err(error) => {
             err!("{error}\nzkBackup.sh --help lists the options.");
@@ -149,10 +145,7 @@ fn load_existing(
 ) -> Result<Past, ToolError> {
     let past = Past::load(folders, at.unwrap_or(Moment::End), Scope { root, levels })?;
     if past.get(root).is_none() {
-        return Err(ToolError::NoZnode {
-            root: root.to_owned(),
-            moment: past.describe(),
-        });
+        return Err(ToolError::NoZnode { root: root.to_owned(), moment: past.describe() });
     }
     Ok(past)
 }
@@ -203,10 +196,7 @@ fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError
     }
     let restore = DataDirRestore::new(backup, &verified, config);
     let files = restore.plan()?.len();
-    out!(
-        "copy the snapshots to {}",
-        restore.target.snapshot_dir.display()
-    );
+    out!("copy the snapshots to {}", restore.target.snapshot_dir.display());
     out!("copy the logs to {}", restore.target.log_dir.display());
     if !options.is_executing {
         out!("Nothing was changed. Add --execute to copy {files} file(s).");
@@ -214,9 +204,6 @@ fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError
     }
     progress::set_advice(DATA_DIR_ADVICE);
     restore.execute().map_err(ToolError::DataDirIncomplete)?;
-    out!(
-        "Restored {files} file(s). The server starts with zxid {:#x}.",
-        verified.end.0
-    );
+    out!("Restored {files} file(s). The server starts with zxid {:#x}.", verified.end.0);
     Ok(())
 }

@@ -19,12 +19,7 @@ pub(super) enum MomentError {
     #[error(
         "\"{text}\" {why} then. Write \"{before}\" for the clock before the change, or \"{after}\" for the clock after it"
     )]
-    Ambiguous {
-        text: String,
-        why: &'static str,
-        before: String,
-        after: String,
-    },
+    Ambiguous { text: String, why: &'static str, before: String, after: String },
 }
 
 /// Parses a moment. Times without a zone are in that of `now`.
@@ -127,9 +122,7 @@ fn parse_time(typed: &str, now: &Zoned) -> Option<Typed> {
         true => offset.to_datetime(now.timestamp()).date(),
         false => day,
     };
-    Some(Typed::Exact(
-        offset.to_timestamp(day.to_datetime(clock)).ok()?,
-    ))
+    Some(Typed::Exact(offset.to_timestamp(day.to_datetime(clock)).ok()?))
 }
 
 fn parse_offset(zone: &str) -> Option<Offset> {
@@ -179,10 +172,7 @@ mod tests {
             let error = parse(typed, &now).unwrap_err().to_string();
             assert!(error.contains("is not a time"), "{typed}: {error}");
         }
-        assert!(matches!(
-            parse("15:00", &now),
-            Err(MomentError::Future { .. })
-        ));
+        assert!(matches!(parse("15:00", &now), Err(MomentError::Future { .. })));
         for typed in ["10:00 CET", "2026-12-20 10:00[Asia/Tokyo]"] {
             assert_eq!(parse(typed, &now), Err(syntax_error(typed)));
         }
@@ -198,10 +188,7 @@ mod tests {
         let offered = error.split('"').skip(3).step_by(2);
         let offered: Vec<Moment> = offered.map(|text| parse(text, &now).unwrap()).collect();
         let meant = ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z"];
-        assert_eq!(
-            offered,
-            meant.map(|text| Moment::Time(instant(text).as_millisecond()))
-        );
+        assert_eq!(offered, meant.map(|text| Moment::Time(instant(text).as_millisecond())));
         let error = parse("2026-03-29 02:30", &now).unwrap_err().to_string();
         assert!(error.contains("never occurs"), "{error}");
     }

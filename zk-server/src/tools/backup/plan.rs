@@ -71,10 +71,7 @@ pub(super) fn has_former_acl(acl: &[OwnedAcl], stat: &Stat, node: &Znode<'_>) ->
 /// Compares ACLs. A client without the right `a` gets `x` in the place of a password's hash.
 fn is_same_acl(live: &[OwnedAcl], past: &[OwnedAcl]) -> bool {
     let is_same = |(live, past): (&OwnedAcl, &OwnedAcl)| {
-        let user = live
-            .id
-            .strip_suffix(":x")
-            .filter(|_| live.scheme == "digest");
+        let user = live.id.strip_suffix(":x").filter(|_| live.scheme == "digest");
         let is_same_id = live.id == past.id || user == past.id.split(':').next();
         live.perms == past.perms && live.scheme == past.scheme && is_same_id
     };
@@ -127,8 +124,7 @@ impl Plan {
                 compare_counter(path, None);
             }
             plan.create.push(path.to_owned());
-            plan.add_notification(&mut clusters, path.to_owned(), verdict)
-                .await?;
+            plan.add_notification(&mut clusters, path.to_owned(), verdict).await?;
         }
         let mut missing = HashSet::new();
         // A missing znode that is left out takes its children with it.

@@ -45,11 +45,7 @@ pub(super) fn run(
         let (zk, _events) = ZkClient::connect(config)?;
         if let Err(error) = zk.wait_connected(timeout).await {
             let attempts = zk.reach().describe_failures();
-            return Err(ToolError::NoSession {
-                server,
-                error,
-                attempts,
-            });
+            return Err(ToolError::NoSession { server, error, attempts });
         }
         for (scheme, secret) in &logins {
             zk.add_auth(scheme, Some(secret.as_bytes())).await;
@@ -76,9 +72,7 @@ fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
     }
     args.extend_from_slice(&options.connection);
     let arguments = Arguments::parse(&args).map_err(Failure::new);
-    let config = arguments
-        .and_then(|it| client_config(&it))
-        .map_err(ToolError::Settings)?;
+    let config = arguments.and_then(|it| client_config(&it)).map_err(ToolError::Settings)?;
     let parsed = ConnectString::parse(&config.connect);
     if parsed.is_ok_and(|parsed| !matches!(parsed.chroot.as_str(), "" | "/")) {
         return Err(ToolError::Chroot);
@@ -91,10 +85,8 @@ fn read_logins(options: &Options) -> Result<Vec<(String, String)>, ToolError> {
     let Some(file) = &options.auth_file else {
         return Ok(Vec::new());
     };
-    let bytes = std::fs::read(file).map_err(|error| ToolError::AuthFile {
-        file: file.clone(),
-        error,
-    })?;
+    let bytes =
+        std::fs::read(file).map_err(|error| ToolError::AuthFile { file: file.clone(), error })?;
     let mut logins = Vec::new();
     for (number, line) in (1..).zip(proto::java::text::decode(&bytes).lines()) {
         let line = line.trim();
@@ -103,10 +95,7 @@ fn read_logins(options: &Options) -> Result<Vec<(String, String)>, ToolError> {
         }
         let (scheme, secret) = line
             .split_once([' ', '\t'])
-            .ok_or_else(|| ToolError::BadLogin {
-                file: file.clone(),
-                line: number,
-            })?;
+            .ok_or_else(|| ToolError::BadLogin { file: file.clone(), line: number })?;
         logins.push((scheme.to_owned(), secret.trim_start().to_owned()));
     }
     Ok(logins)
@@ -120,10 +109,8 @@ async fn restore(
     options: &Options,
 ) -> Result<(), ToolError> {
     let planned = Plan::compare(zk, past, counters, root).await;
-    let plan = planned.map_err(|error| ToolError::Request {
-        error,
-        state: "Nothing was changed.".to_owned(),
-    })?;
+    let plan = planned
+        .map_err(|error| ToolError::Request { error, state: "Nothing was changed.".to_owned() })?;
     plan.print();
     if plan.is_root_refused {
         return Err(ToolError::BrokerZnodes(root.to_owned()));
@@ -134,18 +121,14 @@ async fn restore(
     } else if options.is_executing {
         let advice = match options.at {
             // "10 min ago" is another moment in the next run.
-            Some(Moment::Time(_)) => format!(
-                "{INCOMPLETE} with --at {:#x} to continue it.",
-                past.zxid().0
-            ),
+            Some(Moment::Time(_)) => {
+                format!("{INCOMPLETE} with --at {:#x} to continue it.", past.zxid().0)
+            }
             _ => format!("{INCOMPLETE} to continue it."),
         };
         progress::set_advice(&advice);
         let executed = execute(zk, past, &plan).await;
-        executed.map_err(|error| ToolError::Request {
-            error,
-            state: advice,
-        })?;
+        executed.map_err(|error| ToolError::Request { error, state: advice })?;
         out!("Restored {root} in {steps} step(s).");
     } else {
         out!("Nothing was changed. Add --execute to carry out these {steps} step(s).");

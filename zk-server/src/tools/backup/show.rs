@@ -86,14 +86,7 @@ fn to_json(path: &str, node: &Znode<'_>) -> Value {
         Err(_) => json["dataBase64"] = json!(STANDARD.encode(node.data.unwrap_or_default())),
     }
     let acl = node.acl.iter();
-    let acl = acl.map(|acl| {
-        format!(
-            "{}:{}:{}",
-            acl.scheme,
-            acl.id,
-            format_permissions(acl.perms)
-        )
-    });
+    let acl = acl.map(|acl| format!("{}:{}:{}", acl.scheme, acl.id, format_permissions(acl.perms)));
     json["acl"] = acl.collect();
     let stat = &node.stat;
     match node.kind {
@@ -150,10 +143,7 @@ fn print_history(
         if std::mem::take(&mut is_first) {
             err!("From {:#x} ({}) on:", header.zxid, format_time(header.time));
         }
-        for change in operations(&entry)?
-            .iter()
-            .flat_map(|op| describe_changes(op, root))
-        {
+        for change in operations(&entry)?.iter().flat_map(|op| describe_changes(op, root)) {
             let (time, zxid, session) = (format_time(header.time), header.zxid, header.client_id);
             if let Err(error) = writeln!(out, "{time} {zxid:#x} session {session:#x} {change}") {
                 return Ok(Err(error));

@@ -1,9 +1,5 @@
 //! `zkCleanup.sh`: removes old snapshots and logs (Java: `PurgeTxnLog`).
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command line tool"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool")]
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -68,9 +64,8 @@ fn read(args: &[String]) -> Result<(StoreConfig, usize), String> {
             return Err(format!("Path '{}' does not exist. ", shown.display()));
         }
     }
-    let retain: i32 = count
-        .parse()
-        .map_err(|_| format!("'{count}' can not be parsed to integer."))?;
+    let retain: i32 =
+        count.parse().map_err(|_| format!("'{count}' can not be parsed to integer."))?;
     let retain = usize::try_from(retain)
         .ok()
         .filter(|n| *n >= LEAST_RETAINED)
@@ -78,9 +73,6 @@ fn read(args: &[String]) -> Result<(StoreConfig, usize), String> {
     if flag != "-n" {
         return Err(String::new());
     }
-    let config = StoreConfig {
-        log_dir: log_dir.into(),
-        ..StoreConfig::new(snap_dir)
-    };
+    let config = StoreConfig { log_dir: log_dir.into(), ..StoreConfig::new(snap_dir) };
     Ok((config, retain))
 }

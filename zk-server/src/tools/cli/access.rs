@@ -50,12 +50,7 @@ pub(super) async fn get_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
     let args = command.arguments(parsed, 1)?;
     let (acl, stat) = zk.get_acl(&args[0]).await?;
     for entry in acl {
-        out!(
-            "'{},'{}\n: {}",
-            entry.scheme,
-            entry.id,
-            format_permissions(entry.perms)
-        );
+        out!("'{},'{}\n: {}", entry.scheme, entry.id, format_permissions(entry.perms));
     }
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));
@@ -84,8 +79,7 @@ pub(super) async fn set_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
 
 pub(super) async fn add_auth(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 1)?;
-    zk.add_auth(&args[0], args.get(1).map(String::as_bytes))
-        .await;
+    zk.add_auth(&args[0], args.get(1).map(String::as_bytes)).await;
     Ok(())
 }
 
@@ -108,11 +102,7 @@ mod tests {
         let parts: Vec<_> = acl.iter().map(|a| (&*a.scheme, &*a.id, a.perms)).collect();
         assert_eq!(
             parts,
-            [
-                ("world", "anyone", 1),
-                ("digest", "u:hash=", 31),
-                ("ip", "fe80::1", 3)
-            ]
+            [("world", "anyone", 1), ("digest", "u:hash=", 31), ("ip", "fe80::1", 3)]
         );
     }
 }

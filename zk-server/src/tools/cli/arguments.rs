@@ -166,29 +166,20 @@ mod tests {
             "\u{2013}server a:1 \u{2014}timeout 5000 ls /",
         ] {
             let parsed = arguments(line);
-            assert_eq!(
-                (parsed.server.as_str(), parsed.timeout.as_str()),
-                ("a:1", "5000")
-            );
+            assert_eq!((parsed.server.as_str(), parsed.timeout.as_str()), ("a:1", "5000"));
             assert_eq!(parsed.command, ["ls", "/"], "{line}");
         }
         for line in ["-servr a:1 ls /", "-r=1 ls /", "-", "-Djute.maxbuffer=1"] {
             let why = parsed(line).unwrap_err();
             let option = line.split(' ').next().unwrap();
-            assert!(
-                why.starts_with(&format!("{option} is not an option of")),
-                "{why}"
-            );
+            assert!(why.starts_with(&format!("{option} is not an option of")), "{why}");
         }
     }
 
     #[test]
     fn arguments_end_where_the_command_begins() {
         let parsed = arguments("-server a:1/x -timeout 5000 -r ls -R /");
-        assert_eq!(
-            (parsed.server.as_str(), parsed.timeout.as_str()),
-            ("a:1/x", "5000")
-        );
+        assert_eq!((parsed.server.as_str(), parsed.timeout.as_str()), ("a:1/x", "5000"));
         assert!(parsed.read_only && !parsed.wait);
         assert_eq!(parsed.command, ["ls", "-R", "/"]);
         let parsed = arguments("-waitforconnection -client-configuration f -server");
@@ -210,17 +201,11 @@ mod tests {
         assert_eq!(settings.max_buffer, Some(4096));
         let secure = collect("zookeeper.client.secure=true\n").unwrap();
         let refused = secure.tls.connector().unwrap_err();
-        assert!(
-            refused.contains("set zookeeper.ssl.trustStore.location"),
-            "{refused}"
-        );
+        assert!(refused.contains("set zookeeper.ssl.trustStore.location"), "{refused}");
         let refused = collect("# TLS\nzookeeper.ssl.ocsp=true\n").unwrap_err();
         assert!(refused.starts_with(&format!("{name}, line 2: zookeeper.ssl.ocsp=true")));
         let refused = collect("jute.maxbuffer=many\n").unwrap_err();
-        assert!(
-            refused.contains("line 1: jute.maxbuffer=many is not a number"),
-            "{refused}"
-        );
+        assert!(refused.contains("line 1: jute.maxbuffer=many is not a number"), "{refused}");
         assert!(Settings::load(Some("/no/such/file")).is_err());
     }
 

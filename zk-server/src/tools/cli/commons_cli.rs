@@ -10,18 +10,11 @@ pub(super) struct Opt {
 }
 
 pub(super) const fn flag(name: &'static str, help: &'static str) -> Opt {
-    Opt {
-        name,
-        takes_value: false,
-        help,
-    }
+    Opt { name, takes_value: false, help }
 }
 
 pub(super) const fn value(name: &'static str, help: &'static str) -> Opt {
-    Opt {
-        takes_value: true,
-        ..flag(name, help)
-    }
+    Opt { takes_value: true, ..flag(name, help) }
 }
 
 /// Java's `ParseException`.
@@ -72,13 +65,8 @@ struct Parser<'a> {
 }
 
 pub(super) fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Parsed, ParseError> {
-    let mut parser = Parser {
-        known,
-        group,
-        parsed: Parsed::default(),
-        open: None,
-        only_args: false,
-    };
+    let mut parser =
+        Parser { known, group, parsed: Parsed::default(), open: None, only_args: false };
     for word in words {
         parser.parse_word(word)?;
     }
@@ -200,10 +188,9 @@ impl<'a> Parser<'a> {
     fn check_open(&self) -> Result<(), ParseError> {
         match self.open {
             None => Ok(()),
-            Some(Opt { name, .. }) => Err(parse_error(
-                "MissingArgument",
-                format!("Missing argument for option: {name}"),
-            )),
+            Some(Opt { name, .. }) => {
+                Err(parse_error("MissingArgument", format!("Missing argument for option: {name}")))
+            }
         }
     }
 }
@@ -212,11 +199,7 @@ impl<'a> Parser<'a> {
 mod tests {
     use super::*;
 
-    static OPTIONS: [Opt; 3] = [
-        flag("s", "stats"),
-        value("v", "version"),
-        value("file", "path"),
-    ];
+    static OPTIONS: [Opt; 3] = [flag("s", "stats"), value("v", "version"), value("file", "path")];
 
     fn run(line: &str) -> Result<Parsed, ParseError> {
         let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
@@ -225,13 +208,7 @@ mod tests {
 
     #[test]
     fn values_stand_apart_or_joined() {
-        for line in [
-            "c -s -v 5 /a",
-            "c -v5 -s /a",
-            "c /a -sv5",
-            "c -v=5 /a -s",
-            "c -sv 5 /a",
-        ] {
+        for line in ["c -s -v 5 /a", "c -v5 -s /a", "c /a -sv5", "c -v=5 /a -s", "c -sv 5 /a"] {
             let parsed = run(line).unwrap();
             assert!(parsed.has("s"), "{line}");
             assert_eq!(parsed.value("v"), Some("5"), "{line}");
@@ -248,25 +225,13 @@ mod tests {
             ("c -z", "UnrecognizedOption", "Unrecognized option: -z"),
             ("c --s", "UnrecognizedOption", "Unrecognized option: --s"),
             ("c -sz", "UnrecognizedOption", "Unrecognized option: -sz"),
-            (
-                "c -file=x",
-                "UnrecognizedOption",
-                "Unrecognized option: -file=x",
-            ),
+            ("c -file=x", "UnrecognizedOption", "Unrecognized option: -file=x"),
             ("c -s=x", "UnrecognizedOption", "Unrecognized option: -s=x"),
             ("c -1", "UnrecognizedOption", "Unrecognized option: -1"),
             ("c -v", "MissingArgument", "Missing argument for option: v"),
-            (
-                "c -v -s",
-                "MissingArgument",
-                "Missing argument for option: v",
-            ),
+            ("c -v -s", "MissingArgument", "Missing argument for option: v"),
         ] {
-            assert_eq!(
-                run(line),
-                Err(parse_error(name, message.to_owned())),
-                "{line}"
-            );
+            assert_eq!(run(line), Err(parse_error(name, message.to_owned())), "{line}");
         }
     }
 }

@@ -32,16 +32,11 @@ fn client_config(data: &str) -> String {
         return String::new();
     };
     let version = config.value("version").unwrap_or_default().trim();
-    let mut servers: Vec<_> = config
-        .iter()
-        .filter(|p| p.key.starts_with("server."))
-        .collect();
+    let mut servers: Vec<_> = config.iter().filter(|p| p.key.starts_with("server.")).collect();
     let buckets = java_buckets(config.len());
     servers.sort_by_key(|p| java_bucket(&p.key, buckets));
     let address = |value: &str| {
-        let client = value
-            .rsplit_once(';')
-            .map_or("", |(_, client)| client.trim());
+        let client = value.rsplit_once(';').map_or("", |(_, client)| client.trim());
         match client {
             "" => String::new(),
             port if !port.contains(':') => format!("0.0.0.0:{port}"),
@@ -95,17 +90,9 @@ pub(super) async fn reconfig(zk: &ZkClient, command: &Command, parsed: &Parsed) 
         None => lower(members),
     };
     let (add, remove) = (lower(add), lower(remove));
-    let call = zk.reconfig(
-        add.as_deref(),
-        remove.as_deref(),
-        members.as_deref(),
-        version,
-    );
+    let call = zk.reconfig(add.as_deref(), remove.as_deref(), members.as_deref(), version);
     let (data, stat) = call.await?;
-    out!(
-        "Committed new configuration:\n{}",
-        text::lossy_text(data.as_deref())
-    );
+    out!("Committed new configuration:\n{}", text::lossy_text(data.as_deref()));
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));
     }
@@ -131,9 +118,7 @@ fn read_members(file: &str) -> Result<String, Failure> {
         .map(|p| format!("{}={}\n", p.key, p.value.trim()))
         .collect();
     if !lines.iter().any(|line| line.starts_with("server.")) {
-        return Err(wrong(
-            ": it names no server.N=host:port:port;port".to_owned(),
-        ));
+        return Err(wrong(": it names no server.N=host:port:port;port".to_owned()));
     }
     Ok(lines.concat())
 }

@@ -12,17 +12,11 @@ pub(crate) struct Failure {
 
 impl Failure {
     pub(crate) fn new(message: impl Into<String>) -> Self {
-        Self {
-            message: message.into(),
-            code: 1,
-        }
+        Self { message: message.into(), code: 1 }
     }
 
     pub(super) fn not_found(command: &str) -> Self {
-        Self {
-            message: format!("Command not found: Command not found {command}"),
-            code: 127,
-        }
+        Self { message: format!("Command not found: Command not found {command}"), code: 127 }
     }
 }
 
@@ -69,10 +63,7 @@ mod tests {
             let path = path.map(str::to_owned);
             Failure::from(Error::Keeper { code, path }).message
         };
-        assert_eq!(
-            text(ErrorCode::NoNode, Some("/a")),
-            "Node does not exist: /a"
-        );
+        assert_eq!(text(ErrorCode::NoNode, Some("/a")), "Node does not exist: /a");
         assert_eq!(text(ErrorCode::InvalidAcl, None), "Acl is not valid : null");
         assert_eq!(
             text(ErrorCode::NoWatcher, Some("/a")),

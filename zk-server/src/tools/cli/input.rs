@@ -36,9 +36,7 @@ impl ZnodeCompleter {
             return Vec::new();
         };
         let matching = children.iter().filter(|child| child.starts_with(prefix));
-        let mut paths: Vec<_> = matching
-            .map(|child| format!("{}/{child}", &token[..at]))
-            .collect();
+        let mut paths: Vec<_> = matching.map(|child| format!("{}/{child}", &token[..at])).collect();
         paths.sort();
         paths
     }
@@ -59,10 +57,7 @@ impl Completer for ZnodeCompleter {
             self.complete_path(token)
         } else {
             let names = COMMANDS.iter().map(|command| command.name);
-            names
-                .filter(|name| name.starts_with(token))
-                .map(str::to_owned)
-                .collect()
+            names.filter(|name| name.starts_with(token)).map(str::to_owned).collect()
         };
         Ok((start, candidates))
     }
@@ -78,19 +73,13 @@ impl Validator for ZnodeCompleter {}
 /// Lines of a terminal or of a pipe.
 pub(super) enum Input {
     Terminal(Box<Editor<ZnodeCompleter, DefaultHistory>>),
-    Pipe {
-        from: BufReader<Piped<Stdin>>,
-        has_prompt: bool,
-    },
+    Pipe { from: BufReader<Piped<Stdin>>, has_prompt: bool },
 }
 
 impl Input {
     /// The input of this process.
     pub(super) fn open(runtime: &Handle, has_prompt: bool) -> Self {
-        let pipe = || Self::Pipe {
-            from: BufReader::new(Piped::new(std::io::stdin())),
-            has_prompt,
-        };
+        let pipe = || Self::Pipe { from: BufReader::new(Piped::new(std::io::stdin())), has_prompt };
         if !std::io::stdin().is_terminal() {
             return pipe();
         }
@@ -103,10 +92,7 @@ impl Input {
         let Ok(mut editor) = editor else {
             return pipe();
         };
-        editor.set_helper(Some(ZnodeCompleter {
-            runtime: runtime.clone(),
-            zk: None,
-        }));
+        editor.set_helper(Some(ZnodeCompleter { runtime: runtime.clone(), zk: None }));
         Self::Terminal(Box::new(editor))
     }
 

@@ -60,9 +60,7 @@ pub(super) async fn create(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
     let args = command.arguments(parsed, 1)?;
     let (mode, ttl) = create_mode(parsed)?;
     let data = args.get(1).map(String::as_bytes);
-    let acl = args
-        .get(2)
-        .map_or_else(|| vec![OwnedAcl::OPEN], |acl| parse_acl(acl));
+    let acl = args.get(2).map_or_else(|| vec![OwnedAcl::OPEN], |acl| parse_acl(acl));
     let ttl = Duration::from_millis(ttl.unsigned_abs());
     match zk.create_with_ttl(&args[0], data, &acl, mode, ttl).await {
         Ok(path) => {
@@ -123,9 +121,7 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     } else {
         args[1].as_bytes()
     };
-    let stat = zk
-        .set_data(&args[0], Some(data), parsed.version(args.get(2))?)
-        .await?;
+    let stat = zk.set_data(&args[0], Some(data), parsed.version(args.get(2))?).await?;
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));
     }
@@ -161,10 +157,7 @@ pub(super) async fn get(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
 pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     if parsed.has("?") {
         let options = format_help(command.options.unwrap_or_default());
-        out!(
-            "usage: ls [options] path\n{}",
-            options.trim_end_matches('\n')
-        );
+        out!("usage: ls [options] path\n{}", options.trim_end_matches('\n'));
     }
     let args = parsed.args.get(1..).unwrap_or_default();
     let old = if command.name == "ls2" {

@@ -23,12 +23,8 @@ const COUNT_HARD: &str = "countHardLimit";
 const BYTES_HARD: &str = "byteHardLimit";
 
 /// The options, and the limit that each stands for.
-const KEYS: [(&str, &str); 4] = [
-    ("n", COUNT_KEY),
-    ("b", BYTES_KEY),
-    ("N", COUNT_HARD),
-    ("B", BYTES_HARD),
-];
+const KEYS: [(&str, &str); 4] =
+    [("n", COUNT_KEY), ("b", BYTES_KEY), ("N", COUNT_HARD), ("B", BYTES_HARD)];
 
 type Done = Result<(), Failure>;
 
@@ -42,10 +38,7 @@ impl Track {
         let mut track = Self::default();
         for pair in text.split([',', ';']).filter(|pair| !pair.is_empty()) {
             let mut parts = pair.split('=');
-            let (key, value) = (
-                parts.next().unwrap_or_default(),
-                parts.next().unwrap_or("-1"),
-            );
+            let (key, value) = (parts.next().unwrap_or_default(), parts.next().unwrap_or("-1"));
             let number = value.parse();
             let number = number.map_err(|_| Failure::new(format!("quota \"{text}\" is broken")))?;
             track.0.insert(key.to_owned(), number);
@@ -63,18 +56,10 @@ impl Track {
 
     /// The two old limits first, then the others behind a mark that old readers skip.
     fn to_text(&self) -> String {
-        let mut text = format!(
-            "{COUNT_KEY}={},{BYTES_KEY}={}",
-            self.get(COUNT_KEY),
-            self.get(BYTES_KEY)
-        );
-        let others = self
-            .0
-            .iter()
-            .filter(|(key, _)| *key != COUNT_KEY && *key != BYTES_KEY);
-        let others: String = others
-            .map(|(key, value)| format!(";{key}={value}"))
-            .collect();
+        let mut text =
+            format!("{COUNT_KEY}={},{BYTES_KEY}={}", self.get(COUNT_KEY), self.get(BYTES_KEY));
+        let others = self.0.iter().filter(|(key, _)| *key != COUNT_KEY && *key != BYTES_KEY);
+        let others: String = others.map(|(key, value)| format!(";{key}={value}")).collect();
         if !others.is_empty() {
             text.push('=');
             text.push_str(&others);
@@ -96,14 +81,8 @@ pub(super) async fn list(zk: &ZkClient, command: &Command, parsed: &Parsed) -> D
         (Ok((limits, _)), Ok((stats, _))) => (limits, stats),
         (Err(error), _) | (_, Err(error)) => return report_missing_quota(path, error),
     };
-    out!(
-        "Output quota for {path} {}",
-        Track::parse(limits.as_deref())?.to_text()
-    );
-    out!(
-        "Output stat for {path} {}",
-        Track::parse(stats.as_deref())?.to_text()
-    );
+    out!("Output quota for {path} {}", Track::parse(limits.as_deref())?.to_text());
+    out!("Output stat for {path} {}", Track::parse(stats.as_deref())?.to_text());
     Ok(())
 }
 
@@ -127,8 +106,7 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
     match KEYS.iter().find(|(option, _)| parsed.has(option)) {
         Some((_, key)) => {
             quota.set(key, -1);
-            zk.set_data(&limits, Some(quota.to_text().as_bytes()), -1)
-                .await?;
+            zk.set_data(&limits, Some(quota.to_text().as_bytes()), -1).await?;
             Ok(())
         }
         None => match remove(zk, format!("{ROOT}{path}")).await {
@@ -166,20 +144,14 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     check_below(zk, path).await?;
     check_above(zk, path).await?;
     let parent = make_parents(zk, path).await?;
-    let (limits, stats) = (
-        format!("{parent}/{LIMITS_NODE}"),
-        format!("{parent}/{STATS}"),
-    );
+    let (limits, stats) = (format!("{parent}/{LIMITS_NODE}"), format!("{parent}/{STATS}"));
     if zk.exists(&limits, false).await?.is_none() {
         let mut quota = Track::default();
         for (_, key) in KEYS {
             quota.set(key, -1);
         }
         quota.set(key, limit);
-        let none = Track(BTreeMap::from([
-            (COUNT_KEY.to_owned(), 0),
-            (BYTES_KEY.to_owned(), 0),
-        ]));
+        let none = Track(BTreeMap::from([(COUNT_KEY.to_owned(), 0), (BYTES_KEY.to_owned(), 0)]));
         create_znode(zk, &limits, Some(&quota.to_text())).await?;
         create_znode(zk, &stats, Some(&none.to_text())).await?;
         warn_if_exceeded(&read(zk, &limits).await?, &read(zk, &stats).await?);
@@ -187,8 +159,7 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
         let mut quota = read(zk, &limits).await?;
         quota.set(key, limit);
         warn_if_exceeded(&quota, &read(zk, &stats).await?);
-        zk.set_data(&limits, Some(quota.to_text().as_bytes()), -1)
-            .await?;
+        zk.set_data(&limits, Some(quota.to_text().as_bytes()), -1).await?;
     }
     Ok(())
 }
@@ -198,11 +169,7 @@ fn requested_limit(parsed: &Parsed) -> Option<(&'static str, i64)> {
     let (option, key) = KEYS.into_iter().find(|(option, _)| parsed.has(option))?;
     let text = parsed.value(option)?;
     let counts = matches!(option, "n" | "N");
-    let number = if counts {
-        text.parse::<i32>().map(i64::from)
-    } else {
-        text.parse()
-    };
+    let number = if counts { text.parse::<i32>().map(i64::from) } else { text.parse() };
     match number {
         Err(_) => err!(
             "NumberFormatException happens when parsing the option value{}",
@@ -232,9 +199,7 @@ async fn check_below(zk: &ZkClient, path: &str) -> Done {
         _ => {}
     }
     match found {
-        Some(child) => Err(Failure::new(format!(
-            "{path} has a child {child} which has a quota"
-        ))),
+        Some(child) => Err(Failure::new(format!("{path} has a child {child} which has a quota"))),
         None => Ok(()),
     }
 }
@@ -262,19 +227,14 @@ async fn check_above(zk: &ZkClient, path: &str) -> Done {
 
 async fn create_znode(zk: &ZkClient, path: &str, data: Option<&str>) -> Result<(), Error> {
     let data = data.map(str::as_bytes);
-    zk.create(path, data, &[OwnedAcl::OPEN], CreateMode::Persistent)
-        .await?;
+    zk.create(path, data, &[OwnedAcl::OPEN], CreateMode::Persistent).await?;
     Ok(())
 }
 
 /// Makes the znodes above a quota of `path`; the last of them.
 async fn make_parents(zk: &ZkClient, path: &str) -> Result<String, Error> {
     let mut node = String::new();
-    for name in ROOT
-        .split('/')
-        .chain(path.split('/'))
-        .filter(|name| !name.is_empty())
-    {
+    for name in ROOT.split('/').chain(path.split('/')).filter(|name| !name.is_empty()) {
         node.push('/');
         node.push_str(name);
         if zk.exists(&node, false).await?.is_none() {
@@ -288,10 +248,9 @@ async fn make_parents(zk: &ZkClient, path: &str) -> Result<String, Error> {
 }
 
 fn warn_if_exceeded(quota: &Track, used: &Track) {
-    for (name, soft, hard) in [
-        (COUNT_KEY, COUNT_KEY, COUNT_HARD),
-        (BYTES_KEY, BYTES_KEY, BYTES_HARD),
-    ] {
+    for (name, soft, hard) in
+        [(COUNT_KEY, COUNT_KEY, COUNT_HARD), (BYTES_KEY, BYTES_KEY, BYTES_HARD)]
+    {
         let used = used.get(soft);
         let below = |limit: i64| limit > -1 && limit < used;
         if below(quota.get(soft)) || below(quota.get(hard)) {
@@ -308,19 +267,9 @@ mod tests {
     fn limits_read_and_write_as_javas() {
         let text = "count=5,bytes=-1=;byteHardLimit=-1;countHardLimit=9";
         let track = Track::parse(Some(text.as_bytes())).unwrap();
-        assert_eq!(
-            (
-                track.get(COUNT_KEY),
-                track.get(BYTES_KEY),
-                track.get(COUNT_HARD)
-            ),
-            (5, -1, 9)
-        );
+        assert_eq!((track.get(COUNT_KEY), track.get(BYTES_KEY), track.get(COUNT_HARD)), (5, -1, 9));
         assert_eq!(track.to_text(), text);
-        assert_eq!(
-            Track::parse(Some(b"count=1,bytes=2")).unwrap().to_text(),
-            "count=1,bytes=2"
-        );
+        assert_eq!(Track::parse(Some(b"count=1,bytes=2")).unwrap().to_text(), "count=1,bytes=2");
         assert!(Track::parse(Some(b"count=x")).is_err());
     }
 }

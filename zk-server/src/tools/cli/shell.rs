@@ -100,15 +100,12 @@ pub fn run(args: &[String]) -> ! {
 
 /// Collects the settings of a connection: servers, timeout, TLS and login.
 pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failure> {
-    let settings =
-        Settings::load(arguments.client_configuration.as_deref()).map_err(|message| Failure {
-            message,
-            code: INVALID_INVOCATION,
-        })?;
-    let tls = settings.tls.connector().map_err(|message| Failure {
-        message,
-        code: INVALID_INVOCATION,
-    })?;
+    let settings = Settings::load(arguments.client_configuration.as_deref())
+        .map_err(|message| Failure { message, code: INVALID_INVOCATION })?;
+    let tls = settings
+        .tls
+        .connector()
+        .map_err(|message| Failure { message, code: INVALID_INVOCATION })?;
     let timeout: i32 = arguments.timeout.parse().map_err(|_| {
         let text = &arguments.timeout;
         Failure::new(format!("-timeout {text} is not a number of milliseconds"))
@@ -118,10 +115,10 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
     config.read_only = arguments.read_only;
     config.expire_when_silent = true;
     config.tls = tls.map(Arc::new);
-    settings.login.apply(&mut config).map_err(|error| Failure {
-        message: error.to_string(),
-        code: INVALID_INVOCATION,
-    })?;
+    settings
+        .login
+        .apply(&mut config)
+        .map_err(|error| Failure { message: error.to_string(), code: INVALID_INVOCATION })?;
     // Java's client continues without a login, too.
     if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section_warning()) {
         err!("{missing}");
@@ -141,9 +138,7 @@ fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
     out!("Connecting to {}", arguments.server);
     let at_prompt = arguments.command.is_empty();
     let input = at_prompt.then(|| Input::open(runtime.handle(), !arguments.has_no_prompt));
-    let watcher = Watcher {
-        enabled: Arc::new(AtomicBool::new(true)),
-    };
+    let watcher = Watcher { enabled: Arc::new(AtomicBool::new(true)) };
     let (zk, events) = connect(&runtime, config.clone())?;
     let shell = Shell {
         runtime,
@@ -175,17 +170,8 @@ impl Shell {
             return self.exit_code;
         };
         out!("Welcome to ZooKeeper!");
-        let is_plain = matches!(
-            input,
-            Input::Pipe {
-                has_prompt: false,
-                ..
-            }
-        );
-        out!(
-            "JLine support is {}",
-            if is_plain { "disabled" } else { "enabled" }
-        );
+        let is_plain = matches!(input, Input::Pipe { has_prompt: false, .. });
+        out!("JLine support is {}", if is_plain { "disabled" } else { "enabled" });
         self.wait_for_first_event();
         let mut past = CommandHistory::default();
         loop {
@@ -202,13 +188,7 @@ impl Shell {
             }
         }
         // What Java prints when its input ends.
-        if matches!(
-            input,
-            Input::Pipe {
-                has_prompt: true,
-                ..
-            }
-        ) {
+        if matches!(input, Input::Pipe { has_prompt: true, .. }) {
             out!("JLine support is disabled");
         }
         self.exit_code
@@ -222,9 +202,7 @@ impl Shell {
     /// The next line; events are printed as they come.
     fn read_line(&self, input: &mut Input) -> Option<String> {
         let (watcher, events) = (self.watcher.clone(), self.events.clone());
-        let printing = self
-            .runtime
-            .spawn(async move { watcher.print_all(&events).await });
+        let printing = self.runtime.spawn(async move { watcher.print_all(&events).await });
         let line = input.read_line(&self.prompt());
         printing.abort();
         line
@@ -278,11 +256,10 @@ impl Shell {
             return Ok(());
         }
         let limit = self.config.session_timeout;
-        self.block_on_with_events(self.zk.wait_connected(limit))
-            .map_err(|error| {
-                let (host, ms) = (&self.host, limit.as_millis());
-                Failure::new(format!("{error}: no session with {host} within {ms} ms"))
-            })
+        self.block_on_with_events(self.zk.wait_connected(limit)).map_err(|error| {
+            let (host, ms) = (&self.host, limit.as_millis());
+            Failure::new(format!("{error}: no session with {host} within {ms} ms"))
+        })
     }
 
     fn execute(&mut self, line: String) -> Flow {
@@ -391,9 +368,7 @@ impl Shell {
 
     fn redo(&mut self, number: &str) -> Result<Flow, Failure> {
         let Ok(index) = number.parse::<i64>() else {
-            return Err(Failure::new(format!(
-                "redo: \"{number}\" is not a command number"
-            )));
+            return Err(Failure::new(format!("redo: \"{number}\" is not a command number")));
         };
         let last = self.history.len().saturating_sub(1);
         let line = usize::try_from(index).ok().filter(|&index| index < last);
@@ -469,9 +444,7 @@ fn refuse_joined_path(words: &[String], line: &str) -> Result<(), Failure> {
     let is_create = words.first().is_some_and(|name| name == "create");
     let path = words.iter().find(|word| is_create && word.starts_with('/'));
     let is_quoted = |path: &&String| {
-        ['"', '\'']
-            .iter()
-            .any(|quote| line.contains(&format!("{quote}{path}{quote}")))
+        ['"', '\''].iter().any(|quote| line.contains(&format!("{quote}{path}{quote}")))
     };
     let Some(path) = path.filter(|path| !is_quoted(path)) else {
         return Ok(());
@@ -481,10 +454,7 @@ fn refuse_joined_path(words: &[String], line: &str) -> Result<(), Failure> {
     else {
         return Ok(());
     };
-    let stray = Stray {
-        character,
-        position,
-    };
+    let stray = Stray { character, position };
     Err(Failure::new(format!(
         "The path {path} has {stray} as its character {position}, and nothing was created: type a blank there. To keep the \
          character, write the path in quotes at the prompt"
@@ -496,9 +466,7 @@ fn stray_in_path(words: &[String]) -> Option<String> {
     let path = words.iter().skip(1).find(|word| word.starts_with('/'))?;
     let stray = Stray::find(path)?;
     let at = stray.position;
-    Some(format!(
-        "The path {path} has {stray} as its character {at}, and is taken as it stands"
-    ))
+    Some(format!("The path {path} has {stray} as its character {at}, and is taken as it stands"))
 }
 
 /// A server closes the connection without an answer when a request is longer than its jute.maxbuffer.
@@ -521,10 +489,7 @@ mod tests {
     fn pasted_characters_are_named() {
         let words = |line: &str| -> Vec<String> { words::split(line) };
         let said = stray_character_hint(&words("ls\u{a0}/a"));
-        assert!(
-            said.contains("a no-break space (U+00A0) as its character 3"),
-            "{said}"
-        );
+        assert!(said.contains("a no-break space (U+00A0) as its character 3"), "{said}");
         let said = stray_character_hint(&words("ls \u{2013}R /a"));
         assert!(said.contains("a long dash (U+2013)"), "{said}");
         let said = stray_in_path(&words("get /a\u{feff} x")).unwrap();
@@ -532,10 +497,7 @@ mod tests {
         for line in ["create /a caf\u{e9}\u{2013}x", "get /donn\u{e9}es", "ls /"] {
             assert_eq!(stray_in_path(&words(line)), None, "{line}");
         }
-        assert_eq!(
-            stray_character_hint(&words("set /a caf\u{e9}\u{2013}x")),
-            ""
-        );
+        assert_eq!(stray_character_hint(&words("set /a caf\u{e9}\u{2013}x")), "");
     }
 
     #[test]

@@ -43,13 +43,7 @@ impl Command {
 }
 
 const fn plain_command(name: &'static str, usage: &'static str) -> Command {
-    Command {
-        name,
-        usage,
-        options: None,
-        group: Group::Free,
-        shows_options: false,
-    }
+    Command { name, usage, options: None, group: Group::Free, shows_options: false }
 }
 
 const fn command_with_options(
@@ -58,23 +52,13 @@ const fn command_with_options(
     options: &'static [Opt],
 ) -> Command {
     let options = Some(options);
-    Command {
-        name,
-        usage,
-        options,
-        group: Group::Free,
-        shows_options: false,
-    }
+    Command { name, usage, options, group: Group::Free, shows_options: false }
 }
 
 const NO_OPTIONS: &[Opt] = &[];
 const DELETE_ALL: &[Opt] = &[value("b", "batch size")];
-const LS: &[Opt] = &[
-    flag("?", "help"),
-    flag("s", "stat"),
-    flag("w", "watch"),
-    flag("R", "recurse"),
-];
+const LS: &[Opt] =
+    &[flag("?", "help"), flag("s", "stat"), flag("w", "watch"), flag("R", "recurse")];
 
 /// All commands, in the order of Java's usage.
 pub(super) static COMMANDS: &[Command] = &[
@@ -88,11 +72,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command_with_options(
         "config",
         "[-c] [-w] [-s]",
-        &[
-            flag("s", "stats"),
-            flag("w", "watch"),
-            flag("c", "client connection string"),
-        ],
+        &[flag("s", "stats"), flag("w", "watch"), flag("c", "client connection string")],
     ),
     plain_command("connect", "host:port"),
     command_with_options(
@@ -147,14 +127,8 @@ pub(super) static COMMANDS: &[Command] = &[
             flag("s", "stats"),
             value("v", "required current config version"),
             value("file", "path of config file to parse for membership"),
-            value(
-                "members",
-                "comma-separated list of config strings for non-incremental reconfig",
-            ),
-            value(
-                "add",
-                "comma-separated list of config strings for new servers",
-            ),
+            value("members", "comma-separated list of config strings for non-incremental reconfig"),
+            value("add", "comma-separated list of config strings for new servers"),
             value("remove", "comma-separated list of server IDs to remove"),
         ],
     ),
@@ -185,11 +159,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command_with_options(
         "setAcl",
         "[-s] [-v version] [-R] path acl",
-        &[
-            flag("s", "stats"),
-            value("v", "version"),
-            flag("R", "recursive"),
-        ],
+        &[flag("s", "stats"), value("v", "version"), flag("R", "recursive")],
     ),
     Command {
         name: "setquota",
@@ -235,14 +205,8 @@ mod tests {
     fn commands_are_sorted_as_java_sorts_them() {
         assert!(COMMANDS.windows(2).all(|pair| pair[0].name < pair[1].name));
         let get = find("get").unwrap().usage_text();
-        assert!(
-            get.starts_with("get [-s] [-w] [-b] [-x] path\n -b   Output data"),
-            "{get}"
-        );
+        assert!(get.starts_with("get [-s] [-w] [-b] [-x] path\n -b   Output data"), "{get}");
         let set = find("set").unwrap().usage_text();
-        assert!(
-            set.ends_with(" -v <arg>   Set with an expected version\n"),
-            "{set}"
-        );
+        assert!(set.ends_with(" -v <arg>   Set with an expected version\n"), "{set}");
     }
 }

@@ -45,12 +45,7 @@ fn event_name(event: EventType) -> &'static str {
 pub(super) fn format_event(event: &ZkEvent) -> String {
     let (state, kind, path, zxid) = match event {
         ZkEvent::State(state) => (state.java_name(), "None", "null", -1),
-        ZkEvent::Watch(w) => (
-            w.state.java_name(),
-            event_name(w.event),
-            w.path.as_str(),
-            w.zxid,
-        ),
+        ZkEvent::Watch(w) => (w.state.java_name(), event_name(w.event), w.path.as_str(), w.zxid),
     };
     format!("\nWATCHER::\n\nWatchedEvent state:{state} type:{kind} path:{path} zxid: {zxid}")
 }
@@ -58,9 +53,7 @@ pub(super) fn format_event(event: &ZkEvent) -> String {
 /// Suggests a number for text that cannot be parsed, where that is clear; Java's message precedes it.
 pub(super) fn number_hint(text: &str, unit: Unit) -> String {
     let number = intended_number(text, unit);
-    number.map_or_else(String::new, |number| {
-        format!(" (write {number} for {text})")
-    })
+    number.map_or_else(String::new, |number| format!(" (write {number} for {text})"))
 }
 
 /// Bytes as UTF-8, with U+FFFD for what is not.
@@ -81,11 +74,7 @@ pub(super) fn hex_dump(data: &[u8]) -> String {
     for (row, bytes) in data.chunks(16).enumerate() {
         let hex: String = bytes.iter().map(|b| format!(" {b:02x}")).collect();
         let shown = |&b: &u8| {
-            if (0x20..0x7f).contains(&b) {
-                char::from(b)
-            } else {
-                '.'
-            }
+            if (0x20..0x7f).contains(&b) { char::from(b) } else { '.' }
         };
         let ascii: String = bytes.iter().map(shown).collect();
         // Writing to a string does not fail.
@@ -103,10 +92,7 @@ mod tests {
     #[test]
     fn a_number_with_a_unit_gets_the_one_to_write() {
         assert_eq!(number_hint("1e3", Unit::None), " (write 1000 for 1e3)");
-        assert_eq!(
-            number_hint("7d", Unit::Time(1.0)),
-            " (write 604800000 for 7d)"
-        );
+        assert_eq!(number_hint("7d", Unit::Time(1.0)), " (write 604800000 for 7d)");
         assert_eq!(number_hint("x", Unit::None), "");
     }
 

@@ -40,10 +40,7 @@ pub(super) async fn delete(zk: &ZkClient, root: &str, batch: usize) -> Result<bo
         return Ok(true);
     }
     for paths in tree.chunks(batch) {
-        let delete = |path: &String| Op::Delete {
-            path: path.clone(),
-            version: -1,
-        };
+        let delete = |path: &String| Op::Delete { path: path.clone(), version: -1 };
         let ops: Vec<_> = paths.iter().map(delete).collect();
         if zk.multi(&ops).await.is_err() {
             return Ok(false);
@@ -71,10 +68,7 @@ pub(super) async fn visit(
             Err(error) => return Err(error),
         };
         sort_like_java(&mut children);
-        let paths: Vec<_> = children
-            .iter()
-            .map(|child| child_path(&node, child))
-            .collect();
+        let paths: Vec<_> = children.iter().map(|child| child_path(&node, child)).collect();
         for path in &paths {
             visit(path).await;
         }

@@ -72,10 +72,7 @@ mod tests {
     #[test]
     fn words_and_quotes() {
         assert_eq!(split("  create /a  b "), ["create", "/a", "b"]);
-        assert_eq!(
-            split("set /a \"two words\" 'x \"y'"),
-            ["set", "/a", "two words", "x \"y"]
-        );
+        assert_eq!(split("set /a \"two words\" 'x \"y'"), ["set", "/a", "two words", "x \"y"]);
         assert_eq!(split("set /a \"\""), ["set", "/a", ""]);
         assert_eq!(split("set /a a\"b c\""), ["set", "/a", "a\"b", "c\""]);
         assert_eq!(split("'a'b"), ["a", "b"]);

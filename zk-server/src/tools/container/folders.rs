@@ -122,9 +122,8 @@ fn choose_log_dir(
     let has_snapshots = has_files(host, data, "snapshot.");
     // A variable may name the folder of the snapshots, while the logs stay where the former image has them.
     let pairs = [(OFFICIAL, OFFICIAL_LOGS), (CONFLUENT, CONFLUENT_LOGS)];
-    let mut others = pairs
-        .into_iter()
-        .filter(|(snapshots, _)| has_snapshots && !has_data(host, snapshots));
+    let mut others =
+        pairs.into_iter().filter(|(snapshots, _)| has_snapshots && !has_data(host, snapshots));
     if let Some((_, logs)) = others.find(|(_, logs)| has_files(host, logs, "log.")) {
         return Ok(Some(logs));
     }

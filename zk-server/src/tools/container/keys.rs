@@ -27,18 +27,14 @@ const RENAMED: [(&str, &str); 10] = [
     ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval"),
     ("ZOO_AUTOPURGE_RETAIN_COUNT", "autopurge.snapRetainCount"),
     ("ZOO_LISTEN_ALLIPS_ENABLED", "quorumListenOnAllIPs"),
-    (
-        "ZOO_PROMETHEUS_METRICS_PORT_NUMBER",
-        "metricsProvider.httpPort",
-    ),
+    ("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "metricsProvider.httpPort"),
     ("ZOOKEEPER_SSL_OCPS", "ssl.ocsp"),
     ("ZOOKEEPER_SSL_QUORUM_OCPS", "ssl.quorum.ocsp"),
 ];
 
 /// Returns the name without the prefix of these images.
 fn strip_prefix(name: &str) -> Option<&str> {
-    name.strip_prefix("ZOO_")
-        .or(name.strip_prefix("ZOOKEEPER_"))
+    name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"))
 }
 
 pub(super) fn key_of_variable(name: &str) -> Option<String> {
@@ -59,9 +55,7 @@ fn is_read_elsewhere(rest: &str) -> bool {
         ENABLE_QUORUM_AUTH ENABLE_PROMETHEUS_METRICS TLS_PORT_NUMBER SERVER_USERS SERVER_PASSWORDS CLIENT_USER CLIENT_PASSWORD
         QUORUM_SERVER_USERS QUORUM_SERVER_PASSWORDS QUORUM_LEARNER_USER QUORUM_LEARNER_PASSWORD";
     let of_tls = "ENABLE AUTH CLIENT_AUTH KEYSTORE_FILE KEYSTORE_PASSWORD TRUSTSTORE_FILE TRUSTSTORE_PASSWORD";
-    let (names, name) = match rest
-        .strip_prefix("TLS_CLIENT_")
-        .or(rest.strip_prefix("TLS_QUORUM_"))
+    let (names, name) = match rest.strip_prefix("TLS_CLIENT_").or(rest.strip_prefix("TLS_QUORUM_"))
     {
         Some(name) => (of_tls, name),
         None => (names, rest),

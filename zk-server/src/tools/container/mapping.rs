@@ -94,22 +94,14 @@ fn refuse_incomplete_file(
     file: &Settings,
     path: &str,
 ) -> Result<()> {
-    let has_members = file
-        .iter()
-        .any(|(key, _)| is_member_key(key) || key == "dynamicConfigFile");
-    if variables
-        .get("SERVER_COUNT")
-        .is_some_and(|count| count.trim() != "1")
-        && !has_members
-    {
+    let has_members = file.iter().any(|(key, _)| is_member_key(key) || key == "dynamicConfigFile");
+    if variables.get("SERVER_COUNT").is_some_and(|count| count.trim() != "1") && !has_members {
         return refuse(format!(
             "SERVER_COUNT has no effect with the mounted {path}: write the server.N lines into that file."
         ));
     }
     let logs = folders::DEBEZIUM_LOGS;
-    let is_kept = file
-        .get("dataDir")
-        .is_some_and(|data| host.is_on_volume(data));
+    let is_kept = file.get("dataDir").is_some_and(|data| host.is_on_volume(data));
     if file.get("dataLogDir") == Some(logs) && is_kept && host.mounts().covering(logs).is_none() {
         return refuse(format!(
             "The snapshots are on a volume, and their transaction logs are not: mount one at {logs}. If a former container has data, \
@@ -129,19 +121,10 @@ pub(super) fn stored_id(host: &dyn Host, data: &str) -> Option<String> {
 }
 
 fn read_id(variables: &Variables) -> Result<Option<u64>> {
-    let names = [
-        "ZOO_MY_ID",
-        "ZOO_SERVER_ID",
-        "ZOOKEEPER_SERVER_ID",
-        "SERVER_ID",
-    ];
+    let names = ["ZOO_MY_ID", "ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "SERVER_ID"];
     // Debezium's name is a common one, and may be meant for another program.
     let is_meant = |name: &&str| *name != "SERVER_ID" || variables.has("SERVER_COUNT");
-    let Some(name) = names
-        .into_iter()
-        .filter(is_meant)
-        .find(|name| variables.has(name))
-    else {
+    let Some(name) = names.into_iter().filter(is_meant).find(|name| variables.has(name)) else {
         return match variables.get("ZOOKEEPER_SERVERS") {
             Some(list) if !list.contains('=') => refuse(
                 "ZOOKEEPER_SERVERS needs ZOOKEEPER_SERVER_ID, the position of this server in that list.",
@@ -152,9 +135,9 @@ fn read_id(variables: &Variables) -> Result<Option<u64>> {
     let text = variables.get(name).unwrap_or_default();
     match text.trim().parse() {
         Ok(id) => Ok(Some(id)),
-        Err(_) => refuse(format!(
-            "The id of the server ({name}) is {text}, which is not a number."
-        )),
+        Err(_) => {
+            refuse(format!("The id of the server ({name}) is {text}, which is not a number."))
+        }
     }
 }
 
@@ -206,11 +189,7 @@ fn add_files(
     if !java_env.is_empty() {
         plan.add_file("java.env", java_env);
     }
-    let levels = [
-        "ZOO_LOG_LEVEL",
-        "ZOOKEEPER_LOG4J_ROOT_LOGLEVEL",
-        "ZOO_LOG4J_PROP",
-    ];
+    let levels = ["ZOO_LOG_LEVEL", "ZOOKEEPER_LOG4J_ROOT_LOGLEVEL", "ZOO_LOG4J_PROP"];
     let is_level = |word: &&str| ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"].contains(word);
     let of_debezium = variables.get("LOG_LEVEL").filter(is_level);
     plan.set_log_level(variables.first_of(&levels).or(of_debezium))?;
@@ -232,25 +211,16 @@ fn is_member_key(key: &str) -> bool {
 
 fn set_defaults(variables: &Variables, family: Family, id: u64, settings: &mut Settings) {
     let (defaults, words): (&[(&str, &str)], _) = match family {
-        Family::Official => (
-            &[("tickTime", "2000"), ("initLimit", "5"), ("syncLimit", "2")],
-            "srvr,ruok",
-        ),
+        Family::Official => {
+            (&[("tickTime", "2000"), ("initLimit", "5"), ("syncLimit", "2")], "srvr,ruok")
+        }
         Family::Bitnami => (
-            &[
-                ("tickTime", "2000"),
-                ("clientPort", "2181"),
-                ("admin.enableServer", "false"),
-            ],
+            &[("tickTime", "2000"), ("clientPort", "2181"), ("admin.enableServer", "false")],
             "srvr,mntr,ruok",
         ),
         Family::Confluent => (&[], "srvr,ruok"),
     };
-    let common = [
-        ("initLimit", "10"),
-        ("syncLimit", "5"),
-        ("4lw.commands.whitelist", words),
-    ];
+    let common = [("initLimit", "10"), ("syncLimit", "5"), ("4lw.commands.whitelist", words)];
     let options = java_options(variables);
     for (key, value) in defaults.iter().chain(&common) {
         // A key in the file would win over the user's Java property.

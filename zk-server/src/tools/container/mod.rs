@@ -39,10 +39,7 @@ fn run(arguments: &[String]) -> Result<Infallible> {
         [script, "start-foreground"] if script.ends_with("zkServer.sh") => (&serve, true),
         ["status"] => (&["zkServer.sh", "status"], false),
         ["cli"] => (&["zkCli.sh"], false),
-        _ => (
-            &words,
-            words.iter().any(|word| word.contains("zkServer.sh")),
-        ),
+        _ => (&words, words.iter().any(|word| word.contains("zkServer.sh"))),
     };
     let mut process = Command::new(command[0]);
     process.args(&command[1..]);

@@ -80,9 +80,7 @@ pub(super) fn add_logins(
         false => jaas_sections(variables, for_clients, for_members)?.into(),
     };
     let text = String::from_utf8_lossy(&jaas).into_owned();
-    let has_client = text
-        .split([' ', '{', '\n', '\t'])
-        .any(|word| word == "Client");
+    let has_client = text.split([' ', '{', '\n', '\t']).any(|word| word == "Client");
     plan.add_file("jaas.conf", jaas);
     let line = |name: &str| {
         format!("{name}=\"-Djava.security.auth.login.config={CONFIG_DIR}/jaas.conf ${name}\"\n")
@@ -127,9 +125,7 @@ pub(super) fn refuse_dropped_switches(variables: &Variables, file: &Properties) 
     }
     for (name, value) in variables.iter() {
         let key = super::keys::key_of_variable(name);
-        let key = PROTECTING_KEYS
-            .into_iter()
-            .find(|known| key.as_deref() == Some(known));
+        let key = PROTECTING_KEYS.into_iter().find(|known| key.as_deref() == Some(known));
         let is_off = value.is_empty() || variables.is_on(name) == Ok(false);
         needed.extend(key.filter(|_| !is_off).map(|key| (name, key)));
     }

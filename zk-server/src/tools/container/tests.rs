@@ -68,14 +68,8 @@ fn data_goes_to_the_volume_of_any_image() {
             "/var/lib/zookeeper/data /var/lib/zookeeper/log",
             "dataDir=/var/lib/zookeeper/data dataLogDir=/var/lib/zookeeper/log",
         ),
-        (
-            "/zookeeper/data /zookeeper/txns",
-            "dataDir=/zookeeper/data dataLogDir=/zookeeper/txns",
-        ),
-        (
-            "/opt/zookeeper-3.4.6/data",
-            "dataDir=/opt/zookeeper-3.4.6/data !dataLogDir",
-        ),
+        ("/zookeeper/data /zookeeper/txns", "dataDir=/zookeeper/data dataLogDir=/zookeeper/txns"),
+        ("/opt/zookeeper-3.4.6/data", "dataDir=/opt/zookeeper-3.4.6/data !dataLogDir"),
         ("/data", "dataDir=/data !dataLogDir"),
     ] {
         let host = bare().with_file("/opt/zookeeper-3.4.6/data", "");
@@ -92,11 +86,7 @@ fn data_goes_to_the_volume_of_any_image() {
 fn existing_data_decides() {
     let host = FakeHost::default().with_volume("/bitnami");
     let host = host.with_file("/data/version-2/log.1", "");
-    assert_file(
-        "ZOOKEEPER_CLIENT_PORT=1",
-        &host,
-        "dataDir=/data !dataLogDir",
-    );
+    assert_file("ZOOKEEPER_CLIENT_PORT=1", &host, "dataDir=/data !dataLogDir");
     let host = host.with_file("/zookeeper/data/version-2/snapshot.0", "");
     assert!(refusal("", &host).starts_with("Both /data and /zookeeper/data "));
 }
@@ -106,21 +96,14 @@ fn variable_that_the_former_image_ignores_hides_no_data() {
     let (data, logs) = ("/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
     let lines = "ZOOKEEPER_CLIENT_PORT=1\nZOOKEEPER_DATA_DIR=/d\nZOOKEEPER_DATA_LOG_DIR=/l";
     let expected = format!("dataDir={data} dataLogDir={logs}");
-    assert_file(
-        lines,
-        &bare().with_volume(data).with_volume(logs),
-        &expected,
-    );
+    assert_file(lines, &bare().with_volume(data).with_volume(logs), &expected);
     let named = || bare().with_volume("/d").with_volume("/l");
     assert_file(lines, &named(), "dataDir=/d dataLogDir=/l");
     let host = named().with_file(&format!("{data}/version-2/snapshot.0"), "");
     let host = host.with_file(&format!("{logs}/version-2/log.1"), "");
     assert_file(lines, &host, &expected);
     let notes = start("ZOO_DATA_DIR=/d", &host).plan.notes.concat();
-    assert!(
-        notes.contains(&format!("does not use that in {data}.")),
-        "{notes}"
-    );
+    assert!(notes.contains(&format!("does not use that in {data}.")), "{notes}");
     // The logs belong to the other tree.
     let host = host.with_file("/data/version-2/snapshot.0", "");
     assert_file("ZOO_DATA_DIR=/data", &host, "dataLogDir=/datalog");
@@ -130,9 +113,7 @@ fn variable_that_the_former_image_ignores_hides_no_data() {
 fn switch_is_read_from_a_file_and_a_mistyped_name_gets_a_note() {
     let host = bare().with_file("/f", "yes\n");
     assert!(refusal("ZOO_ENABLE_AUTH_FILE=/f", &host).contains("needs ZOO_SERVER_USERS"));
-    let notes = start("ZOO_TLS_ENABLE=yes\nZOO_TLS_CLIENT_AUTH=need", &host)
-        .plan
-        .notes;
+    let notes = start("ZOO_TLS_ENABLE=yes\nZOO_TLS_CLIENT_AUTH=need", &host).plan.notes;
     let unused: Vec<_> = notes.iter().filter(|it| it.contains("no effect")).collect();
     assert_eq!(unused, ["ZOO_TLS_ENABLE has no effect in this image."]);
 }
@@ -213,24 +194,11 @@ fn logins_come_from_variables_or_the_mounted_jaas_file() {
     let host = FakeHost::default();
     assert_file(lines, &host, "sessionRequireClientSASLAuth=true");
     let plan = start(lines, &host).plan;
-    assert!(
-        plan.text_of("jaas.conf")
-            .unwrap()
-            .contains(" user_a=\"b\";")
-    );
-    assert!(
-        !plan
-            .text_of("java.env")
-            .unwrap()
-            .contains("CLIENT_JVMFLAGS")
-    );
+    assert!(plan.text_of("jaas.conf").unwrap().contains(" user_a=\"b\";"));
+    assert!(!plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
     let text = "Server {};\nClient {};";
     let host = host.with_file("/opt/bitnami/zookeeper/conf/zoo_jaas.conf", text);
     let plan = start("ZOO_ENABLE_AUTH=yes", &host).plan;
     assert_eq!(plan.text_of("jaas.conf").unwrap(), text);
-    assert!(
-        plan.text_of("java.env")
-            .unwrap()
-            .contains("CLIENT_JVMFLAGS")
-    );
+    assert!(plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
 }

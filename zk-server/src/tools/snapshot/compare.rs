@@ -24,24 +24,14 @@ pub fn command(name: &'static str) -> Command {
         ),
         flag(Some('d'), "debug", "Use debug output."),
         flag(Some('i'), "interactive", "Enter interactive mode."),
-        file(value(
-            'l',
-            "left",
-            "LEFT",
-            "(Required) The left snapshot file.",
-        )),
+        file(value('l', "left", "LEFT", "(Required) The left snapshot file.")),
         value(
             'n',
             "nodes",
             "NODETHRESHOLD",
             "(Required) The descendant node delta size threshold, in nodes, for printing the node.",
         ),
-        file(value(
-            'r',
-            "right",
-            "RIGHT",
-            "(Required) The right snapshot file.",
-        )),
+        file(value('r', "right", "RIGHT", "(Required) The right snapshot file.")),
     ])
 }
 
@@ -100,11 +90,7 @@ struct Side {
 
 impl Side {
     fn new(tree: &Tree) -> Self {
-        let mut side = Self {
-            items: Vec::new(),
-            by_label: HashMap::new(),
-            depths: Vec::new(),
-        };
+        let mut side = Self { items: Vec::new(), by_label: HashMap::new(), depths: Vec::new() };
         // parents first: the sums are made on the way back
         let mut open = vec![(tree.find("/").unwrap_or(0), String::new(), 0, None)];
         let mut parents = Vec::new();
@@ -137,11 +123,8 @@ impl Side {
             item.children.push(at);
         }
         // Java compares UTF-16 units; so does this.
-        let labels: Vec<Vec<u16>> = side
-            .items
-            .iter()
-            .map(|i| i.label.encode_utf16().collect())
-            .collect();
+        let labels: Vec<Vec<u16>> =
+            side.items.iter().map(|i| i.label.encode_utf16().collect()).collect();
         let children = side.items.iter_mut().map(|i| &mut i.children);
         for list in side.depths.iter_mut().chain(children) {
             list.sort_by(|a, b| labels[*a].cmp(&labels[*b]));
@@ -151,11 +134,7 @@ impl Side {
 
     fn print_summary(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Node count: {}", self.items.len())?;
-        writeln!(
-            out,
-            "Total size: {}",
-            self.items.first().map_or(0, |i| i.bytes)
-        )?;
+        writeln!(out, "Total size: {}", self.items.first().map_or(0, |i| i.bytes))?;
         writeln!(out, "Max depth: {}", self.depths.len())?;
         for (depth, nodes) in self.depths.iter().enumerate() {
             writeln!(out, "Count of nodes at depth {depth}: {}", nodes.len())?;
@@ -178,11 +157,7 @@ pub fn run(
     input: &mut dyn BufRead,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let run = Run {
-        asked,
-        left: Side::new(left),
-        right: Side::new(right),
-    };
+    let run = Run { asked, left: Side::new(left), right: Side::new(right) };
     run.left.print_summary(out)?;
     run.right.print_summary(out)?;
     let depths = run.left.depths.len().max(run.right.depths.len());
@@ -270,10 +245,9 @@ impl Run<'_> {
             Some(side.items[*index].children.clone())
         };
         match (children(&self.left), children(&self.right)) {
-            (None, None) => writeln!(
-                out,
-                "Path {path} is neither found in left tree nor right tree."
-            ),
+            (None, None) => {
+                writeln!(out, "Path {path} is neither found in left tree nor right tree.")
+            }
             (left, right) => {
                 self.compare(&left.unwrap_or_default(), &right.unwrap_or_default(), out)
             }

@@ -51,10 +51,7 @@ impl From<io::Error> for Failure {
     fn from(e: io::Error) -> Self {
         // a reader such as head(1) has seen enough
         let broken = e.kind() == io::ErrorKind::BrokenPipe;
-        Self(
-            u8::from(!broken),
-            if broken { String::new() } else { e.to_string() },
-        )
+        Self(u8::from(!broken), if broken { String::new() } else { e.to_string() })
     }
 }
 
@@ -75,12 +72,7 @@ pub fn format_command(name: &'static str) -> Command {
 }
 
 pub fn summary_command(name: &'static str) -> Command {
-    let required = |id, help| {
-        Arg::new(id)
-            .help(help)
-            .required(true)
-            .value_hint(ValueHint::Other)
-    };
+    let required = |id, help| Arg::new(id).help(help).required(true).value_hint(ValueHint::Other);
     let depth = required(
         "DEPTH",
         "Number of levels to print, or 0 for all. The sums always include all levels",
@@ -179,9 +171,8 @@ fn run_summary(args: &[String]) -> Result<(), Failure> {
     let [file, start] = ["FILE", "NODE"].map(|id| first_value(&parsed, id).unwrap_or_default());
     let depth = parsed.get_one("DEPTH").copied().unwrap_or_default();
     let (tree, _) = load(file)?;
-    let index = tree
-        .find(start)
-        .ok_or_else(|| Failure(1, format!("{file} has no node {start}")))?;
+    let index =
+        tree.find(start).ok_or_else(|| Failure(1, format!("{file} has no node {start}")))?;
     let mut out = BufWriter::new(io::stdout().lock());
     print_summary(&tree, index, start, depth, &mut out)?;
     Ok(out.flush()?)

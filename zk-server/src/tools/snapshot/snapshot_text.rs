@@ -72,11 +72,7 @@ pub fn print_json(tree: &Tree, now_ms: i64, out: &mut dyn Write) -> io::Result<(
         let node = tree.node(index);
         inode += 1;
         let folder = if node.children.is_empty() { "" } else { "[" };
-        let name = if node.name.is_empty() {
-            "/"
-        } else {
-            &node.name
-        };
+        let name = if node.name.is_empty() { "/" } else { &node.name };
         let size = node.data_len();
         write!(
             out,

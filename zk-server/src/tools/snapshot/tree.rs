@@ -138,10 +138,7 @@ impl ImageSink for Tree {
         let index = self.nodes.len();
         if !n.path.is_empty() {
             let parent = *self.by_path.get(parent).ok_or_else(|| {
-                format!(
-                    "Invalid Datatree, unable to find parent {parent} of path {}",
-                    n.path
-                )
+                format!("Invalid Datatree, unable to find parent {parent} of path {}", n.path)
             })?;
             self.nodes[parent].children.push(index);
         }

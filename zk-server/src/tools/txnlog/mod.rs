@@ -25,9 +25,7 @@ use crate::tools::txnlog::records::{Repair, ToolError, chop, dump};
 const USAGE: &str = "TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)";
 
 pub fn command(name: &'static str) -> Command {
-    let file = Arg::new("FILE")
-        .help("Transaction log")
-        .action(ArgAction::Append);
+    let file = Arg::new("FILE").help("Transaction log").action(ArgAction::Append);
     options::command(name).args([
         flag(Some('c'), "chop", "Chop mode. Chop txn file to a zxid."),
         flag(None, "cut", "Cut mode. Give up the first damaged entry and all that follow it, in later log files too; keeps copies."),
@@ -88,18 +86,12 @@ pub fn main() -> ExitCode {
 fn open(file: &str) -> Result<BufReader<File>, ToolError> {
     match File::open(file) {
         Ok(file) => Ok(BufReader::with_capacity(1 << 20, file)),
-        Err(_) => Err(ToolError::Exit(
-            1,
-            format!("File doesn't exist or not readable: {file}"),
-        )),
+        Err(_) => Err(ToolError::Exit(1, format!("File doesn't exist or not readable: {file}"))),
     }
 }
 
 fn name(file: &str) -> &str {
-    Path::new(file)
-        .file_name()
-        .and_then(|n| n.to_str())
-        .unwrap_or(file)
+    Path::new(file).file_name().and_then(|n| n.to_str()).unwrap_or(file)
 }
 
 fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
@@ -111,16 +103,9 @@ fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
         return result.map(|_| ());
     }
     let fixed_file = format!("{file}.fixed");
-    let to = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .open(&fixed_file)
-        .map_err(|_| {
-            ToolError::Exit(
-                1,
-                format!("Recovery file {fixed_file} already exists or not writable"),
-            )
-        })?;
+    let to = OpenOptions::new().write(true).create_new(true).open(&fixed_file).map_err(|_| {
+        ToolError::Exit(1, format!("Recovery file {fixed_file} already exists or not writable"))
+    })?;
     let mut to = BufWriter::new(to);
     let repair = Repair {
         to: &mut to,
@@ -165,17 +150,13 @@ fn run_cut(file: &str) -> Result<(), ToolError> {
     let _locked = FolderLock::acquire_folder(cut::folder_of(path)).map_err(failed)?;
     let done = cut::discard_from_damage(&RealDisk, path).map_err(failed)?;
     if done.copies.is_empty() {
-        println!(
-            "{file} is not damaged: {} transactions, nothing was cut.",
-            done.kept_records
-        );
+        println!("{file} is not damaged: {} transactions, nothing was cut.", done.kept_records);
         return Ok(());
     }
     match done.last_good {
-        Some(zxid) => println!(
-            "{file} keeps {} transactions, the last is 0x{:x}.",
-            done.kept_records, zxid.0
-        ),
+        Some(zxid) => {
+            println!("{file} keeps {} transactions, the last is 0x{:x}.", done.kept_records, zxid.0)
+        }
         None => println!("{file} held no whole transaction."),
     }
     for copy in done.copies {

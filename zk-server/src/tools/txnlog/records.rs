@@ -121,18 +121,12 @@ pub fn dump(
     out: &mut dyn Write,
 ) -> Result<u64, ToolError> {
     let Some(header) = file_header(&mut from, out)? else {
-        return Err(ToolError::Exit(
-            2,
-            format!("Invalid magic number for {name}"),
-        ));
+        return Err(ToolError::Exit(2, format!("Invalid magic number for {name}")));
     };
     if let Some(repair) = &mut repair {
         repair.to.write_all(&header)?;
     }
-    let mut records = Records {
-        from,
-        bytes: Vec::new(),
-    };
+    let mut records = Records { from, bytes: Vec::new() };
     let (mut count, mut fixed) = (0, 0);
     while let Some(mut crc) = records.next_record()? {
         let actual = u64::from(adler32(&records.bytes.as_slice()));
@@ -175,12 +169,7 @@ fn confirm_fix(
         if repair.answers.read_line(&mut line)? == 0 {
             return Err(exit_error("Recovery aborted: no answer came."));
         }
-        match line
-            .trim_start()
-            .chars()
-            .next()
-            .map(|c| c.to_ascii_uppercase())
-        {
+        match line.trim_start().chars().next().map(|c| c.to_ascii_uppercase()) {
             Some('Y') => return Ok(true),
             Some('N') => return Ok(false),
             Some('A') => return Err(ToolError::Exit(0, "Recovery aborted.".to_owned())),
@@ -217,19 +206,14 @@ pub fn chop(
         return Ok(false);
     };
     to.write_all(&header)?;
-    let mut records = Records {
-        from,
-        bytes: Vec::new(),
-    };
+    let mut records = Records { from, bytes: Vec::new() };
     let (mut count, mut found, mut previous) = (0, false, -1);
     while let Some(crc) = records.next_record()? {
         let actual = u64::from(adler32(&records.bytes.as_slice()));
         if crc != actual {
             return Err(exit_error(format!("CRC doesn't match {crc} vs {actual}")));
         }
-        let at = TxnHeader::from_bytes(&records.bytes)
-            .map_err(|e| exit_error(e.to_string()))?
-            .zxid;
+        let at = TxnHeader::from_bytes(&records.bytes).map_err(|e| exit_error(e.to_string()))?.zxid;
         if let Err(e) = records.end_mark() {
             writeln!(out, "Last transaction was partial.")?;
             return Err(e);
@@ -257,15 +241,9 @@ fn print_gap(previous: i64, at: i64, out: &mut dyn Write) -> io::Result<()> {
         return Ok(());
     }
     if at >> 32 == previous >> 32 {
-        writeln!(
-            out,
-            "There is intra-epoch gap between {previous:x} and {at:x}"
-        )
+        writeln!(out, "There is intra-epoch gap between {previous:x} and {at:x}")
     } else if at & 0xffff_ffff != 1 {
-        writeln!(
-            out,
-            "There is inter-epoch gap between {previous:x} and {at:x}"
-        )
+        writeln!(out, "There is inter-epoch gap between {previous:x} and {at:x}")
     } else {
         Ok(())
     }

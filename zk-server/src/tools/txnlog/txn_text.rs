@@ -46,9 +46,8 @@ fn short_date(millis: i64) -> String {
 
 /// Java's default `DateFormat`, in English: `Nov 21, 2026, 1:12:54 PM`.
 pub fn medium_date(millis: i64) -> String {
-    const MONTHS: [&str; 12] = [
-        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-    ];
+    const MONTHS: [&str; 12] =
+        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let t = LocalTime::from_millis(millis);
     let (hour, half) = to_12_hour(t.hour);
     format!(
@@ -105,16 +104,9 @@ fn write_body(body: &Body<'_>, out: &mut Vec<u8>) {
         Body::Error(t) => push(out, format_args!("{}\n", t.err)),
         Body::Delete(t) => push(out, format_args!("{}\n", jute_quote(t.path))),
         Body::SetAcl(t) => {
-            let acl: Vec<_> = t
-                .acl
-                .iter()
-                .map(|a| format!("s{{{}}}", acl_text(a)))
-                .collect();
+            let acl: Vec<_> = t.acl.iter().map(|a| format!("s{{{}}}", acl_text(a))).collect();
             let path = jute_quote(t.path);
-            push(
-                out,
-                format_args!("{path},v{{{}}},{}\n", acl.join(","), t.version),
-            );
+            push(out, format_args!("{path},v{{{}}},{}\n", acl.join(","), t.version));
         }
         Body::CloseSession(Some(t)) => {
             let paths: Vec<_> = t.paths_to_delete.iter().map(|p| jute_quote(p)).collect();
@@ -133,12 +125,7 @@ fn write_create(path: &str, data: Option<&[u8]>, acl: &[Acl<'_>], out: &mut Vec<
 }
 
 fn acl_text(acl: &Acl<'_>) -> String {
-    format!(
-        "{},s{{{},{}}}",
-        acl.perms,
-        jute_quote(acl.id.scheme),
-        jute_quote(acl.id.id)
-    )
+    format!("{},s{{{},{}}}", acl.perms, jute_quote(acl.id.scheme), jute_quote(acl.id.id))
 }
 
 /// Data as Java shows it: taken for UTF-8, with replacement characters.

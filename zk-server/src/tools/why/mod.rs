@@ -1,9 +1,5 @@
 //! `zkWhy.sh`: the tool `why` of `proto_status`, and its search in the transaction logs.
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command line tool"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool")]
 
 use std::path::Path;
 use std::process::ExitCode;

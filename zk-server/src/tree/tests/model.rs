@@ -16,10 +16,7 @@ use super::super::{Database, EphemeralTypes};
 use crate::ids::SessionId;
 use crate::image::{ImageNode, ImageSink, ImageSource};
 
-const TYPES: EphemeralTypes = EphemeralTypes {
-    extended: true,
-    emulate_353: false,
-};
+const TYPES: EphemeralTypes = EphemeralTypes { extended: true, emulate_353: false };
 
 #[derive(Debug, Clone, PartialEq)]
 struct Naive {
@@ -112,11 +109,7 @@ fn step(model: &mut Model, op: &Op, zxid: i64, list_closed: bool) -> Vec<u8> {
                 node.stat.mzxid = zxid;
                 node.stat.mtime = zxid * 10;
             }
-            let txn = SetDataTxn {
-                path,
-                data: data.as_deref(),
-                version: 5,
-            };
+            let txn = SetDataTxn { path, data: data.as_deref(), version: 5 };
             (OpCode::SetData, txn.to_vec())
         }
         Op::SetAcl(p) => {
@@ -125,11 +118,7 @@ fn step(model: &mut Model, op: &Op, zxid: i64, list_closed: bool) -> Vec<u8> {
                 node.stat.aversion = 3;
                 node.acl = jute_acl(&[Acl::READ]);
             }
-            let txn = SetAclTxn {
-                path,
-                acl: vec![Acl::READ],
-                version: 3,
-            };
+            let txn = SetAclTxn { path, acl: vec![Acl::READ], version: 3 };
             (OpCode::SetAcl, txn.to_vec())
         }
         Op::Close => {
@@ -143,19 +132,11 @@ fn step(model: &mut Model, op: &Op, zxid: i64, list_closed: bool) -> Vec<u8> {
             }
             let paths_to_delete = mine.iter().map(String::as_str).collect();
             let txn = CloseSessionTxn { paths_to_delete }.to_vec();
-            (
-                OpCode::CloseSession,
-                if list_closed { txn } else { Vec::new() },
-            )
+            (OpCode::CloseSession, if list_closed { txn } else { Vec::new() })
         }
     };
-    let header = TxnHeader {
-        client_id: session(zxid),
-        cxid: 0,
-        zxid,
-        time: zxid * 10,
-        op: txn_op.code(),
-    };
+    let header =
+        TxnHeader { client_id: session(zxid), cxid: 0, zxid, time: zxid * 10, op: txn_op.code() };
     let mut record = header.to_vec();
     record.extend_from_slice(&body);
     record
@@ -169,9 +150,7 @@ fn create(
     zxid: i64,
 ) -> (OpCode, Vec<u8>) {
     let parent = path::parent(path).trim_end_matches('/').to_owned();
-    let ephemeral_parent = model
-        .get(&parent)
-        .is_none_or(|n| n.stat.ephemeral_owner != 0);
+    let ephemeral_parent = model.get(&parent).is_none_or(|n| n.stat.ephemeral_owner != 0);
     if ephemeral_parent || model.contains_key(path) {
         return (OpCode::Error, ErrorTxn { err: -110 }.to_vec());
     }
@@ -209,9 +188,7 @@ fn delete(model: &mut Model, path: &str, zxid: i64) {
 }
 
 fn digest(model: &Model) -> i64 {
-    let counted = model
-        .iter()
-        .filter(|(path, _)| super::super::digest::is_included(path));
+    let counted = model.iter().filter(|(path, _)| super::super::digest::is_included(path));
     counted
         .map(|(path, n)| {
             let prefix =
@@ -228,10 +205,7 @@ fn shown(image: &dyn ImageSource) -> Model {
     let mut model = Model::new();
     image.nodes(&mut |node| {
         let parent = &node.path[..node.path.rfind('/').unwrap_or(0)];
-        assert!(
-            node.path.is_empty() || model.contains_key(parent),
-            "parents come first"
-        );
+        assert!(node.path.is_empty() || model.contains_key(parent), "parents come first");
         let naive = Naive {
             data: node.data.map(<[u8]>::to_vec),
             stat: node.stat,
@@ -329,14 +303,8 @@ proptest! {
 #[test]
 fn a_child_of_the_root_without_a_name_is_refused() {
     let mut db = Database::for_snapshot(TYPES, true);
-    let mut load = |path| {
-        db.node(ImageNode {
-            path,
-            data: None,
-            acl: -1,
-            stat: StatPersisted::default(),
-        })
-    };
+    let mut load =
+        |path| db.node(ImageNode { path, data: None, acl: -1, stat: StatPersisted::default() });
     load("").unwrap();
     load("/a").unwrap();
     // Its path would be written as "/", which is the end of the nodes.

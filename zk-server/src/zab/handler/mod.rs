@@ -54,18 +54,14 @@ impl DerefMut for Handlers {
 
 impl Handlers {
     pub(super) fn new(settings: Settings) -> Self {
-        Self {
-            settings,
-            all: BTreeMap::new(),
-        }
+        Self { settings, all: BTreeMap::new() }
     }
 
     /// A learner has connected. `ticks`: those that have passed.
     pub(super) fn on_accepted(&mut self, link: LinkId, peer: SocketAddr, ticks: u64, now: Now) {
         let until = ticks + self.settings.init_limit + self.settings.sync_limit;
         let deadline = self.init_deadline_us(now);
-        self.all
-            .insert(link, Handler::new(peer, now.wall_ms, deadline, until));
+        self.all.insert(link, Handler::new(peer, now.wall_ms, deadline, until));
     }
 
     /// Lets a learner serve. From now on it has to send something within every `syncLimit`.
@@ -208,9 +204,7 @@ impl Handlers {
     /// The next of their deadlines.
     pub(super) fn next_deadline(&self) -> Option<u64> {
         let deadlines = |l: &Handler| {
-            let early = l
-                .leaves_early
-                .then(|| l.silence.next_deadline(&self.settings));
+            let early = l.leaves_early.then(|| l.silence.next_deadline(&self.settings));
             [l.deadline_us, early.flatten()]
         };
         self.all.values().flat_map(deadlines).flatten().min()
@@ -303,9 +297,7 @@ pub(super) fn parse_learner_info(
         PacketType::FollowerInfo => Role::Participant,
         PacketType::ObserverInfo => Role::Observer,
         kind => {
-            return Err(format!(
-                "First packet {kind:?} is not FOLLOWERINFO or OBSERVERINFO!"
-            ));
+            return Err(format!("First packet {kind:?} is not FOLLOWERINFO or OBSERVERINFO!"));
         }
     };
     let info = LearnerInfo::read(packet);
@@ -318,25 +310,16 @@ pub(super) fn parse_learner_info(
             "it calls itself server {server}, as this server does: two servers have the same myid"
         ));
     }
-    if info
-        .config_version
-        .is_some_and(|theirs| Zxid(theirs) > config_version)
-    {
+    if info.config_version.is_some_and(|theirs| Zxid(theirs) > config_version) {
         return Err(
-            "Follower is ahead of the leader (has a later activated configuration)".to_owned(),
+            "Follower is ahead of the leader (has a later activated configuration)".to_owned()
         );
     }
     let accepted_epoch = Zxid(packet.zxid).epoch();
     if !(Zxid::NONE.epoch()..MAX_EPOCH).contains(&accepted_epoch) {
-        return Err(format!(
-            "it accepted epoch {accepted_epoch}, which can't be"
-        ));
+        return Err(format!("it accepted epoch {accepted_epoch}, which can't be"));
     }
-    Ok(LearnerIdentity {
-        server,
-        role,
-        accepted_epoch,
-    })
+    Ok(LearnerIdentity { server, role, accepted_epoch })
 }
 
 /// Stands with the timeout 0 among the sessions of an answer to PING when the disk of a voter is nearly full. No session
@@ -356,10 +339,7 @@ pub(super) fn read_ping_reply(
             is_disk_full |= touch.timeout_ms == 0;
             continue;
         }
-        out.push(Effect::Touch {
-            session,
-            timeout_ms: touch.timeout_ms,
-        });
+        out.push(Effect::Touch { session, timeout_ms: touch.timeout_ms });
     }
     Ok(is_disk_full)
 }

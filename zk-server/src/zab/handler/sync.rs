@@ -41,11 +41,7 @@ impl Handlers {
             if let Some(learner) = self.all.get_mut(&link) {
                 learner.stage = Stage::ReadingLog { zxid };
                 learner.deadline_us = None;
-                out.push(Effect::Disk(DiskOrder::ReadLog {
-                    link,
-                    after: zxid,
-                    bytes,
-                }));
+                out.push(Effect::Disk(DiskOrder::ReadLog { link, after: zxid, bytes }));
             }
             return Ok(Begun::Waits);
         }
@@ -112,11 +108,7 @@ impl Handlers {
                 send(link, QuorumPacket::new(PacketType::Trunc, to.0), out);
             }
             Plan::Snap | Plan::ReadLog { .. } => {
-                send(
-                    link,
-                    QuorumPacket::new(PacketType::Snap, leader_zxid.0),
-                    out,
-                );
+                send(link, QuorumPacket::new(PacketType::Snap, leader_zxid.0), out);
                 out.push(Effect::SendSnapshot { link });
             }
         }
@@ -195,11 +187,7 @@ impl Handlers {
 
 fn send_committed(link: LinkId, history: History, out: &mut Vec<Effect>) {
     for (zxid, record) in history {
-        send(
-            link,
-            QuorumPacket::with_data(PacketType::Proposal, zxid.0, record),
-            out,
-        );
+        send(link, QuorumPacket::with_data(PacketType::Proposal, zxid.0, record), out);
         send(link, QuorumPacket::new(PacketType::Commit, zxid.0), out);
     }
 }

@@ -40,10 +40,7 @@ pub(super) fn plan_sync(learner: Zxid, db: &Database, settings: &Settings) -> Pl
     if settings.force_snap_sync || learner < Zxid::ZERO {
         Plan::Snap
     } else if last == learner {
-        Plan::Diff {
-            announce: learner,
-            then: Vec::new(),
-        }
+        Plan::Diff { announce: learner, then: Vec::new() }
     } else if max != last {
         // The committed log is not that of this database.
         Plan::Snap
@@ -56,9 +53,7 @@ pub(super) fn plan_sync(learner: Zxid, db: &Database, settings: &Settings) -> Pl
         plan_from_history(learner, max, history, settings)
     } else if learner < min && settings.snapshot_size_factor >= 0.0 {
         let size = db.tree().snapshot_size() as f64;
-        Plan::ReadLog {
-            bytes: (size * settings.snapshot_size_factor) as u64,
-        }
+        Plan::ReadLog { bytes: (size * settings.snapshot_size_factor) as u64 }
     } else {
         Plan::Snap
     }
@@ -118,11 +113,7 @@ fn plan_from_history(
         last = zxid;
         then.push((zxid, record));
     }
-    if found {
-        Plan::Diff { announce, then }
-    } else {
-        Plan::Snap
-    }
+    if found { Plan::Diff { announce, then } } else { Plan::Snap }
 }
 
 #[cfg(test)]
@@ -137,17 +128,11 @@ mod tests {
     }
 
     fn then(zxids: &[i64]) -> History {
-        zxids
-            .iter()
-            .map(|&zxid| (Zxid(zxid), record(zxid)))
-            .collect()
+        zxids.iter().map(|&zxid| (Zxid(zxid), record(zxid))).collect()
     }
 
     fn diff(announce: i64, zxids: &[i64]) -> Plan {
-        Plan::Diff {
-            announce: Zxid(announce),
-            then: then(zxids),
-        }
+        Plan::Diff { announce: Zxid(announce), then: then(zxids) }
     }
 
     fn plan(learner: i64, db: &Database, settings: &Settings) -> Plan {
@@ -158,10 +143,7 @@ mod tests {
         plan_with_log(Zxid(learner), db, &then(log), &DEFAULT)
     }
 
-    const NO_LOG: Settings = Settings {
-        snapshot_size_factor: -1.0,
-        ..DEFAULT
-    };
+    const NO_LOG: Settings = Settings { snapshot_size_factor: -1.0, ..DEFAULT };
     const DEFAULT: Settings = Settings::DEFAULT;
 
     /// Java: `LearnerHandlerTest.testEmptyCommittedLog`.
@@ -183,16 +165,10 @@ mod tests {
         assert_eq!(plan(4, &db, &DEFAULT), diff(5, &[5]));
         assert_eq!(plan(3, &db, &DEFAULT), diff(5, &[4, 5]));
         assert_eq!(plan(2, &db, &NO_LOG), Plan::Snap);
-        let forced = Settings {
-            force_snap_sync: true,
-            ..DEFAULT
-        };
+        let forced = Settings { force_snap_sync: true, ..DEFAULT };
         assert_eq!(plan(5, &db, &forced), Plan::Snap);
         assert_eq!(plan(-1, &db, &DEFAULT), Plan::Snap, "it has no data");
-        let short = Settings {
-            longest_record: record(4).len() - 1,
-            ..DEFAULT
-        };
+        let short = Settings { longest_record: record(4).len() - 1, ..DEFAULT };
         assert_eq!(plan(3, &db, &short), Plan::Snap, "no learner reads it");
         assert_eq!(plan(5, &db, &short), diff(5, &[]));
     }
@@ -249,25 +225,14 @@ mod tests {
         let db = leader(&history, 3);
         let all = diff(z(1, 2), &[z(1, 1), z(1, 2)]);
         assert_eq!(plan(z(1, 0), &db, &DEFAULT), all);
-        assert_eq!(
-            plan(z(2, 0), &db, &DEFAULT),
-            Plan::Snap,
-            "later than all here"
-        );
+        assert_eq!(plan(z(2, 0), &db, &DEFAULT), Plan::Snap, "later than all here");
         // The leader too: it began with a snapshot of that moment.
         let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
         db.finish_load(Zxid(z(2, 0)));
         assert_eq!(plan(z(2, 0), &db, &DEFAULT), diff(z(2, 0), &[]));
-        assert_eq!(
-            plan(z(2, 3), &db, &DEFAULT),
-            Plan::Trunc { to: Zxid(z(2, 0)) }
-        );
+        assert_eq!(plan(z(2, 3), &db, &DEFAULT), Plan::Trunc { to: Zxid(z(2, 0)) });
         let of_log = plan_after_reading(z(1, 1), &db, &history);
-        assert_eq!(
-            of_log,
-            Plan::Snap,
-            "its log may be another history (ZOOKEEPER-2846)"
-        );
+        assert_eq!(of_log, Plan::Snap, "its log may be another history (ZOOKEEPER-2846)");
     }
 
     /// Java: `testCrossEpochTrunc`.
@@ -292,10 +257,6 @@ mod tests {
         assert_eq!(plan(z(1, 2), &db, &DEFAULT), Plan::Snap);
         assert_eq!(plan(z(1, 4), &db, &DEFAULT), diff(z(2, 1), &[z(2, 1)]));
         let db = leader(&[z(1, 1), z(2, 2)], 4);
-        assert_eq!(
-            plan(z(1, 1), &db, &DEFAULT),
-            Plan::Snap,
-            "an epoch begins with 1"
-        );
+        assert_eq!(plan(z(1, 1), &db, &DEFAULT), Plan::Snap, "an epoch begins with 1");
     }
 }

@@ -17,11 +17,7 @@ pub(super) struct Acks {
 impl Acks {
     /// In no order, each once.
     pub(super) fn servers(&self) -> &[ServerId] {
-        if self.many.is_empty() {
-            &self.few[..self.count]
-        } else {
-            &self.many
-        }
+        if self.many.is_empty() { &self.few[..self.count] } else { &self.many }
     }
 
     pub(super) fn contains(&self, server: ServerId) -> bool {

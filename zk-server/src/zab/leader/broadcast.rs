@@ -45,13 +45,7 @@ impl Leader {
             views = self.views.clone();
         }
         self.last_proposed = zxid;
-        let proposal = Proposal {
-            zxid,
-            record,
-            views,
-            acks: Acks::default(),
-            config,
-        };
+        let proposal = Proposal { zxid, record, views, acks: Acks::default(), config };
         for (&link, learner) in self.learners.iter_mut() {
             if learner.is_forwarding() && learner.role == Role::Participant {
                 learner.acks.on_proposal(zxid, now.mono_us);
@@ -110,11 +104,7 @@ impl Leader {
                     self.on_renewal(link, ask, now, out);
                     return Ok(());
                 }
-                out.push(Effect::Revalidate {
-                    link,
-                    session,
-                    timeout_ms: ask.timeout_ms,
-                });
+                out.push(Effect::Revalidate { link, session, timeout_ms: ask.timeout_ms });
             }
             PacketType::Request => {
                 learner.requests += 1;
@@ -269,10 +259,7 @@ impl Leader {
             if view.version() > self.views.last_seen.version() {
                 self.views.last_seen = view.clone();
             }
-            out.push(Effect::Activate {
-                view,
-                leader: Some(leader),
-            });
+            out.push(Effect::Activate { view, leader: Some(leader) });
         }
     }
 
@@ -302,9 +289,7 @@ impl Leader {
 
     /// Returns the time for which no quorum has been heard, to half a tick.
     pub fn quorum_silence_us(&self, now: Now) -> u64 {
-        let silent_us = self
-            .quorum_heard_us
-            .map_or(0, |at| now.mono_us.saturating_sub(at));
+        let silent_us = self.quorum_heard_us.map_or(0, |at| now.mono_us.saturating_sub(at));
         match silent_us > self.settings.ticks_us(1) / 2 {
             true => silent_us,
             false => 0,

@@ -313,10 +313,7 @@ impl Leader {
         let half = self.phase == Phase::Serving || self.is_persisting();
         let half = half.then_some(self.next_half_us);
         let learners = self.learners.next_deadline();
-        [half, learners, self.deadline_us, self.disk_deadline_us]
-            .into_iter()
-            .flatten()
-            .min()
+        [half, learners, self.deadline_us, self.disk_deadline_us].into_iter().flatten().min()
     }
 
     /// Closes a learner's connection for what it did, or did not.

@@ -66,9 +66,7 @@ impl Outstanding {
 
     /// False when there is no such proposal.
     pub(super) fn acknowledge(&mut self, server: ServerId, zxid: Zxid) -> bool {
-        let found = self
-            .index_of(zxid)
-            .and_then(|at| self.proposals.get_mut(at));
+        let found = self.index_of(zxid).and_then(|at| self.proposals.get_mut(at));
         found.is_some_and(|proposal| proposal.acks.insert(server))
     }
 

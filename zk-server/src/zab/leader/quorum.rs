@@ -36,9 +36,7 @@ impl Views {
 
     /// Whether one of them lists the server.
     pub(super) fn has_member(&self, id: ServerId) -> bool {
-        [&self.active, &self.last_seen]
-            .iter()
-            .any(|view| view.server(id).is_some())
+        [&self.active, &self.last_seen].iter().any(|view| view.server(id).is_some())
     }
 
     /// Java: `hasSid`.
@@ -49,11 +47,8 @@ impl Views {
     /// Java: `ackSetsToString`, as `java.util.HashSet` prints it.
     pub(super) fn describe(&self, ids: &BTreeSet<ServerId>) -> String {
         let set = |view: &View| {
-            let ids: Vec<String> = ids
-                .iter()
-                .filter(|&&id| view.is_voter(id))
-                .map(ServerId::to_string)
-                .collect();
+            let ids: Vec<String> =
+                ids.iter().filter(|&&id| view.is_voter(id)).map(ServerId::to_string).collect();
             format!("[{}]", ids.join(", "))
         };
         match self.pending() {

@@ -102,8 +102,7 @@ impl Leader {
     /// From here on it is this leader's history as any other.
     pub(super) fn end_restore(&mut self) {
         if self.restore.take().is_some() {
-            self.learners
-                .set_force_snap_sync(self.settings.force_snap_sync);
+            self.learners.set_force_snap_sync(self.settings.force_snap_sync);
         }
     }
 }

@@ -193,10 +193,7 @@ impl Leader {
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let answer = Revalidated {
-            session: session.0,
-            valid,
-        };
+        let answer = Revalidated { session: session.0, valid };
         let waiting = self.waiting((link, answer), round_us, now);
         self.rounds.revalidations.push_back(waiting);
         if round_us.is_some_and(|us| us > self.rounds.sent_us) {

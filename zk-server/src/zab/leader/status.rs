@@ -21,11 +21,7 @@ pub struct ProposalSizes {
 
 impl Default for ProposalSizes {
     fn default() -> Self {
-        Self {
-            last: -1,
-            min: -1,
-            max: -1,
-        }
+        Self { last: -1, min: -1, max: -1 }
     }
 }
 

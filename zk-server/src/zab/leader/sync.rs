@@ -84,8 +84,7 @@ impl Leader {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        self.learners
-            .on_new_leader_ack(link, packet, self.epoch, now)?;
+        self.learners.on_new_leader_ack(link, packet, self.epoch, now)?;
         if self.phase == Phase::Serving {
             self.learners.activate(link, self.ticks, now, out);
         } else {
@@ -99,11 +98,8 @@ impl Leader {
     /// Whether a voter is being sent all that there is, which takes as long as it takes: the connection ends when
     /// nothing more gets through.
     pub(super) fn gives_a_voter_its_snapshot(&self) -> bool {
-        let votes = |learner: &Handler| {
-            learner
-                .server
-                .is_some_and(|id| self.views.is_voter_in_all(id))
-        };
+        let votes =
+            |learner: &Handler| learner.server.is_some_and(|id| self.views.is_voter_in_all(id));
         let mut learners = self.learners.values();
         learners.any(|l| l.stage == Stage::Syncing && l.deadline_us.is_none() && votes(l))
     }

@@ -76,16 +76,9 @@ impl Learner {
         out: &mut Vec<Effect>,
     ) {
         let before = self.uncommitted.back();
-        debug_assert!(
-            before.is_none_or(|b| b.zxid < zxid),
-            "proposals are in order"
-        );
+        debug_assert!(before.is_none_or(|b| b.zxid < zxid), "proposals are in order");
         self.last = zxid;
-        self.uncommitted.push_back(Waiting {
-            zxid,
-            record: record.clone(),
-            config,
-        });
+        self.uncommitted.push_back(Waiting { zxid, record: record.clone(), config });
         if mutants::is_active(Mutant::AckBeforeLog) {
             self.acknowledge(zxid, out);
         } else {
@@ -145,10 +138,9 @@ impl Learner {
         out: &mut Vec<Effect>,
     ) {
         if self.phase == Phase::Serving {
-            let touched = touched.into_iter().map(|(session, timeout_ms)| Touch {
-                session: session.0,
-                timeout_ms,
-            });
+            let touched = touched
+                .into_iter()
+                .map(|(session, timeout_ms)| Touch { session: session.0, timeout_ms });
             self.send(Touch::ping_reply(zxid.0, touched), out);
         }
     }
@@ -167,12 +159,7 @@ impl Learner {
             if let (Some(observers), true) = (&mut self.observers, op == OpCode::Sync.code()) {
                 observers.record_own_sync();
             }
-            let request = Request {
-                session: session.0,
-                cxid: xid,
-                op,
-                body,
-            };
+            let request = Request { session: session.0, cxid: xid, op, body };
             let data = self.requests.build_record(|out| request.write(out));
             let proved = self.wire_identities(ids);
             self.send(Request::packet(data, proved), out);
@@ -195,10 +182,7 @@ impl Learner {
             if let Some(observers) = &mut self.observers {
                 observers.record_own_revalidation(session);
             }
-            let ask = Revalidate {
-                session: session.0,
-                timeout_ms,
-            };
+            let ask = Revalidate { session: session.0, timeout_ms };
             self.send(ask.packet(), out);
         }
     }

@@ -16,10 +16,7 @@ use super::{FIRST_PAUSE_US, LINKS, Learner, Phase};
 
 impl Learner {
     pub fn on_connected(&mut self, link: LinkId, now: Now, out: &mut Vec<Effect>) {
-        let Phase::Connecting {
-            dials, give_up_us, ..
-        } = self.phase
-        else {
+        let Phase::Connecting { dials, give_up_us, .. } = self.phase else {
             return;
         };
         if link != self.link {
@@ -67,17 +64,8 @@ impl Learner {
     /// Connects, an observer after a while: many of them would be too much for a leader at once.
     pub(super) fn begin_connecting(&mut self, now: Now, out: &mut Vec<Effect>) {
         let waits = self.role == Role::Observer && self.masters.is_empty();
-        let longest = if waits {
-            self.settings.reconnect_delay_ms
-        } else {
-            0
-        };
-        let Phase::Connecting {
-            give_up_us,
-            retry_us,
-            ..
-        } = &mut self.phase
-        else {
+        let longest = if waits { self.settings.reconnect_delay_ms } else { 0 };
+        let Phase::Connecting { give_up_us, retry_us, .. } = &mut self.phase else {
             return;
         };
         let jitter = Settings::jitter_us(longest, self.start.me, now);
@@ -97,10 +85,7 @@ impl Learner {
     /// Different from Java on purpose: an observer whose masters refuse over and over tries the leader in turn with them. A
     /// pending reconfiguration may have made it a voter, and no server serves clients before it has voted.
     pub(super) fn dial(&mut self, out: &mut Vec<Effect>) {
-        let Phase::Connecting {
-            dials, retry_us, ..
-        } = &mut self.phase
-        else {
+        let Phase::Connecting { dials, retry_us, .. } = &mut self.phase else {
             return;
         };
         self.link = LinkId(self.first_link.0 + *dials);
@@ -113,11 +98,7 @@ impl Learner {
         self.master = server;
         *dials += 1;
         *retry_us = None;
-        out.push(Effect::Dial {
-            link: self.link,
-            server,
-            port,
-        });
+        out.push(Effect::Dial { link: self.link, server, port });
     }
 
     /// The leader may not listen yet: it learns of its election when this server does. Where something between the two accepts
@@ -125,12 +106,7 @@ impl Learner {
     /// and refuses the next is gone.
     pub(super) fn on_dial_failed(&mut self, reason: &str, now: Now, out: &mut Vec<Effect>) {
         let leader = self.source();
-        let Phase::Connecting {
-            dials,
-            give_up_us,
-            retry_us,
-            was_accepted,
-        } = &mut self.phase
+        let Phase::Connecting { dials, give_up_us, retry_us, was_accepted } = &mut self.phase
         else {
             return;
         };
@@ -177,10 +153,8 @@ impl Learner {
     ) {
         if packet.kind == PacketType::NewLeader {
             let leader = self.master_name();
-            return self.abandon(
-                format!("{leader} is older than 3.4, which is not supported"),
-                out,
-            );
+            return self
+                .abandon(format!("{leader} is older than 3.4, which is not supported"), out);
         }
         if packet.kind != PacketType::LeaderInfo {
             return self.abandon_on_unexpected(packet.kind, out);

@@ -161,12 +161,7 @@ impl Learner {
             masters,
             first_link,
             link: first_link,
-            phase: Phase::Connecting {
-                dials: 0,
-                give_up_us,
-                retry_us: None,
-                was_accepted: false,
-            },
+            phase: Phase::Connecting { dials: 0, give_up_us, retry_us: None, was_accepted: false },
             unreachable: String::new(),
             epoch: start.accepted_epoch,
             silence: Silence::new(now),
@@ -297,10 +292,7 @@ impl Learner {
             }
             _ => {}
         }
-        if self
-            .leader_deadline_us()
-            .is_some_and(|at| at <= now.mono_us)
-        {
+        if self.leader_deadline_us().is_some_and(|at| at <= now.mono_us) {
             let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
@@ -315,15 +307,10 @@ impl Learner {
     /// In microseconds of `Now::mono_us`.
     pub fn next_deadline(&self) -> Option<u64> {
         let own = match self.phase {
-            Phase::Connecting {
-                give_up_us,
-                retry_us,
-                ..
-            } => Some(retry_us.map_or(give_up_us, |at| at.min(give_up_us))),
-            _ => [self.leader_deadline_us(), self.early_deadline_us()]
-                .into_iter()
-                .flatten()
-                .min(),
+            Phase::Connecting { give_up_us, retry_us, .. } => {
+                Some(retry_us.map_or(give_up_us, |at| at.min(give_up_us)))
+            }
+            _ => [self.leader_deadline_us(), self.early_deadline_us()].into_iter().flatten().min(),
         };
         let observers = self.observers.as_ref().and_then(|o| o.next_deadline());
         [own, observers].into_iter().flatten().min()
@@ -348,9 +335,7 @@ impl Learner {
 
     fn detect_failed_master(&mut self, now: Now, out: &mut Vec<Effect>) {
         match self.silence.tick(&self.settings, now) {
-            Some(Due::Probe) => out.push(Effect::Probe {
-                server: self.master,
-            }),
+            Some(Due::Probe) => out.push(Effect::Probe { server: self.master }),
             Some(Due::Overdue) => {
                 let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
                 let reason =
@@ -450,9 +435,7 @@ impl Learner {
 
     /// For operators.
     pub fn observers(&self) -> Vec<LearnerStatus> {
-        self.observers
-            .as_ref()
-            .map_or_else(Vec::new, |o| o.status())
+        self.observers.as_ref().map_or_else(Vec::new, |o| o.status())
     }
 
     /// `orst`
@@ -491,18 +474,12 @@ impl Learner {
     }
 
     fn send(&self, packet: QuorumPacket, out: &mut Vec<Effect>) {
-        out.push(Effect::Send {
-            link: self.link,
-            packet,
-        });
+        out.push(Effect::Send { link: self.link, packet });
     }
 
     fn abandon_on_unexpected(&mut self, kind: PacketType, out: &mut Vec<Effect>) {
         let (leader, phase) = (self.master_name(), self.phase);
-        self.abandon(
-            format!("{leader} sent {kind:?} to a learner that is {phase:?}"),
-            out,
-        );
+        self.abandon(format!("{leader} sent {kind:?} to a learner that is {phase:?}"), out);
     }
 
     fn abandon(&mut self, reason: String, out: &mut Vec<Effect>) {

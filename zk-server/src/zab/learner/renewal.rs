@@ -33,9 +33,7 @@ impl Learner {
             return;
         };
         self.all_keep_leases = all_keep_leases;
-        out.push(Effect::Renewed {
-            age_us: renewal::age_us(&answer).unwrap_or(0),
-        });
+        out.push(Effect::Renewed { age_us: renewal::age_us(&answer).unwrap_or(0) });
         if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
             observers.send(link, answer, out);
         }

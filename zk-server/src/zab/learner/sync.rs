@@ -24,14 +24,7 @@ use super::{Learner, Phase, Waiting, role_in};
 impl Learner {
     pub(super) fn begin_sync(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
         let (zxid, leader, ours) = (Zxid(packet.zxid), self.source(), self.applied);
-        let receiving = |sync| {
-            Effect::Log(Event::Receiving {
-                leader,
-                sync,
-                zxid,
-                ours,
-            })
-        };
+        let receiving = |sync| Effect::Log(Event::Receiving { leader, sync, zxid, ours });
         match packet.kind {
             PacketType::Diff if ours >= Zxid::ZERO => {
                 out.push(receiving(Sync::Diff));
@@ -48,10 +41,7 @@ impl Learner {
             PacketType::Snap if zxid >= Zxid::ZERO => {
                 out.push(receiving(Sync::Snap));
                 self.phase = Phase::ReceivingSnapshot { zxid };
-                out.push(Effect::ReceiveSnapshot {
-                    link: self.link,
-                    zxid,
-                });
+                out.push(Effect::ReceiveSnapshot { link: self.link, zxid });
             }
             kind => self.abandon_on_unexpected(kind, out),
         }
@@ -162,11 +152,7 @@ impl Learner {
         }
         if let Some(config) = self.check(zxid, &record, out) {
             self.last = zxid;
-            self.waiting.push_back(Waiting {
-                zxid,
-                record,
-                config,
-            });
+            self.waiting.push_back(Waiting { zxid, record, config });
         }
     }
 
@@ -277,10 +263,7 @@ impl Learner {
             }
         }
         self.phase = Phase::Establishing;
-        out.push(Effect::Disk(DiskOrder::WriteEpoch {
-            which: EpochFile::Current,
-            value: epoch,
-        }));
+        out.push(Effect::Disk(DiskOrder::WriteEpoch { which: EpochFile::Current, value: epoch }));
     }
 
     /// Transactions and epoch are on disk.

@@ -64,11 +64,7 @@ fn acknowledgements_are_withdrawn_when_a_follower_reconnects() {
     world.cut(link);
     assert_eq!(world.node(2).zxids(), [z(1, 1)]);
     world.follow(2, 1);
-    while world
-        .links()
-        .into_iter()
-        .any(|l| world.deliver(l, true) || world.deliver(l, false))
-    {}
+    while world.links().into_iter().any(|l| world.deliver(l, true) || world.deliver(l, false)) {}
     // The order to cut is carried out, and then the leader's disk is done.
     world.disk_step(1);
     assert!(world.node(2).disk.log.is_empty());
@@ -124,10 +120,7 @@ impl Alone {
             connects_us: 0,
             takeover_timeout_us: u64::MAX,
         };
-        let settings = Settings {
-            reconfig_enabled,
-            ..Settings::DEFAULT
-        };
+        let settings = Settings { reconfig_enabled, ..Settings::DEFAULT };
         let mut alone = Self {
             leader: Leader::new(settings, start, at(0)),
             db: database(&[z(4, 1)], 9),
@@ -140,9 +133,7 @@ impl Alone {
             .chain(observers.iter().map(|id| (id, ObserverInfo)))
         {
             let link = LinkId(id as u64);
-            alone
-                .leader
-                .on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
+            alone.leader.on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
             let info = proto::quorum::LearnerInfo {
                 server: Some(id),
                 protocol: proto::quorum::PROTOCOL_VERSION,
@@ -164,31 +155,24 @@ impl Alone {
     }
 
     fn epoch(&mut self, which: EpochFile) {
-        let done = DiskDone::EpochWritten {
-            which,
-            value: Epoch(5),
-        };
-        self.leader
-            .on_disk_done(done, &self.db, at(0), &mut self.out);
+        let done = DiskDone::EpochWritten { which, value: Epoch(5) };
+        self.leader.on_disk_done(done, &self.db, at(0), &mut self.out);
     }
 
     pub(super) fn gets(&mut self, from: i64, packet: QuorumPacket) {
         let link = LinkId(from as u64);
-        self.leader
-            .on_packet(link, packet, &self.db, at(1), &mut self.out);
+        self.leader.on_packet(link, packet, &self.db, at(1), &mut self.out);
     }
 
     pub(super) fn write(&mut self, zxid: i64, config: Option<View>) {
         let data = config.as_ref().map(|view| view.text().clone());
         let record = data.map_or_else(|| record(zxid), |text| reconfig(zxid, &text));
-        self.leader
-            .on_txn_appended(Zxid(zxid), record, config, at(1), &mut self.out);
+        self.leader.on_txn_appended(Zxid(zxid), record, config, at(1), &mut self.out);
     }
 
     pub(super) fn logged(&mut self, zxid: i64) {
         let done = DiskDone::Logged { zxid: Zxid(zxid) };
-        self.leader
-            .on_disk_done(done, &self.db, at(1), &mut self.out);
+        self.leader.on_disk_done(done, &self.db, at(1), &mut self.out);
     }
 
     pub(super) fn acks(&mut self, from: i64, zxid: i64) {
@@ -220,13 +204,7 @@ fn commits_are_in_order_and_acks_out_of_place_do_not_count() {
         alone.write(z(5, n), None);
     }
     // After UPTODATE, of what is not proposed, of an observer, twice by the same.
-    for (from, zxid) in [
-        (2, z(5, 0)),
-        (2, z(5, 9)),
-        (4, z(5, 1)),
-        (2, z(5, 2)),
-        (2, z(5, 2)),
-    ] {
+    for (from, zxid) in [(2, z(5, 0)), (2, z(5, 9)), (4, z(5, 1)), (2, z(5, 2)), (2, z(5, 2))] {
         alone.acks(from, zxid);
         assert_eq!(alone.committed(), None);
     }
@@ -243,23 +221,13 @@ fn commits_are_in_order_and_acks_out_of_place_do_not_count() {
     alone.acks(3, z(5, 3));
     assert_eq!(alone.committed(), Some(z(5, 3)));
     let commits: Vec<_> = alone.to(2).into_iter().filter(|p| p.0 == Commit).collect();
-    assert_eq!(
-        commits,
-        [(Commit, z(5, 1)), (Commit, z(5, 2)), (Commit, z(5, 3))]
-    );
+    assert_eq!(commits, [(Commit, z(5, 1)), (Commit, z(5, 2)), (Commit, z(5, 3))]);
 }
 
 pub(super) fn request(op: OpCode) -> QuorumPacket {
-    let request = Request {
-        session: 77,
-        cxid: 3,
-        op: op.code(),
-        body: Bytes::from_static(b"body"),
-    };
-    Request::packet(
-        request.encode_data(),
-        Identities::from_pairs([("ip", "10.0.0.7")].into_iter()),
-    )
+    let request =
+        Request { session: 77, cxid: 3, op: op.code(), body: Bytes::from_static(b"body") };
+    Request::packet(request.encode_data(), Identities::from_pairs([("ip", "10.0.0.7")].into_iter()))
 }
 
 #[test]
@@ -272,19 +240,12 @@ fn a_sync_waits_for_what_was_proposed_before_it() {
     alone.gets(2, request(OpCode::Sync));
     alone.acks(2, z(5, 1));
     alone.acks(3, z(5, 1));
-    let expected = [
-        (Proposal, z(5, 1)),
-        (Proposal, z(5, 2)),
-        (Commit, z(5, 1)),
-        (Sync, 0),
-    ];
+    let expected = [(Proposal, z(5, 1)), (Proposal, z(5, 2)), (Commit, z(5, 1)), (Sync, 0)];
     let mut sent = alone.to(2);
     sent.retain(|sent| sent.0 != Ping);
     assert_eq!(sent, expected);
     assert_eq!(alone.leader.status().pending_syncs, 1);
-    alone
-        .leader
-        .on_link_closed(LinkId(2), "test", &mut alone.out);
+    alone.leader.on_link_closed(LinkId(2), "test", &mut alone.out);
     assert_eq!(alone.leader.status().pending_syncs, 0);
 }
 
@@ -292,55 +253,26 @@ fn a_sync_waits_for_what_was_proposed_before_it() {
 fn forwarded_request_reaches_the_server() {
     let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
     alone.gets(2, request(OpCode::Create));
-    let Some(Effect::Request(remote)) = alone.out.pop() else {
-        panic!()
-    };
-    assert_eq!(
-        (remote.link, remote.session, remote.xid),
-        (LinkId(2), SessionId(77), 3)
-    );
-    assert_eq!(
-        (remote.op, &remote.body[..]),
-        (OpCode::Create.code(), &b"body"[..])
-    );
+    let Some(Effect::Request(remote)) = alone.out.pop() else { panic!() };
+    assert_eq!((remote.link, remote.session, remote.xid), (LinkId(2), SessionId(77), 3));
+    assert_eq!((remote.op, &remote.body[..]), (OpCode::Create.code(), &b"body"[..]));
     assert_eq!(*remote.ids, [Identity::new("ip", "10.0.0.7")]);
-    let ask = proto::quorum::Revalidate {
-        session: 77,
-        timeout_ms: 4000,
-    };
+    let ask = proto::quorum::Revalidate { session: 77, timeout_ms: 4000 };
     alone.gets(3, ask.packet());
     assert!(matches!(
         alone.out[..],
-        [Effect::Revalidate {
-            link: LinkId(3),
-            session: SessionId(77),
-            timeout_ms: 4000
-        }]
+        [Effect::Revalidate { link: LinkId(3), session: SessionId(77), timeout_ms: 4000 }]
     ));
-    alone
-        .leader
-        .on_revalidated(LinkId(3), SessionId(77), true, at(1), &mut alone.out);
+    alone.leader.on_revalidated(LinkId(3), SessionId(77), true, at(1), &mut alone.out);
     assert_eq!(alone.to(3), [(Revalidate, -1)]);
-    let touch = proto::quorum::Touch {
-        session: 77,
-        timeout_ms: 4000,
-    };
+    let touch = proto::quorum::Touch { session: 77, timeout_ms: 4000 };
     alone.gets(3, proto::quorum::Touch::ping_reply(z(5, 0), [touch]));
-    assert!(matches!(
-        alone.out.last(),
-        Some(Effect::Touch {
-            session: SessionId(77),
-            ..
-        })
-    ));
+    assert!(matches!(alone.out.last(), Some(Effect::Touch { session: SessionId(77), .. })));
     for kind in [Request, Revalidate, Ping] {
         alone.out.clear();
         let mut fresh = Alone::new(view(3, 0), false, &[2, 3], &[]);
         fresh.gets(2, QuorumPacket::with_data(kind, 0, &b"short"[..]));
-        assert!(matches!(
-            fresh.out[..],
-            [Effect::Close { link: LinkId(2) }, Effect::Log(_)]
-        ));
+        assert!(matches!(fresh.out[..], [Effect::Close { link: LinkId(2) }, Effect::Log(_)]));
     }
 }
 
@@ -375,11 +307,7 @@ fn a_reconfiguration_needs_both_quorums_and_may_name_another_leader() {
     assert_eq!(activated, Some(ServerId(3)), "it has acknowledged more");
     alone.acks(2, z(5, 2));
     alone.acks(4, z(5, 2));
-    assert_eq!(
-        alone.committed(),
-        Some(z(5, 1)),
-        "the next leader commits it"
-    );
+    assert_eq!(alone.committed(), Some(z(5, 1)), "the next leader commits it");
 }
 
 #[test]
@@ -405,15 +333,7 @@ fn pongs_touch_sessions() {
     world.settle();
     let touched = world.nodes[0].answered.iter();
     assert_eq!(
-        touched
-            .filter(|e| matches!(
-                e,
-                Effect::Touch {
-                    session: SessionId(7),
-                    ..
-                }
-            ))
-            .count(),
+        touched.filter(|e| matches!(e, Effect::Touch { session: SessionId(7), .. })).count(),
         2
     );
     assert!(matches!(world.node(1).role, Role::Leading(_)));

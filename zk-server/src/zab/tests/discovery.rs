@@ -33,12 +33,7 @@ fn three_new_servers() {
     let epoch = z(1, 0);
     assert_eq!(
         packets(&world, 1, 2),
-        [
-            (LeaderInfo, epoch),
-            (Diff, 0),
-            (NewLeader, epoch),
-            (UpToDate, -1)
-        ]
+        [(LeaderInfo, epoch), (Diff, 0), (NewLeader, epoch), (UpToDate, -1)]
     );
     assert_eq!(
         packets(&world, 2, 1),
@@ -76,26 +71,16 @@ fn a_server_that_comes_back_does_not_count_for_the_epoch_twice() {
     world.follow(2, 1);
     // The epoch is sent, and server 2 leaves before it acknowledges it.
     for _ in 0..2 {
-        while world
-            .links()
-            .into_iter()
-            .any(|link| world.deliver(link, true))
-        {}
+        while world.links().into_iter().any(|link| world.deliver(link, true)) {}
         world.disk_step(0);
     }
-    while world
-        .links()
-        .into_iter()
-        .any(|link| world.deliver(link, false))
-    {}
+    while world.links().into_iter().any(|link| world.deliver(link, false)) {}
     world.disk_step(1);
     world.crash(2, 9);
     assert_eq!(world.node(2).disk.accepted, 1);
     world.follow(2, 1);
     world.settle();
-    let Role::Leading(leader) = &world.node(1).role else {
-        panic!()
-    };
+    let Role::Leading(leader) = &world.node(1).role else { panic!() };
     assert_eq!(leader.phase(), Phase::Electing, "Java's -1 is no vote");
     world.follow(3, 1);
     world.settle();
@@ -172,13 +157,11 @@ impl World {
     fn deliver_up_and(&mut self, leader: i64) -> bool {
         let at = self.at(leader);
         let links = self.links();
-        let moved = links
-            .into_iter()
-            .any(|link| self.deliver(link, true) || self.deliver(link, false));
+        let moved =
+            links.into_iter().any(|link| self.deliver(link, true) || self.deliver(link, false));
         let others = (0..self.nodes.len()).filter(|&other| other != at);
-        let accept: Vec<usize> = others
-            .filter(|&other| self.nodes[other].disk.accepted == 0)
-            .collect();
+        let accept: Vec<usize> =
+            others.filter(|&other| self.nodes[other].disk.accepted == 0).collect();
         moved || self.disk_step(at) || accept.into_iter().any(|other| self.disk_step(other))
     }
 }
@@ -192,10 +175,7 @@ fn a_follower_dials_soon_and_then_five_times_as_java_does() {
         world.pass(pause);
     }
     let reason = world.node(2).abandoned.clone().unwrap();
-    assert_eq!(
-        reason,
-        "leader 1 can't be reached, 10 tries: Connection refused"
-    );
+    assert_eq!(reason, "leader 1 can't be reached, 10 tries: Connection refused");
 }
 
 #[test]
@@ -213,18 +193,11 @@ fn a_leader_without_followers_gives_up() {
         world.pass(50);
     }
     let reason = world.node(1).abandoned.clone().unwrap();
-    assert_eq!(
-        reason,
-        "Not sufficient followers synced, only synced with sids: [ [1] ]"
-    );
+    assert_eq!(reason, "Not sufficient followers synced, only synced with sids: [ [1] ]");
 }
 
 fn info(server: i64, protocol: i32, config_version: i64) -> QuorumPacket {
-    let info = LearnerInfo {
-        server: Some(server),
-        protocol,
-        config_version: Some(config_version),
-    };
+    let info = LearnerInfo { server: Some(server), protocol, config_version: Some(config_version) };
     info.packet(FollowerInfo, 0)
 }
 
@@ -251,25 +224,14 @@ fn learners_that_are_rejected() {
         leader.on_listening(at(0), &mut out);
         leader.on_accepted(LinkId(9), "10.0.0.9:4000".parse().unwrap(), at(0));
         leader.on_packet(LinkId(9), packet, &db, at(0), &mut out);
-        out.iter()
-            .any(|effect| matches!(effect, Effect::Close { link } if *link == LinkId(9)))
+        out.iter().any(|effect| matches!(effect, Effect::Close { link } if *link == LinkId(9)))
     };
     assert!(!refused(info(2, PROTOCOL_VERSION, 0)));
-    assert!(
-        refused(info(1, PROTOCOL_VERSION, 0)),
-        "this server's own id"
-    );
+    assert!(refused(info(1, PROTOCOL_VERSION, 0)), "this server's own id");
     assert!(refused(info(2, 1, 0)), "before 3.4");
-    assert!(
-        refused(info(2, PROTOCOL_VERSION, 5)),
-        "a later configuration"
-    );
+    assert!(refused(info(2, PROTOCOL_VERSION, 5)), "a later configuration");
     assert!(refused(QuorumPacket::new(AckEpoch, 0)));
-    let late = LearnerInfo {
-        server: Some(2),
-        protocol: PROTOCOL_VERSION,
-        config_version: None,
-    };
+    let late = LearnerInfo { server: Some(2), protocol: PROTOCOL_VERSION, config_version: None };
     assert!(refused(late.packet(FollowerInfo, 0x7fff_ffff)));
 }
 
@@ -280,11 +242,8 @@ fn servers_of_no_configuration_use_up_neither_epochs_nor_places() {
     let mut leader = Leader::new(Settings::DEFAULT, start(1, 3), at(0));
     leader.on_listening(at(0), &mut out);
     let mut registers = |server: i64, epoch: i64, out: &mut Vec<Effect>| {
-        let who = LearnerInfo {
-            server: Some(server),
-            protocol: PROTOCOL_VERSION,
-            config_version: None,
-        };
+        let who =
+            LearnerInfo { server: Some(server), protocol: PROTOCOL_VERSION, config_version: None };
         let link = LinkId(server as u64);
         leader.on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
         leader.on_packet(link, who.packet(ObserverInfo, epoch), &db, at(0), out);
@@ -321,10 +280,7 @@ fn the_second_connection_of_a_server_takes_the_place_of_the_first() {
 
 #[test]
 fn a_leader_whose_voters_look_again_gives_up_early_if_configured() {
-    let settings = Settings {
-        max_time_to_wait_for_epoch_ms: 200,
-        ..Settings::DEFAULT
-    };
+    let settings = Settings { max_time_to_wait_for_epoch_ms: 200, ..Settings::DEFAULT };
     let mut out = Vec::new();
     let mut leader = Leader::new(settings, start(1, 3), at(0));
     leader.on_listening(at(0), &mut out);
@@ -337,19 +293,13 @@ fn a_leader_whose_voters_look_again_gives_up_early_if_configured() {
 
 #[test]
 fn an_initial_configuration_gets_the_epoch_as_its_version() {
-    let settings = Settings {
-        reconfig_enabled: true,
-        ..Settings::DEFAULT
-    };
+    let settings = Settings { reconfig_enabled: true, ..Settings::DEFAULT };
     let mut out = Vec::new();
     let db = replay([], 0);
     let mut leader = Leader::new(settings, start(1, 1), at(0));
     leader.on_listening(at(0), &mut out);
     for which in [EpochFile::Accepted, EpochFile::Current] {
-        let done = DiskDone::EpochWritten {
-            which,
-            value: Epoch(1),
-        };
+        let done = DiskDone::EpochWritten { which, value: Epoch(1) };
         leader.on_disk_done(done, &db, at(0), &mut out);
     }
     let effects = out.iter().filter_map(|effect| match effect {
@@ -360,8 +310,5 @@ fn an_initial_configuration_gets_the_epoch_as_its_version() {
         }
         _ => None,
     });
-    assert_eq!(
-        effects.collect::<Vec<_>>(),
-        [("seen", z(1, 0)), ("active", z(1, 0)), ("serve", 0)]
-    );
+    assert_eq!(effects.collect::<Vec<_>>(), [("seen", z(1, 0)), ("active", z(1, 0)), ("serve", 0)]);
 }

@@ -64,9 +64,7 @@ impl Disk {
                 self.log.retain(|(z, _)| *z <= self.snapshot_zxid);
                 self.synced = self.log.len();
                 self.installed.push(self.snapshot_zxid);
-                Some(DiskDone::SnapshotSaved {
-                    zxid: image.0.zxid(),
-                })
+                Some(DiskDone::SnapshotSaved { zxid: image.0.zxid() })
             }
             DiskOrder::Truncate { zxid } => {
                 self.log.retain(|(z, _)| *z <= zxid.0);
@@ -77,9 +75,7 @@ impl Disk {
                 }
                 self.synced = self.log.len();
                 let database = replay(self.history(), usize::MAX);
-                Some(DiskDone::Reloaded {
-                    database: Box::new(database),
-                })
+                Some(DiskDone::Reloaded { database: Box::new(database) })
             }
             DiskOrder::ReadLog { link, after, .. } => {
                 let from = self.log.iter().rposition(|(z, _)| *z <= after.0);

@@ -55,10 +55,7 @@ impl World {
             Effect::Apply { zxid, record } => {
                 let node = &mut self.nodes[at];
                 assert!(!node.serving);
-                node.disk.orders.push_back(DiskOrder::Append {
-                    zxid,
-                    record: record.clone(),
-                });
+                node.disk.orders.push_back(DiskOrder::Append { zxid, record: record.clone() });
                 node.apply(zxid.0, record);
             }
             Effect::Install(database) => {
@@ -112,12 +109,7 @@ impl World {
         if accepts {
             self.links.insert(
                 link,
-                Link {
-                    learner: at,
-                    leader: leader_at,
-                    up: VecDeque::new(),
-                    down: VecDeque::new(),
-                },
+                Link { learner: at, leader: leader_at, up: VecDeque::new(), down: VecDeque::new() },
             );
             if let Role::Learning(learner) = &mut self.nodes[at].role {
                 learner.on_connected(link, self.now, &mut out);
@@ -153,11 +145,7 @@ impl World {
             assert_eq!(node.disk.accepted, packet.zxid >> 32);
         }
         if let Some(l) = self.links.get_mut(&link) {
-            let queue = if l.leader == at {
-                &mut l.down
-            } else {
-                &mut l.up
-            };
+            let queue = if l.leader == at { &mut l.down } else { &mut l.up };
             queue.push_back(Wire::Packet(packet));
         }
     }

@@ -50,10 +50,7 @@ fn packets() -> impl Strategy<Value = QuorumPacket> {
         zxids().prop_map(|zxid| Some(record(zxid).to_vec())),
     ];
     (proptest::sample::select(&KINDS[..]), zxids(), data).prop_map(|(kind, zxid, data)| {
-        QuorumPacket {
-            data: data.map(Bytes::from),
-            ..QuorumPacket::new(kind, zxid)
-        }
+        QuorumPacket { data: data.map(Bytes::from), ..QuorumPacket::new(kind, zxid) }
     })
 }
 

@@ -13,8 +13,7 @@ use crate::zab::{Effect, renewal};
 impl Alone {
     fn gets_at(&mut self, ms: u64, from: i64, packet: QuorumPacket) {
         let link = LinkId(from as u64);
-        self.leader
-            .on_packet(link, packet, &self.db, at(ms), &mut self.out);
+        self.leader.on_packet(link, packet, &self.db, at(ms), &mut self.out);
     }
 
     /// Answers the last ping to that learner.
@@ -109,11 +108,8 @@ fn sync_is_answered_before_the_commit_of_a_later_write() {
     alone.out.clear();
     alone.logged(z(5, 2));
     alone.out.retain(|e| !matches!(e, Effect::Send { .. }));
-    let [
-        Effect::Commit { zxid: first },
-        Effect::Synced,
-        Effect::Commit { zxid: second },
-    ] = alone.out[..]
+    let [Effect::Commit { zxid: first }, Effect::Synced, Effect::Commit { zxid: second }] =
+        alone.out[..]
     else {
         panic!("{:?}", alone.out);
     };
@@ -124,9 +120,7 @@ fn sync_is_answered_before_the_commit_of_a_later_write() {
 fn unknown_session_waits_for_a_round_and_answers_keep_their_order() {
     let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
     for (session, valid) in [(7, false), (8, true)] {
-        alone
-            .leader
-            .on_revalidated(LinkId(2), SessionId(session), valid, at(1), &mut alone.out);
+        alone.leader.on_revalidated(LinkId(2), SessionId(session), valid, at(1), &mut alone.out);
     }
     assert_eq!(alone.count(2, Revalidate), 0);
     alone.answers_ping(2, 2);
@@ -142,10 +136,7 @@ fn leader_gives_up_early_only_for_dark_followers_while_all_keep_leases() {
         }
         assert_eq!(alone.count(2, Ping), usize::from(renews), "it is notified");
         alone.leader.tick(at(1300), &mut alone.out);
-        let probes = alone
-            .out
-            .iter()
-            .filter(|e| matches!(e, Effect::Probe { .. }));
+        let probes = alone.out.iter().filter(|e| matches!(e, Effect::Probe { .. }));
         assert_eq!(probes.count(), 2 * usize::from(renews));
         alone.leader.set_unreachable(ServerId(2), true, at(1900));
         alone.leader.set_unreachable(ServerId(3), is_dark, at(1900));

@@ -16,10 +16,7 @@ use crate::zab::renewal;
 use crate::zab::testing::{at, database, record, view, zxid as z};
 use crate::zab::{Effect, Learner, Port, Settings, Start};
 
-const SETTINGS: Settings = Settings {
-    observer_masters: true,
-    ..Settings::DEFAULT
-};
+const SETTINGS: Settings = Settings { observer_masters: true, ..Settings::DEFAULT };
 const LEADER: ServerId = ServerId(1);
 /// to the leader
 const UP: LinkId = LinkId(40);
@@ -55,19 +52,12 @@ impl Master {
     fn serving(me: i64, masters: Vec<ServerId>) -> Self {
         let mut out = Vec::new();
         let learner = Learner::new(SETTINGS, start(me), LEADER, masters, UP, at(0), &mut out);
-        let mut master = Self {
-            learner,
-            db: database(&[z(5, 1), z(5, 2)], 9),
-            out,
-        };
+        let mut master = Self { learner, db: database(&[z(5, 1), z(5, 2)], 9), out };
         master.learner.on_connected(UP, at(0), &mut master.out);
         master.gets(UP, QuorumPacket::leader_info(6));
         master.done(EpochFile::Accepted);
         master.gets(UP, QuorumPacket::new(Diff, z(5, 2)));
-        master.gets(
-            UP,
-            QuorumPacket::with_data(NewLeader, z(6, 0), Bytes::new()),
-        );
+        master.gets(UP, QuorumPacket::with_data(NewLeader, z(6, 0), Bytes::new()));
         master.done(EpochFile::Current);
         assert!(!master.learner.serves_observers());
         master.gets(UP, QuorumPacket::new(UpToDate, -1));
@@ -95,26 +85,18 @@ impl Master {
     fn registers(&mut self, link: LinkId, id: i64, kind: PacketType) {
         let peer = "10.0.0.9:4000".parse().unwrap();
         self.learner.on_observer_accepted(link, peer, at(0));
-        let info = LearnerInfo {
-            server: Some(id),
-            protocol: PROTOCOL_VERSION,
-            config_version: Some(0),
-        };
+        let info =
+            LearnerInfo { server: Some(id), protocol: PROTOCOL_VERSION, config_version: Some(0) };
         self.gets(link, info.packet(kind, 5));
     }
 
     fn done(&mut self, which: EpochFile) {
-        let done = DiskDone::EpochWritten {
-            which,
-            value: Epoch(6),
-        };
-        self.learner
-            .on_disk_done(done, &self.db, at(0), &mut self.out);
+        let done = DiskDone::EpochWritten { which, value: Epoch(6) };
+        self.learner.on_disk_done(done, &self.db, at(0), &mut self.out);
     }
 
     fn gets(&mut self, link: LinkId, packet: QuorumPacket) {
-        self.learner
-            .on_packet(link, packet, &self.db, at(1), &mut self.out);
+        self.learner.on_packet(link, packet, &self.db, at(1), &mut self.out);
     }
 
     /// Packets sent on a link since the last call.
@@ -133,12 +115,7 @@ impl Master {
 }
 
 fn sync(session: i64) -> QuorumPacket {
-    let request = Request {
-        session,
-        cxid: 1,
-        op: OpCode::Sync.code(),
-        body: Bytes::new(),
-    };
+    let request = Request { session, cxid: 1, op: OpCode::Sync.code(), body: Bytes::new() };
     Request::packet(request.encode_data(), Identities::default())
 }
 
@@ -208,9 +185,7 @@ fn answers_to_sync_go_to_their_senders() {
     let mut master = Master::with_observers();
     master.gets(OBSERVERS[1], sync(7));
     let (op, none) = (OpCode::Sync.code(), Bytes::new());
-    master
-        .learner
-        .forward(SessionId(8), 1, op, none, &[], &mut master.out);
+    master.learner.forward(SessionId(8), 1, op, none, &[], &mut master.out);
     master.gets(OBSERVERS[0], sync(9));
     assert_eq!(master.sent(UP).len(), 3);
     let answer = || QuorumPacket::new(Sync, 0);
@@ -221,9 +196,7 @@ fn answers_to_sync_go_to_their_senders() {
     master.gets(UP, answer());
     assert!(matches!(master.out[..], [Effect::Synced]));
     master.out.clear();
-    master
-        .learner
-        .on_link_closed(OBSERVERS[0], "cut", at(1), &mut master.out);
+    master.learner.on_link_closed(OBSERVERS[0], "cut", at(1), &mut master.out);
     master.out.clear();
     master.gets(UP, answer());
     assert_eq!(master.out.len(), 0, "who asked has gone: {:?}", master.out);
@@ -234,11 +207,7 @@ fn observer_gets_the_leaders_answer_to_its_renewal() {
     let mut master = Master::with_observers();
     master.learner.renew(None, false, &mut master.out);
     master.gets(OBSERVERS[1], renewal::request(true, true));
-    let Some(Effect::Renew {
-        observer,
-        is_urgent,
-    }) = master.out.pop()
-    else {
+    let Some(Effect::Renew { observer, is_urgent }) = master.out.pop() else {
         panic!("{:?}", master.out);
     };
     assert!(is_urgent);
@@ -266,36 +235,20 @@ fn observer_does_not_vouch_for_the_leases_of_its_master() {
 #[test]
 fn session_is_revalidated_for_the_server_it_has_moved_to() {
     let mut master = Master::with_observers();
-    let ask = |session| Revalidate {
-        session,
-        timeout_ms: 4000,
-    };
+    let ask = |session| Revalidate { session, timeout_ms: 4000 };
     master.gets(OBSERVERS[0], ask(7).packet());
-    master
-        .learner
-        .revalidate(SessionId(8), 4000, &mut master.out);
+    master.learner.revalidate(SessionId(8), 4000, &mut master.out);
     master.gets(OBSERVERS[1], ask(7).packet());
     assert_eq!(master.sent(UP).len(), 3);
     let answer = |session, valid| Revalidated { session, valid }.packet();
     master.out.clear();
     master.gets(UP, answer(7, true));
     assert_eq!(master.sent(OBSERVERS[0]).len(), 1);
-    let touched = |e: &Effect| {
-        matches!(
-            e,
-            Effect::Touch {
-                session: SessionId(7),
-                ..
-            }
-        )
-    };
+    let touched = |e: &Effect| matches!(e, Effect::Touch { session: SessionId(7), .. });
     assert!(master.out.iter().any(touched), "{:?}", master.out);
     master.out.clear();
     master.gets(UP, answer(8, true));
-    let own = [&Effect::Revalidated {
-        session: SessionId(8),
-        valid: true,
-    }];
+    let own = [&Effect::Revalidated { session: SessionId(8), valid: true }];
     let same = |(a, b): (&Effect, &&Effect)| format!("{a:?}") == format!("{b:?}");
     assert!(master.out.iter().zip(&own).all(same) && master.out.len() == 1);
     master.out.clear();
@@ -327,9 +280,7 @@ fn a_silent_observer_is_left_and_others_are_pinged() {
     let late = at(9_999);
     let ping = QuorumPacket::with_data(Ping, 0, Bytes::new());
     for link in [UP, OBSERVERS[0]] {
-        master
-            .learner
-            .on_packet(link, ping.clone(), &master.db, late, &mut master.out);
+        master.learner.on_packet(link, ping.clone(), &master.db, late, &mut master.out);
     }
     master.learner.tick(at(10_002), &mut master.out);
     assert!(master.closed(OBSERVERS[1]));
@@ -340,9 +291,7 @@ fn a_silent_observer_is_left_and_others_are_pinged() {
 #[test]
 fn observers_are_left_with_the_role() {
     let mut master = Master::with_observers();
-    master
-        .learner
-        .on_link_closed(UP, "cut", at(1), &mut master.out);
+    master.learner.on_link_closed(UP, "cut", at(1), &mut master.out);
     assert!(OBSERVERS.iter().all(|&link| master.closed(link)));
     assert!(!master.learner.serves_observers());
 }
@@ -390,15 +339,8 @@ fn an_observer_whose_masters_refuse_tries_the_leader() {
 /// `observer.reconnectDelayMs` limits the delay.
 #[test]
 fn an_observer_waits_before_it_connects_to_the_leader() {
-    let settings = Settings {
-        reconnect_delay_ms: 500,
-        ..Settings::DEFAULT
-    };
-    let dials = |out: &[Effect]| {
-        out.iter()
-            .filter(|e| matches!(e, Effect::Dial { .. }))
-            .count()
-    };
+    let settings = Settings { reconnect_delay_ms: 500, ..Settings::DEFAULT };
+    let dials = |out: &[Effect]| out.iter().filter(|e| matches!(e, Effect::Dial { .. })).count();
     let mut waits = std::collections::BTreeSet::new();
     for id in [4, 5] {
         let mut out = Vec::new();
@@ -418,9 +360,7 @@ fn an_observer_waits_before_it_connects_to_the_leader() {
 /// Writes, a master that goes, another one that is found; from the log, too.
 #[test]
 fn an_observer_follows_whichever_follower_serves() {
-    let history: History = [z(1, 1), z(1, 2), z(1, 3)]
-        .map(|zxid| (zxid, record(zxid)))
-        .to_vec();
+    let history: History = [z(1, 1), z(1, 2), z(1, 3)].map(|zxid| (zxid, record(zxid))).to_vec();
     let mut world = World::new(view(3, 1));
     world.settings.observer_masters = true;
     for id in [1, 2, 3] {

@@ -45,34 +45,25 @@ impl Alone {
 
     fn epochs(&mut self) {
         for which in [EpochFile::Accepted, EpochFile::Current] {
-            let done = DiskDone::EpochWritten {
-                which,
-                value: Epoch(5),
-            };
-            self.leader
-                .on_disk_done(done, &self.db, at(0), &mut self.out);
+            let done = DiskDone::EpochWritten { which, value: Epoch(5) };
+            self.leader.on_disk_done(done, &self.db, at(0), &mut self.out);
         }
     }
 
     fn oracle(&mut self, grants: bool) {
-        self.leader
-            .set_oracle_grant(grants, &self.db, at(1), &mut self.out);
+        self.leader.set_oracle_grant(grants, &self.db, at(1), &mut self.out);
     }
 
     fn gets(&mut self, packet: QuorumPacket) {
-        self.leader
-            .on_packet(LINK, packet, &self.db, at(1), &mut self.out);
+        self.leader.on_packet(LINK, packet, &self.db, at(1), &mut self.out);
     }
 
     /// The other server follows.
     fn joined(&mut self) {
         let peer = "10.0.0.9:4000".parse().unwrap();
         self.leader.on_accepted(LINK, peer, at(1));
-        let info = LearnerInfo {
-            server: Some(2),
-            protocol: PROTOCOL_VERSION,
-            config_version: Some(0),
-        };
+        let info =
+            LearnerInfo { server: Some(2), protocol: PROTOCOL_VERSION, config_version: Some(0) };
         self.gets(info.packet(FollowerInfo, 4));
         self.gets(QuorumPacket::ack_epoch(z(4, 1), Some(4)));
         self.gets(QuorumPacket::new(Ack, z(5, 0)));
@@ -80,11 +71,9 @@ impl Alone {
 
     fn write(&mut self, zxid: i64) {
         let record: Bytes = record(zxid);
-        self.leader
-            .on_txn_appended(Zxid(zxid), record, None, at(1), &mut self.out);
+        self.leader.on_txn_appended(Zxid(zxid), record, None, at(1), &mut self.out);
         let done = DiskDone::Logged { zxid: Zxid(zxid) };
-        self.leader
-            .on_disk_done(done, &self.db, at(1), &mut self.out);
+        self.leader.on_disk_done(done, &self.db, at(1), &mut self.out);
     }
 
     fn committed(&self) -> Option<i64> {
@@ -118,11 +107,7 @@ fn server_that_the_oracle_names_continues_alone() {
 fn others_wait_for_a_quorum() {
     for (voters, oracle) in [(2, None), (2, Some(false)), (3, Some(true))] {
         let mut alone = Alone::new(voters, oracle);
-        assert_eq!(
-            alone.leader.phase(),
-            Phase::Discovering,
-            "{voters} {oracle:?}"
-        );
+        assert_eq!(alone.leader.phase(), Phase::Discovering, "{voters} {oracle:?}");
         if oracle == Some(false) {
             alone.oracle(true);
             alone.epochs();

@@ -54,11 +54,7 @@ impl Node {
 
     /// A database that was read keeps all of its history until now.
     pub(super) fn install(&mut self, mut db: Database) {
-        self.history = db
-            .committed()
-            .iter()
-            .map(|(z, r)| (z.0, r.clone()))
-            .collect();
+        self.history = db.committed().iter().map(|(z, r)| (z.0, r.clone())).collect();
         db.committed_mut().set_limit(self.kept);
         self.db = db;
     }
@@ -99,10 +95,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(view: View) -> Self {
-        let settings = Settings {
-            tick_time_ms: 100,
-            ..Settings::DEFAULT
-        };
+        let settings = Settings { tick_time_ms: 100, ..Settings::DEFAULT };
         let node = |server: &crate::config::QuorumServer| Node {
             id: server.id,
             role: Role::Idle,
@@ -192,15 +185,8 @@ impl World {
         let start = self.start(at);
         let leader = ServerId(leader);
         let masters = self.masters(start.me, leader);
-        let learner = Learner::new(
-            self.settings,
-            start,
-            leader,
-            masters,
-            first,
-            self.now,
-            &mut out,
-        );
+        let learner =
+            Learner::new(self.settings, start, leader, masters, first, self.now, &mut out);
         self.nodes[at].abandoned = None;
         self.nodes[at].role = Role::Learning(Box::new(learner));
         self.carry_out(at, out);
@@ -241,10 +227,7 @@ impl World {
         self.author += 1;
         let record = record_by(zxid, self.author);
         node.proposals.push_back((zxid, record.clone()));
-        node.disk.orders.push_back(DiskOrder::Append {
-            zxid: Zxid(zxid),
-            record: record.clone(),
-        });
+        node.disk.orders.push_back(DiskOrder::Append { zxid: Zxid(zxid), record: record.clone() });
         let mut out = Vec::new();
         leader.on_txn_appended(Zxid(zxid), record, None, self.now, &mut out);
         self.carry_out(at, out);
@@ -259,9 +242,7 @@ impl World {
 
     fn deliver_any(&mut self) -> bool {
         let links: Vec<LinkId> = self.links.keys().copied().collect();
-        links
-            .into_iter()
-            .any(|link| self.deliver(link, true) || self.deliver(link, false))
+        links.into_iter().any(|link| self.deliver(link, true) || self.deliver(link, false))
     }
 
     fn disk_any(&mut self) -> bool {
@@ -355,10 +336,8 @@ impl World {
     }
 
     pub(super) fn pass(&mut self, ms: u64) {
-        self.now = Now {
-            mono_us: self.now.mono_us + ms * 1000,
-            wall_ms: self.now.wall_ms + ms as i64,
-        };
+        self.now =
+            Now { mono_us: self.now.mono_us + ms * 1000, wall_ms: self.now.wall_ms + ms as i64 };
         for at in 0..self.nodes.len() {
             let mut out = Vec::new();
             match &mut self.nodes[at].role {

@@ -43,19 +43,14 @@ impl Story {
     }
 
     fn written(&mut self, which: EpochFile) {
-        let done = DiskDone::EpochWritten {
-            which,
-            value: Epoch(6),
-        };
-        self.leader
-            .on_disk_done(done, &self.db, at(0), &mut self.out);
+        let done = DiskDone::EpochWritten { which, value: Epoch(6) };
+        self.leader.on_disk_done(done, &self.db, at(0), &mut self.out);
         self.offer();
     }
 
     fn gets(&mut self, server: i64, packet: QuorumPacket) {
         let link = LinkId(server as u64);
-        self.leader
-            .on_packet(link, packet, &self.db, at(1), &mut self.out);
+        self.leader.on_packet(link, packet, &self.db, at(1), &mut self.out);
         self.offer();
     }
 
@@ -68,8 +63,7 @@ impl Story {
         if let Some(zxid) = offer.filter(|&zxid| self.db.last_zxid().0 != zxid) {
             self.db = Database::new(EphemeralTypes::default(), true);
             self.db.restore_at(Zxid(zxid));
-            self.leader
-                .on_restored_installed(&self.db, at(1), &mut self.out);
+            self.leader.on_restored_installed(&self.db, at(1), &mut self.out);
         }
     }
 
@@ -124,11 +118,7 @@ fn others_have_it_before_the_files_of_the_leader_do() {
     let mut story = Story::new(3);
     story.connects(2);
     story.written(EpochFile::Accepted);
-    assert_eq!(
-        story.sent(2),
-        [(LeaderInfo, z(6, 0))],
-        "an epoch is left out"
-    );
+    assert_eq!(story.sent(2), [(LeaderInfo, z(6, 0))], "an epoch is left out");
     assert!(!story.has(|effect| matches!(effect, Effect::InstallRestored { .. })));
     story.accepts(2);
     assert_eq!(story.sent(2)[1..], [(Snap, z(5, 1)), (NewLeader, z(6, 0))]);
@@ -167,9 +157,7 @@ fn a_quorum_that_is_lost_while_the_files_get_it_is_missed() {
     story.written(EpochFile::Accepted);
     story.accepts(2);
     story.acknowledges(2);
-    story
-        .leader
-        .on_link_closed(LinkId(2), "cut", &mut story.out);
+    story.leader.on_link_closed(LinkId(2), "cut", &mut story.out);
     story.written(EpochFile::Current);
     assert_eq!(story.leader.phase(), Phase::Establishing);
     story.leader.tick(at(60_000), &mut story.out);

@@ -35,11 +35,7 @@ fn learner_gets_its_missing_transactions() {
         (&leader[..2], 2, Diff), // from the log
         (&[], 9, Snap),
         (&[z(1, 1), z(1, 2), z(1, 3), z(1, 4)], 9, Snap),
-        (
-            &[z(1, 1), z(1, 2), z(1, 3), z(2, 1), z(2, 2), z(2, 3)],
-            9,
-            Trunc,
-        ),
+        (&[z(1, 1), z(1, 2), z(1, 3), z(2, 1), z(2, 2), z(2, 3)], 9, Trunc),
         (&[z(1, 1), z(1, 2), z(1, 3), z(1, 4)], 1, Snap), // from the log
     ];
     for (learner, kept, expected) in cases {
@@ -191,15 +187,8 @@ impl Alone {
             takeover_timeout_us: u64::MAX,
         };
         let mut out = Vec::new();
-        let mut learner = Learner::new(
-            settings,
-            start,
-            ServerId(1),
-            Vec::new(),
-            LINK,
-            at(0),
-            &mut out,
-        );
+        let mut learner =
+            Learner::new(settings, start, ServerId(1), Vec::new(), LINK, at(0), &mut out);
         learner.on_connected(LINK, at(0), &mut out);
         let mut alone = Self { learner, out };
         alone.gets(QuorumPacket::leader_info(5));
@@ -209,17 +198,12 @@ impl Alone {
     }
 
     fn gets(&mut self, packet: QuorumPacket) {
-        self.learner
-            .on_packet(LINK, packet, &database(&[], 0), at(1), &mut self.out);
+        self.learner.on_packet(LINK, packet, &database(&[], 0), at(1), &mut self.out);
     }
 
     fn done(&mut self, which: EpochFile) {
-        let done = DiskDone::EpochWritten {
-            which,
-            value: Epoch(5),
-        };
-        self.learner
-            .on_disk_done(done, &database(&[], 0), at(1), &mut self.out);
+        let done = DiskDone::EpochWritten { which, value: Epoch(5) };
+        self.learner.on_disk_done(done, &database(&[], 0), at(1), &mut self.out);
     }
 
     /// A follower whose leader has answered a renewal in that way.
@@ -278,27 +262,18 @@ fn only_what_is_committed_is_applied_before_uptodate() {
     alone.proposal(z(5, 2));
     alone.commit(z(4, 3));
     alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
-    assert_eq!(
-        (alone.applied(), alone.acks()),
-        (vec![z(4, 2), z(4, 3)], vec![])
-    );
+    assert_eq!((alone.applied(), alone.acks()), (vec![z(4, 2), z(4, 3)], vec![]));
     alone.commit(z(5, 1));
     alone.proposal(z(5, 3));
     alone.done(EpochFile::Current);
     assert_eq!(alone.acks(), [z(5, 0)]);
     alone.learner.on_disk_done(
-        DiskDone::Logged {
-            zxid: crate::ids::Zxid(z(5, 1)),
-        },
+        DiskDone::Logged { zxid: crate::ids::Zxid(z(5, 1)) },
         &database(&[], 0),
         at(1),
         &mut alone.out,
     );
-    assert_eq!(
-        alone.acks(),
-        [z(5, 0), z(5, 1)],
-        "sent after NEWLEADER began"
-    );
+    assert_eq!(alone.acks(), [z(5, 0), z(5, 1)], "sent after NEWLEADER began");
     alone.gets(QuorumPacket::new(UpToDate, -1));
     let proposed = alone.out.iter().filter_map(|effect| match effect {
         Effect::Propose { zxid, .. } => Some(zxid.0),
@@ -314,10 +289,7 @@ fn only_what_is_committed_is_applied_before_uptodate() {
 #[test]
 fn a_configuration_that_is_only_proposed_is_not_in_force_at_uptodate() {
     let text = b"server.1=host1:2888:3888\nserver.2=host2:2888:3888\nversion=500000001";
-    let settings = Settings {
-        reconfig_enabled: true,
-        ..Settings::DEFAULT
-    };
+    let settings = Settings { reconfig_enabled: true, ..Settings::DEFAULT };
     for committed in [true, false] {
         let mut alone = Alone::with(settings, z(4, 1));
         alone.gets(QuorumPacket::new(Diff, z(5, 1)));
@@ -352,9 +324,7 @@ fn transactions_in_the_snapshot_are_skipped() {
     let mut alone = Alone::new(0);
     alone.gets(QuorumPacket::new(Snap, z(5, 3)));
     let db = database(&[z(5, 1), z(5, 2), z(5, 3)], 9);
-    alone
-        .learner
-        .on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
+    alone.learner.on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
     for zxid in [z(5, 2), z(5, 3), z(5, 4)] {
         alone.proposal(zxid);
         alone.commit(zxid);
@@ -367,24 +337,15 @@ fn a_snapshot_is_saved_before_it_is_used() {
     let mut alone = Alone::new(z(4, 9));
     alone.gets(QuorumPacket::new(Snap, z(3, 1)));
     let zxid = z(3, 1);
-    assert_eq!(
-        alone.learner.phase(),
-        Phase::ReceivingSnapshot { zxid: Zxid(zxid) }
-    );
+    assert_eq!(alone.learner.phase(), Phase::ReceivingSnapshot { zxid: Zxid(zxid) });
     let db = database(&[z(3, 1)], 9);
     alone.out.clear();
-    alone
-        .learner
-        .on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
+    alone.learner.on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
     alone.proposal(z(5, 1));
     alone.commit(z(5, 1));
     assert!(matches!(
         &alone.out[..],
-        [
-            Effect::Disk(DiskOrder::SaveSnapshot(_)),
-            Effect::Install(_),
-            Effect::Apply { .. }
-        ]
+        [Effect::Disk(DiskOrder::SaveSnapshot(_)), Effect::Install(_), Effect::Apply { .. }]
     ));
 }
 
@@ -395,9 +356,7 @@ fn a_log_that_cannot_be_cut_where_the_leader_wants_ends_the_role() {
         alone.gets(QuorumPacket::new(Trunc, z(4, 1)));
         let (empty, database) = (database(&[], 0), Box::new(database(&[end], 9)));
         let done = DiskDone::Reloaded { database };
-        alone
-            .learner
-            .on_disk_done(done, &empty, at(1), &mut alone.out);
+        alone.learner.on_disk_done(done, &empty, at(1), &mut alone.out);
         assert_eq!(alone.learner.phase(), expected);
     }
     // To the beginning of its epoch, where no transaction is.
@@ -405,9 +364,7 @@ fn a_log_that_cannot_be_cut_where_the_leader_wants_ends_the_role() {
     alone.gets(QuorumPacket::new(Trunc, z(4, 0)));
     let (empty, database) = (database(&[], 0), Box::new(database(&[z(3, 9)], 9)));
     let done = DiskDone::Reloaded { database };
-    alone
-        .learner
-        .on_disk_done(done, &empty, at(1), &mut alone.out);
+    alone.learner.on_disk_done(done, &empty, at(1), &mut alone.out);
     alone.proposal(z(5, 1));
     assert_eq!(alone.reason(), None);
 }
@@ -418,12 +375,7 @@ fn a_hole_in_what_the_leader_sends_ends_the_role() {
         let mut alone = Alone::new(z(4, 1));
         alone.gets(QuorumPacket::new(Diff, zxid));
         alone.proposal(zxid);
-        assert!(
-            alone
-                .reason()
-                .unwrap()
-                .starts_with("DIFF sync got proposal")
-        );
+        assert!(alone.reason().unwrap().starts_with("DIFF sync got proposal"));
     }
     let mut alone = Alone::new(z(4, 1));
     alone.gets(QuorumPacket::new(Diff, z(4, 2)));
@@ -437,11 +389,7 @@ fn a_hole_in_what_the_leader_sends_ends_the_role() {
     assert!(alone.reason().unwrap().contains("can't be read"));
     let mut alone = Alone::new(z(4, 1));
     alone.gets(QuorumPacket::new(Diff, z(4, 2)));
-    alone.gets(QuorumPacket::with_data(
-        Proposal,
-        z(4, 2),
-        record_by(z(4, 3), 1),
-    ));
+    alone.gets(QuorumPacket::with_data(Proposal, z(4, 2), record_by(z(4, 3), 1)));
     assert!(alone.reason().is_some(), "the zxid inside is another");
 }
 
@@ -452,14 +400,7 @@ fn a_silent_leader_is_left() {
         let next = |alone: &Alone| alone.learner.next_deadline().unwrap() / 1000;
         while next(alone) < ms {
             let probes = |alone: &Alone| {
-                let probes = |e: &&Effect| {
-                    matches!(
-                        e,
-                        Effect::Probe {
-                            server: ServerId(1)
-                        }
-                    )
-                };
+                let probes = |e: &&Effect| matches!(e, Effect::Probe { server: ServerId(1) });
                 alone.out.iter().filter(probes).count()
             };
             let before = probes(alone);
@@ -486,10 +427,7 @@ fn a_silent_leader_is_left() {
 
 #[test]
 fn dark_leader_is_left_early_only_if_all_keep_leases() {
-    let of_java = QuorumPacket {
-        zxid: -1,
-        ..renewal::answer(0, false)
-    };
+    let of_java = QuorumPacket { zxid: -1, ..renewal::answer(0, false) };
     for (answer, failure_detection_ms, leaves_ms) in [
         (renewal::answer(0, true), 2000, 2001),
         (renewal::answer(0, true), 5000, 5001),
@@ -497,16 +435,11 @@ fn dark_leader_is_left_early_only_if_all_keep_leases() {
         (renewal::answer(0, false), 2000, 10_001),
         (of_java, 2000, 10_001),
     ] {
-        let settings = Settings {
-            failure_detection_ms,
-            ..Settings::DEFAULT
-        };
+        let settings = Settings { failure_detection_ms, ..Settings::DEFAULT };
         let mut alone = Alone::renewed_by(settings, answer);
         alone.learner.set_unreachable(ServerId(1), true, at(1900));
         if leaves_ms == 10_001 {
-            alone
-                .learner
-                .on_server_looking(ServerId(3), true, at(1900), &mut alone.out);
+            alone.learner.on_server_looking(ServerId(3), true, at(1900), &mut alone.out);
         }
         alone.learner.tick(at(leaves_ms - 1), &mut alone.out);
         assert_eq!(alone.reason(), None);
@@ -523,10 +456,7 @@ fn paused_leader_is_left_when_a_client_has_no_lease() {
         (true, 0, 0, 10_001),
         (false, 2000, 0, 10_001),
     ] {
-        let settings = Settings {
-            failure_detection_ms,
-            ..Settings::DEFAULT
-        };
+        let settings = Settings { failure_detection_ms, ..Settings::DEFAULT };
         let mut alone = Alone::renewed_by(settings, renewal::answer(0, all_keep_leases));
         alone.learner.on_client_waiting(lease_ms, at(1000));
         alone.learner.tick(at(leaves_ms - 1), &mut alone.out);
@@ -551,9 +481,7 @@ fn follower_that_wakes_from_a_pause_keeps_its_leader() {
 fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
     for (ms, later, leaves) in [(900, true, false), (1300, false, false), (1300, true, true)] {
         let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));
-        alone
-            .learner
-            .on_server_looking(ServerId(3), later, at(ms), &mut alone.out);
+        alone.learner.on_server_looking(ServerId(3), later, at(ms), &mut alone.out);
         assert_eq!(alone.reason().is_some(), leaves, "{ms} ms, {later}");
     }
 }
@@ -572,15 +500,8 @@ fn leader_with_a_pre_zab_protocol_is_refused() {
         takeover_timeout_us: u64::MAX,
     };
     let mut out = Vec::new();
-    let mut learner = Learner::new(
-        Settings::DEFAULT,
-        start,
-        ServerId(1),
-        Vec::new(),
-        LINK,
-        at(0),
-        &mut out,
-    );
+    let mut learner =
+        Learner::new(Settings::DEFAULT, start, ServerId(1), Vec::new(), LINK, at(0), &mut out);
     learner.on_connected(LINK, at(0), &mut out);
     let packet = QuorumPacket::new(NewLeader, z(5, 0));
     learner.on_packet(LINK, packet, &database(&[], 0), at(1), &mut out);

@@ -100,10 +100,7 @@ fn refuses_what_it_cannot_honour() {
     }
     let config = config("max.connections.per.ip=0\nmax.connections.per.ip.overrides=a:1, ::1 : 2,");
     let config = config.unwrap();
-    assert_eq!(
-        config.connections_per_host().unwrap(),
-        [("a", 1), ("::1", 2)]
-    );
+    assert_eq!(config.connections_per_host().unwrap(), [("a", 1), ("::1", 2)]);
 }
 
 #[test]

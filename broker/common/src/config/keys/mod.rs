@@ -39,12 +39,8 @@ const BROKER: &[&[Key]] = &[
 static BROKER_BY_NAME: LazyLock<HashMap<&'static str, &'static Key>> =
     LazyLock::new(|| broker_keys().map(|key| (key.name, key)).collect());
 
-static TOPIC_BY_NAME: LazyLock<HashMap<&'static str, &'static TopicKey>> = LazyLock::new(|| {
-    topic::KEYS
-        .iter()
-        .map(|topic| (topic.key.name, topic))
-        .collect()
-});
+static TOPIC_BY_NAME: LazyLock<HashMap<&'static str, &'static TopicKey>> =
+    LazyLock::new(|| topic::KEYS.iter().map(|topic| (topic.key.name, topic)).collect());
 
 /// Every broker key, area by area.
 pub fn broker_keys() -> impl Iterator<Item = &'static Key> {
@@ -89,8 +85,7 @@ mod tests {
             if let Some(default) = key.default {
                 // Java's own defaults for lists that must not be empty are empty: unset, that is
                 if !default.is_empty() {
-                    key.parse(default)
-                        .unwrap_or_else(|e| panic!("{}: {e}", key.name));
+                    key.parse(default).unwrap_or_else(|e| panic!("{}: {e}", key.name));
                 }
             }
         }

@@ -37,10 +37,7 @@ fn each_cause_of_another_leader_has_its_sentence() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1, 0]]);
     let moved = "Broker 0 took the leadership of t-0 from broker 1";
-    let restarted = LiveBroker {
-        epoch: BrokerEpoch(500),
-        ..broker(1)
-    };
+    let restarted = LiveBroker { epoch: BrokerEpoch(500), ..broker(1) };
     world.on(Event::Brokers(vec![broker(0), restarted]));
     let why = "broker 1 restarted, or got a new ZooKeeper session";
     assert_recorded(&mut world, &format!("{moved}: {why}."));
@@ -52,14 +49,8 @@ fn each_cause_of_another_leader_has_its_sentence() {
          auto.leader.rebalance.enable is true.",
     );
     let results = vec![(TopicPartition::new("t", 0), ErrorCode::KAFKA_STORAGE_ERROR)];
-    world.on(Event::Assigned {
-        broker: BrokerId(1),
-        results,
-    });
-    assert_recorded(
-        &mut world,
-        &format!("{moved}: a log directory of broker 1 failed."),
-    );
+    world.on(Event::Assigned { broker: BrokerId(1), results });
+    assert_recorded(&mut world, &format!("{moved}: a log directory of broker 1 failed."));
     world.fail_over(&[1], None);
     assert_recorded(
         &mut world,
@@ -108,10 +99,7 @@ fn refused_deletions_name_the_obstacle() {
     world.controller.rules.delete_topics = true;
     world.on(Event::Deletions(vec!["t".into()]));
     let results = vec![(TopicPartition::new("t", 0), ErrorCode::KAFKA_STORAGE_ERROR)];
-    world.on(Event::Stopped {
-        broker: BrokerId(1),
-        results,
-    });
+    world.on(Event::Stopped { broker: BrokerId(1), results });
     assert_recorded(
         &mut world,
         "The deletion of topic t waits for broker 1, which answered KAFKA_STORAGE_ERROR. The controller asks again when that \

@@ -4,10 +4,7 @@ use super::*;
 
 /// Broker 1 with a later registration, between brokers 0 and 2.
 fn registered_again() -> Event {
-    let again = LiveBroker {
-        epoch: BrokerEpoch(200),
-        ..broker(1)
-    };
+    let again = LiveBroker { epoch: BrokerEpoch(200), ..broker(1) };
     Event::Brokers(vec![broker(0), again, broker(2)])
 }
 
@@ -125,10 +122,7 @@ fn state_records_the_previous_isr_of_a_sole_member() {
     assert_eq!(world.states[&tp].0.before, None);
     world.on(Event::ControlledShutdown(BrokerId(2)));
     let alone = &world.states[&tp].0;
-    let before = alone
-        .before
-        .clone()
-        .map(|before| (before.leader_epoch, before.isr));
+    let before = alone.before.clone().map(|before| (before.leader_epoch, before.isr));
     assert_eq!(
         (alone.leader, before),
         (BrokerId(0), Some((alone.leader_epoch, vec![BrokerId(2)])))

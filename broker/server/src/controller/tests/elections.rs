@@ -9,10 +9,7 @@ fn elect(world: &mut World, name: &str, kind: Election) -> Result<i32, ErrorCode
     let elected = world.controller.elect_leaders(&partitions, kind, &mut out);
     world.controller.end_event(&mut out);
     world.carry_out(out);
-    elected[0]
-        .clone()
-        .map(BrokerId::get)
-        .map_err(|(code, _)| code)
+    elected[0].clone().map(BrokerId::get).map_err(|(code, _)| code)
 }
 
 #[test]
@@ -47,10 +44,7 @@ fn operators_may_elect_an_unclean_leader() {
     assert_eq!(world.leader("t", 0), Some((-1, 1)));
     assert_eq!(elect(&mut world, "t", unclean), Ok(0));
     let (state, _) = &world.states[&TopicPartition::new("t", 0)];
-    assert_eq!(
-        (state.isr.as_slice(), state.recovery),
-        (&[BrokerId(0)][..], 1)
-    );
+    assert_eq!((state.isr.as_slice(), state.recovery), (&[BrokerId(0)][..], 1));
     assert_eq!(world.controller.take_unclean_elections(), 1);
     // its next ISR is that of a leader that has recovered
     let proposal = SubmittedIsrChange {

@@ -19,11 +19,7 @@ fn znode(world: &World, index: i32) -> [Vec<i32>; 3] {
 
 fn state(world: &World) -> (i32, i32, Vec<i32>) {
     let (state, _) = &world.states[&TopicPartition::new("t", 0)];
-    (
-        state.leader.get(),
-        state.leader_epoch.get(),
-        BrokerId::numbers(&state.isr),
-    )
+    (state.leader.get(), state.leader_epoch.get(), BrokerId::numbers(&state.isr))
 }
 
 /// Partitions whose replicas a broker is to delete.
@@ -51,14 +47,9 @@ fn replicas_are_added_then_the_leader_moves_then_the_others_go() {
     let effects = world.take();
     for (id, is_new) in [(1, false), (4, true)] {
         let sent = sent_to(&effects, id);
-        let ControlRequest::LeaderAndIsr(request) = sent[0] else {
-            panic!("{sent:?}")
-        };
+        let ControlRequest::LeaderAndIsr(request) = sent[0] else { panic!("{sent:?}") };
         let state_sent = &request.topic_states[0].partition_states[0];
-        assert_eq!(
-            (state_sent.is_new, &state_sent.adding_replicas),
-            (is_new, &moving[1])
-        );
+        assert_eq!((state_sent.is_new, &state_sent.adding_replicas), (is_new, &moving[1]));
         assert_eq!(state_sent.replicas, moving[0]);
     }
     // one alone is not enough
@@ -236,14 +227,12 @@ fn partition_without_a_leader_shows_its_new_replicas_at_once() {
     world.take();
     assert_eq!(reassign(&mut world, 0, Some(&[1])), Ok(()));
     let effects = world.take();
-    let shown = sent_to(&effects, 1)
-        .into_iter()
-        .find_map(|sent| match sent {
-            ControlRequest::UpdateMetadata(request) => {
-                Some(request.topic_states[0].partition_states[0].clone())
-            }
-            _ => None,
-        });
+    let shown = sent_to(&effects, 1).into_iter().find_map(|sent| match sent {
+        ControlRequest::UpdateMetadata(request) => {
+            Some(request.topic_states[0].partition_states[0].clone())
+        }
+        _ => None,
+    });
     let shown = shown.unwrap();
     assert_eq!((shown.leader, shown.replicas), (-1, vec![1, 2]));
     assert_eq!(shown.offline_replicas, [2]);
@@ -261,9 +250,7 @@ fn a_tool_that_writes_the_topic_meanwhile_is_respected() {
     let mut out = Vec::new();
     let requests = [(TopicPartition::new("t", 0), Some(vec![BrokerId(2)]))];
     world.controller.reassign(&requests, &mut out);
-    let [Effect::Write(write @ Write::SetTopic(..))] = &out[..] else {
-        panic!("{out:?}")
-    };
+    let [Effect::Write(write @ Write::SetTopic(..))] = &out[..] else { panic!("{out:?}") };
     // a partition more
     let now = topic(&[&[1], &[2]]);
     world.topics.insert("t".into(), (now.clone(), 4));
@@ -297,10 +284,7 @@ fn internal_topics_get_their_missing_replica() {
     world.create("__consumer_offsets", &[&[0, 1], &[1, 0]]);
     world.on(Event::Brokers([0, 1, 2].map(broker).to_vec()));
     let partitions = &world.topics["__consumer_offsets"].0.partitions;
-    let replicas: Vec<_> = partitions
-        .values()
-        .map(|p| BrokerId::numbers(&p.replicas))
-        .collect();
+    let replicas: Vec<_> = partitions.values().map(|p| BrokerId::numbers(&p.replicas)).collect();
     assert_eq!(replicas, [[0, 1, 2], [1, 0, 2]]);
 }
 

@@ -31,17 +31,9 @@ impl ClassicGroup {
             self.remove(&request.member_id);
             ctx.reply_join(token, "", ErrorCode::GROUP_MAX_SIZE_REACHED);
         } else if self.state == GroupState::Dead {
-            ctx.reply_join(
-                token,
-                &request.member_id,
-                ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            );
+            ctx.reply_join(token, &request.member_id, ErrorCode::COORDINATOR_NOT_AVAILABLE);
         } else if !self.supports_protocols(&request.protocol_type, &request.protocols) {
-            ctx.reply_join(
-                token,
-                &request.member_id,
-                ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
-            );
+            ctx.reply_join(token, &request.member_id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         } else if request.member_id.is_empty() {
             self.join_new(token, request, ctx);
         } else {
@@ -65,10 +57,7 @@ impl ClassicGroup {
     }
 
     fn join_new(&mut self, token: Token, request: JoinRequest, ctx: &mut GroupContext) {
-        let prefix = request
-            .group_instance_id
-            .as_deref()
-            .unwrap_or(&request.client_id);
+        let prefix = request.group_instance_id.as_deref().unwrap_or(&request.client_id);
         let id: Arc<str> = ctx.new_member_id(prefix).into();
         let instance = request.group_instance_id.as_deref();
         if let Some(old) = instance.and_then(|i| self.static_members.get(i)).cloned() {
@@ -76,10 +65,7 @@ impl ClassicGroup {
         } else if instance.is_none() && request.require_known_member_id {
             self.pending.insert(id.clone());
             let timeout = u64::try_from(request.session_timeout_ms).unwrap_or(0);
-            let timer = Timer::Pending {
-                group: self.id.clone(),
-                member: id.clone(),
-            };
+            let timer = Timer::Pending { group: self.id.clone(), member: id.clone() };
             ctx.timers.set(ctx.now.mono_ms + timeout, timer);
             ctx.reply_join(token, &id, ErrorCode::MEMBER_ID_REQUIRED);
         } else {
@@ -99,10 +85,7 @@ impl ClassicGroup {
         if let Err(error) = self.check_member(&id, request.group_instance_id.as_deref()) {
             return ctx.reply_join(token, &id, error);
         }
-        let same = self
-            .members
-            .get(&id)
-            .is_some_and(|m| m.protocols == request.protocols);
+        let same = self.members.get(&id).is_some_and(|m| m.protocols == request.protocols);
         match self.state {
             GroupState::CompletingRebalance if same => {
                 // Its JoinGroup response was lost: the generation still holds.
@@ -194,11 +177,7 @@ impl ClassicGroup {
         ctx: &mut GroupContext,
     ) {
         let old_leader = self.leader.clone();
-        self.answer_join(
-            old,
-            JoinReply::error(old, ErrorCode::FENCED_INSTANCE_ID),
-            ctx,
-        );
+        self.answer_join(old, JoinReply::error(old, ErrorCode::FENCED_INSTANCE_ID), ctx);
         self.answer_sync(old, SyncReply::error(ErrorCode::FENCED_INSTANCE_ID), ctx);
         self.rename_member(old, &new);
         self.renew_session(&new, ctx);
@@ -208,10 +187,7 @@ impl ClassicGroup {
         match self.state {
             GroupState::Stable if self.select_protocol() == self.protocol => {
                 let value = Some(self.to_stored(|m| m.assignment.clone()));
-                let record = Record::Group {
-                    group: self.id.clone(),
-                    value,
-                };
+                let record = Record::Group { group: self.id.clone(), value };
                 let append = self.append(vec![record], ctx);
                 let then = GroupAppend::StaticMember {
                     old_member_id: old.clone(),
@@ -303,19 +279,10 @@ impl ClassicGroup {
         let timeout = self.rebalance_timeout_ms();
         let wait = if self.state == GroupState::Empty {
             let delay_ms = ctx.config.group_initial_rebalance_delay_ms;
-            let initial = InitialWait {
-                delay_ms,
-                remaining_ms: timeout.saturating_sub(delay_ms),
-            };
-            JoinWait {
-                deadline_ms: ctx.now.mono_ms + delay_ms,
-                initial: Some(initial),
-            }
+            let initial = InitialWait { delay_ms, remaining_ms: timeout.saturating_sub(delay_ms) };
+            JoinWait { deadline_ms: ctx.now.mono_ms + delay_ms, initial: Some(initial) }
         } else {
-            JoinWait {
-                deadline_ms: ctx.now.mono_ms + timeout,
-                initial: None,
-            }
+            JoinWait { deadline_ms: ctx.now.mono_ms + timeout, initial: None }
         };
         ctx.log_step(
             &self.id,
@@ -334,11 +301,8 @@ impl ClassicGroup {
 
     fn wait_for_joins(&mut self, wait: JoinWait, ctx: &mut GroupContext) {
         self.join_wait = Some(wait);
-        let timer = Timer::Join {
-            group: self.id.clone(),
-        };
-        ctx.timers
-            .replace(&mut self.wait_entry, wait.deadline_ms, timer);
+        let timer = Timer::Join { group: self.id.clone() };
+        ctx.timers.replace(&mut self.wait_entry, wait.deadline_ms, timer);
     }
 
     /// Ends the wait as soon as all members have joined. The first rebalance of an empty group always waits for its full
@@ -359,23 +323,12 @@ impl ClassicGroup {
         match wait.initial {
             Some(initial) if self.new_member_added && initial.remaining_ms > 0 => {
                 self.new_member_added = false;
-                let delay_ms = ctx
-                    .config
-                    .group_initial_rebalance_delay_ms
-                    .min(initial.remaining_ms);
+                let delay_ms =
+                    ctx.config.group_initial_rebalance_delay_ms.min(initial.remaining_ms);
                 let remaining_ms = initial.remaining_ms.saturating_sub(initial.delay_ms);
-                let initial = Some(InitialWait {
-                    delay_ms,
-                    remaining_ms,
-                });
+                let initial = Some(InitialWait { delay_ms, remaining_ms });
                 let deadline_ms = ctx.now.mono_ms + delay_ms;
-                self.wait_for_joins(
-                    JoinWait {
-                        deadline_ms,
-                        initial,
-                    },
-                    ctx,
-                );
+                self.wait_for_joins(JoinWait { deadline_ms, initial }, ctx);
             }
             _ => self.complete_join(ctx),
         }
@@ -404,18 +357,9 @@ impl ClassicGroup {
             self.remove(id);
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
-            ctx.log(
-                &self.id,
-                "no member joined: the rebalance waits once more".to_owned(),
-            );
+            ctx.log(&self.id, "no member joined: the rebalance waits once more".to_owned());
             let deadline_ms = ctx.now.mono_ms + self.rebalance_timeout_ms();
-            return self.wait_for_joins(
-                JoinWait {
-                    deadline_ms,
-                    initial: None,
-                },
-                ctx,
-            );
+            return self.wait_for_joins(JoinWait { deadline_ms, initial: None }, ctx);
         }
         self.generation += 1;
         self.pending_sync.clear();
@@ -432,17 +376,11 @@ impl ClassicGroup {
         self.transition(GroupState::Empty, ctx);
         ctx.log_step(
             &self.id,
-            format!(
-                "Group {} with generation {} is now empty",
-                self.id, self.generation
-            ),
+            format!("Group {} with generation {} is now empty", self.id, self.generation),
             &format!("is empty in generation {}", self.generation),
         );
         let value = Some(self.to_stored(|_| Bytes::new()));
-        let record = Record::Group {
-            group: self.id.clone(),
-            value,
-        };
+        let record = Record::Group { group: self.id.clone(), value };
         let append = self.append(vec![record], ctx);
         self.appends.insert(append, GroupAppend::Empty);
     }
@@ -475,10 +413,7 @@ impl ClassicGroup {
             }
             self.pending_sync.insert(id);
         }
-        let timer = Timer::Sync {
-            group: self.id.clone(),
-            generation: self.generation,
-        };
+        let timer = Timer::Sync { group: self.id.clone(), generation: self.generation };
         let deadline = ctx.now.mono_ms + self.rebalance_timeout_ms();
         ctx.timers.replace(&mut self.wait_entry, deadline, timer);
     }
@@ -546,13 +481,8 @@ impl ClassicGroup {
 
     /// `member app-1 at 10.0.0.7`
     fn describe_member(&self, id: &str) -> String {
-        let host = self
-            .members
-            .get(id)
-            .map(|member| member.client_host.trim_start_matches('/'));
-        let at = host.map_or_else(String::new, |host| {
-            format!(" at {}", text::format_name(host))
-        });
+        let host = self.members.get(id).map(|member| member.client_host.trim_start_matches('/'));
+        let at = host.map_or_else(String::new, |host| format!(" at {}", text::format_name(host)));
         format!("member {}{at}", text::format_name(id))
     }
 
@@ -566,10 +496,9 @@ impl ClassicGroup {
     pub(crate) fn rebalance_reason(&self, id: &str, what: &str, reason: Option<&str>) -> String {
         let member = self.describe_member(id);
         match reason.filter(|reason| !reason.is_empty()) {
-            Some(reason) => format!(
-                "{member} {what} (its reason: \"{}\")",
-                text::format_name(reason)
-            ),
+            Some(reason) => {
+                format!("{member} {what} (its reason: \"{}\")", text::format_name(reason))
+            }
             None => format!("{member} {what}"),
         }
     }

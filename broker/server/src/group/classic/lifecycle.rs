@@ -20,10 +20,7 @@ impl ClassicGroup {
     ) {
         match self.appends.remove(&id) {
             None | Some(GroupAppend::Empty) => {}
-            Some(GroupAppend::Assignment {
-                generation,
-                assignments,
-            }) => {
+            Some(GroupAppend::Assignment { generation, assignments }) => {
                 self.on_assignment_stored(generation, assignments, result, ctx);
             }
             Some(GroupAppend::StaticMember {
@@ -134,11 +131,7 @@ impl ClassicGroup {
 
 pub(crate) fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> ClassicGroup {
     let mut group = ClassicGroup::new(id, partition, 0);
-    group.state = if stored.members.is_empty() {
-        GroupState::Empty
-    } else {
-        GroupState::Stable
-    };
+    group.state = if stored.members.is_empty() { GroupState::Empty } else { GroupState::Stable };
     group.state_since_ms =
         (stored.current_state_timestamp >= 0).then_some(stored.current_state_timestamp);
     group.generation = stored.generation;
@@ -159,10 +152,7 @@ fn restore_member(stored: StoredMember, protocol: Option<&Arc<str>>) -> Member {
         client_host: stored.client_host,
         rebalance_timeout_ms: stored.rebalance_timeout_ms,
         session_timeout_ms: stored.session_timeout_ms,
-        protocols: protocol
-            .map(|p| (p.clone(), stored.subscription))
-            .into_iter()
-            .collect(),
+        protocols: protocol.map(|p| (p.clone(), stored.subscription)).into_iter().collect(),
         assignment: stored.assignment,
         awaiting_join: None,
         awaiting_sync: None,

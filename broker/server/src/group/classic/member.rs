@@ -12,9 +12,7 @@ pub(crate) type Protocols = Vec<(Arc<str>, Bytes)>;
 /// Bytes that a member takes: what it has brought along, twice its client's name, which is in its id too, and the rest.
 pub(crate) fn size(client_id: &str, protocols: &Protocols) -> usize {
     const FIXED_MEMBER_BYTES: usize = 512;
-    let sizes = protocols
-        .iter()
-        .map(|(name, metadata)| name.len() + metadata.len());
+    let sizes = protocols.iter().map(|(name, metadata)| name.len() + metadata.len());
     FIXED_MEMBER_BYTES + 2 * client_id.len() + sizes.sum::<usize>()
 }
 
@@ -64,9 +62,7 @@ impl Member {
             client_id: self.client_id.clone(),
             client_host: self.client_host.clone(),
             metadata: protocol.map(|p| self.metadata(p)).unwrap_or_default(),
-            assignment: protocol
-                .map(|_| self.assignment.clone())
-                .unwrap_or_default(),
+            assignment: protocol.map(|_| self.assignment.clone()).unwrap_or_default(),
         }
     }
 }

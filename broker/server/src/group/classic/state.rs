@@ -55,10 +55,7 @@ pub(crate) struct InitialWait {
 #[derive(Debug)]
 pub(crate) enum GroupAppend {
     /// The leader's assignment: the generation becomes stable.
-    Assignment {
-        generation: i32,
-        assignments: HashMap<Arc<str>, bytes::Bytes>,
-    },
+    Assignment { generation: i32, assignments: HashMap<Arc<str>, bytes::Bytes> },
     /// A static member came back under a new id.
     StaticMember {
         old_member_id: Arc<str>,
@@ -163,8 +160,7 @@ impl ClassicGroup {
 
     pub(crate) fn add(&mut self, member: Member) {
         if let Some(instance) = &member.group_instance_id {
-            self.static_members
-                .insert(instance.clone(), member.id.clone());
+            self.static_members.insert(instance.clone(), member.id.clone());
         }
         self.leader.get_or_insert_with(|| member.id.clone());
         self.pending.remove(&member.id);
@@ -232,19 +228,11 @@ impl ClassicGroup {
     }
 
     pub(crate) fn awaiting_join_count(&self) -> usize {
-        self.members
-            .values()
-            .filter(|m| m.awaiting_join.is_some())
-            .count()
+        self.members.values().filter(|m| m.awaiting_join.is_some()).count()
     }
 
     pub(crate) fn rebalance_timeout_ms(&self) -> u64 {
-        let longest = self
-            .members
-            .values()
-            .map(|m| m.rebalance_timeout_ms)
-            .max()
-            .unwrap_or(0);
+        let longest = self.members.values().map(|m| m.rebalance_timeout_ms).max().unwrap_or(0);
         u64::try_from(longest).unwrap_or(0)
     }
 
@@ -262,20 +250,13 @@ impl ClassicGroup {
     pub(crate) fn select_protocol(&self) -> Option<Arc<str>> {
         let mut votes: IndexMap<&Arc<str>, usize> = IndexMap::new();
         for member in self.members.values() {
-            let choice = member
-                .protocols
-                .iter()
-                .map(|(p, _)| p)
-                .find(|p| self.is_common(p));
+            let choice = member.protocols.iter().map(|(p, _)| p).find(|p| self.is_common(p));
             if let Some(choice) = choice {
                 *votes.entry(choice).or_default() += 1;
             }
         }
         let most = votes.values().copied().max()?;
-        votes
-            .into_iter()
-            .find(|(_, n)| *n == most)
-            .map(|(p, _)| p.clone())
+        votes.into_iter().find(|(_, n)| *n == most).map(|(p, _)| p.clone())
     }
 
     pub(crate) fn joined_members(&self) -> Vec<JoinedMember> {
@@ -300,11 +281,7 @@ impl ClassicGroup {
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
             skip_assignment: false,
-            members: if self.is_leader(member_id) {
-                self.joined_members()
-            } else {
-                Vec::new()
-            },
+            members: if self.is_leader(member_id) { self.joined_members() } else { Vec::new() },
         }
     }
 
@@ -314,11 +291,7 @@ impl ClassicGroup {
         reply: JoinReply,
         ctx: &mut GroupContext,
     ) {
-        if let Some(token) = self
-            .members
-            .get_mut(member_id)
-            .and_then(|m| m.awaiting_join.take())
-        {
+        if let Some(token) = self.members.get_mut(member_id).and_then(|m| m.awaiting_join.take()) {
             ctx.reply(token, Reply::Join(reply));
         }
     }
@@ -330,10 +303,8 @@ impl ClassicGroup {
         reply: SyncReply,
         ctx: &mut GroupContext,
     ) -> bool {
-        let token: Option<Token> = self
-            .members
-            .get_mut(member_id)
-            .and_then(|m| m.awaiting_sync.take());
+        let token: Option<Token> =
+            self.members.get_mut(member_id).and_then(|m| m.awaiting_sync.take());
         if let Some(token) = token {
             ctx.reply(token, Reply::Sync(reply));
         }
@@ -353,10 +324,7 @@ impl ClassicGroup {
         member.deadline_ms = ctx.now.mono_ms.saturating_add(timeout_ms);
         if member.timer_at_ms.is_none_or(|at| at > member.deadline_ms) {
             member.timer_at_ms = Some(member.deadline_ms);
-            let timer = Timer::Member {
-                group: self.id.clone(),
-                member: member.id.clone(),
-            };
+            let timer = Timer::Member { group: self.id.clone(), member: member.id.clone() };
             ctx.timers.set(member.deadline_ms, timer);
         }
     }
@@ -403,11 +371,7 @@ impl ClassicGroup {
             error: ErrorCode::NONE,
             state: self.state.name(),
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
-            members: self
-                .members
-                .values()
-                .map(|m| m.describe(protocol.as_deref()))
-                .collect(),
+            members: self.members.values().map(|m| m.describe(protocol.as_deref())).collect(),
             protocol: protocol.unwrap_or_default(),
         }
     }

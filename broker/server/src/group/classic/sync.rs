@@ -79,25 +79,13 @@ impl ClassicGroup {
         if self.appends.values().any(waiting) {
             return;
         }
-        let assignments: HashMap<Arc<str>, Bytes> = request
-            .assignments
-            .into_iter()
-            .map(|(id, bytes)| (id.into(), bytes))
-            .collect();
+        let assignments: HashMap<Arc<str>, Bytes> =
+            request.assignments.into_iter().map(|(id, bytes)| (id.into(), bytes)).collect();
         let value = Some(self.to_stored(|m| assignments.get(&m.id).cloned().unwrap_or_default()));
-        let record = Record::Group {
-            group: self.id.clone(),
-            value,
-        };
+        let record = Record::Group { group: self.id.clone(), value };
         let append = self.append(vec![record], ctx);
         let generation = self.generation;
-        self.appends.insert(
-            append,
-            GroupAppend::Assignment {
-                generation,
-                assignments,
-            },
-        );
+        self.appends.insert(append, GroupAppend::Assignment { generation, assignments });
     }
 
     pub(crate) fn on_assignment_stored(
@@ -133,11 +121,7 @@ impl ClassicGroup {
             error: ErrorCode::NONE,
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
-            assignment: self
-                .members
-                .get(id)
-                .map(|m| m.assignment.clone())
-                .unwrap_or_default(),
+            assignment: self.members.get(id).map(|m| m.assignment.clone()).unwrap_or_default(),
         }
     }
 
@@ -155,18 +139,12 @@ impl ClassicGroup {
 
     /// Members that joined the generation but never asked for their assignment are removed.
     pub(crate) fn on_sync_timeout(&mut self, generation: i32, ctx: &mut GroupContext) {
-        let active = matches!(
-            self.state,
-            GroupState::CompletingRebalance | GroupState::Stable
-        );
+        let active = matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable);
         if generation != self.generation || !active || self.pending_sync.is_empty() {
             return;
         }
         let late: Vec<Arc<str>> = self.pending_sync.drain().collect();
-        let why = format!(
-            "{} did not ask for an assignment in time",
-            self.describe_members(&late)
-        );
+        let why = format!("{} did not ask for an assignment in time", self.describe_members(&late));
         for id in &late {
             self.remove(id);
         }
@@ -217,10 +195,7 @@ impl ClassicGroup {
         }
         if member.deadline_ms > ctx.now.mono_ms {
             member.timer_at_ms = Some(member.deadline_ms);
-            let timer = Timer::Member {
-                group: self.id.clone(),
-                member: id.clone(),
-            };
+            let timer = Timer::Member { group: self.id.clone(), member: id.clone() };
             return ctx.timers.set(member.deadline_ms, timer);
         }
         let timeout = text::format_duration(member.session_timeout_ms.unsigned_abs().into());

@@ -19,10 +19,7 @@ pub(super) struct Topic {
 
 impl Topic {
     fn partition(&self, index: i32) -> Partition {
-        Partition {
-            topic: self.id,
-            index,
-        }
+        Partition { topic: self.id, index }
     }
 
     fn among<'a>(
@@ -42,12 +39,8 @@ pub(super) fn range(topics: &[Topic], members: usize) -> Vec<Partitions> {
         let mut indexes = 0..topic.partitions;
         for (rank, member) in topic.subscribers.iter().enumerate() {
             let share = count / subscribers + usize::from(rank < count % subscribers);
-            targets[*member].extend(
-                indexes
-                    .by_ref()
-                    .take(share)
-                    .map(|index| topic.partition(index)),
-            );
+            targets[*member]
+                .extend(indexes.by_ref().take(share).map(|index| topic.partition(index)));
         }
     }
     targets
@@ -71,10 +64,8 @@ pub(super) fn uniform(topics: &[Topic], current: &[&Partitions]) -> Vec<Partitio
     // Topics with few subscribers leave the least choice.
     free.sort_by_key(|(topic, _)| topic.subscribers.len());
     for (topic, is_free) in free {
-        let loads = topic
-            .subscribers
-            .iter()
-            .map(|&member| Reverse((targets[member].len(), member)));
+        let loads =
+            topic.subscribers.iter().map(|&member| Reverse((targets[member].len(), member)));
         let mut least_loaded: BinaryHeap<_> = loads.collect();
         for (index, _) in (0..).zip(is_free).filter(|(_, is_free)| *is_free) {
             if let Some(Reverse((load, member))) = least_loaded.pop() {
@@ -138,15 +129,9 @@ pub(super) fn share(topics: &[Topic], current: &[&Partitions]) -> Vec<Partitions
     let mut targets = vec![Partitions::new(); current.len()];
     for topic in topics {
         let (partitions, members) = (topic.partitions as usize, topic.subscribers.len());
-        let pairs = topic
-            .subscribers
-            .iter()
-            .enumerate()
-            .flat_map(|(rank, member)| {
-                topic
-                    .among(current[*member])
-                    .map(move |one| (one.index as usize, rank))
-            });
+        let pairs = topic.subscribers.iter().enumerate().flat_map(|(rank, member)| {
+            topic.among(current[*member]).map(move |one| (one.index as usize, rank))
+        });
         let mut add = |index: usize, rank: usize| {
             targets[topic.subscribers[rank]].insert(topic.partition(index as i32));
         };
@@ -185,10 +170,7 @@ fn spread<I: Iterator<Item = (usize, usize)>>(
             bin += usize::from(places[item].is_none());
         }
     }
-    places
-        .into_iter()
-        .enumerate()
-        .filter_map(|(item, bin)| Some((item, bin?)))
+    places.into_iter().enumerate().filter_map(|(item, bin)| Some((item, bin?)))
 }
 
 #[cfg(test)]
@@ -209,10 +191,7 @@ mod tests {
             partitions: 1 + next(20) as i32,
             subscribers: (0..members).filter(|_| is_alike || next(2) == 0).collect(),
         };
-        (1..=4)
-            .map(topic)
-            .filter(|topic| !topic.subscribers.is_empty())
-            .collect()
+        (1..=4).map(topic).filter(|topic| !topic.subscribers.is_empty()).collect()
     }
 
     fn refs(targets: &[Partitions]) -> Vec<&Partitions> {
@@ -220,9 +199,7 @@ mod tests {
     }
 
     fn holders(targets: &[Partitions], partition: Partition) -> Vec<usize> {
-        (0..targets.len())
-            .filter(|member| targets[*member].contains(&partition))
-            .collect()
+        (0..targets.len()).filter(|member| targets[*member].contains(&partition)).collect()
     }
 
     #[test]
@@ -242,12 +219,7 @@ mod tests {
                 "{seed}"
             );
             for topic in &topics {
-                let least = topic
-                    .subscribers
-                    .iter()
-                    .map(|one| targets[*one].len())
-                    .min()
-                    .unwrap();
+                let least = topic.subscribers.iter().map(|one| targets[*one].len()).min().unwrap();
                 for index in 0..topic.partitions {
                     let holder = holders(&targets, topic.partition(index))[0];
                     assert!(
@@ -284,11 +256,8 @@ mod tests {
     /// Takes minutes if each move tries all topics for each unrelated member.
     #[test]
     fn uniform_passes_over_members_of_other_topics() {
-        let topic = |n: u128, subscribers| Topic {
-            id: Uuid(n.to_be_bytes()),
-            partitions: 10,
-            subscribers,
-        };
+        let topic =
+            |n: u128, subscribers| Topic { id: Uuid(n.to_be_bytes()), partitions: 10, subscribers };
         let topics = |readers: Vec<usize>| -> Vec<Topic> {
             let shared = (1..=500).map(|n| topic(n, readers.clone()));
             shared.chain([topic(501, (2..102).collect())]).collect()
@@ -300,11 +269,7 @@ mod tests {
 
     #[test]
     fn range_assigns_equal_topics_alike() {
-        let topic = |n| Topic {
-            id: Uuid([n; 16]),
-            partitions: 5,
-            subscribers: vec![0, 2],
-        };
+        let topic = |n| Topic { id: Uuid([n; 16]), partitions: 5, subscribers: vec![0, 2] };
         let targets = range(&[topic(1), topic(2)], 3);
         let indexes =
             |member: usize| -> Vec<i32> { targets[member].iter().map(|one| one.index).collect() };
@@ -323,10 +288,8 @@ mod tests {
                 let topics = topics(seed, members, seed % 2 == 0);
                 targets = share(&topics, &refs(&targets));
                 for topic in &topics {
-                    let of_members = topic
-                        .subscribers
-                        .iter()
-                        .map(|one| topic.among(&targets[*one]).count());
+                    let of_members =
+                        topic.subscribers.iter().map(|one| topic.among(&targets[*one]).count());
                     let of_partitions = (0..topic.partitions)
                         .map(|index| holders(&targets, topic.partition(index)).len());
                     for counts in [of_members.collect::<Vec<_>>(), of_partitions.collect()] {

@@ -43,12 +43,8 @@ impl GroupCoordinator {
     /// DescribeGroups.
     pub fn describe_modern(&self, group_id: &str, kind: GroupKind) -> Result<Description, Refusal> {
         self.check_group(group_id, false)?;
-        let missing = || {
-            Refusal::new(
-                ErrorCode::GROUP_ID_NOT_FOUND,
-                format!("Group {group_id} not found."),
-            )
-        };
+        let missing =
+            || Refusal::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."));
         let group = self.groups.get(group_id).ok_or_else(missing)?.modern();
         let group = group.filter(|group| group.kind == kind);
         let group = group.ok_or_else(|| Refusal::other_kind(group_id, kind))?;
@@ -61,12 +57,7 @@ impl GroupCoordinator {
             client_host: one.client_host.clone(),
             named_topics: one.named_topics.clone(),
             pattern: one.pattern.text.clone(),
-            assigned: one
-                .assigned
-                .keys()
-                .chain(one.revoking.keys())
-                .copied()
-                .collect(),
+            assigned: one.assigned.keys().chain(one.revoking.keys()).copied().collect(),
             target: one.target.clone(),
             is_classic: one.classic.is_some(),
         };
@@ -106,12 +97,7 @@ impl ModernGroup {
             error: ErrorCode::NONE,
             state,
             protocol_type: self.protocol_type().into(),
-            protocol: if self.members.is_empty() {
-                ""
-            } else {
-                self.assignor_name()
-            }
-            .into(),
+            protocol: if self.members.is_empty() { "" } else { self.assignor_name() }.into(),
             members: self.members.values().map(member).collect(),
         }
     }

@@ -60,9 +60,7 @@ impl GroupCoordinator {
             self.groups.insert(id, group);
             return Ok(());
         };
-        let classic = group
-            .classic_mut()
-            .filter(|_| request.kind == GroupKind::Consumer);
+        let classic = group.classic_mut().filter(|_| request.kind == GroupKind::Consumer);
         let classic = classic.ok_or_else(|| Refusal::other_kind(group_id, request.kind))?;
         let mut converted = ModernGroup::upgrade(classic, ctx)?;
         // A refused heartbeat changes nothing, so the group then stays classic.
@@ -74,12 +72,7 @@ impl GroupCoordinator {
 
     /// The member's pattern, if its topics may have changed. The caller resolves it, and adds it to the next heartbeat.
     pub fn stale_pattern(&self, now: Now, group_id: &str, member_id: &str) -> Option<Arc<str>> {
-        let member = self
-            .groups
-            .get(group_id)?
-            .modern()?
-            .members
-            .get(member_id)?;
+        let member = self.groups.get(group_id)?.modern()?.members.get(member_id)?;
         let is_stale = member.pattern.generation != self.ctx.topics.generation
             || member.session.pattern_expires_ms <= now.mono_ms;
         (is_stale && !member.pattern.text.is_empty()).then(|| member.pattern.text.clone())

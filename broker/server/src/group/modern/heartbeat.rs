@@ -51,11 +51,7 @@ impl ModernGroup {
             }
             _ => self.remove(id, "left", ctx),
         }
-        Ok(HeartbeatReply {
-            epoch: request.epoch,
-            assignment: None,
-            awaits_partitions: false,
-        })
+        Ok(HeartbeatReply { epoch: request.epoch, assignment: None, awaits_partitions: false })
     }
 
     fn stay(
@@ -111,13 +107,10 @@ impl ModernGroup {
         ctx: &mut GroupContext,
     ) -> bool {
         self.update_targets(ctx);
-        let has_moved = self
-            .members
-            .get_mut(id)
-            .is_some_and(|member| match self.kind {
-                GroupKind::Share => member.take_target(self.epoch),
-                _ => member.reconcile(self.epoch, owned, &mut self.owners),
-            });
+        let has_moved = self.members.get_mut(id).is_some_and(|member| match self.kind {
+            GroupKind::Share => member.take_target(self.epoch),
+            _ => member.reconcile(self.epoch, owned, &mut self.owners),
+        });
         if has_moved {
             self.note_change_of(id);
             self.log_if_stable(ctx);
@@ -180,9 +173,7 @@ impl ModernGroup {
             Some(_) => self.remove(id, "joined again with another instance id", ctx),
             None => {}
         }
-        let predecessor = instance_id
-            .and_then(|one| self.static_members.get(one))
-            .cloned();
+        let predecessor = instance_id.and_then(|one| self.static_members.get(one)).cloned();
         let predecessor = predecessor.and_then(|former| self.take(&former, ctx));
         let is_new = predecessor.is_none();
         let mut member = predecessor.unwrap_or_default();
@@ -238,10 +229,7 @@ impl Member {
             &mut self.rack,
             request.rack.as_ref().map(|rack| Some(to_shared_str(rack))),
         );
-        is_changed |= set_if_given(
-            &mut self.session_timeout_ms,
-            Some(request.session_timeout_ms),
-        );
+        is_changed |= set_if_given(&mut self.session_timeout_ms, Some(request.session_timeout_ms));
         is_changed |= set_if_given(&mut self.rebalance_timeout_ms, request.rebalance_timeout_ms);
         // A first heartbeat has the whole subscription. The member's predecessor may have had another.
         let is_join = request.epoch == JOIN_EPOCH;
@@ -252,15 +240,10 @@ impl Member {
         let mut has_other_topics = false;
         if is_join || request.topics.is_some() || request.pattern.is_some() {
             let before: TopicNames = self.topics().cloned().collect();
-            let topics = request
-                .topics
-                .clone()
-                .or_else(|| is_join.then(TopicNames::new));
+            let topics = request.topics.clone().or_else(|| is_join.then(TopicNames::new));
             is_changed |= set_if_given(&mut self.named_topics, topics);
-            if let Some(pattern) = request
-                .pattern
-                .clone()
-                .or_else(|| is_join.then(Default::default))
+            if let Some(pattern) =
+                request.pattern.clone().or_else(|| is_join.then(Default::default))
             {
                 is_changed |= pattern.text != self.pattern.text;
                 self.pattern = pattern;

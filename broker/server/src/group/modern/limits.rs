@@ -34,32 +34,13 @@ impl HeartbeatRequest {
         let before = member.map_or([0; 5], |one| {
             let [instance_id, rack] =
                 [&one.instance_id, &one.rack].map(|text| text.as_deref().map_or(0, str::len));
-            [
-                one.id.len(),
-                one.client_id.len(),
-                one.pattern.text.len(),
-                instance_id,
-                rack,
-            ]
+            [one.id.len(), one.client_id.len(), one.pattern.text.len(), instance_id, rack]
         });
         let [instance_id, rack] =
             [&self.instance_id, &self.rack].map(|text| text.as_deref().map_or(0, str::len));
-        let pattern = self
-            .pattern
-            .as_ref()
-            .map_or(0, |pattern| pattern.text.len());
-        let after = [
-            self.member_id.len(),
-            self.client_id.len(),
-            pattern,
-            instance_id,
-            rack,
-        ];
-        after
-            .into_iter()
-            .zip(before)
-            .map(|(after, before)| after.saturating_sub(before))
-            .sum()
+        let pattern = self.pattern.as_ref().map_or(0, |pattern| pattern.text.len());
+        let after = [self.member_id.len(), self.client_id.len(), pattern, instance_id, rack];
+        after.into_iter().zip(before).map(|(after, before)| after.saturating_sub(before)).sum()
     }
 }
 
@@ -75,16 +56,11 @@ impl ModernGroup {
             return Err(ErrorCode::INVALID_REQUEST.into());
         }
         let predecessor = || self.static_member(request.instance_id.as_deref()?);
-        let member = self
-            .members
-            .get(request.member_id.as_str())
-            .or_else(predecessor);
+        let member = self.members.get(request.member_id.as_str()).or_else(predecessor);
         let mut growth = extra_bytes + request.added_text_bytes(member);
         growth += member.map_or(STORED_MEMBER_BYTES, |_| 0);
         for name in request.added_topics(member) {
-            let partitions = metadata
-                .topic(name)
-                .map_or(0, |topic| topic.partitions.len());
+            let partitions = metadata.topic(name).map_or(0, |topic| topic.partitions.len());
             let gets_partitions = self.kind == GroupKind::Share || partitions > self.members.len();
             growth += name.len() + 2;
             if partitions > 0 && !self.subscribes_to(name) {
@@ -108,20 +84,13 @@ impl ModernGroup {
 impl GroupCoordinator {
     /// Counts the memory of a new member, or of a member's further topics and longer texts.
     pub(super) fn reserve_memory(&mut self, request: &HeartbeatRequest) -> Result<(), Refusal> {
-        let group = self
-            .groups
-            .get(request.group_id.as_str())
-            .and_then(Group::modern);
+        let group = self.groups.get(request.group_id.as_str()).and_then(Group::modern);
         let member = group.and_then(|group| group.members.get(request.member_id.as_str()));
         if member.is_none() && request.epoch != JOIN_EPOCH {
             return Ok(());
         }
         let topic_bytes = |name: &Arc<str>| {
-            let partitions = self
-                .ctx
-                .topics
-                .topic(name)
-                .map_or(0, |topic| topic.partitions.len());
+            let partitions = self.ctx.topics.topic(name).map_or(0, |topic| topic.partitions.len());
             name.len() + TOPIC_BYTES + partitions * PARTITION_BYTES
         };
         let size = member.map_or(MEMBER_BYTES + request.group_id.len(), |_| 0)

@@ -143,8 +143,7 @@ impl Member {
         let free: Vec<Partition> = free.copied().collect();
         is_changed |= !free.is_empty();
         owners.add(free.iter().copied());
-        self.assigned
-            .extend(free.into_iter().map(|one| (one, group_epoch)));
+        self.assigned.extend(free.into_iter().map(|one| (one, group_epoch)));
         self.epoch = group_epoch;
         is_changed
     }
@@ -180,10 +179,7 @@ impl Member {
     pub(super) fn held_bytes(&self) -> usize {
         let texts = [&self.id, &self.client_id, &self.pattern.text].into_iter();
         let protocols = self.classic.iter().flat_map(|classic| &classic.protocols);
-        let texts = texts
-            .chain(&self.instance_id)
-            .chain(&self.rack)
-            .chain(protocols);
+        let texts = texts.chain(&self.instance_id).chain(&self.rack).chain(protocols);
         let texts = texts.chain(&self.named_topics).chain(&self.pattern.topics);
         let texts: usize = texts.map(|text| text.len() + TOPIC_BYTES).sum();
         MEMBER_BYTES + texts + self.target.len() * PARTITION_BYTES

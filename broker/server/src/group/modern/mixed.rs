@@ -31,22 +31,16 @@ use crate::group::effect::{
 
 /// A classic member's subscription, and its version as far as this broker knows it.
 fn read_subscription(bytes: &Bytes) -> Option<(ConsumerProtocolSubscription, i16)> {
-    let version = version_of(bytes)
-        .ok()?
-        .min(ConsumerProtocolAssignment::VERSIONS.max);
+    let version = version_of(bytes).ok()?.min(ConsumerProtocolAssignment::VERSIONS.max);
     Some((from_versioned_or_later(bytes).ok()?, version))
 }
 
 fn to_partitions(topics: &[TopicPartition], metadata: &ClusterImage) -> Partitions {
     let each = topics.iter().flat_map(|named| {
         let topic = metadata.topic_id(&named.topic);
-        named
-            .partitions
-            .iter()
-            .map(move |&index| Partition { topic, index })
+        named.partitions.iter().map(move |&index| Partition { topic, index })
     });
-    each.filter(|partition| !partition.topic.is_zero())
-        .collect()
+    each.filter(|partition| !partition.topic.is_zero()).collect()
 }
 
 impl ModernGroup {
@@ -81,14 +75,8 @@ impl ModernGroup {
             return Err(refusal("it is larger than group.consumer.max.size"));
         }
         if classic.state != GroupState::Stable || !classic.appends.is_empty() {
-            let message = format!(
-                "Classic group {} is upgraded after its rebalance.",
-                classic.id
-            );
-            return Err(Refusal::new(
-                ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-                message,
-            ));
+            let message = format!("Classic group {} is upgraded after its rebalance.", classic.id);
+            return Err(Refusal::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
         }
         for member in classic.members.values() {
             group.insert(Member::upgrade(member, classic, &ctx.topics).map_err(refusal)?);
@@ -178,60 +166,35 @@ impl ModernGroup {
             }
             id => id.to_owned(),
         };
-        self.check_size(&id, instance_id, ctx)
-            .map_err(|refusal| refusal.error)?;
+        self.check_size(&id, instance_id, ctx).map_err(|refusal| refusal.error)?;
         let topics: TopicNames = subscription.topics.iter().map(to_shared_str).collect();
         let as_heartbeat = HeartbeatRequest {
             instance_id: instance_id.map(Into::into),
             client_id: request.client_id.as_str().into(),
             rack: subscription.rack_id.clone(),
             topics: Some(topics.clone()),
-            ..HeartbeatRequest::new(
-                self.kind,
-                Default::default(),
-                id.as_str().into(),
-                JOIN_EPOCH,
-            )
+            ..HeartbeatRequest::new(self.kind, Default::default(), id.as_str().into(), JOIN_EPOCH)
         };
-        let known = self
-            .members
-            .get(id.as_str())
-            .and_then(|one| one.classic.as_ref());
-        let known_bytes: usize = known
-            .iter()
-            .flat_map(|one| &one.protocols)
-            .map(|name| name.len() + 2)
-            .sum();
-        let name_bytes: usize = request
-            .protocols
-            .iter()
-            .map(|(name, _)| name.len() + 2)
-            .sum();
-        let reserved = self.reserve_record(
-            &as_heartbeat,
-            name_bytes.saturating_sub(known_bytes),
-            &ctx.topics,
-        );
+        let known = self.members.get(id.as_str()).and_then(|one| one.classic.as_ref());
+        let known_bytes: usize =
+            known.iter().flat_map(|one| &one.protocols).map(|name| name.len() + 2).sum();
+        let name_bytes: usize = request.protocols.iter().map(|(name, _)| name.len() + 2).sum();
+        let reserved =
+            self.reserve_record(&as_heartbeat, name_bytes.saturating_sub(known_bytes), &ctx.topics);
         reserved.map_err(|refusal| refusal.error)?;
         if request.member_id.is_empty() && request.require_known_member_id {
             ctx.reply_join(token, &id, ErrorCode::MEMBER_ID_REQUIRED);
             return Ok(());
         }
         let is_new = self.admit(&id, instance_id, ctx);
-        let member = self
-            .members
-            .get_mut(id.as_str())
-            .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+        let member = self.members.get_mut(id.as_str()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         member.client_id = request.client_id.as_str().into();
         member.client_host = request.client_host.as_str().into();
         member.rack = subscription.rack_id.as_ref().map(to_shared_str);
         member.session_timeout_ms = request.session_timeout_ms;
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
-        let protocols: Vec<Arc<str>> = request
-            .protocols
-            .iter()
-            .map(|(name, _)| name.clone())
-            .collect();
+        let protocols: Vec<Arc<str>> =
+            request.protocols.iter().map(|(name, _)| name.clone()).collect();
         let protocol = protocols.first().cloned();
         member.classic = Some(Classic { protocols, version });
         member.assignor = None;
@@ -246,16 +209,9 @@ impl ModernGroup {
             let why = format!("{} {what}", member.label());
             self.raise_epoch(&why, ctx);
         }
-        self.reconcile(
-            &id,
-            Some(&to_partitions(&subscription.owned_partitions, &ctx.topics)),
-            ctx,
-        );
+        self.reconcile(&id, Some(&to_partitions(&subscription.owned_partitions, &ctx.topics)), ctx);
         self.note_change_of(&id);
-        let member = self
-            .members
-            .get_mut(id.as_str())
-            .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+        let member = self.members.get_mut(id.as_str()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         member.session.rebalance_deadline_ms = None;
         member.await_step(ctx);
         member.renew_session(&self.id, ctx);
@@ -284,10 +240,7 @@ impl ModernGroup {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
         let policy = ctx.config.migration_policy;
-        let others = self
-            .members
-            .values()
-            .filter(|one| *one.id != *request.member_id);
+        let others = self.members.values().filter(|one| *one.id != *request.member_id);
         let others: Vec<&Classic> = others.filter_map(|one| one.classic.as_ref()).collect();
         let mut supporters: HashMap<&str, usize> = HashMap::new();
         for name in others.iter().flat_map(|classic| &classic.protocols) {
@@ -298,9 +251,7 @@ impl ModernGroup {
             && request.protocol_type == PROTOCOL_TYPE
             && request.protocols.iter().any(|(name, _)| is_common(name));
         let first = request.protocols.first().filter(|_| is_accepted);
-        first
-            .and_then(|(_, bytes)| read_subscription(bytes))
-            .ok_or(inconsistent)
+        first.and_then(|(_, bytes)| read_subscription(bytes)).ok_or(inconsistent)
     }
 
     fn classic_sender(
@@ -308,16 +259,8 @@ impl ModernGroup {
         id: &str,
         instance_id: Option<&str>,
     ) -> Result<(&Member, &Classic), ErrorCode> {
-        let member = self
-            .sender(id, instance_id)
-            .map_err(|refusal| refusal.error)?;
-        Ok((
-            member,
-            member
-                .classic
-                .as_ref()
-                .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?,
-        ))
+        let member = self.sender(id, instance_id).map_err(|refusal| refusal.error)?;
+        Ok((member, member.classic.as_ref().ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?))
     }
 
     pub(crate) fn classic_sync(
@@ -352,10 +295,7 @@ impl ModernGroup {
             None => classic.protocols.first(),
         };
         if protocol.is_none()
-            || request
-                .protocol_type
-                .as_ref()
-                .is_some_and(|name| name != PROTOCOL_TYPE)
+            || request.protocol_type.as_ref().is_some_and(|name| name != PROTOCOL_TYPE)
         {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
@@ -407,12 +347,12 @@ impl ModernGroup {
     pub(crate) fn classic_leave(&mut self, who: &Identity, ctx: &mut GroupContext) -> ErrorCode {
         let member = match who.group_instance_id.as_deref() {
             _ if self.kind == GroupKind::Share => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-            Some(instance_id) if who.member_id.is_empty() => self
-                .static_member(instance_id)
-                .ok_or(ErrorCode::UNKNOWN_MEMBER_ID),
-            instance_id => self
-                .sender(&who.member_id, instance_id)
-                .map_err(|refusal| refusal.error),
+            Some(instance_id) if who.member_id.is_empty() => {
+                self.static_member(instance_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)
+            }
+            instance_id => {
+                self.sender(&who.member_id, instance_id).map_err(|refusal| refusal.error)
+            }
         };
         match member.map(|member| member.id.clone()) {
             Ok(id) => {
@@ -464,11 +404,7 @@ impl Member {
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             named_topics: subscription.topics.iter().map(to_shared_str).collect(),
             classic: Some(Classic {
-                protocols: member
-                    .protocols
-                    .iter()
-                    .map(|(name, _)| name.clone())
-                    .collect(),
+                protocols: member.protocols.iter().map(|(name, _)| name.clone()).collect(),
                 version,
             }),
             epoch: group.generation,
@@ -490,9 +426,7 @@ impl Member {
             client_host: self.client_host.clone(),
             rebalance_timeout_ms: self.rebalance_timeout_ms,
             session_timeout_ms: self.session_timeout_ms,
-            protocols: protocols
-                .map(|name| (name.clone(), subscription.clone()))
-                .collect(),
+            protocols: protocols.map(|name| (name.clone(), subscription.clone())).collect(),
             assignment: self.assignment_bytes(0, metadata),
             awaiting_join: None,
             awaiting_sync: None,

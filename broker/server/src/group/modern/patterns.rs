@@ -22,21 +22,13 @@ pub(crate) fn matching<N: AsRef<str>>(pattern: &str, mut names: Vec<N>) -> Resul
 fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, String> {
     let syntax = syntax::Config::new().unicode(is_unicode).utf8(false);
     let last_line = |text: String| {
-        text.lines()
-            .last()
-            .unwrap_or_default()
-            .trim_start_matches("error: ")
-            .to_owned()
+        text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
     };
     // The parentheses below would complete a pattern such as `a)|(b`.
     syntax::parse_with(pattern, &syntax).map_err(|error| last_line(error.to_string()))?;
-    let limits = Regex::config()
-        .nfa_size_limit(Some(MAX_AUTOMATON_BYTES))
-        .utf8_empty(false);
-    let built = Regex::builder()
-        .syntax(syntax)
-        .configure(limits)
-        .build(&format!("^(?:{pattern})$"));
+    let limits = Regex::config().nfa_size_limit(Some(MAX_AUTOMATON_BYTES)).utf8_empty(false);
+    let built =
+        Regex::builder().syntax(syntax).configure(limits).build(&format!("^(?:{pattern})$"));
     built.map_err(|error| match error.size_limit() {
         Some(limit) => format!("it needs more than {limit} bytes of memory"),
         None => last_line(error.to_string()),
@@ -51,11 +43,7 @@ fn escape_quoted(pattern: &str) -> String {
             escaped.push(character);
         } else if let Some(tail) = rest.as_str().strip_prefix('Q') {
             let (quoted, tail) = tail.split_once("\\E").unwrap_or((tail, ""));
-            escaped.extend(
-                quoted
-                    .chars()
-                    .map(|one| format!("\\x{{{:x}}}", u32::from(one))),
-            );
+            escaped.extend(quoted.chars().map(|one| format!("\\x{{{:x}}}", u32::from(one))));
             rest = tail.chars();
         } else {
             escaped.push(character);
@@ -70,20 +58,14 @@ mod tests {
     use super::*;
 
     fn found(pattern: &str) -> Result<Vec<&'static str>, String> {
-        matching(
-            pattern,
-            vec!["a.b", "axb", "orders", "orders-eu", "Orders2"],
-        )
+        matching(pattern, vec!["a.b", "axb", "orders", "orders-eu", "Orders2"])
     }
 
     #[test]
     fn pattern_matches_whole_names() {
         assert_eq!(found("orders").unwrap(), ["orders"]);
         assert_eq!(found("a.b|orders").unwrap(), ["a.b", "axb", "orders"]);
-        assert_eq!(
-            found("(^orders.*)|(^axb)").unwrap(),
-            ["axb", "orders", "orders-eu"]
-        );
+        assert_eq!(found("(^orders.*)|(^axb)").unwrap(), ["axb", "orders", "orders-eu"]);
         assert_eq!(found(r"(?i)orders\d").unwrap(), ["Orders2"]);
         assert_eq!(found(r"\Qa.b\E").unwrap(), ["a.b"]);
         assert_eq!(found(r"\pL+").unwrap(), ["axb", "orders"]);
@@ -95,10 +77,6 @@ mod tests {
         assert_eq!(found("a)|(b"), Err("unopened group".to_owned()));
         assert!(found("(?!__).*").unwrap_err().contains("look-around"));
         assert!(found("(a{1000}){1000}").unwrap_err().contains("memory"));
-        assert!(
-            found(&"a".repeat(MAX_PATTERN_BYTES + 1))
-                .unwrap_err()
-                .contains("longer")
-        );
+        assert!(found(&"a".repeat(MAX_PATTERN_BYTES + 1)).unwrap_err().contains("longer"));
     }
 }

@@ -43,22 +43,15 @@ impl Member {
     /// Starts the rebalance timeout unless it runs. The next renewal of the session sets the timer.
     pub(super) fn await_step(&mut self, ctx: &GroupContext) {
         let deadline_ms = deadline_ms(self.rebalance_timeout_ms, ctx);
-        self.session
-            .rebalance_deadline_ms
-            .get_or_insert(deadline_ms);
+        self.session.rebalance_deadline_ms.get_or_insert(deadline_ms);
     }
 
     fn set_timer(&mut self, group: &Arc<str>, ctx: &mut GroupContext) {
         let session = &mut self.session;
-        let due_ms = session
-            .expires_ms
-            .min(session.rebalance_deadline_ms.unwrap_or(u64::MAX));
+        let due_ms = session.expires_ms.min(session.rebalance_deadline_ms.unwrap_or(u64::MAX));
         if session.timer_at_ms.is_none_or(|at_ms| at_ms > due_ms) {
             session.timer_at_ms = Some(due_ms);
-            let timer = Timer::Member {
-                group: group.clone(),
-                member: self.id.clone(),
-            };
+            let timer = Timer::Member { group: group.clone(), member: self.id.clone() };
             ctx.timers.replace(&mut session.timer, due_ms, timer);
         }
     }
@@ -92,11 +85,7 @@ impl ModernGroup {
         };
         let now_ms = ctx.now.mono_ms;
         let duration = |ms: i32| text::format_duration(ms.unsigned_abs().into());
-        let what = if member
-            .session
-            .rebalance_deadline_ms
-            .is_some_and(|at_ms| at_ms <= now_ms)
-        {
+        let what = if member.session.rebalance_deadline_ms.is_some_and(|at_ms| at_ms <= now_ms) {
             let step = match member.classic {
                 Some(_) => "join again",
                 None => "give up its partitions",

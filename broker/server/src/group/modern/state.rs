@@ -95,9 +95,7 @@ impl ModernGroup {
     }
 
     pub(super) fn is_stable(&self) -> bool {
-        self.members
-            .values()
-            .all(|one| one.is_reconciled(self.epoch))
+        self.members.values().all(|one| one.is_reconciled(self.epoch))
     }
 
     /// The name that Kafka's tools print.
@@ -145,8 +143,7 @@ impl ModernGroup {
 
     pub(super) fn insert(&mut self, member: Member) {
         if let Some(instance_id) = &member.instance_id {
-            self.static_members
-                .insert(instance_id.clone(), member.id.clone());
+            self.static_members.insert(instance_id.clone(), member.id.clone());
         }
         if self.kind == GroupKind::Consumer {
             self.owners.add(member.held());
@@ -202,11 +199,7 @@ impl ModernGroup {
             self.stable_epoch = self.epoch;
             let members = text::format_count(self.members.len(), "member");
             let what = format!("has {members} in epoch {}", self.epoch);
-            ctx.log_step(
-                &self.id,
-                format!("Stabilized group {}: it {what}", self.id),
-                &what,
-            );
+            ctx.log_step(&self.id, format!("Stabilized group {}: it {what}", self.id), &what);
         }
     }
 
@@ -214,12 +207,7 @@ impl ModernGroup {
     pub(super) fn update_targets(&mut self, ctx: &mut GroupContext) {
         let generation = ctx.topics.generation;
         let is_due = self.target_epoch < self.epoch;
-        if !is_due
-            && self
-                .topics
-                .as_ref()
-                .is_some_and(|(_, seen)| *seen == generation)
-        {
+        if !is_due && self.topics.as_ref().is_some_and(|(_, seen)| *seen == generation) {
             return;
         }
         let mut members: Vec<&Member> = self.members.values().collect();
@@ -268,10 +256,7 @@ impl ModernGroup {
     fn elect_assignor(&self, default: Assignor) -> Assignor {
         let votes = |assignor: &Assignor| {
             let voters = self.members.values();
-            (
-                voters.filter(|one| one.assignor == Some(*assignor)).count(),
-                *assignor == default,
-            )
+            (voters.filter(|one| one.assignor == Some(*assignor)).count(), *assignor == default)
         };
         let all = [Assignor::Uniform, Assignor::Range].into_iter();
         all.max_by_key(votes).unwrap_or(default)
@@ -298,14 +283,9 @@ impl ModernGroup {
         }
         let member = member.ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let has_held = |(at, _): &(TopicPartition, _)| {
-            let partition = Partition {
-                topic: ctx.topics.topic_id(&at.topic),
-                index: at.partition,
-            };
-            let since = member
-                .assigned
-                .get(&partition)
-                .or_else(|| member.revoking.get(&partition));
+            let partition =
+                Partition { topic: ctx.topics.topic_id(&at.topic), index: at.partition };
+            let since = member.assigned.get(&partition).or_else(|| member.revoking.get(&partition));
             since.is_some_and(|since| *since <= epoch)
         };
         if epoch == member.epoch && !member.is_away() {
@@ -333,11 +313,7 @@ fn subscribed_topics(members: &[&Member], metadata: &ClusterImage) -> Vec<Topic>
     let topics = subscribers.into_iter().filter_map(|(name, subscribers)| {
         let topic = metadata.topic(name).filter(|topic| !topic.id.is_zero())?;
         let partitions = topic.partitions.last_key_value()?.0.saturating_add(1);
-        Some(Topic {
-            id: topic.id,
-            partitions,
-            subscribers,
-        })
+        Some(Topic { id: topic.id, partitions, subscribers })
     });
     topics.collect()
 }

@@ -35,10 +35,7 @@ const FIXED_MEMBER_BYTES: usize = 24;
 pub(super) fn record_bytes(stored: &StoredGroup) -> usize {
     let member = |one: &StoredMember| {
         let texts = [&one.member_id, &one.client_id, &one.client_host].into_iter();
-        let texts: usize = texts
-            .chain(&one.group_instance_id)
-            .map(|text| text.len())
-            .sum();
+        let texts: usize = texts.chain(&one.group_instance_id).map(|text| text.len()).sum();
         FIXED_MEMBER_BYTES + texts + one.subscription.len() + one.assignment.len()
     };
     let leader = stored.leader.as_ref().map_or(0, |id| id.len());
@@ -85,9 +82,7 @@ impl ModernGroup {
             None => return None,
         };
         let mut group = Self::new(id.clone(), partition, kind, stored.generation);
-        group.assignor = assignor
-            .and_then(Assignor::from_name)
-            .unwrap_or(Assignor::Uniform);
+        group.assignor = assignor.and_then(Assignor::from_name).unwrap_or(Assignor::Uniform);
         group.changed_at_ms = Some(stored.current_state_timestamp).filter(|at_ms| *at_ms >= 0);
         group.writes.record_bytes = id.len() + record_bytes(stored);
         // A member with an unreadable state is unknown, and joins again.
@@ -115,11 +110,7 @@ impl Member {
         let topics = by_topic(self.assigned.keys().copied()).into_iter();
         let topics = topics.filter_map(|(id, partitions)| {
             let topic = metadata.topic_name(&id)?.clone();
-            Some(TopicPartition {
-                topic,
-                partitions,
-                ..TopicPartition::default()
-            })
+            Some(TopicPartition { topic, partitions, ..TopicPartition::default() })
         });
         let assignment = ConsumerProtocolAssignment {
             assigned_partitions: topics.collect(),
@@ -156,13 +147,11 @@ impl Member {
         let subscription: ConsumerProtocolSubscription =
             from_versioned(&stored.subscription).ok()?;
         let state: MemberState = from_versioned(subscription.user_data.as_ref()?).ok()?;
-        let (named, matched) = subscription
-            .topics
-            .split_at_checked(usize::try_from(state.named_topics).ok()?)?;
+        let (named, matched) =
+            subscription.topics.split_at_checked(usize::try_from(state.named_topics).ok()?)?;
         let with_epochs = |topics: &[TopicPartitions]| -> Held {
-            let each = topics
-                .iter()
-                .map(|topic| partitions_of(topic).zip(topic.epochs.iter().copied()));
+            let each =
+                topics.iter().map(|topic| partitions_of(topic).zip(topic.epochs.iter().copied()));
             each.flatten().collect()
         };
         let classic = state.classic.as_ref().map(|classic| Classic {
@@ -179,11 +168,7 @@ impl Member {
             rebalance_timeout_ms: stored.rebalance_timeout_ms,
             named_topics: named.iter().map(to_shared_str).collect(),
             pattern: Pattern {
-                text: state
-                    .pattern
-                    .as_ref()
-                    .map(to_shared_str)
-                    .unwrap_or_default(),
+                text: state.pattern.as_ref().map(to_shared_str).unwrap_or_default(),
                 topics: matched.iter().map(to_shared_str).collect(),
                 generation: 0,
             },
@@ -215,10 +200,7 @@ fn to_topics<'a>(
 
 fn partitions_of(stored: &TopicPartitions) -> impl Iterator<Item = Partition> {
     let topic = stored.topic_id;
-    stored
-        .partitions
-        .iter()
-        .map(move |&index| Partition { topic, index })
+    stored.partitions.iter().map(move |&index| Partition { topic, index })
 }
 
 fn to_wire_str(text: &Arc<str>) -> Str {

@@ -94,12 +94,7 @@ impl ModernGroup {
             ctx.reply(token, reply);
         } else {
             let member_id = member_id.into();
-            self.writes.waiting.push(Waiting {
-                change,
-                member_id,
-                token,
-                reply,
-            });
+            self.writes.waiting.push(Waiting { change, member_id, token, reply });
         }
         self.write_changes(ctx);
     }
@@ -122,12 +117,8 @@ impl ModernGroup {
         }
         let now_ms = ctx.now.mono_ms;
         if now_ms < self.writes.paused_until_ms {
-            let timer = Timer::Write {
-                group: self.id.clone(),
-            };
-            return ctx
-                .timers
-                .replace(&mut self.writes.pause, self.writes.paused_until_ms, timer);
+            let timer = Timer::Write { group: self.id.clone() };
+            return ctx.timers.replace(&mut self.writes.pause, self.writes.paused_until_ms, timer);
         }
         let value = self.to_stored(&ctx.topics);
         let writes = &mut self.writes;
@@ -135,15 +126,8 @@ impl ModernGroup {
         let duration_ms = (writes.record_bytes / MAX_BYTES_PER_MS) as u64;
         writes.used_until_ms = writes.used_until_ms.max(now_ms) + duration_ms;
         writes.paused_until_ms = writes.used_until_ms.saturating_sub(BURST_MS);
-        let record = Record::Group {
-            group: self.id.clone(),
-            value: Some(value),
-        };
-        let append = ctx.append(
-            self.partition,
-            vec![record],
-            Appended::Group(self.id.clone()),
-        );
+        let record = Record::Group { group: self.id.clone(), value: Some(value) };
+        let append = ctx.append(self.partition, vec![record], Appended::Group(self.id.clone()));
         writes.in_flight = Some((append, writes.last_change));
     }
 

@@ -11,9 +11,7 @@ fn of_two_offsets_for_one_partition_the_later_counts() {
         generation: -1,
         member: Identity::default(),
         producer: None,
-        offsets: [1, 2]
-            .map(|offset| (at.clone(), CommittedOffset::from_offset(offset)))
-            .into(),
+        offsets: [1, 2].map(|offset| (at.clone(), CommittedOffset::from_offset(offset))).into(),
     };
     let token = w.token();
     w.coordinator.commit(w.now, token, request);
@@ -36,10 +34,7 @@ fn a_partition_that_a_commit_names_again_is_stored_once() {
     let token = w.token();
     w.coordinator.commit(w.now, token, request);
     w.settle();
-    assert_eq!(
-        w.reply(token),
-        Some(Reply::Commit(vec![ErrorCode::NONE; 1000]))
-    );
+    assert_eq!(w.reply(token), Some(Reply::Commit(vec![ErrorCode::NONE; 1000])));
     assert_eq!((w.log.len(), w.committed()), (1, Some(999)));
 }
 

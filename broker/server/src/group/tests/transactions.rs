@@ -11,14 +11,8 @@ fn commit(w: &mut World, producer: Producer, generation: i32, offset: i64) -> Er
         group_id: "g".into(),
         generation,
         member: Identity::default(),
-        producer: Some(Committer {
-            producer,
-            open_at: None,
-        }),
-        offsets: vec![(
-            TopicPartition::new("t", 0),
-            CommittedOffset::from_offset(offset),
-        )],
+        producer: Some(Committer { producer, open_at: None }),
+        offsets: vec![(TopicPartition::new("t", 0), CommittedOffset::from_offset(offset))],
     };
     let token = w.token();
     w.coordinator.commit(w.now, token, request);
@@ -30,13 +24,9 @@ fn commit(w: &mut World, producer: Producer, generation: i32, offset: i64) -> Er
 }
 
 fn end(w: &mut World, partition: i32, producer: Producer, commit: bool) -> ErrorCode {
-    let marker = EndTxnMarker {
-        commit,
-        coordinator_epoch: 0,
-    };
+    let marker = EndTxnMarker { commit, coordinator_epoch: 0 };
     let token = w.token();
-    w.coordinator
-        .end_transaction(w.now, token, partition, producer, marker);
+    w.coordinator.end_transaction(w.now, token, partition, producer, marker);
     w.settle();
     match w.reply(token) {
         Some(Reply::Ended(code)) => code,
@@ -100,10 +90,7 @@ fn a_commit_behind_the_end_of_its_transaction_is_refused() {
             group_id: "g".into(),
             generation: -1,
             member: Identity::default(),
-            producer: Some(Committer {
-                producer: PRODUCER,
-                open_at: Some(end_count),
-            }),
+            producer: Some(Committer { producer: PRODUCER, open_at: Some(end_count) }),
             offsets: vec![(TopicPartition::new("t", 0), CommittedOffset::from_offset(1))],
         };
         let token = w.token();

@@ -17,9 +17,9 @@ pub(super) fn export_cleaner<'a>(
     let cleaner = broker.shards().cleaner_metrics();
     let last = cleaner.last.iter();
     let most = |values: &mut dyn Iterator<Item = f64>| values.fold(0.0, f64::max).floor();
-    let (read, written) = last.clone().fold((0, 0), |(read, written), (stats, _)| {
-        (read + stats.read, written + stats.written)
-    });
+    let (read, written) = last
+        .clone()
+        .fold((0, 0), |(read, written), (stats, _)| (read + stats.read, written + stats.written));
     for (name, help, value) in [
         (
             "logcleaner_max_buffer_utilization_percent",
@@ -65,11 +65,9 @@ pub(super) fn export_cleaner<'a>(
             "Partitions that cannot be compacted",
             (|of| count_of(of.0)) as fn((usize, u64)) -> f64,
         ),
-        (
-            "uncleanable_bytes",
-            "Uncompacted bytes in partitions that cannot be compacted",
-            |of| to_f64(of.1),
-        ),
+        ("uncleanable_bytes", "Uncompacted bytes in partitions that cannot be compacted", |of| {
+            to_f64(of.1)
+        }),
     ] {
         let of_dir = |dir: &Path| {
             let of = cleaner.uncleanable.get(dir).copied().unwrap_or_default();

@@ -81,15 +81,10 @@ fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = Partition
         leader: -1,
         preferred: known.replicas.first().copied(),
         replicas: known.replicas.len(),
-        in_sync: known
-            .isr
-            .iter()
-            .filter(|id| image.nodes.contains_key(id))
-            .count(),
+        in_sync: known.isr.iter().filter(|id| image.nodes.contains_key(id)).count(),
         offsets: None,
     };
-    each.filter(|(_, known)| !image.nodes.contains_key(&known.leader))
-        .map(to_metrics)
+    each.filter(|(_, known)| !image.nodes.contains_key(&known.leader)).map(to_metrics)
 }
 
 /// Exported values of a partition, where they are known.
@@ -97,35 +92,23 @@ type ValueOf = fn(&PartitionMetrics<'_>) -> Option<f64>;
 
 fn export_partition_gauges(all: &[PartitionMetrics<'_>], out: &mut MetricsBuilder) {
     let families: [(&str, &str, ValueOf); 7] = [
-        (
-            "current_offset",
-            "Offset behind the last committed record",
-            |p| Some(to_f64(u64::try_from(p.offsets?.1).unwrap_or(0))),
-        ),
+        ("current_offset", "Offset behind the last committed record", |p| {
+            Some(to_f64(u64::try_from(p.offsets?.1).unwrap_or(0)))
+        }),
         ("oldest_offset", "First offset of a partition", |p| {
             Some(to_f64(u64::try_from(p.offsets?.0).unwrap_or(0)))
         }),
-        ("leader", "Broker that leads a partition; -1: none", |p| {
-            Some(f64::from(p.leader))
+        ("leader", "Broker that leads a partition; -1: none", |p| Some(f64::from(p.leader))),
+        ("replicas", "Replicas of a partition", |p| Some(count_of(p.replicas))),
+        ("in_sync_replica", "Replicas of a partition that are in sync", |p| {
+            Some(count_of(p.in_sync))
         }),
-        ("replicas", "Replicas of a partition", |p| {
-            Some(count_of(p.replicas))
+        ("under_replicated_partition", "1: not all replicas are in sync", |p| {
+            Some(f64::from(u8::from(p.in_sync < p.replicas)))
         }),
-        (
-            "in_sync_replica",
-            "Replicas of a partition that are in sync",
-            |p| Some(count_of(p.in_sync)),
-        ),
-        (
-            "under_replicated_partition",
-            "1: not all replicas are in sync",
-            |p| Some(f64::from(u8::from(p.in_sync < p.replicas))),
-        ),
-        (
-            "leader_is_preferred",
-            "1: the first replica of the partition leads it",
-            |p| Some(f64::from(u8::from(Some(p.leader) == p.preferred))),
-        ),
+        ("leader_is_preferred", "1: the first replica of the partition leads it", |p| {
+            Some(f64::from(u8::from(Some(p.leader) == p.preferred)))
+        }),
     ];
     for (name, help, value) in families {
         let metrics = all

@@ -1,9 +1,6 @@
 //! The controller (kafka.controller:type=KafkaController, ControllerStats, ControllerEventManager,
 //! ControllerChannelManager). Zeros on all brokers but the controller, as in Kafka.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "does not wait for a busy controller"
-)]
+#![allow(clippy::disallowed_methods, reason = "does not wait for a busy controller")]
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,43 +66,19 @@ fn export_cluster(broker: &Broker, out: &mut MetricsBuilder) {
     let active = broker.is_controller();
     let partitions = || image.topics.values().flat_map(|t| t.partitions.values());
     let here = |count: usize| if active { count_of(count) } else { 0.0 };
-    let offline = partitions()
-        .filter(|p| !image.nodes.contains_key(&p.leader))
-        .count();
-    let imbalanced = partitions()
-        .filter(|p| p.replicas.first() != Some(&p.leader))
-        .count();
+    let offline = partitions().filter(|p| !image.nodes.contains_key(&p.leader)).count();
+    let imbalanced = partitions().filter(|p| p.replicas.first() != Some(&p.leader)).count();
     for (name, help, value) in [
-        (
-            "activecontrollercount",
-            "1 on the broker that is the controller",
-            here(1),
-        ),
-        (
-            "offlinepartitionscount",
-            "Partitions without a leader",
-            here(offline),
-        ),
+        ("activecontrollercount", "1 on the broker that is the controller", here(1)),
+        ("offlinepartitionscount", "Partitions without a leader", here(offline)),
         (
             "preferredreplicaimbalancecount",
             "Partitions that are not led by their preferred replica",
             here(imbalanced),
         ),
-        (
-            "globaltopiccount",
-            "Topics of the cluster",
-            here(image.topics.len()),
-        ),
-        (
-            "globalpartitioncount",
-            "Partitions of the cluster",
-            here(partitions().count()),
-        ),
-        (
-            "activebrokercount",
-            "Brokers that are registered",
-            here(image.nodes.len()),
-        ),
+        ("globaltopiccount", "Topics of the cluster", here(image.topics.len())),
+        ("globalpartitioncount", "Partitions of the cluster", here(partitions().count())),
+        ("activebrokercount", "Brokers that are registered", here(image.nodes.len())),
     ] {
         let name = format!("kafka_controller_kafkacontroller_{name}");
         out.add_gauge(&name, help, value);
@@ -119,21 +92,13 @@ fn export_cluster(broker: &Broker, out: &mut MetricsBuilder) {
 
 fn export_deletions(values: &ControllerMetrics, out: &mut MetricsBuilder) {
     for (name, help, value) in [
-        (
-            "topicstodeletecount",
-            "Topics that are being deleted",
-            values.topics_to_delete,
-        ),
+        ("topicstodeletecount", "Topics that are being deleted", values.topics_to_delete),
         (
             "topicsineligibletodeletecount",
             "Topics whose deletion waits for a broker that is away",
             values.topics_ineligible,
         ),
-        (
-            "replicastodeletecount",
-            "Replicas that are being deleted",
-            values.replicas_to_delete,
-        ),
+        ("replicastodeletecount", "Replicas that are being deleted", values.replicas_to_delete),
         (
             "replicasineligibletodeletecount",
             "Replicas whose deletion waits for their broker",

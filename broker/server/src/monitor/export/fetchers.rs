@@ -31,21 +31,9 @@ pub(super) async fn export_fetchers(broker: &Broker, out: &mut MetricsBuilder) {
     let slowest = slowest.reduce(f64::min).unwrap_or(0.0);
     let failing = reports.iter().map(|(_, report)| report.failing).sum();
     for (name, help, value) in [
-        (
-            "maxlag",
-            "Largest lag of any replica behind its leader, in messages",
-            lag(most),
-        ),
-        (
-            "minfetchrate",
-            "Fetches per second of the slowest fetcher",
-            slowest,
-        ),
-        (
-            "failedpartitionscount",
-            "Replicas that cannot be fetched",
-            count_of(failing),
-        ),
+        ("maxlag", "Largest lag of any replica behind its leader, in messages", lag(most)),
+        ("minfetchrate", "Fetches per second of the slowest fetcher", slowest),
+        ("failedpartitionscount", "Replicas that cannot be fetched", count_of(failing)),
     ] {
         let name = format!("kafka_server_replicafetchermanager_{name}");
         let metric = Metric::gauge(value).with_label("clientId", "Replica");

@@ -47,26 +47,14 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
     }
     for (name, help, metrics) in [
         ("members", "Members of a group", members),
-        (
-            "current_offset",
-            "Offset that a group has committed; -1: none",
-            offsets,
-        ),
+        ("current_offset", "Offset that a group has committed; -1: none", offsets),
         (
             "current_offset_sum",
             "Offsets that a group has committed, over all partitions of a topic",
             offset_sums,
         ),
-        (
-            "lag",
-            "Records that a group has not consumed; -1: it has committed no offset",
-            lags,
-        ),
-        (
-            "lag_sum",
-            "Records of a topic that a group has not consumed",
-            lag_sums,
-        ),
+        ("lag", "Records that a group has not consumed; -1: it has committed no offset", lags),
+        ("lag_sum", "Records of a topic that a group has not consumed", lag_sums),
     ] {
         out.add_gauges(&format!("kafka_consumergroup_{name}"), help, metrics);
     }

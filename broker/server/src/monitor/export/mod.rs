@@ -58,8 +58,7 @@ impl MetricsBuilder {
     }
 
     fn add_counter(&mut self, name: &str, help: &str, value: u64) {
-        self.0
-            .push(MetricFamily::counter(name, help, to_f64(value)));
+        self.0.push(MetricFamily::counter(name, help, to_f64(value)));
     }
 
     fn add_gauges(&mut self, name: &str, help: &str, metrics: Vec<Metric>) {
@@ -72,8 +71,7 @@ impl MetricsBuilder {
 
     fn add_family(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
         if !metrics.is_empty() {
-            self.0
-                .push(MetricFamily::with_metrics(name, help, kind, metrics));
+            self.0.push(MetricFamily::with_metrics(name, help, kind, metrics));
         }
     }
 
@@ -81,20 +79,15 @@ impl MetricsBuilder {
     /// (`0.50`), so that it is the same in every format. The sum is ours.
     fn add_histogram(&mut self, name: &str, help: &str, of: &[Histogram]) {
         let quantiles = of.iter().flat_map(|histogram| {
-            RANKS
-                .iter()
-                .zip(histogram.quantiles)
-                .map(|((rank, _), value)| {
-                    let metric = with_labels(Metric::gauge(value), &histogram.labels);
-                    metric.with_label("quantile", rank)
-                })
+            RANKS.iter().zip(histogram.quantiles).map(|((rank, _), value)| {
+                let metric = with_labels(Metric::gauge(value), &histogram.labels);
+                metric.with_label("quantile", rank)
+            })
         });
         let recent = format!("{help}; percentiles of the last minutes");
         self.add_gauges(name, &recent, quantiles.collect());
         let total = |value: fn(&Histogram) -> f64| {
-            of.iter()
-                .map(|h| with_labels(Metric::counter(value(h)), &h.labels))
-                .collect()
+            of.iter().map(|h| with_labels(Metric::counter(value(h)), &h.labels)).collect()
         };
         self.add_counters(&format!("{name}_count"), help, total(|h| h.count));
         self.add_counters(&format!("{name}_sum"), help, total(|h| h.sum));
@@ -121,7 +114,5 @@ struct Histogram {
 }
 
 fn with_labels(metric: Metric, labels: &[(&'static str, String)]) -> Metric {
-    labels.iter().fold(metric, |metric, (name, value)| {
-        metric.with_label(name, value)
-    })
+    labels.iter().fold(metric, |metric, (name, value)| metric.with_label(name, value))
 }

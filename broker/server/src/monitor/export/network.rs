@@ -36,11 +36,7 @@ fn export_connections(broker: &Broker, out: &mut MetricsBuilder) {
         blocked.push(labelled(Metric::counter(to_f64(meters.blocked_ns()))));
     }
     const PREFIX: &str = "kafka_server_socket_server_metrics_connection";
-    out.add_gauges(
-        &format!("{PREFIX}_count"),
-        "Connections that are open",
-        open,
-    );
+    out.add_gauges(&format!("{PREFIX}_count"), "Connections that are open", open);
     let help = "Connections that were accepted";
     out.add_counters(&format!("{PREFIX}_creation_total"), help, accepted);
     let help = "Connections that were closed";

@@ -119,9 +119,7 @@ async fn export_disk_space(broker: &Broker, out: &mut MetricsBuilder) {
 }
 
 pub(super) fn partition_gauge(value: f64, topic: &str, partition: i32) -> Metric {
-    Metric::gauge(value)
-        .with_label("topic", topic)
-        .with_label("partition", &partition.to_string())
+    Metric::gauge(value).with_label("topic", topic).with_label("partition", &partition.to_string())
 }
 
 fn export_logs(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder) {
@@ -133,17 +131,9 @@ fn export_logs(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder
         out.add_gauges(&format!("kafka_log_log_{name}"), help, metrics.collect());
     };
     family("size", "Bytes of a partition's log", &|f| to_f64(f.size));
-    family("logstartoffset", "First offset of a partition", &|f| {
-        offset(f.start)
-    });
-    family(
-        "logendoffset",
-        "Offset behind the last message of a partition",
-        &|f| offset(f.end),
-    );
-    family("numlogsegments", "Segments of a partition's log", &|f| {
-        count_of(f.segments)
-    });
+    family("logstartoffset", "First offset of a partition", &|f| offset(f.start));
+    family("logendoffset", "Offset behind the last message of a partition", &|f| offset(f.end));
+    family("numlogsegments", "Segments of a partition's log", &|f| count_of(f.segments));
 }
 
 /// Whether a partition that is led here has replicas outside the ISR.
@@ -172,17 +162,9 @@ fn export_replicas(
     let offline = known.iter().filter(|(_, values)| values.failed).count();
     let held_up = known.iter().filter(|(_, values)| values.is_held_up);
     for (name, help, value) in [
-        (
-            "leadercount",
-            "Partitions led here",
-            broker.replicas.leader_count(),
-        ),
+        ("leadercount", "Partitions led here", broker.replicas.leader_count()),
         ("partitioncount", "Replicas here", hosted.len()),
-        (
-            "offlinereplicacount",
-            "Replicas here in log directories that have failed",
-            offline,
-        ),
+        ("offlinereplicacount", "Replicas here in log directories that have failed", offline),
         (
             "underreplicatedpartitions",
             "Partitions led here with replicas that are not in sync",
@@ -208,28 +190,16 @@ fn export_replicas(
             "Replicas here with a transaction that has not ended",
             held_up.count(),
         ),
-        (
-            "produceridcount",
-            "Idempotent producers that logs here remember",
-            producers,
-        ),
+        ("produceridcount", "Idempotent producers that logs here remember", producers),
     ] {
         let name = format!("kafka_server_replicamanager_{name}");
         out.add_gauge(&name, help, count_of(value));
     }
     let isr = &broker.metrics.isr;
     for (name, help, counter) in [
-        (
-            "isrshrinks",
-            "Replicas taken out of ISRs here",
-            &isr.shrinks,
-        ),
+        ("isrshrinks", "Replicas taken out of ISRs here", &isr.shrinks),
         ("isrexpands", "Replicas taken into ISRs here", &isr.expands),
-        (
-            "failedisrupdates",
-            "Changes of ISRs that the controller refused",
-            &isr.failed_updates,
-        ),
+        ("failedisrupdates", "Changes of ISRs that the controller refused", &isr.failed_updates),
     ] {
         let name = format!("kafka_server_replicamanager_{name}_total");
         out.add_counter(&name, help, counter.get());
@@ -247,29 +217,19 @@ fn export_per_partition(known: &[(&TopicPartition, LogMetrics)], out: &mut Metri
         let name = format!("kafka_cluster_partition_{name}");
         out.add_gauges(&name, help, metrics.collect());
     };
-    family("replicascount", "Replicas of a partition led here", &|s| {
-        count_of(s.replicas)
+    family("replicascount", "Replicas of a partition led here", &|s| count_of(s.replicas));
+    family("insyncreplicascount", "Replicas in sync of a partition led here", &|s| {
+        count_of(s.in_sync)
     });
-    family(
-        "insyncreplicascount",
-        "Replicas in sync of a partition led here",
-        &|s| count_of(s.in_sync),
-    );
-    family(
-        "underreplicated",
-        "1: led here, and not all replicas are in sync",
-        &|s| flag(is_behind(s)),
-    );
-    family(
-        "underminisr",
-        "1: led here with fewer in sync than min.insync.replicas",
-        &|s| flag(is_under_min(s)),
-    );
-    family(
-        "atminisr",
-        "1: led here with just min.insync.replicas in sync",
-        &|s| flag(is_at_min(s)),
-    );
+    family("underreplicated", "1: led here, and not all replicas are in sync", &|s| {
+        flag(is_behind(s))
+    });
+    family("underminisr", "1: led here with fewer in sync than min.insync.replicas", &|s| {
+        flag(is_under_min(s))
+    });
+    family("atminisr", "1: led here with just min.insync.replicas in sync", &|s| {
+        flag(is_at_min(s))
+    });
     let lags = known.iter().map(|(at, values)| {
         let lag = to_f64(u64::try_from(values.unstable).unwrap_or(0));
         partition_gauge(lag, &at.topic, at.partition)

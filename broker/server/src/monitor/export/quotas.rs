@@ -8,20 +8,12 @@ use crate::quota::{Kind, QuotaMetrics};
 use crate::service::Broker;
 
 /// Kind, name of the gauge, what it is, and where it is found.
-type Gauge = (
-    &'static [Kind],
-    &'static str,
-    &'static str,
-    fn(&QuotaMetrics) -> f64,
-);
+type Gauge = (&'static [Kind], &'static str, &'static str, fn(&QuotaMetrics) -> f64);
 
 const GAUGES: [Gauge; 5] = [
-    (
-        &[Kind::Produce, Kind::Fetch],
-        "byte_rate",
-        "Bytes a second of a user or client",
-        |usage| usage.rate,
-    ),
+    (&[Kind::Produce, Kind::Fetch], "byte_rate", "Bytes a second of a user or client", |usage| {
+        usage.rate
+    }),
     (
         &[Kind::Request],
         "request_time",
@@ -64,10 +56,6 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder) {
                 .with_label("clientId", &usage.client);
             Some(metric)
         });
-        out.add_gauges(
-            &format!("kafka_server_quota_{name}"),
-            help,
-            metrics.collect(),
-        );
+        out.add_gauges(&format!("kafka_server_quota_{name}"), help, metrics.collect());
     }
 }

@@ -63,26 +63,10 @@ pub(super) fn export_server(broker: &Broker, out: &mut MetricsBuilder) {
 fn export_session(broker: &Broker, out: &mut MetricsBuilder) {
     let zookeeper = &broker.metrics.zookeeper;
     for (name, help, counter) in [
-        (
-            "expires",
-            "ZooKeeper sessions that have expired",
-            &zookeeper.expires,
-        ),
-        (
-            "disconnects",
-            "Connections to ZooKeeper that were lost",
-            &zookeeper.disconnects,
-        ),
-        (
-            "syncconnects",
-            "Connections to ZooKeeper that were made",
-            &zookeeper.sync_connects,
-        ),
-        (
-            "authfailures",
-            "Failed authentications to ZooKeeper",
-            &zookeeper.auth_failures,
-        ),
+        ("expires", "ZooKeeper sessions that have expired", &zookeeper.expires),
+        ("disconnects", "Connections to ZooKeeper that were lost", &zookeeper.disconnects),
+        ("syncconnects", "Connections to ZooKeeper that were made", &zookeeper.sync_connects),
+        ("authfailures", "Failed authentications to ZooKeeper", &zookeeper.auth_failures),
     ] {
         let name = format!("kafka_server_sessionexpirelistener_zookeeper{name}_total");
         out.add_counter(&name, help, counter.get());
@@ -111,11 +95,7 @@ fn export_purgatory(broker: &Broker, out: &mut MetricsBuilder) {
     }
     const PURGATORY: &str = "kafka_server_delayedoperationpurgatory";
     let help = "Requests that wait: fetches for records, produces for replicas";
-    out.add_gauges(
-        &format!("{PURGATORY}_numdelayedoperations"),
-        help,
-        operations,
-    );
+    out.add_gauges(&format!("{PURGATORY}_numdelayedoperations"), help, operations);
     let help = "Partitions that requests wait for";
     out.add_gauges(&format!("{PURGATORY}_purgatorysize"), help, watched);
     let expires = Metric::counter(to_f64(waiting.fetch_expires.get()));
@@ -131,46 +111,20 @@ type Meter = (&'static str, &'static str, fn(&TopicMeters) -> u64);
 
 const METERS: &[Meter] = &[
     ("messagesin", "Messages appended", |m| m.messages_in.get()),
-    ("bytesin", "Bytes of messages from clients", |m| {
-        m.bytes_in.get()
+    ("bytesin", "Bytes of messages from clients", |m| m.bytes_in.get()),
+    ("bytesout", "Bytes of messages to consumers", |m| m.bytes_out.get()),
+    ("bytesrejected", "Bytes of messages that were too large", |m| m.bytes_rejected.get()),
+    ("totalproducerequests", "Appends asked for", |m| m.produce_requests.get()),
+    ("failedproducerequests", "Appends that failed through no fault of the client", |m| {
+        m.failed_produce_requests.get()
     }),
-    ("bytesout", "Bytes of messages to consumers", |m| {
-        m.bytes_out.get()
+    ("totalfetchrequests", "Reads asked for", |m| m.fetch_requests.get()),
+    ("failedfetchrequests", "Reads that failed through no fault of the client", |m| {
+        m.failed_fetch_requests.get()
     }),
-    (
-        "bytesrejected",
-        "Bytes of messages that were too large",
-        |m| m.bytes_rejected.get(),
-    ),
-    ("totalproducerequests", "Appends asked for", |m| {
-        m.produce_requests.get()
-    }),
-    (
-        "failedproducerequests",
-        "Appends that failed through no fault of the client",
-        |m| m.failed_produce_requests.get(),
-    ),
-    ("totalfetchrequests", "Reads asked for", |m| {
-        m.fetch_requests.get()
-    }),
-    (
-        "failedfetchrequests",
-        "Reads that failed through no fault of the client",
-        |m| m.failed_fetch_requests.get(),
-    ),
-    (
-        "producemessageconversions",
-        "Appends in an old format",
-        |m| m.produce_conversions.get(),
-    ),
-    ("fetchmessageconversions", "Reads in an old format", |m| {
-        m.fetch_conversions.get()
-    }),
-    (
-        "invalidmessagecrcrecords",
-        "Appends with a wrong checksum",
-        |m| m.corrupt.get(),
-    ),
+    ("producemessageconversions", "Appends in an old format", |m| m.produce_conversions.get()),
+    ("fetchmessageconversions", "Reads in an old format", |m| m.fetch_conversions.get()),
+    ("invalidmessagecrcrecords", "Appends with a wrong checksum", |m| m.corrupt.get()),
 ];
 
 /// Meters that Kafka also keeps for all topics together.
@@ -185,31 +139,23 @@ const OF_ALL: &[Meter] = &[
         "Batches with wrong offsets, counts or sequence numbers",
         |m| m.invalid_offset.get(),
     ),
-    (
-        "nokeycompactedtopicrecords",
-        "Records without a key for compacted topics",
-        |m| m.no_key.get(),
-    ),
-    (
-        "replicationbytesin",
-        "Bytes of messages that replicas here have fetched",
-        |m| m.replication_bytes_in.get(),
-    ),
-    (
-        "replicationbytesout",
-        "Bytes of messages to other replicas",
-        |m| m.replication_bytes_out.get(),
-    ),
+    ("nokeycompactedtopicrecords", "Records without a key for compacted topics", |m| {
+        m.no_key.get()
+    }),
+    ("replicationbytesin", "Bytes of messages that replicas here have fetched", |m| {
+        m.replication_bytes_in.get()
+    }),
+    ("replicationbytesout", "Bytes of messages to other replicas", |m| {
+        m.replication_bytes_out.get()
+    }),
     (
         "reassignmentbytesin",
         "Bytes of messages that replicas here have fetched because a reassignment adds them",
         |m| m.reassignment_bytes_in.get(),
     ),
-    (
-        "reassignmentbytesout",
-        "Bytes of messages to replicas that a reassignment adds",
-        |m| m.reassignment_bytes_out.get(),
-    ),
+    ("reassignmentbytesout", "Bytes of messages to replicas that a reassignment adds", |m| {
+        m.reassignment_bytes_out.get()
+    }),
 ];
 
 pub(super) fn export_topics(broker: &Broker, out: &mut MetricsBuilder) {
@@ -237,15 +183,10 @@ pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder) {
         let (_, all) = coordinator.list(&[]);
         (all, coordinator.offset_count())
     });
-    let mut states: BTreeMap<&str, usize> = [
-        "PreparingRebalance",
-        "CompletingRebalance",
-        "Stable",
-        "Dead",
-        "Empty",
-    ]
-    .map(|state| (state, 0))
-    .into();
+    let mut states: BTreeMap<&str, usize> =
+        ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty"]
+            .map(|state| (state, 0))
+            .into();
     for group in &all {
         *states.entry(group.state).or_default() += 1;
     }

@@ -47,9 +47,8 @@ impl Charts {
         let (up, absent): (Vec<i32>, Vec<i32>) = ids.iter().partition(|id| is_up(cluster, **id));
         let fetch = async {
             let replies = peers::inquire(asker, up, &inquiry).await.into_iter();
-            let mut all: ByBroker = replies
-                .map(|(id, reply)| (id, reply.map(|reply| reply.curves)))
-                .collect();
+            let mut all: ByBroker =
+                replies.map(|(id, reply)| (id, reply.map(|reply| reply.curves))).collect();
             // A broker that records has its free disk from its start on.
             if inquiry == Inquiry::BrokerCurves {
                 for (_, curves) in &mut all {
@@ -66,9 +65,8 @@ impl Charts {
 
 fn add_charts(page: &mut Page, all: &ByBroker) {
     let of = |measure: Measure| {
-        let each = all
-            .iter()
-            .flat_map(|(id, curves)| curves.iter().flatten().map(move |one| (*id, one)));
+        let each =
+            all.iter().flat_map(|(id, curves)| curves.iter().flatten().map(move |one| (*id, one)));
         each.filter(move |(_, curve)| curve.measure == measure)
     };
     let merged = |measure, join| curves::merge(of(measure).map(|(_, curve)| curve.clone()), join);
@@ -77,50 +75,26 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
             let sum = merged(measure, |a, b| a + b).pop()?;
             Some((name.to_owned(), sum.values))
         };
-        ["in", "out"]
-            .into_iter()
-            .zip(measures)
-            .filter_map(line)
-            .collect()
+        ["in", "out"].into_iter().zip(measures).filter_map(line).collect()
     };
     // A group whose coordinator has moved has a part of its curve on each broker.
     let lags = curves::highest(merged(Measure::Lag, f32::max), MAX_LINES).into_iter();
     let mut disks: Vec<_> = of(Measure::FreeDisk).collect();
     if disks.len() > MAX_LINES {
-        let current = |curve: &Curve| {
-            curve
-                .values
-                .iter()
-                .flatten()
-                .next_back()
-                .map(|free| *free as u64)
-        };
+        let current =
+            |curve: &Curve| curve.values.iter().flatten().next_back().map(|free| *free as u64);
         disks.sort_by_key(|(_, curve)| current(curve));
         disks.truncate(MAX_LINES);
     }
     let disks = disks.into_iter();
     let charts: [(_, _, Vec<_>); 4] = [
-        (
-            "Records per second",
-            Unit::Count,
-            traffic([Measure::RecordsIn, Measure::RecordsOut]),
-        ),
-        (
-            "Bytes per second",
-            Unit::Bytes,
-            traffic([Measure::BytesIn, Measure::BytesOut]),
-        ),
-        (
-            "Lag",
-            Unit::Count,
-            lags.map(|curve| (curve.subject, curve.values)).collect(),
-        ),
+        ("Records per second", Unit::Count, traffic([Measure::RecordsIn, Measure::RecordsOut])),
+        ("Bytes per second", Unit::Bytes, traffic([Measure::BytesIn, Measure::BytesOut])),
+        ("Lag", Unit::Count, lags.map(|curve| (curve.subject, curve.values)).collect()),
         (
             "Free disk",
             Unit::Bytes,
-            disks
-                .map(|(id, curve)| (format!("broker {id}"), curve.values.clone()))
-                .collect(),
+            disks.map(|(id, curve)| (format!("broker {id}"), curve.values.clone())).collect(),
         ),
     ];
     for (title, unit, lines) in charts {

@@ -1,9 +1,6 @@
 //! The cluster for the status page: this broker's metadata, with the sizes that each broker reports and the times of the
 //! last changes.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts a task for each broker that is asked"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts a task for each broker that is asked")]
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -112,9 +109,7 @@ impl Memberships {
             if one.state != BrokerState::Up {
                 (one.state, one.since_ms) = (BrokerState::Up, now_ms);
             }
-            let point = node
-                .end_point(&config.inter_broker_listener)
-                .or(node.end_points.first());
+            let point = node.end_point(&config.inter_broker_listener).or(node.end_points.first());
             one.address = point.map(|point| (point.host.to_string(), point.port));
             one.rack = node.rack.as_ref().map(ToString::to_string);
         }
@@ -124,12 +119,7 @@ impl Memberships {
 pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> Cluster {
     let mut cluster = cluster_from_metadata(&asker.broker, memberships);
     let mut answers = JoinSet::new();
-    for id in cluster
-        .brokers
-        .keys()
-        .copied()
-        .filter(|id| is_up(&cluster, *id))
-    {
+    for id in cluster.brokers.keys().copied().filter(|id| is_up(&cluster, *id)) {
         let asker = asker.clone();
         answers.spawn(async move { (id, timeout(ANSWER_TIMEOUT, log_dirs(&asker, id)).await) });
     }
@@ -137,11 +127,7 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
     for (id, (host, port)) in former_addresses(&cluster) {
         ports.spawn(async move { (id, check_port(&host, port).await) });
     }
-    let _ = timeout(
-        ANSWER_TIMEOUT,
-        add_change_times(&asker.broker, &mut cluster),
-    )
-    .await;
+    let _ = timeout(ANSWER_TIMEOUT, add_change_times(&asker.broker, &mut cluster)).await;
     for (id, answer) in answers.join_all().await {
         let answer = answer.unwrap_or(Err(None));
         let dirs = answer.iter().flatten();
@@ -180,28 +166,19 @@ async fn check_port(host: &str, port: i32) -> Option<Port> {
 
 fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster {
     let image = broker.metadata.load_full();
-    let mut cluster = Cluster {
-        controller: image.controller_id,
-        ..Cluster::default()
-    };
+    let mut cluster = Cluster { controller: image.controller_id, ..Cluster::default() };
     for topic in image.topics.values() {
         let partitions = topic.partitions.values().map(|one| Partition {
             index: one.index,
             // The metadata of the brokers arrives before that of their partitions.
-            leader: if image.nodes.contains_key(&one.leader) {
-                one.leader
-            } else {
-                -1
-            },
+            leader: if image.nodes.contains_key(&one.leader) { one.leader } else { -1 },
             replicas: one.replicas.clone(),
             in_sync: one.isr.clone(),
             ..Partition::default()
         });
         let min_in_sync = broker.topic_config(&topic.name).min_insync_replicas;
-        let described = Topic {
-            min_in_sync: min_in_sync.try_into().ok(),
-            partitions: partitions.collect(),
-        };
+        let described =
+            Topic { min_in_sync: min_in_sync.try_into().ok(), partitions: partitions.collect() };
         cluster.topics.insert(topic.name.to_string(), described);
     }
     cluster.add_missing_brokers();
@@ -225,10 +202,7 @@ async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, 
     if connection.version_of::<DescribeLogDirsRequest>().is_err() {
         return Ok(Vec::new());
     }
-    let request = DescribeLogDirsRequest {
-        topics: None,
-        ..DescribeLogDirsRequest::default()
-    };
+    let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
     Ok(connection.call(&request).await.map_err(|_| None)?.results)
 }
 
@@ -247,9 +221,7 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
             }
         }
     }
-    let space = u64::try_from(dir.usable_bytes)
-        .ok()
-        .zip(dir.total_bytes.try_into().ok());
+    let space = u64::try_from(dir.usable_bytes).ok().zip(dir.total_bytes.try_into().ok());
     LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
@@ -273,18 +245,14 @@ async fn add_change_times(broker: &Broker, cluster: &mut Cluster) {
     troubled.retain(|(health, ..)| *health != Health::InSync);
     troubled.sort_by_key(|(health, ..)| std::cmp::Reverse(*health));
     troubled.truncate(MAX_DATED_PARTITIONS);
-    let troubled: Vec<(String, usize)> = troubled
-        .into_iter()
-        .map(|(_, name, at)| (name.clone(), at))
-        .collect();
+    let troubled: Vec<(String, usize)> =
+        troubled.into_iter().map(|(_, name, at)| (name.clone(), at)).collect();
     for (name, at) in troubled {
         let Some(topic) = cluster.topics.get_mut(&name) else {
             continue;
         };
         let partition = &mut topic.partitions[at];
-        let stat = client
-            .exists(&paths::partition_state(&name, partition.index), false)
-            .await;
+        let stat = client.exists(&paths::partition_state(&name, partition.index), false).await;
         partition.changed_ms = stat.ok().flatten().map(|stat| stat.mtime);
     }
 }

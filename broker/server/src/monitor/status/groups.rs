@@ -1,8 +1,5 @@
 //! Consumer groups on the status page: state, members and lag, from their coordinators and the leaders of their partitions.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts a task for each broker that is asked"
-)]
+#![allow(clippy::disallowed_methods, reason = "starts a task for each broker that is asked")]
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,9 +43,7 @@ impl Group {
     fn lag(&self, ends: &Offsets, topic: Option<&str>) -> Option<i64> {
         let partitions = self.committed.keys();
         let partitions = partitions.filter(|at| topic.is_none_or(|topic| *at.topic == *topic));
-        partitions
-            .filter_map(|at| self.lag_of(at, ends))
-            .reduce(i64::saturating_add)
+        partitions.filter_map(|at| self.lag_of(at, ends)).reduce(i64::saturating_add)
     }
 
     fn lag_of(&self, at: &TopicPartition, ends: &Offsets) -> Option<i64> {
@@ -111,17 +106,10 @@ impl Groups {
         let is_partial = answers.iter().any(|(_, is_whole)| !is_whole);
         let all: Vec<Group> = answers.into_iter().flat_map(|(groups, _)| groups).collect();
         // Offsets before ends: no group is ahead of its topic.
-        let partitions: BTreeSet<_> = all
-            .iter()
-            .flat_map(|group| group.committed.keys())
-            .collect();
+        let partitions: BTreeSet<_> = all.iter().flat_map(|group| group.committed.keys()).collect();
         let partitions: Vec<TopicPartition> = partitions.into_iter().cloned().collect();
         let ends = asker.fetch_offsets(cluster, &partitions, LATEST).await;
-        Self {
-            all,
-            ends,
-            is_partial,
-        }
+        Self { all, ends, is_partial }
     }
 
     /// The warning about running groups whose protocol a registered broker does not serve.
@@ -138,9 +126,8 @@ impl Groups {
             topic.is_none_or(|topic| group.committed.keys().any(|at| *at.topic == *topic))
         };
         let groups = self.all.iter().filter(reads);
-        let mut groups: Vec<_> = groups
-            .map(|group| (group.lag(&self.ends, topic), group))
-            .collect();
+        let mut groups: Vec<_> =
+            groups.map(|group| (group.lag(&self.ends, topic), group)).collect();
         groups.sort_by_key(|&(lag, group)| (Reverse(lag), group.described.group_id.as_str()));
         let row = |at: usize| {
             let (lag, group) = groups[at];
@@ -155,13 +142,7 @@ impl Groups {
             ]
         };
         let columns = &["Group", "State", "Members", "Lag", "Coordinator", "Type"];
-        page.add(Table::new(
-            query,
-            ("groups", "Groups"),
-            columns,
-            groups.len(),
-            &row,
-        ));
+        page.add(Table::new(query, ("groups", "Groups"), columns, groups.len(), &row));
         if topic.is_none() {
             page.facts.push(("Groups", Cell::count(groups.len())));
         }
@@ -189,13 +170,9 @@ async fn describe(
         Some(name) => request.groups.push(name),
         None => {
             is_whole = listed.error_code.is_none() && listed.groups.len() <= MAX_GROUPS;
-            request.groups.extend(
-                listed
-                    .groups
-                    .iter()
-                    .take(MAX_GROUPS)
-                    .map(|group| group.group_id.clone()),
-            );
+            request
+                .groups
+                .extend(listed.groups.iter().take(MAX_GROUPS).map(|group| group.group_id.clone()));
         }
     }
     if request.groups.is_empty() {
@@ -205,10 +182,7 @@ async fn describe(
         if described.error_code.is_some() {
             is_whole = false;
         } else if described.group_state.as_str() != "Dead" {
-            let own = listed
-                .groups
-                .iter()
-                .find(|one| one.group_id == described.group_id);
+            let own = listed.groups.iter().find(|one| one.group_id == described.group_id);
             groups.push(Group {
                 listed: own.cloned().unwrap_or_default(),
                 described,
@@ -233,22 +207,12 @@ async fn fetch_committed(
     group_id: Str,
 ) -> Option<BTreeMap<TopicPartition, i64>> {
     let version = connection.version_of::<OffsetFetchRequest>().ok()?;
-    let request = OffsetFetchRequest {
-        group_id,
-        topics: None,
-        ..OffsetFetchRequest::default()
-    };
-    let answer = connection
-        .call_with_version(version.min(OFFSET_FETCH_VERSION), &request)
-        .await
-        .ok()?;
+    let request = OffsetFetchRequest { group_id, topics: None, ..OffsetFetchRequest::default() };
+    let answer =
+        connection.call_with_version(version.min(OFFSET_FETCH_VERSION), &request).await.ok()?;
     let mut committed = BTreeMap::new();
     for topic in &answer.topics {
-        for one in topic
-            .partitions
-            .iter()
-            .filter(|one| one.committed_offset >= 0)
-        {
+        for one in topic.partitions.iter().filter(|one| one.committed_offset >= 0) {
             committed.insert(
                 TopicPartition::new(&topic.name, one.partition_index),
                 one.committed_offset,
@@ -261,9 +225,7 @@ async fn fetch_committed(
 /// The broker that leads the group's partition of `__consumer_offsets`.
 fn coordinator(cluster: &Cluster, name: &str) -> Option<i32> {
     let partitions = &cluster.topics.get(OFFSETS_TOPIC)?.partitions;
-    let count = i32::try_from(partitions.len())
-        .ok()
-        .filter(|count| *count > 0)?;
+    let count = i32::try_from(partitions.len()).ok().filter(|count| *count > 0)?;
     let at = usize::try_from(partition_for(name, count)).ok()?;
     Some(partitions.get(at)?.leader)
 }
@@ -293,15 +255,8 @@ pub(super) async fn group_page(
         for (member, count) in members.iter().zip(&mut counts) {
             let assignment =
                 from_versioned_or_later::<ConsumerProtocolAssignment>(&member.member_assignment);
-            let topics = assignment
-                .map(|read| read.assigned_partitions)
-                .unwrap_or_default();
-            *count = Some(
-                topics
-                    .iter()
-                    .map(|topic| topic.partitions.len())
-                    .sum::<usize>(),
-            );
+            let topics = assignment.map(|read| read.assigned_partitions).unwrap_or_default();
+            *count = Some(topics.iter().map(|topic| topic.partitions.len()).sum::<usize>());
             for topic in &topics {
                 // Clients write the assignment: only partitions that exist get a row.
                 let known = cluster
@@ -330,21 +285,12 @@ pub(super) async fn group_page(
             Cell::text(&member.client_id),
             Cell::text(member.client_host.trim_start_matches('/')),
             counts[at].map_or(Cell::Unknown, Cell::count),
-            member
-                .group_instance_id
-                .as_deref()
-                .map_or(Cell::Unknown, Cell::text),
+            member.group_instance_id.as_deref().map_or(Cell::Unknown, Cell::text),
             Cell::Code(member.member_id.to_string()),
         ]
     };
     let columns = &["Client", "Host", "Partitions", "Instance", "Member id"];
-    page.add(Table::new(
-        query,
-        ("members", "Members"),
-        columns,
-        members.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("members", "Members"), columns, members.len(), &row));
     let partitions: BTreeSet<&TopicPartition> =
         group.committed.keys().chain(owners.keys()).collect();
     let partitions: Vec<&TopicPartition> = partitions.into_iter().collect();
@@ -356,25 +302,10 @@ pub(super) async fn group_page(
             Cell::number(group.committed.get(at).copied()),
             Cell::number(ends.get(at).map(|(end, _)| *end)),
             Cell::number(group.lag_of(at, ends)),
-            owners
-                .get(at)
-                .map_or(Cell::Unknown, |member| Cell::text(&member.client_id)),
+            owners.get(at).map_or(Cell::Unknown, |member| Cell::text(&member.client_id)),
         ]
     };
-    let columns = &[
-        "Topic",
-        "Partition",
-        "Committed",
-        "End offset",
-        "Lag",
-        "Client",
-    ];
-    page.add(Table::new(
-        query,
-        ("partitions", "Partitions"),
-        columns,
-        partitions.len(),
-        &row,
-    ));
+    let columns = &["Topic", "Partition", "Committed", "End offset", "Lag", "Client"];
+    page.add(Table::new(query, ("partitions", "Partitions"), columns, partitions.len(), &row));
     page
 }

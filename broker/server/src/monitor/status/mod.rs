@@ -164,11 +164,7 @@ impl StatusPage {
     }
 
     async fn add_history(&self, query: &Query, cluster: &Cluster, page: &mut Page) {
-        let reasons = Reasons {
-            asker: &self.asker,
-            cluster,
-            answers: &self.answers,
-        };
+        let reasons = Reasons { asker: &self.asker, cluster, answers: &self.answers };
         reasons.add_causes(&mut page.findings).await;
         let question = match &query.subject {
             Subject::Topic(name) => Question::Topic(name.clone(), None),
@@ -181,9 +177,7 @@ impl StatusPage {
         };
         let mut answer = Answer::clone(&*reasons.answer(&question).await);
         // The tables have the leaders and replicas already.
-        answer
-            .notes
-            .retain(|note| !note.contains(" is led by ") && !note.starts_with("Topic "));
+        answer.notes.retain(|note| !note.contains(" is led by ") && !note.starts_with("Topic "));
         events::add_answer(query, page, &answer);
     }
 
@@ -201,9 +195,7 @@ impl StatusPage {
     }
 
     async fn cached_groups(&self, cluster: &Cluster) -> Arc<groups::Groups> {
-        self.groups
-            .get(groups::Groups::query_all(&self.asker, cluster))
-            .await
+        self.groups.get(groups::Groups::query_all(&self.asker, cluster)).await
     }
 
     async fn overview_page(&self, query: &Query) -> Page {
@@ -214,8 +206,7 @@ impl StatusPage {
         page.summary = Some(cluster.summary());
         if !broker.zk.is_connected() {
             let sentence = "This broker has no connection to ZooKeeper: its view of the cluster may be outdated.";
-            page.findings
-                .push(Rule::NoZooKeeper.error(sentence, "kafka-doctor.sh"));
+            page.findings.push(Rule::NoZooKeeper.error(sentence, "kafka-doctor.sh"));
         }
         cluster.add_brokers(query, &servers, &mut page);
         page.findings.extend(servers.iter().filter_map(|server| {
@@ -231,39 +222,24 @@ impl StatusPage {
 
     async fn topic_page(&self, query: &Query, name: &str) -> Page {
         let cluster = self.cached_cluster().await;
-        let partitions = cluster
-            .topics
-            .get(name)
-            .map_or(&[][..], |topic| &topic.partitions);
+        let partitions = cluster.topics.get(name).map_or(&[][..], |topic| &topic.partitions);
         let partitions = partitions.iter().take(MAX_TOPIC_PARTITIONS);
-        let partitions: Vec<_> = partitions
-            .map(|one| TopicPartition::new(name, one.index))
-            .collect();
+        let partitions: Vec<_> =
+            partitions.map(|one| TopicPartition::new(name, one.index)).collect();
         let mut found = Vec::new();
         for timestamp in [EARLIEST, LATEST, OLDEST_RECORD] {
-            found.push(
-                self.asker
-                    .fetch_offsets(&cluster, &partitions, timestamp)
-                    .await,
-            );
+            found.push(self.asker.fetch_offsets(&cluster, &partitions, timestamp).await);
         }
         let offsets = |partition| {
             let at = TopicPartition::new(name, partition);
             let [first, end, oldest] = [0, 1, 2].map(|kind| found[kind].get(&at));
             let oldest_ms = oldest.map(|(_, ms)| *ms).filter(|ms| *ms > 0);
-            [
-                first.map(|(offset, _)| *offset),
-                end.map(|(offset, _)| *offset),
-                oldest_ms,
-            ]
+            [first.map(|(offset, _)| *offset), end.map(|(offset, _)| *offset), oldest_ms]
         };
         let mut page = cluster.topic_page(query, name, &offsets);
         if !page.is_missing {
-            page.facts
-                .push(("Retention", retention_cell(&self.asker.broker, name)));
-            self.cached_groups(&cluster)
-                .await
-                .add_to(query, &mut page, Some(name));
+            page.facts.push(("Retention", retention_cell(&self.asker.broker, name)));
+            self.cached_groups(&cluster).await.add_to(query, &mut page, Some(name));
         }
         page
     }
@@ -273,10 +249,7 @@ impl StatusPage {
 type Offsets = HashMap<TopicPartition, (i64, i64)>;
 
 fn is_up(cluster: &Cluster, id: i32) -> bool {
-    cluster
-        .brokers
-        .get(&id)
-        .is_some_and(|broker| broker.state == BrokerState::Up)
+    cluster.brokers.get(&id).is_some_and(|broker| broker.state == BrokerState::Up)
 }
 
 /// `168 h, 1.0 GiB`
@@ -302,10 +275,7 @@ fn retention_cell(broker: &Broker, topic: &str) -> Cell {
 async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
     let (connect, is_tls) = {
         let config = broker.config();
-        (
-            ConnectString::parse(&config.zookeeper_connect),
-            config.zookeeper_ssl_client_enable,
-        )
+        (ConnectString::parse(&config.zookeeper_connect), config.zookeeper_ssl_client_enable)
     };
     let server = |listed: proto::zk::client::Server| Server {
         client: Some((listed.host.clone(), listed.port)),

@@ -27,10 +27,8 @@ async fn inquire_one(asker: &Asker, id: i32, inquiry: &Inquiry) -> Option<Reply>
     if id == asker.broker.id {
         return inquiry::reply(&asker.broker, inquiry).await;
     }
-    let request = DescribeLogDirsRequest {
-        topics: Some(Vec::new()),
-        unknown_tags: inquiry.to_tags(),
-    };
+    let request =
+        DescribeLogDirsRequest { topics: Some(Vec::new()), unknown_tags: inquiry.to_tags() };
     let response = asker.connect(id).await?.call(&request).await.ok()?;
     Reply::from_tags(&response.unknown_tags)
 }

@@ -45,11 +45,7 @@ impl Reasons<'_> {
             Question::Topic(name, _) => {
                 let topic = self.cluster.topics.get(name).into_iter();
                 let partitions = topic.flat_map(|topic| &topic.partitions);
-                ids.extend(
-                    partitions
-                        .map(|one| one.leader)
-                        .chain(self.cluster.controller),
-                );
+                ids.extend(partitions.map(|one| one.leader).chain(self.cluster.controller));
             }
             Question::Recent => ids.extend(self.cluster.controller),
             _ => {}
@@ -60,24 +56,14 @@ impl Reasons<'_> {
 
     async fn add_answers_of_others(&self, question: &Question, answer: &mut Answer) {
         let pairs = question.to_pairs().into_iter();
-        let inquiry = Inquiry::Why(
-            pairs
-                .map(|(name, value)| (name.to_owned(), value))
-                .collect(),
-        );
+        let inquiry = Inquiry::Why(pairs.map(|(name, value)| (name.to_owned(), value)).collect());
         let asked_ms = now_ms();
         let ids = self.brokers_to_ask(question, answer);
         let replies = peers::inquire(self.asker, ids, &inquiry).await;
-        let has_replica = answer
-            .notes
-            .iter()
-            .any(|note| note.starts_with("On broker "));
+        let has_replica = answer.notes.iter().any(|note| note.starts_with("On broker "));
         let mut fetched = Vec::new();
         for mut reply in replies.into_iter().filter_map(|(_, reply)| reply) {
-            events::correct_clock(
-                &mut reply.answer.events,
-                reply.now_ms.saturating_sub(asked_ms),
-            );
+            events::correct_clock(&mut reply.answer.events, reply.now_ms.saturating_sub(asked_ms));
             fetched.append(&mut reply.answer.events);
             // Only a replica knows why it keeps its segments.
             for note in &reply.answer.notes {
@@ -103,11 +89,7 @@ impl Reasons<'_> {
                 current.map(|entry| entry.sentence.clone())
             };
             if let Some(question) = &finding.question {
-                let kind = if finding.rule == Rule::Leaderless {
-                    Kind::Leader
-                } else {
-                    Kind::Isr
-                };
+                let kind = if finding.rule == Rule::Leaderless { Kind::Leader } else { Kind::Isr };
                 let answer = self.answer(question).await;
                 finding.why = reason(&answer.events, &|entry| entry.kind == kind);
             } else if finding.rule == Rule::BrokerDown {

@@ -31,10 +31,7 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
     keys.sort_by(|a, b| (a.source, &a.name).cmp(&(b.source, &b.name)));
     let row = |at: usize| {
         let key = &keys[at];
-        let value = key
-            .value
-            .as_ref()
-            .map(|value| shown_value(&key.name, value));
+        let value = key.value.as_ref().map(|value| shown_value(&key.name, value));
         vec![
             Cell::Code(key.name.clone()),
             value.map_or(Cell::Unknown, Cell::Code),
@@ -47,12 +44,6 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
         ]
     };
     let columns = &["Setting", "Value", "Set by", "Meaning"];
-    page.add(Table::new(
-        query,
-        ("settings", "Settings"),
-        columns,
-        keys.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("settings", "Settings"), columns, keys.len(), &row));
     page
 }

@@ -117,10 +117,8 @@ impl Connection {
             return;
         };
         let waiting = State::Waiting(request, self.stream.clone(), self.broker.clone());
-        let shared = Arc::new(Shared {
-            state: Mutex::new(waiting),
-            connection: cx.waker().clone(),
-        });
+        let shared =
+            Arc::new(Shared { state: Mutex::new(waiting), connection: cx.waker().clone() });
         self.loan = Some(Loan(shared.clone()));
         // gives the request its new waker
         shared.wake();
@@ -134,11 +132,7 @@ impl Connection {
                 return Some(at);
             }
             State::Answered(
-                InProgress {
-                    work: Work::Answered(Answer::Frame(frame, _)),
-                    timed,
-                    ..
-                },
+                InProgress { work: Work::Answered(Answer::Frame(frame, _)), timed, .. },
                 written,
             ) => {
                 self.oldest += 1;

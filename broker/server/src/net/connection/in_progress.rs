@@ -33,14 +33,7 @@ pub(super) enum Work {
 
 impl InProgress {
     pub(super) fn new(work: Work, timed: Option<RequestTimer>, reserved: Reservation) -> Self {
-        Self {
-            work,
-            timed,
-            reserved,
-            signal: None,
-            is_fresh: false,
-            is_direct: false,
-        }
+        Self { work, timed, reserved, signal: None, is_fresh: false, is_direct: false }
     }
 
     /// Asks for the answer; how many bytes it has, if it is here now.

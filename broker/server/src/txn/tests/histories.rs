@@ -64,10 +64,7 @@ const CLIENTS: usize = 4;
 
 impl History {
     fn new(seed: u64) -> Self {
-        let now = Now {
-            mono_ms: 0,
-            wall_ms: 1_000_000,
-        };
+        let now = Now { mono_ms: 0, wall_ms: 1_000_000 };
         let mut coordinator = TransactionCoordinator::new(Config::default(), now);
         coordinator.set_partition_count(1);
         let mut history = Self {
@@ -162,8 +159,7 @@ impl History {
             }
             results.push((partition.clone(), marked));
         }
-        self.coordinator
-            .on_markers_written(self.now, &markers, results);
+        self.coordinator.on_markers_written(self.now, &markers, results);
         self.settle();
     }
 
@@ -207,27 +203,21 @@ impl History {
         let (token, now) = (Token(self.next_token), self.now);
         let mut adds = None;
         let Some(producer) = client.producer else {
-            let request = InitRequest {
-                transactional_id: id,
-                ..init(10_000, None)
-            };
+            let request = InitRequest { transactional_id: id, ..init(10_000, None) };
             self.next_id += 1;
-            self.coordinator
-                .init_producer(now, token, &request, Some(self.next_id));
+            self.coordinator.init_producer(now, token, &request, Some(self.next_id));
             return self.asked(who, client, token, None);
         };
         match (&mut client.open, client.decided) {
             (Some((_, written)), decided) if decided.is_some() || written.len() > 1 => {
                 let commit = decided.unwrap_or_else(|| self.chance.one_in(2));
                 client.decided = Some(commit);
-                self.coordinator
-                    .end_transaction(now, token, &id, producer, commit);
+                self.coordinator.end_transaction(now, token, &id, producer, commit);
             }
             _ => {
                 let partition = TopicPartition::new("t", self.chance.below(4) as i32);
                 let added = vec![partition.clone()];
-                self.coordinator
-                    .add_partitions(now, token, &id, producer, added);
+                self.coordinator.add_partitions(now, token, &id, producer, added);
                 adds = Some(partition);
             }
         }
@@ -362,8 +352,7 @@ fn transactions_are_whole_whatever_fails() {
         history.judge();
         let count_acknowledged = |commit| {
             let ends = history.ends.iter();
-            ends.filter(|(_, acknowledged)| *acknowledged == Some(commit))
-                .count()
+            ends.filter(|(_, acknowledged)| *acknowledged == Some(commit)).count()
         };
         committed += count_acknowledged(true);
         aborted += count_acknowledged(false);

@@ -6,10 +6,7 @@ use super::super::session_cache::EVICTION_MS;
 use super::*;
 
 fn open(sessions: &FetchSessions, now_ms: u64, partitions: i32, follower: bool) -> i32 {
-    let asked = |partition| FetchPartition {
-        partition,
-        ..FetchPartition::default()
-    };
+    let asked = |partition| FetchPartition { partition, ..FetchPartition::default() };
     let request = FetchRequest {
         replica_id: if follower { 2 } else { -1 },
         session_epoch: INITIAL_EPOCH,
@@ -79,11 +76,7 @@ fn a_full_cache_gives_no_session_to_newcomers() {
     assert_eq!(open(&sessions, 0, 3, false), 1);
     assert_eq!(open(&sessions, 0, 3, false), 2);
     assert_eq!(open(&sessions, 1000, 9, false), NO_SESSION, "both are new");
-    assert_ne!(
-        open(&sessions, 1000, 1, true),
-        NO_SESSION,
-        "a follower goes first"
-    );
+    assert_ne!(open(&sessions, 1000, 1, true), NO_SESSION, "a follower goes first");
     assert_eq!(sessions.count(), (2, 4));
 }
 
@@ -102,9 +95,7 @@ fn a_name_that_no_topic_can_have_stays_in_no_session() {
         topics: vec![topic("x".repeat(249))],
         ..FetchRequest::default()
     };
-    let BegunFetch {
-        context, wanted, ..
-    } = begin(&sessions, &request);
+    let BegunFetch { context, wanted, .. } = begin(&sessions, &request);
     assert!(matches!(context, Context::Incremental { .. }));
     assert_eq!(wanted.len(), 2);
     request.topics = vec![topic("x".repeat(250))];
@@ -114,9 +105,7 @@ fn a_name_that_no_topic_can_have_stays_in_no_session() {
     assert!(matches!(context, Context::Refused(code) if code == not_found));
     // the client begins again, and is answered without a session
     (request.session_id, request.session_epoch) = (NO_SESSION, INITIAL_EPOCH);
-    let BegunFetch {
-        context, wanted, ..
-    } = begin(&sessions, &request);
+    let BegunFetch { context, wanted, .. } = begin(&sessions, &request);
     assert!(matches!(context, Context::Sessionless));
     assert_eq!(wanted.len(), 1);
     assert_eq!(sessions.count(), (0, 0));
@@ -131,10 +120,7 @@ fn sessions_share_room_for_partitions() {
     assert_eq!(open(&sessions, 0, 5, false), NO_SESSION);
     let second = open(&sessions, 0, 4, false);
     assert_ne!(second, NO_SESSION);
-    assert!(
-        !lock(&sessions.cache).touch(second, 5, 1),
-        "it grew too large"
-    );
+    assert!(!lock(&sessions.cache).touch(second, 5, 1), "it grew too large");
     assert_eq!(sessions.count(), (1, 6));
     assert_ne!(open(&sessions, EVICTION_MS + 1, 10, false), NO_SESSION);
     assert_eq!(sessions.count(), (1, 10));
@@ -142,10 +128,7 @@ fn sessions_share_room_for_partitions() {
 
 #[test]
 fn a_partition_that_is_named_again_is_read_once() {
-    let partition = |fetch_offset| FetchPartition {
-        fetch_offset,
-        ..FetchPartition::default()
-    };
+    let partition = |fetch_offset| FetchPartition { fetch_offset, ..FetchPartition::default() };
     let request = FetchRequest {
         topics: vec![FetchTopic {
             topic: "t".into(),

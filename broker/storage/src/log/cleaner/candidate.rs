@@ -43,11 +43,7 @@ impl LogSummary {
     pub(super) fn segments_between(&self, from: i64, to: i64) -> Range<usize> {
         let up_to = |offset: i64| self.segments.partition_point(|s| s.base_offset <= offset);
         let end = self.segments.partition_point(|s| s.base_offset < to);
-        let begin = if from < to {
-            up_to(from).saturating_sub(1)
-        } else {
-            end
-        };
+        let begin = if from < to { up_to(from).saturating_sub(1) } else { end };
         begin.min(end)..end
     }
 
@@ -121,10 +117,7 @@ impl DirtyRange {
             end,
             bytes: size(survey.segments_between(first.min(end), end)),
             clean_bytes: size(0..survey.segments.partition_point(|s| s.base_offset < first)),
-            overdue_ms: now_ms
-                .saturating_sub(most_lag.max(0))
-                .saturating_sub(oldest)
-                .max(0),
+            overdue_ms: now_ms.saturating_sub(most_lag.max(0)).saturating_sub(oldest).max(0),
         })
     }
 
@@ -143,10 +136,7 @@ impl DirtyRange {
 
 /// Neighbours that fit into one segment together, so that a log does not come to consist of small ones.
 pub(super) fn group_segments(survey: &LogSummary, segments: Range<usize>) -> Vec<Range<usize>> {
-    let (most, most_index) = (
-        survey.config.segment_bytes,
-        survey.config.segment_index_bytes,
-    );
+    let (most, most_index) = (survey.config.segment_bytes, survey.config.segment_index_bytes);
     let mut groups: Vec<Range<usize>> = Vec::new();
     let (mut size, mut index_size) = (0, 0);
     for at in segments {
@@ -241,10 +231,7 @@ mod tests {
 
     #[test]
     fn small_segments_become_one_as_far_as_they_fit() {
-        let config = LogConfig {
-            segment_bytes: 350,
-            ..LogConfig::default()
-        };
+        let config = LogConfig { segment_bytes: 350, ..LogConfig::default() };
         let mut survey = survey(0, 100, config);
         assert_eq!(group_segments(&survey, 0..8), [0..3, 3..6, 6..8]);
         survey.segments[1].size = 1000;
@@ -252,9 +239,6 @@ mod tests {
         for segment in &mut survey.segments[4..] {
             segment.base_offset += i64::from(i32::MAX);
         }
-        assert_eq!(
-            group_segments(&survey, 0..6),
-            [0..1, 1..2, 2..3, 3..4, 4..6]
-        );
+        assert_eq!(group_segments(&survey, 0..6), [0..1, 1..2, 2..3, 3..4, 4..6]);
     }
 }

@@ -84,11 +84,7 @@ pub enum CleanError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("segment {segment}, byte {position}: {why}")]
-    Damaged {
-        segment: i64,
-        position: u64,
-        why: String,
-    },
+    Damaged { segment: i64, position: u64, why: String },
     #[error(
         "one batch has more keys than there is memory for: raise log.cleaner.dedupe.buffer.size"
     )]
@@ -130,11 +126,7 @@ impl Times for FromFiles<'_> {
 }
 
 fn damage_error(segment: &SealedSegment, position: u64, why: impl ToString) -> CleanError {
-    CleanError::Damaged {
-        segment: segment.base_offset,
-        position,
-        why: why.to_string(),
-    }
+    CleanError::Damaged { segment: segment.base_offset, position, why: why.to_string() }
 }
 
 impl Job {
@@ -161,10 +153,7 @@ impl Job {
         // the map may have keys of the next batch, which it had no room for as a whole
         self.sync_up_to(end + 1)?;
         let mut transactions = Transactions::new(aborted);
-        let mut newest = NewestRecords {
-            part: self.dirt.first..end,
-            of: NewestIndex::Keys(map),
-        };
+        let mut newest = NewestRecords { part: self.dirt.first..end, of: NewestIndex::Keys(map) };
         let whole = 0..self.survey.segments_between(0, end).end;
         for group in group_segments(&self.survey, whole) {
             let cleaned = round.clean_segments(group, &mut newest, &mut transactions)?;
@@ -390,11 +379,7 @@ impl<A: CleanerHost> Round<'_, A> {
             }
         }
         self.write(&mut output)?;
-        Ok(CleanedSegment {
-            replaces: replaces.to_vec(),
-            segment: output.finish(modified)?,
-            end,
-        })
+        Ok(CleanedSegment { replaces: replaces.to_vec(), segment: output.finish(modified)?, end })
     }
 
     fn write(&mut self, output: &mut Output) -> Result<(), CleanError> {
@@ -504,11 +489,7 @@ fn whole_batch<'a>(
     match found {
         Ok(Some((_, batch))) => Ok(Some(batch)),
         Ok(None) if position == sealed.size => Ok(None),
-        Ok(None) => Err(damage_error(
-            sealed,
-            position,
-            "the rest is not a whole batch",
-        )),
+        Ok(None) => Err(damage_error(sealed, position, "the rest is not a whole batch")),
         Err(ScanError::Io(e)) => Err(e.into()),
         Err(ScanError::Records(why)) => Err(damage_error(sealed, position, why)),
     }

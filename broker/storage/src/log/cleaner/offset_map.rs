@@ -50,11 +50,7 @@ impl OffsetMap {
             if offset == 0 || [one, two] == hash {
                 return at;
             }
-            at = if at + 1 == self.slots.len() {
-                0
-            } else {
-                at + 1
-            };
+            at = if at + 1 == self.slots.len() { 0 } else { at + 1 };
         }
     }
 
@@ -100,11 +96,7 @@ impl OffsetMap {
             }
         }
         words[..count].sort_unstable();
-        Offsets {
-            slots,
-            count,
-            next: 0,
-        }
+        Offsets { slots, count, next: 0 }
     }
 
     /// Used share of the memory, 0 to 1.

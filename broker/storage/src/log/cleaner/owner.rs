@@ -43,9 +43,7 @@ impl Log {
         let all = self.producers.producers().iter();
         all.map(|(id, producer)| {
             let data = producer.batches.back();
-            let last = data.map_or(LastOf::Marker(producer.epoch), |b| {
-                LastOf::Data(b.last_offset)
-            });
+            let last = data.map_or(LastOf::Marker(producer.epoch), |b| LastOf::Data(b.last_offset));
             (*id, last)
         })
         .collect()
@@ -114,9 +112,7 @@ impl Log {
         }
         let segments = self.segments.range(replaced.clone());
         let mut pairs = segments.zip(&cleaned.replaces);
-        pairs
-            .all(|(is, was)| is_same_segment(is, was))
-            .then_some(replaced)
+        pairs.all(|(is, was)| is_same_segment(is, was)).then_some(replaced)
     }
 
     /// Whether everything that the survey names from this offset on is still there.
@@ -136,14 +132,11 @@ impl Log {
         let at = replaced.start;
         let old: Vec<_> = self.segments.drain(replaced).collect();
         let bases: Vec<i64> = old.iter().map(|s| s.base_offset).collect();
-        let scheduled = old
-            .into_iter()
-            .try_for_each(|old| self.schedule_deletion(old));
+        let scheduled = old.into_iter().try_for_each(|old| self.schedule_deletion(old));
         let done = scheduled.and_then(|()| segment.rename(""));
         self.segments.insert(at, segment);
         done?;
-        self.producers
-            .remove_snapshots(|offset| offset != base && bases.contains(&offset))
+        self.producers.remove_snapshots(|offset| offset != base && bases.contains(&offset))
     }
 }
 

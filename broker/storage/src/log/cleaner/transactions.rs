@@ -30,17 +30,12 @@ impl Transactions {
     /// `aborted`: those that touch what is passed, in any order.
     pub(super) fn new(mut aborted: Vec<AbortedTxn>) -> Self {
         aborted.sort_unstable_by_key(|txn| std::cmp::Reverse(txn.first_offset));
-        Self {
-            aborted,
-            ..Self::default()
-        }
+        Self { aborted, ..Self::default() }
     }
 
     fn advance_to(&mut self, offset: i64) {
         while let Some(txn) = self.aborted.last().filter(|t| t.first_offset <= offset) {
-            self.aborting
-                .entry(txn.producer_id)
-                .or_insert((*txn, false));
+            self.aborting.entry(txn.producer_id).or_insert((*txn, false));
             self.aborted.pop();
         }
     }

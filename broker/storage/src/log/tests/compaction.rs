@@ -22,11 +22,7 @@ fn compacted() -> LogConfig {
 
 /// Buffers with room for `keys` keys.
 fn means(keys: usize) -> CleanerBuffers {
-    CleanerBuffers {
-        map: 24 * (keys + 2) * 2,
-        load_factor: 0.5,
-        buffer: 300,
-    }
+    CleanerBuffers { map: 24 * (keys + 2) * 2, load_factor: 0.5, buffer: 300 }
 }
 
 struct Here<'a> {
@@ -230,10 +226,7 @@ impl World {
         if self.batches.last() != Some(&self.log.log_end()) {
             self.batches.push(self.log.log_end());
         }
-        self.log
-            .take_files_to_delete()
-            .iter()
-            .for_each(FileToDelete::remove);
+        self.log.take_files_to_delete().iter().for_each(FileToDelete::remove);
     }
 
     /// The time of tombstones passes. That of the old formats is counted from file to file.
@@ -274,18 +267,11 @@ impl World {
                 ..Default::default()
             });
             for (_, key, value) in &rows {
-                batch.append(
-                    self.now,
-                    key.as_deref(),
-                    value.as_deref(),
-                    std::iter::empty(),
-                );
+                batch.append(self.now, key.as_deref(), value.as_deref(), std::iter::empty());
             }
             bytes = batch.build().unwrap();
         }
-        self.log
-            .append_as_follower(&bytes.into(), self.now)
-            .unwrap();
+        self.log.append_as_follower(&bytes.into(), self.now).unwrap();
         self.rows.extend(rows.into_iter().map(|row| (row, None)));
     }
 
@@ -307,23 +293,13 @@ impl World {
             ..Default::default()
         });
         for (_, key, value) in &rows {
-            batch.append(
-                self.now,
-                key.as_deref(),
-                value.as_deref(),
-                std::iter::empty(),
-            );
+            batch.append(self.now, key.as_deref(), value.as_deref(), std::iter::empty());
         }
         let bytes = batch.build().unwrap().into();
         let mut scratch = Vec::new();
         let log = &mut self.log;
-        let done = log.append_as_leader(
-            &bytes,
-            Origin::Client,
-            LeaderEpoch(0),
-            self.now,
-            &mut scratch,
-        );
+        let done =
+            log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), self.now, &mut scratch);
         assert_eq!(done.unwrap().first_offset, rows[0].0);
         self.sequences.insert(producer, last + records.len() as i32);
         let of = transactional.then_some(producer);
@@ -334,15 +310,10 @@ impl World {
         if !self.is_open(producer) {
             return;
         }
-        let marker = EndTxnMarker {
-            commit,
-            coordinator_epoch: 0,
-        };
+        let marker = EndTxnMarker { commit, coordinator_epoch: 0 };
         let mut bytes = control_batch(marker, self.now, producer.into(), 0).unwrap();
         set_base_offset(&mut bytes, self.log.log_end());
-        self.log
-            .append_as_follower(&bytes.into(), self.now)
-            .unwrap();
+        self.log.append_as_follower(&bytes.into(), self.now).unwrap();
         let offset = self.log.log_end() - 1;
         self.ends.push((offset, producer, commit));
     }
@@ -458,8 +429,7 @@ fn put(log: &mut Log, key: u8, value: Option<&[u8]>, now: i64) {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(now, Some(&[key]), value, std::iter::empty());
     let bytes = batch.build().unwrap().into();
-    log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), now, &mut Vec::new())
-        .unwrap();
+    log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), now, &mut Vec::new()).unwrap();
     log.set_high_watermark(log.log_end());
 }
 
@@ -544,18 +514,14 @@ fn a_log_that_was_cut_or_deleted_meanwhile_takes_nothing() {
         match what {
             0 => drop(log.truncate_to(log.log_end() - 1, NOW).unwrap()),
             1 => {
-                log.advance_log_start(log.summary().segments[3].base_offset)
-                    .unwrap();
+                log.advance_log_start(log.summary().segments[3].base_offset).unwrap();
                 log.delete_old_segments(NOW).unwrap();
             }
             _ => log = fresh(compacted()).1,
         }
         let before = committed(&mut log);
         let survey = job.survey.clone();
-        let here = &mut Here {
-            log: &mut log,
-            survey,
-        };
+        let here = &mut Here { log: &mut log, survey };
         job.run(means(100), here).unwrap_err();
         remove_unfinished(dir.path());
         assert_eq!(committed(&mut log), before, "{what}");
@@ -628,10 +594,7 @@ fn idempotent_producer_continues_after_a_start_without_snapshots() {
     }
     drop(log);
     let mut log = reload(dir.path());
-    assert!(matches!(
-        send(&mut log, 9),
-        Err(LogError::OutOfOrderSequence(_))
-    ));
+    assert!(matches!(send(&mut log, 9), Err(LogError::OutOfOrderSequence(_))));
     assert!(send(&mut log, 2).unwrap().duplicate);
     send(&mut log, 3).unwrap();
 }

@@ -33,11 +33,7 @@ fn twenty(config: LogConfig) -> (tempfile::TempDir, usize) {
 }
 
 fn load(dir: &Path, clean: bool, recovery_point: i64) -> Log {
-    let options = LoadOptions {
-        clean,
-        recovery_point,
-        ..options(config())
-    };
+    let options = LoadOptions { clean, recovery_point, ..options(config()) };
     let mut log = Log::load(dir, options).unwrap();
     log.set_high_watermark(log.log_end());
     log
@@ -75,10 +71,7 @@ fn a_damaged_batch_costs_no_other_that_was_flushed() {
 #[test]
 fn batches_after_a_damaged_size_are_found_again() {
     for segment_bytes in [2000, 1 << 20] {
-        let (dir, size) = twenty(LogConfig {
-            segment_bytes,
-            ..config()
-        });
+        let (dir, size) = twenty(LogConfig { segment_bytes, ..config() });
         let data = path(dir.path(), ".log");
         flip(&data, size + SIZE + 2);
         std::fs::remove_file(path(dir.path(), ".index")).unwrap();
@@ -92,10 +85,7 @@ fn batches_after_a_damaged_size_are_found_again() {
 
 #[test]
 fn readers_meet_a_damaged_header_and_continue_behind_it() {
-    let (dir, size) = twenty(LogConfig {
-        segment_bytes: 1 << 20,
-        ..config()
-    });
+    let (dir, size) = twenty(LogConfig { segment_bytes: 1 << 20, ..config() });
     let data = path(dir.path(), ".log");
     let sound = std::fs::read(&data).unwrap();
     let with_size = |of_second: i32| {
@@ -115,10 +105,7 @@ fn readers_meet_a_damaged_header_and_continue_behind_it() {
 
 #[test]
 fn a_log_whose_first_batch_is_damaged_is_written_and_truncated() {
-    let (dir, _) = twenty(LogConfig {
-        segment_bytes: 1 << 20,
-        ..config()
-    });
+    let (dir, _) = twenty(LogConfig { segment_bytes: 1 << 20, ..config() });
     let data = path(dir.path(), ".log");
     let mut bytes = std::fs::read(&data).unwrap();
     // a size below zero
@@ -175,12 +162,8 @@ fn a_torn_tail_is_not_kept() {
 fn a_start_beyond_the_end_deletes_nothing_after_a_clean_stop() {
     for (clean, want) in [(true, (0, 20)), (false, (1000, 1000))] {
         let (dir, _) = twenty(config());
-        let options = LoadOptions {
-            clean,
-            log_start: 1000,
-            recovery_point: 20,
-            ..options(config())
-        };
+        let options =
+            LoadOptions { clean, log_start: 1000, recovery_point: 20, ..options(config()) };
         let mut log = Log::load(dir.path(), options).unwrap();
         log.set_high_watermark(log.log_end());
         assert_eq!((log.log_start(), log.log_end()), want);

@@ -7,13 +7,9 @@ use crate::log::LogError;
 fn search_of_an_expensive_batch_is_deferred_to_the_caller() {
     let (_dir, mut log) = fresh(LogConfig::default());
     append(&mut log, &[vec![1]], NOW - 9);
-    let many = BatchOptions {
-        compression: Compression::Gzip,
-        ..BatchOptions::default()
-    };
+    let many = BatchOptions { compression: Compression::Gzip, ..BatchOptions::default() };
     let many = batch(&vec![vec![0]; 5000], NOW, many);
-    log.append_as_leader(&many, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
-        .unwrap();
+    log.append_as_leader(&many, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new()).unwrap();
     let mut find = |timestamp, disk| log.offset_for_timestamp(timestamp, &mut Vec::new(), disk);
     for (timestamp, offset) in [(NOW - 9, 0), (NOW, 1), (NOW + 4999, 5000)] {
         let found = find(timestamp, Disk::Wait).unwrap();

@@ -37,20 +37,13 @@ fn indexes_are_open_only_while_they_are_used() {
     let open = std::fs::read_dir("/proc/self/fd").unwrap();
     let open = open.filter_map(|fd| std::fs::read_link(fd.unwrap().path()).ok());
     let open: Vec<_> = open.filter(|file| file.starts_with(dir.path())).collect();
-    assert!(
-        open.iter()
-            .all(|file| file.extension() == Some("log".as_ref())),
-        "{open:?}"
-    );
+    assert!(open.iter().all(|file| file.extension() == Some("log".as_ref())), "{open:?}");
 }
 
 #[test]
 fn a_clock_that_is_set_back_does_not_put_flushes_off() {
     let flush_ms = 1000;
-    let (_dir, mut log) = fresh(LogConfig {
-        flush_ms,
-        ..config()
-    });
+    let (_dir, mut log) = fresh(LogConfig { flush_ms, ..config() });
     append(&mut log, &[vec![1]], NOW);
     assert!(!log.is_flush_due(NOW + flush_ms - 1));
     assert!(log.is_flush_due(NOW + flush_ms));
@@ -60,11 +53,8 @@ fn a_clock_that_is_set_back_does_not_put_flushes_off() {
 #[test]
 fn write_back_is_due_once_for_each_complete_piece() {
     let megabyte = vec![7; 1 << 20];
-    let (_dir, mut log) = fresh(LogConfig {
-        segment_bytes: 20 << 20,
-        max_message_bytes: 2 << 20,
-        ..config()
-    });
+    let (_dir, mut log) =
+        fresh(LogConfig { segment_bytes: 20 << 20, max_message_bytes: 2 << 20, ..config() });
     let mut due = Vec::new();
     for n in 1..=30 {
         append(&mut log, std::slice::from_ref(&megabyte), NOW);
@@ -89,10 +79,7 @@ fn whether_a_log_has_everything_after_a_power_cut() {
     assert_eq!(log.last_active_epoch(), LeaderEpoch(0));
     // but for one that was alone in sync, once the disk has what was there before
     log.mark_sole_isr(LeaderEpoch(5)).unwrap();
-    assert_eq!(
-        (log.sole_isr_epoch(), log.last_active_epoch()),
-        (None, LeaderEpoch(0))
-    );
+    assert_eq!((log.sole_isr_epoch(), log.last_active_epoch()), (None, LeaderEpoch(0)));
     for job in log.take_flush_jobs() {
         log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }
@@ -103,10 +90,7 @@ fn whether_a_log_has_everything_after_a_power_cut() {
     append(&mut log, &[vec![2]], NOW);
     log.mark_sole_isr(LeaderEpoch(6)).unwrap();
     assert_eq!(log.sole_isr_epoch(), Some(LeaderEpoch(5)));
-    let (_dir, log) = fresh(LogConfig {
-        flush_messages: 1,
-        ..config()
-    });
+    let (_dir, log) = fresh(LogConfig { flush_messages: 1, ..config() });
     assert_eq!(log.last_active_epoch(), LeaderEpoch::MAX);
 }
 
@@ -150,8 +134,5 @@ fn batches_that_cannot_be_written_together_fail_together() {
         assert_eq!(taken.unwrap().first_offset, offset);
     }
     assert!(matches!(log.write_staged(NOW), Err(LogError::Io(_))));
-    assert!(matches!(
-        log.write_staged(NOW),
-        Err(LogError::Poisoned { .. })
-    ));
+    assert!(matches!(log.write_staged(NOW), Err(LogError::Poisoned { .. })));
 }

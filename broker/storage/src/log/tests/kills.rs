@@ -23,9 +23,7 @@ fn kill(world: &mut World, share: f64) {
     let name = segment::file_name(old.segments[last].base_offset, ".log");
     let torn = batch(&[vec![1; 200]], NOW, BatchOptions::default());
     let torn = &torn[..(torn.len() as f64 * share) as usize];
-    let file = OpenOptions::new()
-        .append(true)
-        .open(world.dir.path().join(name));
+    let file = OpenOptions::new().append(true).open(world.dir.path().join(name));
     file.unwrap().write_all(torn).unwrap();
     let options = after_a_kill(old.offsets(), config());
     let mut log = Log::load(world.dir.path(), options).unwrap();
@@ -69,9 +67,8 @@ fn nothing_is_written_for_a_log_that_is_as_it_was() {
     let files = || {
         let all = std::fs::read_dir(dir.path()).unwrap().map(Result::unwrap);
         let changed = |of: &Metadata| (of.ino(), of.len(), of.ctime(), of.ctime_nsec());
-        let mut all: Vec<_> = all
-            .map(|file| (file.file_name(), changed(&file.metadata().unwrap())))
-            .collect();
+        let mut all: Vec<_> =
+            all.map(|file| (file.file_name(), changed(&file.metadata().unwrap()))).collect();
         all.sort();
         all
     };
@@ -79,10 +76,7 @@ fn nothing_is_written_for_a_log_that_is_as_it_was() {
     let options = after_a_kill(offsets, LogConfig::default());
     let mut log = Log::load(dir.path(), options).unwrap();
     assert_eq!(files(), before);
-    assert_eq!(
-        (log.log_end(), log.latest_epoch()),
-        (30, Some(LeaderEpoch(3)))
-    );
+    assert_eq!((log.log_end(), log.latest_epoch()), (30, Some(LeaderEpoch(3))));
     // and yet all is known
     let again = batch(&[vec![7; 100]], NOW, idempotent(29));
     let taken = log.append_as_leader(&again, Origin::Client, LeaderEpoch(3), NOW, &mut Vec::new());

@@ -22,10 +22,7 @@ fn a_new_producer_begins_with_the_first_batch_that_has_been_here() {
     for sequence in [2, 0, 4] {
         let bytes = in_transaction(sequence);
         let header = BatchHeader::parse(&bytes).unwrap().unwrap();
-        assert_eq!(
-            log.begin_verification(&header),
-            ProducerTxnStatus::Outside(None)
-        );
+        assert_eq!(log.begin_verification(&header), ProducerTxnStatus::Outside(None));
     }
     let mut send = |sequence| {
         let bytes = in_transaction(sequence);
@@ -42,17 +39,13 @@ fn a_new_producer_begins_with_the_first_batch_that_has_been_here() {
 fn a_transaction_that_has_ended_is_not_open_again_when_its_producer_has_expired() {
     let (_dir, mut log) = fresh(config());
     let send = |log: &mut Log, bytes: &Bytes, origin| {
-        log.append_as_leader(bytes, origin, LeaderEpoch(0), NOW, &mut Vec::new())
-            .unwrap();
+        log.append_as_leader(bytes, origin, LeaderEpoch(0), NOW, &mut Vec::new()).unwrap();
     };
     send(&mut log, &in_transaction(0), Origin::Client);
     while log.segment_count() < 2 {
         append(&mut log, &[vec![0; 200]], NOW);
     }
-    let marker = EndTxnMarker {
-        commit: true,
-        coordinator_epoch: 1,
-    };
+    let marker = EndTxnMarker { commit: true, coordinator_epoch: 1 };
     let marker = Bytes::from(control_batch(marker, NOW, 7, 0).unwrap());
     send(&mut log, &marker, Origin::Coordinator);
     let later = NOW + 3 * 24 * 3_600_000;

@@ -35,29 +35,15 @@ fn kept_segment_names_the_setting_that_keeps_it() {
     assert_eq!(log.explain_kept(NOW).unwrap(), "t-0 has no records.");
     append(&mut log, &[vec![1; 10]], NOW - 1000);
     let mut assert_reason = |delete, retention_ms, high_watermark, reason: &str| {
-        log.set_config(LogConfig {
-            delete,
-            retention_ms,
-            ..config()
-        });
+        log.set_config(LogConfig { delete, retention_ms, ..config() });
         log.high_watermark = high_watermark;
         let sentence = log.explain_kept(NOW).unwrap();
         assert!(sentence.contains(reason), "{sentence}");
     };
     assert_reason(false, 5, 1, "cleanup.policy does not contain delete");
-    assert_reason(
-        true,
-        -1,
-        1,
-        "retention.ms sets no limit, and retention.bytes sets no limit",
-    );
+    assert_reason(true, -1, 1, "retention.ms sets no limit, and retention.bytes sets no limit");
     assert_reason(true, 5, 1, "it is due, and the next check deletes it");
-    assert_reason(
-        true,
-        5,
-        0,
-        "not all replicas in the ISR have its records from offset 0",
-    );
+    assert_reason(true, 5, 0, "not all replicas in the ISR have its records from offset 0");
     assert_reason(true, 5000, 1, "retention.ms=5000 (5 s) keeps it until");
     assert_reason(true, i64::MAX, 1, "Each new record postpones that");
 }

@@ -69,12 +69,7 @@ impl Log {
     }
 
     fn begin_at(&mut self, offset: i64) {
-        *self = Self {
-            start: offset,
-            end: offset,
-            high_watermark: offset,
-            ..Self::default()
-        };
+        *self = Self { start: offset, end: offset, high_watermark: offset, ..Self::default() };
     }
 
     fn cut(&mut self, offset: i64) {
@@ -99,11 +94,7 @@ impl Log {
 /// A leader's answer.
 #[derive(Debug, Clone)]
 enum Answer {
-    Records {
-        batches: Vec<Batch>,
-        high_watermark: i64,
-        start: i64,
-    },
+    Records { batches: Vec<Batch>, high_watermark: i64, start: i64 },
     Diverges(EpochEnd),
     OutOfRange,
 }
@@ -159,10 +150,7 @@ impl World {
 
     /// Every other leader knows Fetch v12.
     fn abilities(epoch: LeaderEpoch) -> LeaderFeatures {
-        LeaderFeatures {
-            compares_on_fetch: epoch.get() % 2 == 0,
-            knows_epochs: true,
-        }
+        LeaderFeatures { compares_on_fetch: epoch.get() % 2 == 0, knows_epochs: true }
     }
 
     fn elect(&mut self, leader: usize) {
@@ -195,16 +183,9 @@ impl World {
             isr: self.isr.clone(),
             ends: [-1; REPLICAS],
         });
-        for batch in self
-            .committed
-            .iter()
-            .filter(|b| b.last >= replica.log.start)
-        {
+        for batch in self.committed.iter().filter(|b| b.last >= replica.log.start) {
             let has = replica.log.batches.contains(batch);
-            assert!(
-                has,
-                "the new leader {id} lacks {batch:?}, which was committed"
-            );
+            assert!(has, "the new leader {id} lacks {batch:?}, which was committed");
         }
     }
 
@@ -214,12 +195,8 @@ impl World {
         };
         let (epoch, first) = (leads.epoch, self.replicas[id].log.end);
         self.next_value += 1;
-        let batch = Batch {
-            first,
-            last: first + self.chance.between(0, 4),
-            epoch,
-            value: self.next_value,
-        };
+        let batch =
+            Batch { first, last: first + self.chance.between(0, 4), epoch, value: self.next_value };
         self.replicas[id].log.append(batch);
         self.commit(id);
     }
@@ -244,15 +221,10 @@ impl World {
 
     /// A follower's fetch as Java's `Partition.fetchRecords` answers it; `None`: another epoch.
     fn fetch(&mut self, from: usize, by: usize, epoch: LeaderEpoch, next: Next) -> Option<Answer> {
-        let Next::Fetch {
-            offset, last_epoch, ..
-        } = next
-        else {
+        let Next::Fetch { offset, last_epoch, .. } = next else {
             return None;
         };
-        let World {
-            chance, replicas, ..
-        } = self;
+        let World { chance, replicas, .. } = self;
         let Replica { log, leads, .. } = &mut replicas[from];
         let leads = leads.as_mut().filter(|leads| leads.epoch == epoch)?;
         if let Some(last) = last_epoch {
@@ -279,11 +251,7 @@ impl World {
         }
         self.commit(from);
         let log = &self.replicas[from].log;
-        Some(Answer::Records {
-            batches,
-            high_watermark: log.high_watermark,
-            start: log.start,
-        })
+        Some(Answer::Records { batches, high_watermark: log.high_watermark, start: log.start })
     }
 
     /// A follower does what comes next: it asks, or takes the answer that has come.
@@ -333,11 +301,7 @@ impl World {
         match answer {
             Answer::OutOfRange => follower.on_out_of_range(),
             Answer::Diverges(end) => self.cut_by(id, end),
-            Answer::Records {
-                batches,
-                high_watermark,
-                start,
-            } => {
+            Answer::Records { batches, high_watermark, start } => {
                 batches.into_iter().for_each(|batch| log.append(batch));
                 log.high_watermark = high_watermark.min(log.end).max(log.high_watermark);
                 log.start_at(start.min(log.high_watermark));
@@ -365,13 +329,8 @@ impl World {
         let before = self.replicas[id].log.clone();
         self.replicas[id].log.cut(offset);
         let end = self.replicas[id].log.end;
-        let leader = self.replicas[id]
-            .follows
-            .as_ref()
-            .map(|(leader, _)| *leader);
-        let theirs = &self.replicas[leader.expect("only followers cut")]
-            .log
-            .batches;
+        let leader = self.replicas[id].follows.as_ref().map(|(leader, _)| *leader);
+        let theirs = &self.replicas[leader.expect("only followers cut")].log.batches;
         for batch in before.batches.iter().filter(|b| b.first >= end) {
             let below = batch.last < before.high_watermark;
             assert!(
@@ -398,12 +357,7 @@ impl World {
             }
             35 => {
                 // the controller takes a change from its own leader only
-                let World {
-                    replicas,
-                    epoch,
-                    isr,
-                    ..
-                } = self;
+                let World { replicas, epoch, isr, .. } = self;
                 let leads = replicas[self.leader].leads.as_mut();
                 if let Some(leads) = leads.filter(|l| l.epoch == *epoch) {
                     leads.isr.retain(|of| *of != id || id == self.leader);
@@ -414,9 +368,7 @@ impl World {
                 let log = &mut self.replicas[self.leader].log;
                 if self.replicas[self.leader].leads.is_some() {
                     let log = &mut self.replicas[self.leader].log;
-                    let to = self
-                        .chance
-                        .between(log.start, log.high_watermark.max(log.start));
+                    let to = self.chance.between(log.start, log.high_watermark.max(log.start));
                     log.start_at(to);
                 } else {
                     log.high_watermark = log.high_watermark.max(log.start);
@@ -444,10 +396,7 @@ impl World {
                 let at = theirs.partition_point(|b| b.last < batch.first);
                 let same = theirs.get(at).filter(|b| b.first <= batch.last);
                 let same = same.filter(|b| b.epoch == batch.epoch);
-                assert!(
-                    same.is_none_or(|b| b == batch),
-                    "{batch:?} is {same:?} elsewhere"
-                );
+                assert!(same.is_none_or(|b| b == batch), "{batch:?} is {same:?} elsewhere");
             }
         }
     }
@@ -491,18 +440,9 @@ fn followers_converge_after_any_sequence_of_leaders() {
 fn an_epoch_that_is_unknown_here_is_asked_about_again() {
     let cut = |leader, own_end| cut_by_epoch(leader, own_end, 100, 40);
     let at = |offset, compared| Cut { offset, compared };
-    assert_eq!(
-        cut(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(3), 60))),
-        at(60, false)
-    );
-    assert_eq!(
-        cut(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(4), 90))),
-        at(80, true)
-    );
-    assert_eq!(
-        cut(EpochEnd::from_wire(4, 200), Some((LeaderEpoch(4), 90))),
-        at(90, true)
-    );
+    assert_eq!(cut(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(3), 60))), at(60, false));
+    assert_eq!(cut(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(4), 90))), at(80, true));
+    assert_eq!(cut(EpochEnd::from_wire(4, 200), Some((LeaderEpoch(4), 90))), at(90, true));
     // OffsetForLeaderEpoch v0 names no epoch, and a leader of old formats no offset
     assert_eq!(cut(EpochEnd::from_wire(-1, 80), None), at(80, true));
     assert_eq!(cut(EpochEnd::from_wire(-1, -1), None), at(40, true));
@@ -510,23 +450,13 @@ fn an_epoch_that_is_unknown_here_is_asked_about_again() {
 
 #[test]
 fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
-    let log = OwnLog {
-        start: 0,
-        end: 9,
-        last_epoch: None,
-    };
+    let log = OwnLog { start: 0, end: 9, last_epoch: None };
     for compares_on_fetch in [false, true] {
-        let leader = LeaderFeatures {
-            compares_on_fetch,
-            knows_epochs: true,
-        };
+        let leader = LeaderFeatures { compares_on_fetch, knows_epochs: true };
         let mut follower = Follower::new(LeaderEpoch(1), log);
         assert_eq!(follower.next_action(leader), Next::CutToHighWatermark);
         follower.on_truncated(OwnLog { end: 5, ..log }, true);
-        assert!(matches!(
-            follower.next_action(leader),
-            Next::Fetch { offset: 5, .. }
-        ));
+        assert!(matches!(follower.next_action(leader), Next::Fetch { offset: 5, .. }));
     }
 }
 
@@ -534,13 +464,7 @@ fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
 fn out_of_range_follower_keeps_truncates_or_restarts() {
     assert_eq!(cut_to_bounds(10, 50, 5, None), Range::BeginAt(10));
     assert_eq!(cut_to_bounds(10, 50, 60, None), Range::Cut(50));
-    assert_eq!(
-        cut_to_bounds(10, 50, 50, Some((LeaderEpoch(3), 50))),
-        Range::Keep
-    );
+    assert_eq!(cut_to_bounds(10, 50, 50, Some((LeaderEpoch(3), 50))), Range::Keep);
     // 30 and later are of an epoch that this leader has not reached
-    assert_eq!(
-        cut_to_bounds(10, 50, 40, Some((LeaderEpoch(3), 30))),
-        Range::Cut(30)
-    );
+    assert_eq!(cut_to_bounds(10, 50, 40, Some((LeaderEpoch(3), 30))), Range::Cut(30));
 }

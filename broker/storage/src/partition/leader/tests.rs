@@ -7,11 +7,7 @@ use super::*;
 const LIVE: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 
 fn at(now_ms: i64) -> LagInputs<'static> {
-    LagInputs {
-        now_ms,
-        max_lag_ms: 100,
-        live: &LIVE,
-    }
+    LagInputs { now_ms, max_lag_ms: 100, live: &LIVE }
 }
 
 fn assigned(leader_epoch: i32, isr: &[i32]) -> Assignment {
@@ -36,18 +32,11 @@ fn position(replica: i32, offset: i64) -> Position {
 }
 
 fn full_at(replica: i32, offset: i64) -> Position {
-    Position {
-        has_room: false,
-        ..position(replica, offset)
-    }
+    Position { has_room: false, ..position(replica, offset) }
 }
 
 fn room(has_room: bool, min_isr: usize, log_end: i64) -> RoomInputs {
-    RoomInputs {
-        has_room,
-        min_isr,
-        log_end,
-    }
+    RoomInputs { has_room, min_isr, log_end }
 }
 
 #[test]
@@ -61,11 +50,7 @@ fn full_follower_leaves_isr_if_it_is_behind_or_not_needed() {
     ] {
         let mut leader = Leader::new(&assigned(1, &[1, 2, 3]), 5, 0);
         leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
-        assert_eq!(
-            leader.is_barred(BrokerId(2), &room),
-            isr.is_some(),
-            "{room:?}"
-        );
+        assert_eq!(leader.is_barred(BrokerId(2), &room), isr.is_some(), "{room:?}");
         let proposal = leader.propose_full_shrink(&room, 1);
         assert_eq!(proposal.map(|proposal| proposal.isr), isr, "{room:?}");
     }
@@ -102,27 +87,12 @@ fn follower_joins_small_isr_only_with_all_that_the_isr_has() {
 #[test]
 fn isr_and_joining_replica_hold_the_high_watermark() {
     let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-    assert_eq!(
-        leader.high_watermark(10, &at(0)),
-        -1,
-        "nothing is known of 2"
-    );
+    assert_eq!(leader.high_watermark(10, &at(0)), -1, "nothing is known of 2");
     leader.record_fetch(&position(2, 8), 10, 1).unwrap();
-    assert_eq!(
-        leader.high_watermark(10, &at(1)),
-        8,
-        "3 has never been there"
-    );
+    assert_eq!(leader.high_watermark(10, &at(1)), 8, "3 has never been there");
     leader.record_fetch(&position(3, 0), 0, 2).unwrap();
-    assert_eq!(
-        leader.high_watermark(10, &at(3)),
-        0,
-        "3 had everything a moment ago"
-    );
-    let without_3 = LagInputs {
-        live: &[BrokerId(1), BrokerId(2)],
-        ..at(3)
-    };
+    assert_eq!(leader.high_watermark(10, &at(3)), 0, "3 had everything a moment ago");
+    let without_3 = LagInputs { live: &[BrokerId(1), BrokerId(2)], ..at(3) };
     assert_eq!(leader.high_watermark(10, &without_3), 8);
     assert_eq!(leader.high_watermark(10, &at(103)), 8);
 }
@@ -131,32 +101,14 @@ fn isr_and_joining_replica_hold_the_high_watermark() {
 fn to_join_takes_what_is_committed_and_the_start_of_the_epoch() {
     let mut leader = Leader::new(&assigned(1, &[1]), 20, 0);
     leader.record_fetch(&position(2, 15), 20, 1).unwrap();
-    assert_eq!(
-        leader.propose_expand(BrokerId(2), 10, &at(1)),
-        None,
-        "20 may have been committed"
-    );
+    assert_eq!(leader.propose_expand(BrokerId(2), 10, &at(1)), None, "20 may have been committed");
     leader.record_fetch(&position(2, 20), 30, 2).unwrap();
-    assert_eq!(
-        leader.propose_expand(BrokerId(2), 25, &at(2)),
-        None,
-        "25 is committed"
-    );
-    let dead = LagInputs {
-        live: &[BrokerId(1), BrokerId(3)],
-        ..at(2)
-    };
+    assert_eq!(leader.propose_expand(BrokerId(2), 25, &at(2)), None, "25 is committed");
+    let dead = LagInputs { live: &[BrokerId(1), BrokerId(3)], ..at(2) };
     assert_eq!(leader.propose_expand(BrokerId(2), 20, &dead), None);
-    assert_eq!(
-        leader.propose_expand(BrokerId(2), 20, &at(2)).unwrap().isr,
-        [1, 2].map(BrokerId)
-    );
+    assert_eq!(leader.propose_expand(BrokerId(2), 20, &at(2)).unwrap().isr, [1, 2].map(BrokerId));
     leader.record_fetch(&position(3, 30), 30, 2).unwrap();
-    assert_eq!(
-        leader.propose_expand(BrokerId(3), 20, &at(2)),
-        None,
-        "one change at a time"
-    );
+    assert_eq!(leader.propose_expand(BrokerId(3), 20, &at(2)), None, "one change at a time");
 }
 
 #[test]
@@ -164,9 +116,7 @@ fn lagging_follower_leaves_isr() {
     let mut leader = Leader::new(&assigned(1, &[1, 2, 3]), 0, 0);
     for (now_ms, end) in [(10, 5), (110, 9), (210, 13)] {
         // always one fetch behind, never at the end
-        leader
-            .record_fetch(&position(2, end - 4), end, now_ms)
-            .unwrap();
+        leader.record_fetch(&position(2, end - 4), end, now_ms).unwrap();
     }
     leader.record_fetch(&position(3, 5), 9, 110).unwrap();
     assert_eq!(leader.propose_shrink(13, &at(100)), None);
@@ -182,11 +132,7 @@ fn lagging_follower_leaves_isr() {
         (gone.change, gone.isr),
         (ChangeKind::Leave(vec![lagging]), BrokerId::list(&[1, 2]))
     );
-    assert_eq!(
-        leader.propose_shrink(13, &at(9999)),
-        None,
-        "one change at a time"
-    );
+    assert_eq!(leader.propose_shrink(13, &at(9999)), None, "one change at a time");
     // a pause of this broker's own is no delay
     let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
     leader.discount_pause(1000, 1100);
@@ -201,10 +147,7 @@ fn lagging_follower_leaves_isr() {
 #[test]
 fn idle_follower_lags_from_the_last_request_of_its_session() {
     let mut leader = Leader::new(&assigned(1, &[1, 2]), 5, 0);
-    assert!(
-        !leader.is_in_sync_at(BrokerId(2), 5),
-        "its position is not known"
-    );
+    assert!(!leader.is_in_sync_at(BrokerId(2), 5), "its position is not known");
     leader.record_fetch(&position(2, 5), 5, 1).unwrap();
     assert!(leader.is_in_sync_at(BrokerId(2), 5));
     leader.record_idle_fetch(BrokerId(2), 5, 5000);
@@ -223,10 +166,7 @@ fn consumers_are_sent_to_a_replica_that_has_what_they_want() {
         Some(BrokerId(2)),
         "3 is not in sync"
     );
-    assert_eq!(
-        leader.preferred_read_replica(&[2, 3].map(BrokerId), 9),
-        None
-    );
+    assert_eq!(leader.preferred_read_replica(&[2, 3].map(BrokerId), 9), None);
     assert_eq!(leader.preferred_read_replica(&[3].map(BrokerId), 5), None);
     assert_eq!(leader.low_watermark(7, &[1, 2].map(BrokerId)), 0);
     assert_eq!(leader.low_watermark(7, &[1].map(BrokerId)), 7);
@@ -235,19 +175,10 @@ fn consumers_are_sent_to_a_replica_that_has_what_they_want() {
 #[test]
 fn strangers_are_distinguished() {
     let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-    assert_eq!(
-        leader.record_fetch(&position(9, 0), 0, 0),
-        Err(RejectedFetch::NoReplica)
-    );
+    assert_eq!(leader.record_fetch(&position(9, 0), 0, 0), Err(RejectedFetch::NoReplica));
     leader.record_fetch(&position(2, 5), 5, 0).unwrap();
-    let former = Position {
-        broker_epoch: BrokerEpoch(6),
-        ..position(2, 9)
-    };
-    assert_eq!(
-        leader.record_fetch(&former, 9, 0),
-        Err(RejectedFetch::FormerRun)
-    );
+    let former = Position { broker_epoch: BrokerEpoch(6), ..position(2, 9) };
+    assert_eq!(leader.record_fetch(&former, 9, 0), Err(RejectedFetch::FormerRun));
 }
 
 #[test]
@@ -256,10 +187,7 @@ fn only_what_is_newer_counts() {
     leader.record_fetch(&position(2, 0), 0, 0).unwrap();
     let join = leader.propose_expand(BrokerId(2), 0, &at(0)).unwrap();
     leader.update_assignment(&assigned(1, &[1]), 5, 1);
-    assert!(
-        leader.isr().maximal_contains(BrokerId(2)),
-        "the controller may have written it"
-    );
+    assert!(leader.isr().maximal_contains(BrokerId(2)), "the controller may have written it");
     leader.update_assignment(&assigned(2, &[1, 3]), 5, 1);
     assert_eq!(
         (leader.epoch(), leader.since(), leader.epoch_start()),
@@ -271,8 +199,5 @@ fn only_what_is_newer_counts() {
         partition_epoch: PartitionEpoch(99),
         isr: BrokerId::list(&[1, 2]),
     };
-    assert_eq!(
-        leader.on_isr_answer(&join, Ok(late), 1),
-        IsrChangeResult::Late
-    );
+    assert_eq!(leader.on_isr_answer(&join, Ok(late), 1), IsrChangeResult::Late);
 }

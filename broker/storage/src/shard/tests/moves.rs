@@ -17,9 +17,7 @@ struct Pair {
 
 impl Pair {
     fn new() -> Self {
-        Self {
-            folder: tempfile::tempdir().unwrap(),
-        }
+        Self { folder: tempfile::tempdir().unwrap() }
     }
 
     fn dir(&self, name: &str) -> PathBuf {
@@ -73,8 +71,7 @@ async fn logs_in(manager: &LogManager, dir: &Path) -> Vec<LogInDir> {
 
 async fn has_moved(manager: &LogManager, to: &Path) -> bool {
     let here = logs_in(manager, to).await;
-    here.iter()
-        .any(|log| log.partition == tp(0) && !log.is_future)
+    here.iter().any(|log| log.partition == tp(0) && !log.is_future)
 }
 
 /// Every record from the log's start to its end.
@@ -82,13 +79,8 @@ async fn read_all(shards: &Shards) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     let mut offset = 0;
     loop {
-        let plan: ReadPlan = shards
-            .read(vec![read(0, offset)], None)
-            .await
-            .unwrap()
-            .pop()
-            .unwrap()
-            .unwrap();
+        let plan: ReadPlan =
+            shards.read(vec![read(0, offset)], None).await.unwrap().pop().unwrap().unwrap();
         let Some(file) = plan.file else {
             return all;
         };
@@ -143,10 +135,7 @@ fn a_log_moves_while_it_is_written_and_read() {
     let manager = pair.start();
     run(async {
         lead(&manager, 0).await;
-        assert_eq!(
-            append(manager.shards(), 0, b"x").await,
-            end.unwrap().unwrap()
-        );
+        assert_eq!(append(manager.shards(), 0, b"x").await, end.unwrap().unwrap());
         let id = manager.stored_topic_id(&tp(0));
         assert_eq!(id.as_deref(), Some("AAAAAAAAAAAAAAAAAAAAAQ"));
     });
@@ -238,11 +227,7 @@ fn waiting_moves_continue_after_a_restart() {
             lead(&manager, n).await;
             append(manager.shards(), n, b"x").await;
             let name = format!("t-{n}");
-            let to = pair.dir(if pair.dir("a").join(&name).is_dir() {
-                "b"
-            } else {
-                "a"
-            });
+            let to = pair.dir(if pair.dir("a").join(&name).is_dir() { "b" } else { "a" });
             let moved = manager.move_to(&tp(n), to.to_str().unwrap(), true).await;
             moved.unwrap();
             wanted.push(to.join(name));
@@ -251,11 +236,7 @@ fn waiting_moves_continue_after_a_restart() {
         let coming = all.flat_map(|dir| dir.logs).filter(|log| log.is_future);
         assert_eq!(coming.count(), PARTITIONS as usize);
         // one that is to stay is forgotten
-        let stays = pair.dir(if wanted[0].starts_with(pair.dir("a")) {
-            "b"
-        } else {
-            "a"
-        });
+        let stays = pair.dir(if wanted[0].starts_with(pair.dir("a")) { "b" } else { "a" });
         let called_off = manager.move_to(&tp(0), stays.to_str().unwrap(), true).await;
         called_off.unwrap();
         wanted[0] = stays.join("t-0");
@@ -267,22 +248,10 @@ fn waiting_moves_continue_after_a_restart() {
         for n in 0..PARTITIONS {
             lead(&manager, n).await;
         }
-        until("all logs to move", async || {
-            wanted.iter().all(|to| to.is_dir())
-        })
-        .await;
+        until("all logs to move", async || wanted.iter().all(|to| to.is_dir())).await;
         until("all copies to go", async || {
-            let mut names = ["a", "b"]
-                .iter()
-                .flat_map(|dir| fs::read_dir(pair.dir(dir)).unwrap());
-            !names.any(|entry| {
-                entry
-                    .unwrap()
-                    .file_name()
-                    .to_str()
-                    .unwrap()
-                    .contains("t-0.")
-            })
+            let mut names = ["a", "b"].iter().flat_map(|dir| fs::read_dir(pair.dir(dir)).unwrap());
+            !names.any(|entry| entry.unwrap().file_name().to_str().unwrap().contains("t-0."))
         })
         .await;
     });
@@ -345,9 +314,7 @@ fn a_log_that_is_to_come_begins_where_it_is_wanted() {
     run(async {
         for (partition, dir) in [(0, "b"), (1, "b"), (2, "a"), (3, "a")] {
             let dir = pair.dir(dir);
-            let refused = manager
-                .move_to(&tp(partition), dir.to_str().unwrap(), true)
-                .await;
+            let refused = manager.move_to(&tp(partition), dir.to_str().unwrap(), true).await;
             assert_eq!(refused, Err(MoveRefused::NoLog));
             lead(&manager, partition).await;
             assert!(dir.join(format!("t-{partition}")).is_dir());

@@ -12,9 +12,8 @@ fn crashed(dir: &std::path::Path) {
             for _ in 0..10 {
                 append(manager.shards(), partition, b"x").await;
             }
-            let cut = manager
-                .shards()
-                .run_on(tp(partition), |hosted| hosted.log.advance_log_start(3));
+            let cut =
+                manager.shards().run_on(tp(partition), |hosted| hosted.log.advance_log_start(3));
             cut.await.unwrap().unwrap();
         }
     });
@@ -38,11 +37,7 @@ fn a_stop_forgets_nothing_of_logs_that_are_not_ready() {
     let dir = tempfile::tempdir().unwrap();
     crashed(dir.path());
     let checkpoints = || {
-        let names = [
-            checkpoint::RECOVERY_POINT,
-            checkpoint::LOG_START,
-            checkpoint::HIGH_WATERMARK,
-        ];
+        let names = [checkpoint::RECOVERY_POINT, checkpoint::LOG_START, checkpoint::HIGH_WATERMARK];
         names.map(|name| checkpoint::read_offsets(dir.path(), name).unwrap().unwrap())
     };
     let before = checkpoints();
@@ -58,9 +53,7 @@ fn a_stop_forgets_nothing_of_logs_that_are_not_ready() {
         for partition in 0..3 {
             lead(&manager, partition).await;
             assert_eq!(append(manager.shards(), partition, b"y").await, 10);
-            let start = manager
-                .shards()
-                .run_on(tp(partition), |hosted| Ok(hosted.log.log_start()));
+            let start = manager.shards().run_on(tp(partition), |hosted| Ok(hosted.log.log_start()));
             assert_eq!(start.await.unwrap().unwrap(), 3);
         }
     });

@@ -40,8 +40,6 @@ pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding
 }
 
 pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
-    let finding = facts
-        .kafka()
-        .and_then(|kafka| check_kafka_rights(facts, kafka));
+    let finding = facts.kafka().and_then(|kafka| check_kafka_rights(facts, kafka));
     finding.into_iter().collect()
 }

@@ -14,14 +14,9 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     };
     let tick = zoo.number("tickTime").unwrap_or(3000);
     let limit = |key: &str, ticks: i64| {
-        zoo.number(key)
-            .filter(|ms| *ms >= 0)
-            .unwrap_or(ticks.saturating_mul(tick))
+        zoo.number(key).filter(|ms| *ms >= 0).unwrap_or(ticks.saturating_mul(tick))
     };
-    let (min, max) = (
-        limit("minSessionTimeout", 2),
-        limit("maxSessionTimeout", 20),
-    );
+    let (min, max) = (limit("minSessionTimeout", 2), limit("maxSessionTimeout", 20));
     const KEY: &str = "zookeeper.session.timeout.ms";
     let outside = facts.files(Kind::Broker).filter_map(|(machine, file)| {
         let wanted = file.number(KEY)?;
@@ -33,14 +28,10 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
             ("minSessionTimeout", "at least")
         };
         (granted != wanted).then(|| {
-            let sentence = format!(
-                "{wanted} ms become {granted} ms: {} grants {verb} that",
-                zoo.path
-            );
+            let sentence =
+                format!("{wanted} ms become {granted} ms: {} grants {verb} that", zoo.path);
             let command = format!("set {key}={wanted} in zoo.cfg of all servers");
-            Rule::SessionTimeout
-                .warning(sentence, command)
-                .at_key(machine, file, KEY)
+            Rule::SessionTimeout.warning(sentence, command).at_key(machine, file, KEY)
         })
     });
     outside.collect()
@@ -87,11 +78,8 @@ pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
                 "name {} in log.dirs, or stop the broker and move the data before it starts",
                 shell_word(path)
             );
-            found.push(
-                Rule::ForeignData
-                    .error(sentence, command)
-                    .at_key(machine, file, "log.dirs"),
-            );
+            found
+                .push(Rule::ForeignData.error(sentence, command).at_key(machine, file, "log.dirs"));
         }
     }
     found
@@ -109,9 +97,7 @@ fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, &str)> {
 fn advertised_of(file: &ConfigFile) -> Option<(&'static str, Vec<&str>)> {
     let mut keys = ["advertised.listeners", "listeners"].into_iter();
     let (key, value) = keys.find_map(|key| Some((key, file.value(key)?)))?;
-    let listeners = value
-        .split(',')
-        .filter_map(|listener| listener.split_once("://"));
+    let listeners = value.split(',').filter_map(|listener| listener.split_once("://"));
     Some((key, listeners.map(|(_, address)| address.trim()).collect()))
 }
 
@@ -122,17 +108,12 @@ pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
         let (hosts, _) = connect_of(file)?;
         let is_apart = hosts.iter().any(|host| !is_local(host_of(host)));
         let is_private = addresses.iter().all(|address| is_local(host_of(address)));
-        let sentence = format!(
-            "clients on other machines are sent to {}",
-            host_of(addresses.first()?)
-        );
+        let sentence =
+            format!("clients on other machines are sent to {}", host_of(addresses.first()?));
         let command =
             "set advertised.listeners=PLAINTEXT://HOST:9092 with a name that the others know";
-        (is_apart && is_private).then(|| {
-            Rule::Advertised
-                .error(sentence, command)
-                .at_key(machine, file, key)
-        })
+        (is_apart && is_private)
+            .then(|| Rule::Advertised.error(sentence, command).at_key(machine, file, key))
     });
     found.collect()
 }
@@ -141,14 +122,8 @@ pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
 fn find_registered_rival(facts: &Facts, file: &ConfigFile, address: &str) -> Option<i32> {
     let brokers = &facts.kafka()?.brokers;
     let own = i32::try_from(file.number("broker.id")?).ok()?;
-    let has_data_of = |id: i32| {
-        file.stored_ids
-            .iter()
-            .any(|(_, stored)| *stored == i64::from(id))
-    };
-    let (id, _) = brokers
-        .iter()
-        .find(|(_, has)| has.eq_ignore_ascii_case(address))?;
+    let has_data_of = |id: i32| file.stored_ids.iter().any(|(_, stored)| *stored == i64::from(id));
+    let (id, _) = brokers.iter().find(|(_, has)| has.eq_ignore_ascii_case(address))?;
     (own >= 0 && !brokers.contains_key(&own) && !has_data_of(*id)).then_some(*id)
 }
 
@@ -214,29 +189,21 @@ pub(super) fn check_single_server(facts: &Facts) -> Vec<Finding> {
 /// Brokers that belong to different clusters.
 pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
     let mut files = facts.files(Kind::Broker);
-    let Some((first, (hosts, path))) = files
-        .next()
-        .and_then(|(_, file)| Some((file, connect_of(file)?)))
+    let Some((first, (hosts, path))) =
+        files.next().and_then(|(_, file)| Some((file, connect_of(file)?)))
     else {
         return Vec::new();
     };
     let ensemble = ensemble_hosts(facts);
     let others = files.filter_map(|(machine, file)| {
         let (other_hosts, other_path) = connect_of(file)?;
-        let are_members = hosts
-            .union(&other_hosts)
-            .all(|host| is_member(host, &ensemble));
+        let are_members = hosts.union(&other_hosts).all(|host| is_member(host, &ensemble));
         let is_same = other_path == path && (are_members || !hosts.is_disjoint(&other_hosts));
         (!is_same).then(|| {
-            let sentence = format!(
-                "this broker joins another cluster than that of {}",
-                first.path
-            );
+            let sentence = format!("this broker joins another cluster than that of {}", first.path);
             let command =
                 "set the same zookeeper.connect on all brokers, with the same path at its end";
-            Rule::Connect
-                .error(sentence, command)
-                .at_key(machine, file, "zookeeper.connect")
+            Rule::Connect.error(sentence, command).at_key(machine, file, "zookeeper.connect")
         })
     });
     others.collect()
@@ -247,15 +214,11 @@ pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
     let sentence =
         "a replica that is behind may become the leader: acknowledged records are lost then";
     let files = facts.files(Kind::Broker);
-    let files = files.filter(|(_, file)| {
-        file.value(KEY)
-            .is_some_and(|v| v.eq_ignore_ascii_case("true"))
-    });
+    let files =
+        files.filter(|(_, file)| file.value(KEY).is_some_and(|v| v.eq_ignore_ascii_case("true")));
     let command = format!("set {KEY}=false");
     let in_files = files.map(|(machine, file)| {
-        Rule::Unclean
-            .warning(sentence, command.as_str())
-            .at_key(machine, file, KEY)
+        Rule::Unclean.warning(sentence, command.as_str()).at_key(machine, file, KEY)
     });
     let mut found: Vec<Finding> = in_files.collect();
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);

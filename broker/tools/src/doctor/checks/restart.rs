@@ -11,10 +11,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     let Some(id) = facts.restart else {
         return Vec::new();
     };
-    let of_restart = |finding| Finding {
-        rule: Rule::Restart,
-        ..finding
-    };
+    let of_restart = |finding| Finding { rule: Rule::Restart, ..finding };
     let kafka = match &facts.kafka {
         Some(Ok(kafka)) => kafka,
         Some(Err(why)) => return vec![of_restart(unanswered_finding(facts, why))],
@@ -36,18 +33,15 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
         one.in_sync.contains(&id) && one.in_sync.len() <= needed(topic)
     };
     let can_catch_up = |topic: &Topic, one: &Partition| one.replicas.len() > needed(topic);
-    let now = partition_names(facts, |topic, one| {
-        stops(topic, one) && can_catch_up(topic, one)
-    });
+    let now = partition_names(facts, |topic, one| stops(topic, one) && can_catch_up(topic, one));
     let now = now.map(|names| {
         let sentence = format!(
             "stopping broker {id} now stops acks=all on {names}: too few other replicas are in sync"
         );
         Rule::Restart.error(sentence, format!("kafka-doctor.sh --restart {id} --wait"))
     });
-    let always = partition_names(facts, |topic, one| {
-        stops(topic, one) && !can_catch_up(topic, one)
-    });
+    let always =
+        partition_names(facts, |topic, one| stops(topic, one) && !can_catch_up(topic, one));
     let always = always.map(|names| {
         let sentence =
             format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");

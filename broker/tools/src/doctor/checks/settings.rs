@@ -14,27 +14,11 @@ pub(in crate::doctor) const OFFSETS_FACTOR: &str = "offsets.topic.replication.fa
 pub(in crate::doctor) const RETENTION_MS: &str = "log.retention.ms";
 /// Keys with a number of brokers, each with the effect of a larger one than the cluster has.
 pub(in crate::doctor) const FACTORS: [(&str, Level, &str); 5] = [
-    (
-        "default.replication.factor",
-        Level::Error,
-        "no topic is created with this default",
-    ),
-    (
-        "min.insync.replicas",
-        Level::Warning,
-        "no topic has that many replicas in sync",
-    ),
+    ("default.replication.factor", Level::Error, "no topic is created with this default"),
+    ("min.insync.replicas", Level::Warning, "no topic has that many replicas in sync"),
     (OFFSETS_FACTOR, Level::Error, "consumer groups wait"),
-    (
-        "transaction.state.log.replication.factor",
-        Level::Warning,
-        "no transaction can work",
-    ),
-    (
-        "transaction.state.log.min.isr",
-        Level::Warning,
-        "no transaction can work",
-    ),
+    ("transaction.state.log.replication.factor", Level::Warning, "no transaction can work"),
+    ("transaction.state.log.min.isr", Level::Warning, "no transaction can work"),
 ];
 /// Fewer files may be a part of a cluster's.
 const MIN_COUNTED_FILES: usize = 3;
@@ -57,11 +41,7 @@ fn findings_for_key(
             let own = file.number("broker.id").filter(|own| *own >= 0);
             file.number(key) == Some(value) && own.is_none_or(|own| own == i64::from(*id))
         });
-        Some(
-            judge(value)
-                .filter(|_| !is_in_file)?
-                .about(&format!("broker {id}")),
-        )
+        Some(judge(value).filter(|_| !is_in_file)?.about(&format!("broker {id}")))
     });
     in_files.chain(running).collect()
 }
@@ -80,9 +60,7 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
         .any(|(_, file)| file.value("internal.topics.start.small") == Some("true"));
     let check = |(key, level, effect): (&str, Level, &str)| {
         findings_for_key(facts, key, |value| {
-            let factor = usize::try_from(value)
-                .ok()
-                .filter(|factor| *factor > count)?;
+            let factor = usize::try_from(value).ok().filter(|factor| *factor > count)?;
             // More than half of the brokers create this topic, and add the other replicas later.
             let (level, effect) = match key == OFFSETS_FACTOR
                 && (2 * count > factor || starts_small || topics.contains(OFFSETS_TOPIC))

@@ -72,26 +72,19 @@ pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
     let topics = kafka.topics.iter();
     let topics = topics.map(|topic| (topic.name.as_str(), topic)).collect();
     let dirs = kafka.log_dirs.iter();
-    dirs.filter_map(|dir| disk_forecast_finding(facts, &topics, dir))
-        .collect()
+    dirs.filter_map(|dir| disk_forecast_finding(facts, &topics, dir)).collect()
 }
 
 /// Disks of the brokers whose files the doctor has not read.
 pub(super) fn check_remote_disks(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
-    let here = facts
-        .files(Kind::Broker)
-        .filter_map(|(_, file)| file.number("broker.id"));
+    let here = facts.files(Kind::Broker).filter_map(|(_, file)| file.number("broker.id"));
     let here: Vec<i64> = here.collect();
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     for dir in dirs.filter(|dir| !here.contains(&dir.broker.into())) {
         let (total_bytes, free_bytes) = dir.space.unwrap_or_default();
-        let folder = Folder {
-            path: dir.path.clone(),
-            total_bytes,
-            free_bytes,
-            ..Folder::default()
-        };
+        let folder =
+            Folder { path: dir.path.clone(), total_bytes, free_bytes, ..Folder::default() };
         found.extend(low_space_finding(
             facts,
             Kind::Broker,
@@ -106,10 +99,7 @@ pub(super) fn check_remote_disks(facts: &Facts) -> Vec<Finding> {
 /// Files that the brokers of this machine need, by the partitions of the largest one.
 pub(super) fn check_open_files(facts: &Facts) -> Vec<Finding> {
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
-    let partitions = dirs
-        .map(|dir| dir.partitions.len() as u64)
-        .max()
-        .unwrap_or(0);
+    let partitions = dirs.map(|dir| dir.partitions.len() as u64).max().unwrap_or(0);
     let needed = partitions * FILES_PER_PARTITION + OTHER_FILES;
     let brokers = |machine: &'_ Machine| machine.servers.clone();
     findings_per_item(facts, brokers, |_, server| {

@@ -63,10 +63,7 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let command =
         &format!("if it runs, read in its log why it does not reach ZooKeeper. Else {start}");
     away.map(|id| {
-        Rule::BrokerDown.error(
-            format!("broker {id} has replicas and is not registered"),
-            command,
-        )
+        Rule::BrokerDown.error(format!("broker {id} has replicas and is not registered"), command)
     })
     .collect()
 }
@@ -104,11 +101,8 @@ fn user_topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
 
 pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
     let brokers = facts.kafka().map_or(0, |kafka| kafka.brokers.len());
-    let factor = if topic == OFFSETS_TOPIC {
-        brokers.min(REPLICATED_FROM)
-    } else {
-        REPLICATED_FROM
-    };
+    let factor =
+        if topic == OFFSETS_TOPIC { brokers.min(REPLICATED_FROM) } else { REPLICATED_FROM };
     // The option is a regular expression, in which a period would match other topics.
     let pattern = match name_or(topic, "TOPIC") {
         name if name.contains('.') => format!("'{}'", name.replace('.', "[.]")),
@@ -224,12 +218,7 @@ pub(super) fn partition_names(
 }
 
 fn health(partition: &Partition) -> Health {
-    Health::of(
-        partition.leader,
-        &partition.replicas,
-        &partition.in_sync,
-        None,
-    )
+    Health::of(partition.leader, &partition.replicas, &partition.in_sync, None)
 }
 
 pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
@@ -238,15 +227,11 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
     let first = partitions.find(|one| health(one) == Health::Leaderless);
     let names = partition_names(facts, |_, one| health(one) == Health::Leaderless);
     let found = names.zip(first).map(|(names, first)| {
-        let sentence = format!(
-            "no leader: {names}. The last replicas in sync are on {:?}",
-            first.in_sync
-        );
+        let sentence =
+            format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
         let start = start_command(facts, Kind::Broker);
-        Rule::Leaderless.error(
-            sentence,
-            format!("for each of these brokers that is stopped, {start}"),
-        )
+        Rule::Leaderless
+            .error(sentence, format!("for each of these brokers that is stopped, {start}"))
     });
     found.into_iter().collect()
 }

@@ -5,10 +5,7 @@ use proto_status::doctor::merge_equal;
 use super::*;
 
 fn texts(facts: &Facts) -> String {
-    merge_equal(&run(facts))
-        .iter()
-        .map(|one| one.text() + "\n")
-        .collect()
+    merge_equal(&run(facts)).iter().map(|one| one.text() + "\n").collect()
 }
 
 fn set_members(facts: &mut Facts, machine: usize, id: usize, host: &str) {
@@ -81,21 +78,10 @@ fn commands_fit_the_way_in_which_servers_are_run() {
         in_container.contains("start its container") && !in_container.contains("systemctl"),
         "{in_container}"
     );
-    assert_eq!(
-        text_with(&|server| server.is_container = true),
-        in_container
-    );
+    assert_eq!(text_with(&|server| server.is_container = true), in_container);
     let by_systemd = text_with(&|server| server.unit = Some(format!("my-{}", server.name)));
-    for part in [
-        "start my-zk-server",
-        "start my-broker",
-        "restart my-broker",
-        "edit my-broker",
-    ] {
-        assert!(
-            by_systemd.contains(&format!("systemctl {part}")),
-            "{by_systemd}"
-        );
+    for part in ["start my-zk-server", "start my-broker", "restart my-broker", "edit my-broker"] {
+        assert!(by_systemd.contains(&format!("systemctl {part}")), "{by_systemd}");
     }
 }
 
@@ -108,22 +94,18 @@ fn container_gets_no_commands_of_a_machine() {
         (server.is_container, server.swapped_kb) = (true, 1 << 20);
     }
     let text = texts(&facts);
-    for part in [
-        "container's host: dmesg",
-        "container's host: sysctl",
-        "start the container of that name",
-    ] {
+    for part in
+        ["container's host: dmesg", "container's host: sysctl", "start the container of that name"]
+    {
         assert!(text.contains(part), "{text}");
     }
 }
 
 #[test]
 fn first_process_and_servers_are_never_to_be_ended() {
-    for (holder, may_end) in [
-        ("process 1 (tini)", false),
-        ("process 9 (broker)", false),
-        ("process 12 (nginx)", true),
-    ] {
+    for (holder, may_end) in
+        [("process 1 (tini)", false), ("process 9 (broker)", false), ("process 12 (nginx)", true)]
+    {
         let mut facts = sound();
         facts.machines[0].taken_ports.push(TakenPort {
             port: 9092,
@@ -168,10 +150,7 @@ fn finding_of_all_machines_is_printed_once() {
     let mut facts = sound();
     lines(&mut facts, Kind::ZooKeeper, "forceSync", "no");
     let text = texts(&facts);
-    assert!(
-        text.starts_with("warning pi1, pi2, pi3: zoo.cfg, line 9: forceSync=no"),
-        "{text}"
-    );
+    assert!(text.starts_with("warning pi1, pi2, pi3: zoo.cfg, line 9: forceSync=no"), "{text}");
     assert_eq!(text.lines().count(), 2, "{text}");
 }
 

@@ -21,16 +21,8 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| f.machines[0].files[2].warnings = vec![(Some(3), "write the chroot once".into())],
         "write the chroot once",
     ),
-    (
-        "no-sync",
-        |f| line(f, Kind::ZooKeeper, "forceSync", "no"),
-        "a power cut loses them",
-    ),
-    (
-        "port-twice",
-        |f| line(f, Kind::ZooKeeper, "clientPort", "2888"),
-        "port 2888 is also",
-    ),
+    ("no-sync", |f| line(f, Kind::ZooKeeper, "forceSync", "no"), "a power cut loses them"),
+    ("port-twice", |f| line(f, Kind::ZooKeeper, "clientPort", "2888"), "port 2888 is also"),
     (
         "port-twice",
         |f| {
@@ -44,11 +36,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| line(f, Kind::Broker, "zookeeper.connect", "localhost:2181"),
         "while localhost:2181 is down",
     ),
-    (
-        "retention",
-        |f| line(f, Kind::Broker, "log.retention.ms", "168"),
-        "is 168 milliseconds",
-    ),
+    ("retention", |f| line(f, Kind::Broker, "log.retention.ms", "168"), "is 168 milliseconds"),
     (
         "retention",
         |f| settings(f).retention_ms = Some(168),
@@ -77,21 +65,13 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "pi1:9093 is advertised here and by server.properties of pi1",
     ),
-    (
-        "brokers",
-        |f| f.kafka = Some(Err(Unanswered::Open("closed".into()))),
-        "accepts connections",
-    ),
+    ("brokers", |f| f.kafka = Some(Err(Unanswered::Open("closed".into()))), "accepts connections"),
     (
         "data",
         |f| f.machines[0].files[2].stored_ids = vec![("/data".into(), 7)],
         "broker.id is 1, and /data has the data of broker 7",
     ),
-    (
-        "data",
-        |f| f.machines[0].files[2].omitted_dirs = vec!["/old".into()],
-        "has its data in /old",
-    ),
+    ("data", |f| f.machines[0].files[2].omitted_dirs = vec!["/old".into()], "has its data in /old"),
     (
         "group-protocol",
         |f| {
@@ -106,11 +86,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| line(f, Kind::Broker, "default.replication.factor", "4"),
         "is 4, and the cluster has 3 brokers",
     ),
-    (
-        "clock",
-        |f| f.machines[1].clock_ahead_ms = Some(4300),
-        "3 s ahead of that of pi3",
-    ),
+    ("clock", |f| f.machines[1].clock_ahead_ms = Some(4300), "3 s ahead of that of pi3"),
     (
         "name",
         |f| f.machines[0].unknown_hosts.push("pi3".into()),
@@ -147,31 +123,19 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "1.9 GiB of 32 GiB are free for /opt/kafka_data of broker 9",
     ),
-    (
-        "volatile",
-        |f| f.machines[0].folders[1].is_volatile = true,
-        "empties /opt/kafka_data",
-    ),
+    ("volatile", |f| f.machines[0].folders[1].is_volatile = true, "empties /opt/kafka_data"),
     (
         "fs-errors",
         |f| f.machines[0].disk_errors.push(("mmcblk0p2".into(), 3)),
         "mmcblk0p2 has had 3 errors",
     ),
-    (
-        "power",
-        |f| f.machines[0].low_voltage = true,
-        "power supply",
-    ),
+    ("power", |f| f.machines[0].low_voltage = true, "power supply"),
     (
         "files",
         |f| f.machines[0].servers[1].open_file_limit = 1024,
         "may open 1024 files, and needs up to 4276",
     ),
-    (
-        "swap",
-        |f| f.machines[0].servers[1].swapped_kb = 80 << 10,
-        "80 MiB of broker",
-    ),
+    ("swap", |f| f.machines[0].servers[1].swapped_kb = 80 << 10, "80 MiB of broker"),
     ("oom", |f| f.machines[0].oom_kills = 1, "memory ran out"),
     (
         "owner",
@@ -188,21 +152,13 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| f.machines[0].files.retain(|file| file.kind != Kind::MyId),
         "/opt/zookeeper_data/myid is missing",
     ),
-    (
-        "myid-twice",
-        |f| line(f, Kind::MyId, "myid", "1"),
-        "myid is 1, as in myid of pi1",
-    ),
+    ("myid-twice", |f| line(f, Kind::MyId, "myid", "1"), "myid is 1, as in myid of pi1"),
     (
         "members",
         |f| line(f, Kind::ZooKeeper, "server.3", "pi3:2888:3999"),
         "server.3 is not the same",
     ),
-    (
-        "ticks",
-        |f| line(f, Kind::ZooKeeper, "syncLimit", "10"),
-        "syncLimit is 10, and 5 in",
-    ),
+    ("ticks", |f| line(f, Kind::ZooKeeper, "syncLimit", "10"), "syncLimit is 10, and 5 in"),
     (
         "even",
         |f| lines(f, Kind::ZooKeeper, "server.4", "pi4:2888:3888"),
@@ -213,16 +169,8 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| lines(f, Kind::ZooKeeper, "server.2", "pi1:2889:3889"),
         "most servers run on pi1",
     ),
-    (
-        "purge",
-        |f| line(f, Kind::ZooKeeper, "autopurge.purgeInterval", "0"),
-        "never deleted",
-    ),
-    (
-        "quorum",
-        |f| stop_members(f, 1),
-        "pi1:2181 does not answer; 2 others serve",
-    ),
+    ("purge", |f| line(f, Kind::ZooKeeper, "autopurge.purgeInterval", "0"), "never deleted"),
+    ("quorum", |f| stop_members(f, 1), "pi1:2181 does not answer; 2 others serve"),
     ("quorum", |f| stop_members(f, 3), "there is no majority"),
     (
         "session",
@@ -246,14 +194,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "connect",
-        |f| {
-            line(
-                f,
-                Kind::Broker,
-                "zookeeper.connect",
-                "pi1:2181,pi2:2181/kafka",
-            )
-        },
+        |f| line(f, Kind::Broker, "zookeeper.connect", "pi1:2181,pi2:2181/kafka"),
         "joins another cluster",
     ),
     (
@@ -261,11 +202,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| line(f, Kind::Broker, "unclean.leader.election.enable", "true"),
         "acknowledged records are lost",
     ),
-    (
-        "unclean",
-        |f| settings(f).is_unclean = true,
-        "test: a replica that is behind",
-    ),
+    ("unclean", |f| settings(f).is_unclean = true, "test: a replica that is behind"),
     (
         "brokers",
         |f| f.kafka = Some(Err(Unanswered::Silent("refused".into()))),
@@ -304,21 +241,13 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     ("min-all", |f| settings(f).min_in_sync = 3, "all 3 replicas"),
     ("min-one", |f| settings(f).min_in_sync = 1, "one disk alone"),
-    (
-        "leaderless",
-        |f| test_topic(f).partitions[0].leader = -1,
-        "no leader: test-0",
-    ),
+    ("leaderless", |f| test_topic(f).partitions[0].leader = -1, "no leader: test-0"),
     (
         "isr",
         |f| test_topic(f).partitions[0].in_sync = vec![1, 2],
         "not all replicas are in sync: test-0",
     ),
-    (
-        "name-differs",
-        |f| resolve(f, 2, "pi3", [127, 0, 1, 1]),
-        "pi3 is 127.0.1.1 here",
-    ),
+    ("name-differs", |f| resolve(f, 2, "pi3", [127, 0, 1, 1]), "pi3 is 127.0.1.1 here"),
     (
         "name-differs",
         |f| resolve(f, 1, "pi3", [10, 0, 0, 9]),
@@ -326,11 +255,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "port",
-        |f| {
-            f.machines[0].ensemble.members[2]
-                .closed
-                .push("pi3:3888".into())
-        },
+        |f| f.machines[0].ensemble.members[2].closed.push("pi3:3888".into()),
         "pi3:3888 cannot be reached from here",
     ),
     (
@@ -341,11 +266,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "pi2:2181 cannot be reached from here",
     ),
-    (
-        "port",
-        |f| kafka(f).unreachable = [2].into(),
-        "pi2:9092 cannot be reached from here",
-    ),
+    ("port", |f| kafka(f).unreachable = [2].into(), "pi2:9092 cannot be reached from here"),
     (
         "fsync",
         |f| f.machines[0].folders[0].sync_ms = Some(180),
@@ -356,36 +277,20 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| test_topic(f).partitions[0].recent_share = 1.0,
         "needs 30 GiB more, most for test, and 20 GiB are free",
     ),
-    (
-        "disk-plan",
-        |f| settings(f).retention_ms = None,
-        "needs 30 GiB more",
-    ),
+    ("disk-plan", |f| settings(f).retention_ms = None, "needs 30 GiB more"),
     (
         "wear",
         |f| f.machines[0].folders[1].card = Some(("mmcblk0p2".into(), 31 << 30)),
         "mmcblk0p2 takes 31 GiB a day",
     ),
-    (
-        "version",
-        |f| f.machines[1].version.clear(),
-        "the version is unknown here, and 1.0.0",
-    ),
-    (
-        "version",
-        |f| f.machines[0].servers[1].is_replaced = true,
-        "broker runs an older program",
-    ),
+    ("version", |f| f.machines[1].version.clear(), "the version is unknown here, and 1.0.0"),
+    ("version", |f| f.machines[0].servers[1].is_replaced = true, "broker runs an older program"),
     (
         "cert",
         |f| f.machines[0].certificates = [certificate(29)].into(),
         "CN=pi1 in server.pem expires in 29 days",
     ),
-    (
-        "cert",
-        |f| f.machines[0].certificates = [certificate(-1)].into(),
-        "expired on 2030-01-04",
-    ),
+    ("cert", |f| f.machines[0].certificates = [certificate(-1)].into(), "expired on 2030-01-04"),
     (
         "rights",
         |f| (kafka(f).is_cluster_forbidden, kafka(f).topics) = (true, Vec::new()),
@@ -411,21 +316,13 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| f.machines[0].link_mbits = None,
         "200 MiB takes 16 s at 100 Mbit/s, and initLimit allows 20 s",
     ),
-    (
-        "znode",
-        |f| tree(f).largest[0].data_bytes = 900 << 10,
-        "/a has 900 KiB of data",
-    ),
+    ("znode", |f| tree(f).largest[0].data_bytes = 900 << 10, "/a has 900 KiB of data"),
     (
         "znode",
         |f| tree(f).largest[0].children_bytes = 900 << 10,
         "/a has 900 KiB of names of children",
     ),
-    (
-        "znode",
-        |f| line(f, Kind::ZooKeeper, MAX_BUFFER_OPTION, "0x80000"),
-        "allows 512 KiB",
-    ),
+    ("znode", |f| line(f, Kind::ZooKeeper, MAX_BUFFER_OPTION, "0x80000"), "allows 512 KiB"),
     (
         "admin",
         |f| line(f, Kind::ZooKeeper, "admin.serverAddress", ""),
@@ -461,14 +358,6 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| (f.restart, settings(f).min_in_sync) = (Some(2), 3),
         "each stop of broker 2 stops acks=all on test-0",
     ),
-    (
-        "restart",
-        |f| f.restart = Some(9),
-        "broker 9 is not registered",
-    ),
-    (
-        "restart",
-        |f| (f.restart, kafka(f).is_cluster_forbidden) = (Some(2), true),
-        "not checked",
-    ),
+    ("restart", |f| f.restart = Some(9), "broker 9 is not registered"),
+    ("restart", |f| (f.restart, kafka(f).is_cluster_forbidden) = (Some(2), true), "not checked"),
 ];

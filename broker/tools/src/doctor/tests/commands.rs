@@ -44,10 +44,7 @@ fn pasted_command_runs_no_foreign_text() {
         }
         for finding in run(&facts) {
             let text = finding.text();
-            assert!(
-                text.lines().count() == 2 && !text.contains('\u{1b}'),
-                "{text}"
-            );
+            assert!(text.lines().count() == 2 && !text.contains('\u{1b}'), "{text}");
             if !finding.command.contains("pasted") {
                 continue;
             }

@@ -63,11 +63,7 @@ fn ensemble() -> Ensemble {
         lag: 10,
         closed: Vec::new(),
     };
-    let znode = Znode {
-        path: "/a".into(),
-        data_bytes: 500 << 10,
-        children_bytes: 100,
-    };
+    let znode = Znode { path: "/a".into(), data_bytes: 500 << 10, children_bytes: 100 };
     Ensemble {
         members: (1..=3).map(member).collect(),
         tree: Some(Tree {
@@ -80,11 +76,7 @@ fn ensemble() -> Ensemble {
 }
 
 fn deletion(minutes: i64, absent_brokers: Vec<i64>) -> Deletion {
-    Deletion {
-        topic: "old".into(),
-        waited_ms: minutes * 60_000,
-        absent_brokers,
-    }
+    Deletion { topic: "old".into(), waited_ms: minutes * 60_000, absent_brokers }
 }
 
 fn machine(id: i32) -> Machine {
@@ -241,12 +233,7 @@ fn harmless_differences_are_no_findings() {
             kafka(f).log_dirs.truncate(1);
         },
         // an upgrade that began today
-        |f| {
-            (
-                f.machines[1].servers[0].is_replaced,
-                f.machines[1].installed_ms_ago,
-            ) = (true, 1000)
-        },
+        |f| (f.machines[1].servers[0].is_replaced, f.machines[1].installed_ms_ago) = (true, 1000),
         |f| {
             resolve(f, 1, "pi2", [127, 0, 1, 1]);
             line(f, Kind::ZooKeeper, "quorumListenOnAllIPs", "true");
@@ -277,18 +264,8 @@ fn full_disk_is_an_error_with_the_command_of_its_server() {
         (0, 30, "error   pi1: 31.4 MB are free", "zkCleanup.sh"),
         (0, 400, "warning pi1: 400 MiB of 32 GiB", "zkCleanup.sh"),
         (1, 30, "error   pi1: 31.4 MB", "32 MB must be free for 10 s"),
-        (
-            1,
-            400,
-            "warning pi1: 400 MiB of 32 GiB",
-            "kafka-log-dirs.sh --bootstrap-server ",
-        ),
-        (
-            1,
-            30,
-            "error",
-            "du -x -d 1 \"$(stat -c %m /opt/kafka_data)\"",
-        ),
+        (1, 400, "warning pi1: 400 MiB of 32 GiB", "kafka-log-dirs.sh --bootstrap-server "),
+        (1, 30, "error", "du -x -d 1 \"$(stat -c %m /opt/kafka_data)\""),
     ] {
         let mut facts = sound();
         facts.machines[0].folders[folder].free_bytes = megabytes << 20;
@@ -301,10 +278,7 @@ fn full_disk_is_an_error_with_the_command_of_its_server() {
 fn advice_for_a_replica_out_of_sync_fits_its_broker() {
     let advice = |facts: &Facts| {
         let mut findings = run(facts).into_iter();
-        findings
-            .find(|one| one.rule == Rule::UnderReplicated)
-            .unwrap()
-            .command
+        findings.find(|one| one.rule == Rule::UnderReplicated).unwrap().command
     };
     let mut facts = sound();
     test_topic(&mut facts).partitions[0].in_sync = vec![1, 2];
@@ -331,20 +305,14 @@ fn disk_without_inodes_is_an_error_that_names_them() {
 #[test]
 fn each_machine_with_another_build_is_reported_at_once() {
     let mut facts = sound();
-    let versions = [
-        "0.1.0",
-        "1.0.0 (commit 0123456789ab)",
-        "1.0.0 (commit ffffffffffff)",
-    ];
+    let versions = ["0.1.0", "1.0.0 (commit 0123456789ab)", "1.0.0 (commit ffffffffffff)"];
     for (machine, version) in facts.machines.iter_mut().zip(versions) {
         machine.version = version.into();
     }
     facts.machines[1].installed_ms_ago = 1000;
     let found = run(&facts);
-    let lines: Vec<String> = found
-        .iter()
-        .map(|one| format!("{}: {}", one.about, one.sentence))
-        .collect();
+    let lines: Vec<String> =
+        found.iter().map(|one| format!("{}: {}", one.about, one.sentence)).collect();
     let rest = "here, and 1.0.0 (commit 0123456789ab) on pi2, which was installed last";
     let expected = [
         format!("pi1: the version is 0.1.0 {rest}"),
@@ -390,16 +358,8 @@ fn shipped_files_for_three_machines_are_sound_together() {
     for host in ["pi-node13", "pi-node14", "pi-node15"] {
         paths.extend(["myid", "server.properties"].map(|name| format!("{folder}/{host}/{name}")));
     }
-    let files = paths
-        .iter()
-        .map(|path| read_config_file(path, Some(&Brokers)));
-    let machine = Machine {
-        files: files.collect::<Result<_, _>>().unwrap(),
-        ..Machine::default()
-    };
-    let facts = Facts {
-        machines: vec![machine],
-        ..Facts::default()
-    };
+    let files = paths.iter().map(|path| read_config_file(path, Some(&Brokers)));
+    let machine = Machine { files: files.collect::<Result<_, _>>().unwrap(), ..Machine::default() };
+    let facts = Facts { machines: vec![machine], ..Facts::default() };
     assert_eq!(run(&facts), []);
 }

@@ -22,11 +22,7 @@ use super::time::parse_date_time;
 use crate::errors::{Failure, format_exception};
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
-const TOOL: Tool = Tool {
-    about: ABOUT,
-    alone: Some(ABOUT),
-    bad_value: on_standard_error,
-};
+const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 pub(crate) async fn run(args: Vec<String>) -> i32 {
     let options: Options = match parse(&TOOL, args) {
@@ -38,9 +34,7 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
         Err(why) => return on_standard_error(&why),
     };
     execute(&options, action).await.unwrap_or_else(|failure| {
-        print_error(&format!(
-            "Executing share group command failed due to {failure}"
-        ));
+        print_error(&format!("Executing share group command failed due to {failure}"));
         1
     })
 }
@@ -81,18 +75,12 @@ async fn selected_groups(
 async fn list(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
     let groups = share_groups(admin, &options.states().map_err(Failure)?).await?;
     if options.state.is_none() {
-        groups
-            .iter()
-            .for_each(|group| println!("{}", group.group_id));
+        groups.iter().for_each(|group| println!("{}", group.group_id));
         return Ok(0);
     }
-    let rows = groups
-        .iter()
-        .map(|group| [group.group_id.to_string(), group.group_state.to_string()]);
-    print!(
-        "{}",
-        format_table([("GROUP", 15, true), ("STATE", 0, true)], rows).trim_start()
-    );
+    let rows =
+        groups.iter().map(|group| [group.group_id.to_string(), group.group_state.to_string()]);
+    print!("{}", format_table([("GROUP", 15, true), ("STATE", 0, true)], rows).trim_start());
     Ok(0)
 }
 
@@ -113,11 +101,7 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<i32, Failure> 
         }
         if options.state.is_some() {
             let coordinator = admin.coordinator(&id).await?;
-            print_state(
-                &group,
-                admin.describe_broker(&coordinator).await?,
-                options.verbose,
-            );
+            print_state(&group, admin.describe_broker(&coordinator).await?, options.verbose);
         } else if !group.members.is_empty() {
             print_members(&group, options.verbose);
         }
@@ -188,10 +172,7 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
     let rows = members.iter().map(|member| {
         let topics = member.assignment.topic_partitions.iter();
         let all = topics.flat_map(|topic| {
-            topic
-                .partitions
-                .iter()
-                .map(|index| (topic.topic_name.clone(), *index))
+            topic.partitions.iter().map(|index| (topic.topic_name.clone(), *index))
         });
         let assigned: Vec<TopicPartition> = all.collect();
         [
@@ -247,9 +228,7 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
 async fn reset_offsets(admin: &mut Admin, options: &Options, group: &str) -> Result<i32, Failure> {
     let described = requests::describe(admin, group).await?;
     if described.is_some_and(|group| !group.members.is_empty()) {
-        return Ok(on_standard_error(&format!(
-            "Share group '{group}' is not empty."
-        )));
+        return Ok(on_standard_error(&format!("Share group '{group}' is not empty.")));
     }
     let partitions = match options.topic.is_empty() {
         true => requests::offsets(admin, group).await?.into_keys().collect(),
@@ -270,12 +249,7 @@ async fn reset_offsets(admin: &mut Admin, options: &Options, group: &str) -> Res
         ("NEW-OFFSET", 0, true),
     ];
     let rows = offsets.iter().map(|((topic, index), offset)| {
-        [
-            group.to_owned(),
-            topic.to_string(),
-            index.to_string(),
-            offset.to_string(),
-        ]
+        [group.to_owned(), topic.to_string(), index.to_string(), offset.to_string()]
     });
     print!("{}", format_table(columns, rows));
     Ok(0)
@@ -288,9 +262,6 @@ async fn delete_offsets(admin: &mut Admin, topics: &[String], group: &str) -> Re
         Ok(()) => [topic, "Successful".to_owned()],
         Err(why) => [topic, format!("Error: {why}")],
     });
-    print!(
-        "{}",
-        format_table([("TOPIC", 15, true), ("STATUS", 0, true)], rows)
-    );
+    print!("{}", format_table([("TOPIC", 15, true), ("STATUS", 0, true)], rows));
     Ok(code)
 }

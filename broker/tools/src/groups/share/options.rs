@@ -55,9 +55,7 @@ impl Options {
                 .into());
         };
         if let Some(unfit) = self.unfit_with(name) {
-            return Err(format!(
-                "Option \"[{unfit}]\" can't be used with option \"[{name}]\""
-            ));
+            return Err(format!("Option \"[{unfit}]\" can't be used with option \"[{name}]\""));
         }
         match self.broken_rule(action) {
             Some(rule) => Err(format!("Option [{name}] {rule}")),
@@ -109,15 +107,9 @@ impl Options {
     pub(super) fn states(&self) -> Result<Vec<String>, String> {
         let text = self.state.as_deref().unwrap_or_default();
         let known = |name: &str| {
-            let state = STATES
-                .into_iter()
-                .find(|state| state.eq_ignore_ascii_case(name));
-            let invalid = || {
-                format!(
-                    "Invalid state list '{text}'. Valid states are: {}",
-                    STATES.join(", ")
-                )
-            };
+            let state = STATES.into_iter().find(|state| state.eq_ignore_ascii_case(name));
+            let invalid =
+                || format!("Invalid state list '{text}'. Valid states are: {}", STATES.join(", "));
             state.map(str::to_owned).ok_or_else(invalid)
         };
         split_list(text).map(known).collect()
@@ -136,15 +128,9 @@ mod tests {
             ("--list --state busy", "Valid states are"),
             ("--describe", "[all-groups], [group]"),
             ("--delete --group g --topic t", "\"[topic]\" can't be used"),
-            (
-                "--delete --group g --dry-run",
-                "\"[dry-run]\" can't be used",
-            ),
+            ("--delete --group g --dry-run", "\"[dry-run]\" can't be used"),
             (&format!("{reset} --to-latest"), "[execute] or [dry-run]"),
-            (
-                &format!("{reset} --execute --to-latest --to-earliest"),
-                "[to-datetime]",
-            ),
+            (&format!("{reset} --execute --to-latest --to-earliest"), "[to-datetime]"),
         ] {
             let words = format!("--bootstrap-server a:1 {line}");
             let options = Options::parse(words.split(' ').map(str::to_owned)).unwrap();

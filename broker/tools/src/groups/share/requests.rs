@@ -30,10 +30,7 @@ pub(super) async fn describe(
     admin: &mut Admin,
     group: &str,
 ) -> Result<Option<DescribedGroup>, Failure> {
-    let request = ShareGroupDescribeRequest {
-        group_ids: vec![group.into()],
-        ..Default::default()
-    };
+    let request = ShareGroupDescribeRequest { group_ids: vec![group.into()], ..Default::default() };
     let response =
         admin.call_coordinator(group, &request, |r| r.groups.first().map(|g| g.error_code));
     match response.await?.groups.pop() {
@@ -50,11 +47,7 @@ pub(super) async fn offsets(
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, ResponsePartition>, Failure> {
     let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![RequestGroup {
-            group_id: group.into(),
-            topics: None,
-            ..Default::default()
-        }],
+        groups: vec![RequestGroup { group_id: group.into(), topics: None, ..Default::default() }],
         ..Default::default()
     };
     let response =
@@ -93,14 +86,9 @@ pub(super) async fn alter_offsets(
         topics: topics.collect(),
         ..Default::default()
     };
-    let response = admin
-        .call_coordinator(group, &request, |r| Some(r.error_code))
-        .await?;
+    let response = admin.call_coordinator(group, &request, |r| Some(r.error_code)).await?;
     check(response.error_code, response.error_message.as_ref())?;
-    let mut partitions = response
-        .responses
-        .iter()
-        .flat_map(|topic| &topic.partitions);
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     partitions.try_for_each(|one| check(one.error_code, one.error_message.as_ref()))
 }
 
@@ -111,24 +99,18 @@ pub(super) async fn delete_offsets(
     topics: &[String],
 ) -> Result<BTreeMap<String, Result<(), String>>, Failure> {
     let unanswered = |topic: &String| {
-        (
-            topic.clone(),
-            Err("The broker has not answered for this topic.".to_owned()),
-        )
+        (topic.clone(), Err("The broker has not answered for this topic.".to_owned()))
     };
     let mut results: BTreeMap<_, _> = topics.iter().map(unanswered).collect();
-    let topics = results.keys().map(|name| delete::RequestTopic {
-        topic_name: name.into(),
-        ..Default::default()
-    });
+    let topics = results
+        .keys()
+        .map(|name| delete::RequestTopic { topic_name: name.into(), ..Default::default() });
     let request = DeleteShareGroupOffsetsRequest {
         group_id: group.into(),
         topics: topics.collect(),
         ..Default::default()
     };
-    let response = admin
-        .call_coordinator(group, &request, |r| Some(r.error_code))
-        .await?;
+    let response = admin.call_coordinator(group, &request, |r| Some(r.error_code)).await?;
     check(response.error_code, response.error_message.as_ref())?;
     for topic in response.responses {
         let result = match topic.error_code {

@@ -94,9 +94,7 @@ fn fail<T>(text: String) -> Result<T, Stop> {
 pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), Failure> {
     let rate = placement.throttle.and_then(|rate| u64::try_from(rate).ok());
     if rate == Some(0) {
-        return Err(Failure::new(
-            "With --throttle 0 no replica would be copied.",
-        ));
+        return Err(Failure::new("With --throttle 0 no replica would be copied."));
     }
     let mut run = Run {
         admin: Admin { cluster },
@@ -172,12 +170,8 @@ impl Run {
                 print_preview(&layout, &plan, &running);
                 return Ok(());
             }
-            self.needed_brokers = layout
-                .brokers
-                .keys()
-                .copied()
-                .filter(|id| !goal.drains(*id))
-                .collect();
+            self.needed_brokers =
+                layout.brokers.keys().copied().filter(|id| !goal.drains(*id)).collect();
             // A reassignment that cannot end is not waited for yet: the plan may give it another target.
             let mut awaited = running.clone();
             awaited.retain(|name, target| snapshot.obstacle(name, target).is_none());
@@ -213,10 +207,7 @@ impl Run {
         // An interrupted command may have moved the last replica of a dead broker, and left its throttle.
         if let Some(throttle) = self.throttle.as_ref().filter(|_| self.placement.executes) {
             let goal = &self.placement.goal;
-            if !throttled_topics(&mut self.admin, snapshot, goal)
-                .await?
-                .is_empty()
-            {
+            if !throttled_topics(&mut self.admin, snapshot, goal).await?.is_empty() {
                 throttle.remove(&mut self.admin, goal).await?;
             }
         }
@@ -249,10 +240,7 @@ impl Run {
 
     /// Adds sizes and limits to a snapshot. A partition that is being reassigned gets its target.
     async fn read_layout(&mut self, snapshot: &Snapshot) -> Result<Layout, Stop> {
-        let mut layout = Layout {
-            partitions: snapshot.partitions.clone(),
-            ..Layout::default()
-        };
+        let mut layout = Layout { partitions: snapshot.partitions.clone(), ..Layout::default() };
         for (name, assignment) in &snapshot.reassignments {
             if let Some(partition) = layout.partitions.get_mut(name) {
                 let target = target_of(assignment);
@@ -270,13 +258,10 @@ impl Run {
                 }
             }
             let name = id.to_string();
-            let configs = self
-                .admin
-                .configs(Resource::Broker, &[&name], &[BROKER_MIN_FREE])
-                .await?;
-            let min_free = configs
-                .get(&name)
-                .and_then(|keys| keys.get(BROKER_MIN_FREE)?.parse().ok());
+            let configs =
+                self.admin.configs(Resource::Broker, &[&name], &[BROKER_MIN_FREE]).await?;
+            let min_free =
+                configs.get(&name).and_then(|keys| keys.get(BROKER_MIN_FREE)?.parse().ok());
             let broker = Broker {
                 rack: rack.clone().filter(|_| !self.placement.ignores_racks),
                 spare_bytes: logs.spare_bytes(min_free),
@@ -285,10 +270,7 @@ impl Run {
         }
         if let Goal::Factor { topics, .. } = &self.placement.goal {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-            let configs = self
-                .admin
-                .configs(Resource::Topic, &topics, &[MIN_IN_SYNC])
-                .await?;
+            let configs = self.admin.configs(Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
             let minimums = configs.into_iter();
             let minimums = minimums
                 .filter_map(|(topic, keys)| Some((topic, keys.get(MIN_IN_SYNC)?.parse().ok()?)));
@@ -334,13 +316,7 @@ impl Run {
         let topics = batch.iter().map(|one| &*one.partition.topic).collect();
         let snapshot = self.admin.snapshot(Some(&topics)).await?;
         let (mut current, mut proposed) = (Replicas::new(), Replicas::new());
-        for Change {
-            partition,
-            from,
-            to,
-            ..
-        } in batch
-        {
+        for Change { partition, from, to, .. } in batch {
             let now = snapshot.partitions.get(partition);
             let replicas = snapshot.reassignments.get(partition).map(target_of);
             let replicas = replicas.or_else(|| now.map(|now| now.replicas.clone()));
@@ -388,10 +364,7 @@ impl Run {
             for (name, target) in &self.moving {
                 if snapshot.reassignments.get(name).map(target_of).as_ref() == Some(target) {
                     unlisted_since.remove(name);
-                } else if unlisted_since
-                    .entry(name.clone())
-                    .or_insert_with(Instant::now)
-                    .elapsed()
+                } else if unlisted_since.entry(name.clone()).or_insert_with(Instant::now).elapsed()
                     > METADATA_TIMEOUT
                 {
                     return fail(format!(
@@ -421,11 +394,7 @@ impl Run {
         let names = format_names(self.moving.keys());
         match timeout(REPORT_TIMEOUT, self.measure_copies(snapshot)).await {
             Ok(Ok((copied, total))) if total > 0 => {
-                println!(
-                    "Copying {names}: {} of {}.",
-                    format_size(copied),
-                    format_size(total)
-                );
+                println!("Copying {names}: {} of {}.", format_size(copied), format_size(total));
             }
             _ => println!("Waiting until the replicas of {names} are in sync."),
         }
@@ -515,15 +484,9 @@ impl Run {
         }
         let failed = self.admin.elect_preferred(&others).await?;
         let elected = others.len().saturating_sub(failed.len());
-        println!(
-            "Elected the preferred leader of {}.",
-            format_count(elected, "partition")
-        );
+        println!("Elected the preferred leader of {}.", format_count(elected, "partition"));
         if !failed.is_empty() {
-            println!(
-                "The preferred leader is not in sync for {}.",
-                format_names(&failed)
-            );
+            println!("The preferred leader is not in sync for {}.", format_names(&failed));
         }
         Ok(())
     }
@@ -535,9 +498,7 @@ impl Run {
             return Ok(());
         }
         let logs = self.admin.logs(id).await?;
-        let unknown = logs
-            .sizes()
-            .filter(|(name, _)| !snapshot.partitions.contains_key(name));
+        let unknown = logs.sizes().filter(|(name, _)| !snapshot.partitions.contains_key(name));
         let unknown: Vec<String> = unknown.map(|(name, _)| name.to_string()).collect();
         if !unknown.is_empty() {
             return fail(format!(
@@ -566,10 +527,7 @@ fn print_preview(layout: &Layout, plan: &Plan, running: &Replicas) {
     if plan.changes.is_empty() {
         println!("The plan is empty: no replica moves.");
     } else {
-        println!(
-            "{}\nNothing was changed. Add --execute to begin.",
-            format_plan(layout, plan)
-        );
+        println!("{}\nNothing was changed. Add --execute to begin.", format_plan(layout, plan));
     }
 }
 
@@ -595,12 +553,9 @@ mod tests {
             to: vec![2],
             bytes,
         };
-        for (bytes, count, length) in [
-            (1 << 30, 2, 2),
-            (1 << 30, 9, 5),
-            (1 << 17, 50, 8),
-            (0, 500, 100),
-        ] {
+        for (bytes, count, length) in
+            [(1 << 30, 2, 2), (1 << 30, 9, 5), (1 << 17, 50, 8), (0, 500, 100)]
+        {
             assert_eq!(batch_length(&vec![change(bytes); count]), length);
         }
     }

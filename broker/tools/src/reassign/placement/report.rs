@@ -37,10 +37,7 @@ pub(super) fn format_plan(layout: &Layout, plan: &Plan) -> String {
     let row = |[broker, replicas, leaders, copies]: [&str; 4]| {
         format!("{broker:<8}{replicas:<16}{leaders:<20}{copies}")
     };
-    lines.extend([
-        String::new(),
-        row(["BROKER", "REPLICAS", "PREFERRED LEADERS", "COPIES"]),
-    ]);
+    lines.extend([String::new(), row(["BROKER", "REPLICAS", "PREFERRED LEADERS", "COPIES"])]);
     let copies = plan.copies();
     for (id, [replicas, new_replicas, leaders, new_leaders]) in counts {
         lines.push(row([

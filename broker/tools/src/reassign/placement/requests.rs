@@ -40,9 +40,7 @@ pub(super) struct Snapshot {
 /// The replicas at the end of a reassignment.
 pub(super) fn target_of(assignment: &Assignment) -> Vec<i32> {
     let replicas = assignment.replicas.iter().copied();
-    replicas
-        .filter(|id| !assignment.removing.contains(id))
-        .collect()
+    replicas.filter(|id| !assignment.removing.contains(id)).collect()
 }
 
 impl Snapshot {
@@ -53,11 +51,7 @@ impl Snapshot {
             |id: &&i32| !self.brokers.contains_key(id) || partition.offline.contains(id);
         match partition.leader {
             None => Some(Obstacle::NoLeader),
-            Some(_) => target
-                .iter()
-                .find(is_offline)
-                .copied()
-                .map(Obstacle::Offline),
+            Some(_) => target.iter().find(is_offline).copied().map(Obstacle::Offline),
         }
     }
 }
@@ -94,10 +88,7 @@ impl Logs {
                 disks.push(disk);
             }
         }
-        let spare = |disk: &Volume| {
-            disk.free_bytes
-                .saturating_sub(disk.min_free_bytes(min_free))
-        };
+        let spare = |disk: &Volume| disk.free_bytes.saturating_sub(disk.min_free_bytes(min_free));
         disks.iter().map(spare).reduce(u64::saturating_add)
     }
 }
@@ -125,16 +116,10 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let metadata = self
-            .cluster
-            .connect_controller()
-            .await?
-            .call(&request)
-            .await?;
+        let metadata = self.cluster.connect_controller().await?.call(&request).await?;
         let brokers = metadata.brokers.iter();
-        let brokers: BTreeMap<i32, Option<String>> = brokers
-            .map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned)))
-            .collect();
+        let brokers: BTreeMap<i32, Option<String>> =
+            brokers.map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned))).collect();
         let mut partitions = BTreeMap::new();
         for topic in metadata.topics {
             let name = topic.name.unwrap_or_default();
@@ -151,28 +136,14 @@ impl Admin {
                 partitions.insert(TopicPartition::new(&name, one.partition_index), partition);
             }
         }
-        Ok(Snapshot {
-            brokers,
-            partitions,
-            reassignments,
-        })
+        Ok(Snapshot { brokers, partitions, reassignments })
     }
 
     pub(super) async fn logs(&mut self, broker: i32) -> Result<Logs, RequestError> {
-        let request = DescribeLogDirsRequest {
-            topics: None,
-            ..DescribeLogDirsRequest::default()
-        };
-        let mut response = self
-            .cluster
-            .connect_broker(broker)
-            .await?
-            .call(&request)
-            .await?;
+        let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
+        let mut response = self.cluster.connect_broker(broker).await?.call(&request).await?;
         check_code(response.error_code, None)?;
-        response
-            .results
-            .retain(|dir| dir.error_code == ErrorCode::NONE);
+        response.results.retain(|dir| dir.error_code == ErrorCode::NONE);
         Ok(Logs(response.results))
     }
 
@@ -209,11 +180,7 @@ impl Admin {
             resources: resources.collect(),
             ..DescribeConfigsRequest::default()
         };
-        let response = self
-            .connect_to(resource, first)
-            .await?
-            .call(&request)
-            .await?;
+        let response = self.connect_to(resource, first).await?.call(&request).await?;
         for result in response.results {
             if result.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
                 check_code(result.error_code, result.error_message)?;
@@ -249,11 +216,7 @@ impl Admin {
             }],
             ..IncrementalAlterConfigsRequest::default()
         };
-        let response = self
-            .connect_to(resource, name)
-            .await?
-            .call(&request)
-            .await?;
+        let response = self.connect_to(resource, name).await?.call(&request).await?;
         let results = response.responses.into_iter();
         let mut results =
             results.filter(|one| one.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -265,9 +228,8 @@ impl Admin {
         &mut self,
         partitions: &[&TopicPartition],
     ) -> Result<Vec<TopicPartition>, RequestError> {
-        let topics = partitions
-            .chunk_by(|a, b| a.topic == b.topic)
-            .map(|of_topic| TopicPartitions {
+        let topics =
+            partitions.chunk_by(|a, b| a.topic == b.topic).map(|of_topic| TopicPartitions {
                 topic: (&*of_topic[0].topic).into(),
                 partitions: of_topic.iter().map(|one| one.partition).collect(),
                 ..TopicPartitions::default()
@@ -278,12 +240,7 @@ impl Admin {
             timeout_ms: TIMEOUT_MS,
             ..ElectLeadersRequest::default()
         };
-        let response = self
-            .cluster
-            .connect_controller()
-            .await?
-            .call(&request)
-            .await?;
+        let response = self.cluster.connect_controller().await?.call(&request).await?;
         check_code(response.error_code, None)?;
         let mut failed = Vec::new();
         for topic in response.replica_election_results {
@@ -312,12 +269,7 @@ mod tests {
             usable_bytes,
             ..DescribeLogDirsResult::default()
         };
-        let logs = Logs(vec![
-            dir(9000, 5000),
-            dir(9000, 4990),
-            dir(8000, 3000),
-            dir(7000, 10),
-        ]);
+        let logs = Logs(vec![dir(9000, 5000), dir(9000, 4990), dir(8000, 3000), dir(7000, 10)]);
         assert_eq!(logs.spare_bytes(Some(1000)), Some(6000));
         assert_eq!(Logs(vec![dir(-1, -1)]).spare_bytes(None), None);
     }

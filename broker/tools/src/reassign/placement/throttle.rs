@@ -27,11 +27,7 @@ fn unset(keys: [&'static str; 2]) -> Changes {
 
 impl Throttle {
     pub(super) fn new(rate: u64) -> Self {
-        Self {
-            rate,
-            brokers: BTreeSet::new(),
-            topics: BTreeSet::new(),
-        }
+        Self { rate, brokers: BTreeSet::new(), topics: BTreeSet::new() }
     }
 
     pub(super) fn is_set(&self) -> bool {
@@ -52,9 +48,7 @@ impl Throttle {
         for id in snapshot.brokers.keys() {
             if !self.brokers.contains(id) {
                 let rates = RATES.map(|key| (key, Some(self.rate.to_string())));
-                admin
-                    .configure(Resource::Broker, &id.to_string(), rates.to_vec())
-                    .await?;
+                admin.configure(Resource::Broker, &id.to_string(), rates.to_vec()).await?;
                 self.brokers.insert(*id);
             }
         }
@@ -62,18 +56,14 @@ impl Throttle {
         // Listed replicas that are in sync use up the rate too.
         for topic in self.topics.clone() {
             if !throttled.contains_key(&topic) {
-                admin
-                    .configure(Resource::Topic, &topic, unset(REPLICAS))
-                    .await?;
+                admin.configure(Resource::Topic, &topic, unset(REPLICAS)).await?;
                 self.topics.remove(&topic);
             }
         }
         for (topic, lists) in throttled {
             self.topics.insert(topic.clone());
             let changes = REPLICAS.into_iter().zip(lists.map(Some));
-            admin
-                .configure(Resource::Topic, &topic, changes.collect())
-                .await?;
+            admin.configure(Resource::Topic, &topic, changes.collect()).await?;
         }
         Ok(())
     }
@@ -81,16 +71,11 @@ impl Throttle {
     /// Removes the throttle, also that of an interrupted command. Reassignments that still run keep theirs.
     pub(super) async fn remove(&self, admin: &mut Admin, goal: &Goal) -> Result<(), RequestError> {
         let snapshot = admin.snapshot(None).await?;
-        let moving: BTreeSet<&str> = snapshot
-            .reassignments
-            .keys()
-            .map(|name| &*name.topic)
-            .collect();
+        let moving: BTreeSet<&str> =
+            snapshot.reassignments.keys().map(|name| &*name.topic).collect();
         for topic in throttled_topics(admin, &snapshot, goal).await? {
             if !moving.contains(&*topic) {
-                admin
-                    .configure(Resource::Topic, &topic, unset(REPLICAS))
-                    .await?;
+                admin.configure(Resource::Topic, &topic, unset(REPLICAS)).await?;
             }
         }
         if !moving.is_empty() {
@@ -100,9 +85,7 @@ impl Throttle {
             return Ok(());
         }
         for id in snapshot.brokers.keys() {
-            admin
-                .configure(Resource::Broker, &id.to_string(), unset(RATES))
-                .await?;
+            admin.configure(Resource::Broker, &id.to_string(), unset(RATES)).await?;
         }
         println!("The throttle is removed.");
         Ok(())
@@ -114,11 +97,7 @@ pub(super) async fn throttled_topics(
     snapshot: &Snapshot,
     goal: &Goal,
 ) -> Result<Vec<String>, RequestError> {
-    let mut topics: Vec<&str> = snapshot
-        .partitions
-        .keys()
-        .map(|name| &*name.topic)
-        .collect();
+    let mut topics: Vec<&str> = snapshot.partitions.keys().map(|name| &*name.topic).collect();
     topics.dedup();
     topics.retain(|topic| goal.covers(topic));
     let mut configs = admin.configs(Resource::Topic, &topics, &REPLICAS).await?;
@@ -129,9 +108,7 @@ pub(super) async fn throttled_topics(
 /// Names the throttles that a command without `--throttle` leaves. An operator may have set them on purpose.
 pub(super) async fn report_leftovers(admin: &mut Admin, snapshot: &Snapshot, goal: &Goal) {
     // The placement itself needs no right to describe the configuration.
-    let topics = throttled_topics(admin, snapshot, goal)
-        .await
-        .unwrap_or_default();
+    let topics = throttled_topics(admin, snapshot, goal).await.unwrap_or_default();
     if !topics.is_empty() {
         println!(
             "Replication is throttled for {}. If an interrupted command has left that, repeat it with its --throttle.",

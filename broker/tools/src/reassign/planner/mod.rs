@@ -19,10 +19,7 @@ pub(crate) enum Goal {
     /// The named brokers have no replicas.
     Drain(BTreeSet<i32>),
     /// Each partition of these topics has `factor` replicas.
-    Factor {
-        topics: BTreeSet<String>,
-        factor: usize,
-    },
+    Factor { topics: BTreeSet<String>, factor: usize },
 }
 
 impl Goal {
@@ -123,32 +120,20 @@ pub(super) enum Refusal {
          that key first with kafka-configs.sh.",
         format_count(*.factor, "replica")
     )]
-    BelowMinimum {
-        topic: String,
-        factor: usize,
-        min_in_sync: usize,
-    },
+    BelowMinimum { topic: String, factor: usize, min_in_sync: usize },
     #[error(
         "Topic {topic} has {}, and the drain would leave {}. Start another broker first, or lower the number with \
          kafka-topics.sh --alter --replication-factor.",
         format_count(*.factor, "replica"),
         format_count(*.brokers, "running broker")
     )]
-    Drain {
-        topic: String,
-        factor: usize,
-        brokers: usize,
-    },
+    Drain { topic: String, factor: usize, brokers: usize },
     #[error(
         "Broker {broker} would copy {}, and has {} free above log.dir.min.free.bytes. Make room on its disk first.",
         format_size(*.bytes),
         format_size(*.spare_bytes)
     )]
-    Disk {
-        broker: i32,
-        bytes: u64,
-        spare_bytes: u64,
-    },
+    Disk { broker: i32, bytes: u64, spare_bytes: u64 },
     #[error(
         "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment \
          without rack information."
@@ -166,10 +151,7 @@ struct Choice {
 
 impl Choice {
     fn keep(brokers: &[i32]) -> Self {
-        Self {
-            fixed: brokers.to_vec(),
-            ..Self::default()
-        }
+        Self { fixed: brokers.to_vec(), ..Self::default() }
     }
 
     /// Keeps `fixed`, and fills up to `total` from the other `brokers`.
@@ -193,9 +175,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
     let (mut choices, mut is_open) = (Vec::new(), Vec::new());
     for (name, partition) in &layout.partitions {
         let mut choice = replica_choice(goal, &name.topic, partition, &usable);
-        let obstacle = choice
-            .as_ref()
-            .and_then(|one| find_obstacle(goal, partition, one));
+        let obstacle = choice.as_ref().and_then(|one| find_obstacle(goal, partition, one));
         if let Some(obstacle) = obstacle {
             plan.skipped.push((name.clone(), obstacle));
             choice = None;
@@ -205,9 +185,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
     }
     let partitions = || layout.partitions.values();
     let replicas = partitions().zip(choose(layout, &choices, &usable, &racks));
-    let replicas: Vec<Vec<i32>> = replicas
-        .map(|(old, new)| in_order(&old.replicas, new))
-        .collect();
+    let replicas: Vec<Vec<i32>> = replicas.map(|(old, new)| in_order(&old.replicas, new)).collect();
     let choices = partitions().zip(&replicas).zip(is_open);
     let choices = choices.map(|((partition, replicas), is_open)| {
         let first = &partition.replicas[..partition.replicas.len().min(1)];
@@ -218,12 +196,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
         let cost = |id| if first == [id] { 0 } else { MOVE_COST };
         Choice::fill(Vec::new(), 1, replicas, cost)
     });
-    let leaders = choose(
-        layout,
-        &choices.collect::<Vec<_>>(),
-        &usable,
-        &vec![0; usable.len()],
-    );
+    let leaders = choose(layout, &choices.collect::<Vec<_>>(), &usable, &vec![0; usable.len()]);
     for (((name, partition), mut to), leader) in layout.partitions.iter().zip(replicas).zip(leaders)
     {
         to.sort_by_key(|id| !leader.contains(id));
@@ -276,11 +249,7 @@ fn check_disks(layout: &Layout, plan: &Plan) -> Result<(), Refusal> {
     for (broker, bytes) in plan.copies() {
         let spare_bytes = layout.brokers.get(&broker).and_then(|one| one.spare_bytes);
         if let Some(spare_bytes) = spare_bytes.filter(|spare| *spare <= bytes) {
-            return Err(Refusal::Disk {
-                broker,
-                bytes,
-                spare_bytes,
-            });
+            return Err(Refusal::Disk { broker, bytes, spare_bytes });
         }
     }
     Ok(())
@@ -303,9 +272,7 @@ fn replica_choice(
     partition: &Partition,
     usable: &[i32],
 ) -> Option<Choice> {
-    let Partition {
-        replicas, in_sync, ..
-    } = partition;
+    let Partition { replicas, in_sync, .. } = partition;
     let filter = |keeps: &dyn Fn(&i32) -> bool| -> Vec<i32> {
         replicas.iter().copied().filter(keeps).collect()
     };
@@ -324,9 +291,7 @@ fn replica_choice(
         }
         Goal::Factor { factor, .. } if !goal.covers(topic) || *factor == replicas.len() => None,
         Goal::Factor { factor, .. } if *factor > replicas.len() => {
-            Some(Choice::fill(replicas.clone(), *factor, usable, |_| {
-                MOVE_COST
-            }))
+            Some(Choice::fill(replicas.clone(), *factor, usable, |_| MOVE_COST))
         }
         Goal::Factor { factor, .. } => {
             let online = filter(&|id| !partition.offline.contains(id));
@@ -351,12 +316,7 @@ fn find_obstacle(goal: &Goal, partition: &Partition, choice: &Choice) -> Option<
     }
     // A stopped broker may return, so a balance does not replace its replicas.
     let stays = |id: &&i32| *goal == Goal::Balance || choice.fixed.contains(id);
-    partition
-        .offline
-        .iter()
-        .find(stays)
-        .copied()
-        .map(Obstacle::Offline)
+    partition.offline.iter().find(stays).copied().map(Obstacle::Offline)
 }
 
 /// Returns the fixed and the chosen brokers of each partition.
@@ -371,9 +331,7 @@ fn choose(layout: &Layout, choices: &[Choice], usable: &[i32], racks: &[usize]) 
             topic: *topics.entry(&name.topic).or_insert(next),
             bytes: partition.bytes,
             fixed: choice.fixed.iter().filter_map(number).collect(),
-            candidates: candidates
-                .filter_map(|(id, cost)| Some((number(id)?, *cost)))
-                .collect(),
+            candidates: candidates.filter_map(|(id, cost)| Some((number(id)?, *cost))).collect(),
             count: choice.count,
         }
     });

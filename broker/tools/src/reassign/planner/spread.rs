@@ -70,14 +70,7 @@ impl Network {
 
     /// Adds an arc with a quadratic cost, and returns its index.
     fn add_arc(&mut self, from: usize, to: usize, weight: Cost) -> usize {
-        self.arcs.push(Arc {
-            from,
-            to,
-            flow: 0,
-            capacity: i32::MAX,
-            weight,
-            price: 0,
-        });
+        self.arcs.push(Arc { from, to, flow: 0, capacity: i32::MAX, weight, price: 0 });
         self.arcs.len() - 1
     }
 
@@ -207,13 +200,8 @@ impl Network {
 /// all brokers. Of such choices it has the lowest sum of the candidates' costs.
 pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
     const SINK: usize = 0;
-    let mut network = Network {
-        node_count: 1,
-        arcs: Vec::new(),
-    };
-    let broker_arcs = racks
-        .iter()
-        .map(|_| network.add_source(SINK, BROKER_WEIGHT));
+    let mut network = Network { node_count: 1, arcs: Vec::new() };
+    let broker_arcs = racks.iter().map(|_| network.add_source(SINK, BROKER_WEIGHT));
     let broker_arcs: Vec<usize> = broker_arcs.collect();
     let topic_count = demands.iter().map(|one| one.topic + 1).max().unwrap_or(0);
     let mut topic_arcs = Vec::new();
@@ -241,10 +229,7 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
                 }
                 arc
             });
-            let (from, to) = (
-                network.arcs[rack_arc].to,
-                network.arcs[topic_arc(broker)].from,
-            );
+            let (from, to) = (network.arcs[rack_arc].to, network.arcs[topic_arc(broker)].from);
             let own = network.add_arc(from, to, 0);
             (network.arcs[own].capacity, network.arcs[own].price) = (1, price);
             paths.push([own, rack_arc, topic_arc(broker), broker_arcs[broker]]);

@@ -6,14 +6,10 @@ use super::*;
 
 /// A cluster with brokers `1..` in these racks, and the replicas of each topic's partitions. Rack 0 stands for none.
 fn layout(racks: &[u8], topics: &[Vec<Vec<i32>>]) -> Layout {
-    let broker = |rack: &u8| Broker {
-        rack: (*rack > 0).then(|| rack.to_string()),
-        spare_bytes: None,
-    };
-    let mut layout = Layout {
-        brokers: (1..).zip(racks.iter().map(broker)).collect(),
-        ..Layout::default()
-    };
+    let broker =
+        |rack: &u8| Broker { rack: (*rack > 0).then(|| rack.to_string()), spare_bytes: None };
+    let mut layout =
+        Layout { brokers: (1..).zip(racks.iter().map(broker)).collect(), ..Layout::default() };
     for (topic, partitions) in topics.iter().enumerate() {
         for (index, replicas) in (0..).zip(partitions) {
             let partition = Partition {
@@ -41,8 +37,7 @@ fn partition(layout: &mut Layout, index: i32) -> &mut Partition {
 fn stop(layout: &mut Layout, broker: i32) {
     layout.brokers.remove(&broker);
     for one in layout.partitions.values_mut() {
-        one.offline
-            .extend(one.replicas.iter().filter(|id| **id == broker));
+        one.offline.extend(one.replicas.iter().filter(|id| **id == broker));
         one.in_sync.retain(|id| *id != broker);
         one.leader = one.in_sync.first().copied();
     }
@@ -59,9 +54,7 @@ fn drain(broker: i32) -> Goal {
 
 fn targets(layout: &Layout, goal: &Goal) -> Vec<(i32, Vec<i32>)> {
     let changes = plan(layout, goal).unwrap().changes.into_iter();
-    changes
-        .map(|one| (one.partition.partition, one.to))
-        .collect()
+    changes.map(|one| (one.partition.partition, one.to)).collect()
 }
 
 /// Returns the cluster after its plan, and checks that a second plan is empty.
@@ -106,30 +99,21 @@ fn best_score(before: &Layout, is_allowed: impl Fn(&str, &[i32], &[i32]) -> bool
     let subsets: Vec<Vec<i32>> = subsets.collect();
     let mut placements: Vec<Vec<Vec<i32>>> = vec![Vec::new()];
     for (name, old) in &before.partitions {
-        let allowed = subsets
-            .iter()
-            .filter(|new| is_allowed(&name.topic, &old.replicas, new));
+        let allowed = subsets.iter().filter(|new| is_allowed(&name.topic, &old.replicas, new));
         let longer = allowed.flat_map(|new| {
             let each = placements.iter();
             each.map(move |start| [start, std::slice::from_ref(new)].concat())
         });
         placements = longer.collect();
     }
-    placements
-        .iter()
-        .map(|one| score(before, one))
-        .min()
-        .unwrap()
+    placements.iter().map(|one| score(before, one)).min().unwrap()
 }
 
 fn assert_best(before: &Layout, goal: &Goal, is_allowed: impl Fn(&str, &[i32], &[i32]) -> bool) {
     let after = reach(before, goal).partitions.into_values();
     let placement: Vec<Vec<i32>> = after.map(|one| one.replicas).collect();
     for ((name, old), new) in before.partitions.iter().zip(&placement) {
-        assert!(
-            is_allowed(&name.topic, &old.replicas, new),
-            "{name}: {new:?}"
-        );
+        assert!(is_allowed(&name.topic, &old.replicas, new), "{name}: {new:?}");
     }
     assert_eq!(score(before, &placement), best_score(before, is_allowed));
 }
@@ -229,10 +213,7 @@ fn small_partitions_move_first() {
     for (index, bytes) in (0..).zip([900, 5, 700, 8]) {
         partition(&mut before, index).bytes = bytes;
     }
-    assert_eq!(
-        targets(&before, &Goal::Balance),
-        [(1, vec![2]), (3, vec![2])]
-    );
+    assert_eq!(targets(&before, &Goal::Balance), [(1, vec![2]), (3, vec![2])]);
 }
 
 #[test]

@@ -89,11 +89,7 @@ impl Canon {
         let Some(op) = op else {
             match WatcherEvent::read(&mut r) {
                 Ok(e) => {
-                    let WatcherEvent {
-                        event_type,
-                        state,
-                        path,
-                    } = e;
+                    let WatcherEvent { event_type, state, path } = e;
                     let _ = write!(text, "EVENT type={event_type} state={state} path={path}");
                 }
                 Err(e) => {
@@ -145,30 +141,17 @@ impl Canon {
                 format!("acl={} {}", acls(&got.acl), self.stat(&got.stat))
             }
             OpCode::GetChildren => {
-                format!(
-                    "children={:?}",
-                    sorted(rs::GetChildrenResponse::read(r)?.children)
-                )
+                format!("children={:?}", sorted(rs::GetChildrenResponse::read(r)?.children))
             }
             OpCode::GetChildren2 => {
                 let got = rs::GetChildren2Response::read(r)?;
-                format!(
-                    "children={:?} {}",
-                    sorted(got.children),
-                    self.stat(&got.stat)
-                )
+                format!("children={:?} {}", sorted(got.children), self.stat(&got.stat))
             }
             OpCode::GetEphemerals => {
-                format!(
-                    "paths={:?}",
-                    sorted(rs::GetEphemeralsResponse::read(r)?.ephemerals)
-                )
+                format!("paths={:?}", sorted(rs::GetEphemeralsResponse::read(r)?.ephemerals))
             }
             OpCode::GetAllChildrenNumber => {
-                format!(
-                    "number={}",
-                    rs::GetAllChildrenNumberResponse::read(r)?.total_number
-                )
+                format!("number={}", rs::GetAllChildrenNumberResponse::read(r)?.total_number)
             }
             OpCode::AddWatch => format!("err={}", rs::ErrorResponse::read(r)?.err),
             OpCode::WhoAmI => {
@@ -223,9 +206,7 @@ fn data(bytes: Option<&[u8]>) -> String {
 }
 
 fn acls(list: &[Acl<'_>]) -> String {
-    let each = list
-        .iter()
-        .map(|a| format!("{}:{}:{}", a.id.scheme, a.id.id, a.perms));
+    let each = list.iter().map(|a| format!("{}:{}:{}", a.id.scheme, a.id.id, a.perms));
     format!("{:?}", each.collect::<Vec<_>>())
 }
 

@@ -11,10 +11,7 @@ pub struct Coverage {
 
 impl Coverage {
     pub fn count(&mut self, op: &str, outcome: &str) {
-        *self
-            .counts
-            .entry((op.to_owned(), outcome.to_owned()))
-            .or_default() += 1;
+        *self.counts.entry((op.to_owned(), outcome.to_owned())).or_default() += 1;
     }
 
     pub fn add(&mut self, other: &Self) {
@@ -33,9 +30,7 @@ impl Coverage {
             .iter()
             .filter(|wanted| {
                 let (op, outcome) = wanted.split_once(' ').expect("op outcome");
-                !self
-                    .counts
-                    .contains_key(&(op.to_owned(), outcome.to_owned()))
+                !self.counts.contains_key(&(op.to_owned(), outcome.to_owned()))
             })
             .copied()
             .collect()

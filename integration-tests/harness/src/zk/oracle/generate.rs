@@ -21,20 +21,13 @@ const NAMES: &[&str] = &["a", "b", "c"];
 
 impl Generator {
     pub fn new(seed: u64) -> Self {
-        Self {
-            rng: Rng::new(seed),
-            cuts: true,
-            sequential: Vec::new(),
-        }
+        Self { rng: Rng::new(seed), cuts: true, sequential: Vec::new() }
     }
 
     /// Every request is whole.
     #[must_use]
     pub fn well_formed(self) -> Self {
-        Self {
-            cuts: false,
-            ..self
-        }
+        Self { cuts: false, ..self }
     }
 
     /// Notes the paths that the server made up.
@@ -61,10 +54,7 @@ impl Generator {
         match self.rng.below(200) {
             0 => Step::Drop { slot },
             1 => self.connect(slot, true, true),
-            2 => Step::Requests {
-                slot,
-                burst: vec![Request::close_session()],
-            },
+            2 => Step::Requests { slot, burst: vec![Request::close_session()] },
             5..30 => {
                 let n = 2 + self.rng.below(6);
                 let burst = self.burst(n);
@@ -74,14 +64,8 @@ impl Generator {
                 let burst = self.burst(2);
                 Step::Trickle { slot, burst }
             }
-            30..33 => Step::Requests {
-                slot,
-                burst: vec![self.auth(slot)],
-            },
-            _ => Step::Requests {
-                slot,
-                burst: vec![self.request()],
-            },
+            30..33 => Step::Requests { slot, burst: vec![self.auth(slot)] },
+            _ => Step::Requests { slot, burst: vec![self.request()] },
         }
     }
 
@@ -131,14 +115,7 @@ impl Generator {
             return self.rng.pick(&self.sequential).clone();
         }
         if self.rng.chance(2) {
-            let special = [
-                "/",
-                "/zookeeper",
-                "/zookeeper/config",
-                "/nowhere",
-                "bad",
-                "/o/",
-            ];
+            let special = ["/", "/zookeeper", "/zookeeper/config", "/nowhere", "bad", "/o/"];
             return (*self.rng.pick(&special)).to_owned();
         }
         let mut path = "/o".to_owned();
@@ -163,11 +140,7 @@ impl Generator {
     }
 
     fn version(&mut self) -> i32 {
-        if self.rng.chance(60) {
-            -1
-        } else {
-            self.rng.below(4) as i32
-        }
+        if self.rng.chance(60) { -1 } else { self.rng.below(4) as i32 }
     }
 
     fn request(&mut self) -> Request {
@@ -266,9 +239,7 @@ impl Generator {
         for list in &mut lists {
             *list = (0..self.rng.below(3)).map(|_| self.path()).collect();
         }
-        let lists = lists
-            .each_ref()
-            .map(|l| l.iter().map(String::as_str).collect());
+        let lists = lists.each_ref().map(|l| l.iter().map(String::as_str).collect());
         if self.rng.chance(50) {
             return Request::set_watches2(relative, lists);
         }

@@ -1,8 +1,5 @@
 //! One of the two servers: carries steps out and reports what came back.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "drives real sockets, reads the clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "drives real sockets, reads the clock")]
 
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -40,9 +37,7 @@ pub struct Side {
 
 impl Side {
     pub fn new(addr: SocketAddr, slots: usize) -> Self {
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .map_or(0, |t| t.as_millis() as i64);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |t| t.as_millis() as i64);
         Self {
             addr,
             slots: (0..slots).map(|_| Slot::default()).collect(),
@@ -95,25 +90,17 @@ impl Side {
     fn connect(&mut self, slot: usize, how: &Connect, seen: &mut Vec<String>) {
         let (session, password) = (self.slots[slot].session, self.slots[slot].password.clone());
         let wrong = [7u8; 16];
-        let new = ConnectRequest {
-            password: Some(&[0; 16]),
-            ..ConnectRequest::default()
-        };
+        let new = ConnectRequest { password: Some(&[0; 16]), ..ConnectRequest::default() };
         let request = match how {
-            Connect::New { timeout } | Connect::NewOld { timeout } => ConnectRequest {
-                timeout: *timeout,
-                ..new
-            },
-            Connect::NewVersion { version } => ConnectRequest {
-                protocol_version: *version,
-                timeout: 1_050_000,
-                ..new
-            },
-            Connect::NewReadOnly { timeout } => ConnectRequest {
-                timeout: *timeout,
-                read_only: true,
-                ..new
-            },
+            Connect::New { timeout } | Connect::NewOld { timeout } => {
+                ConnectRequest { timeout: *timeout, ..new }
+            }
+            Connect::NewVersion { version } => {
+                ConnectRequest { protocol_version: *version, timeout: 1_050_000, ..new }
+            }
+            Connect::NewReadOnly { timeout } => {
+                ConnectRequest { timeout: *timeout, read_only: true, ..new }
+            }
             Connect::Resume { timeout } => ConnectRequest {
                 timeout: *timeout,
                 session_id: session,
@@ -126,16 +113,8 @@ impl Side {
                 password: Some(&wrong),
                 ..new
             },
-            Connect::Unknown => ConnectRequest {
-                timeout: 10_000,
-                session_id: 0x1234_5678,
-                ..new
-            },
-            Connect::Ahead => ConnectRequest {
-                timeout: 10_000,
-                last_zxid_seen: i64::MAX,
-                ..new
-            },
+            Connect::Unknown => ConnectRequest { timeout: 10_000, session_id: 0x1234_5678, ..new },
+            Connect::Ahead => ConnectRequest { timeout: 10_000, last_zxid_seen: i64::MAX, ..new },
         };
         let mut bytes = plain_connect(&request);
         if matches!(how, Connect::NewOld { .. }) {
@@ -160,10 +139,7 @@ impl Side {
         let protocol_version = Jute::read(&mut r).unwrap_or(-1);
         let timeout: i32 = Jute::read(&mut r).unwrap_or(-1);
         let session_id: i64 = Jute::read(&mut r).unwrap_or(-1);
-        let password = Option::<&[u8]>::read(&mut r)
-            .ok()
-            .flatten()
-            .unwrap_or_default();
+        let password = Option::<&[u8]>::read(&mut r).ok().flatten().unwrap_or_default();
         let read_only = r.rest();
         let response = ConnectResponse {
             protocol_version,
@@ -187,11 +163,7 @@ impl Side {
         self.canon.coverage.count("connect", "OK");
         let place = &mut self.slots[slot];
         self.replaced.extend(place.conn.take());
-        *place = Slot {
-            conn: Some(conn),
-            session: session_id,
-            password: password.to_vec(),
-        };
+        *place = Slot { conn: Some(conn), session: session_id, password: password.to_vec() };
     }
 
     fn requests(&mut self, slot: usize, burst: &[Request], piece: usize, seen: &mut Vec<String>) {
@@ -234,10 +206,7 @@ impl Side {
         let request = Request::read(OpCode::Exists, path, false);
         let id = self.next_xid;
         self.next_xid += 1;
-        let conn = self.slots[slot]
-            .conn
-            .as_mut()
-            .expect("an observer is connected");
+        let conn = self.slots[slot].conn.as_mut().expect("an observer is connected");
         let mut events = Vec::new();
         wait_until(&format!("{path} to go away"), || {
             conn.send(&frame(id, request.op, &request.body));

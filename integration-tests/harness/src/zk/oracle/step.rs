@@ -21,11 +21,7 @@ pub enum Step {
     /// Drops the connection; the session lives on.
     Drop { slot: usize },
     /// Sends requests, and then polls `exists` until the node is gone that the server itself takes away.
-    AwaitGone {
-        slot: usize,
-        burst: Vec<Request>,
-        path: String,
-    },
+    AwaitGone { slot: usize, burst: Vec<Request>, path: String },
 }
 
 /// Connection type of a slot.
@@ -108,13 +104,8 @@ impl Acls {
         Acls::OtherIp,
         Acls::Duplicates,
     ];
-    pub const INVALID: &'static [Acls] = &[
-        Acls::Empty,
-        Acls::UnknownScheme,
-        Acls::BadIp,
-        Acls::BadDigest,
-        Acls::BadWorld,
-    ];
+    pub const INVALID: &'static [Acls] =
+        &[Acls::Empty, Acls::UnknownScheme, Acls::BadIp, Acls::BadDigest, Acls::BadWorld];
 
     pub fn list(self) -> Vec<Acl<'static>> {
         let one = |perms, scheme, id| vec![Acl::new(perms, Id::new(scheme, id))];
@@ -147,11 +138,7 @@ impl Acls {
 /// Builders, one per operation.
 impl Request {
     pub fn raw(op: i32, body: Vec<u8>) -> Self {
-        Self {
-            xid: None,
-            op,
-            body,
-        }
+        Self { xid: None, op, body }
     }
 
     fn of<'a>(op: OpCode, body: &impl Jute<'a>) -> Self {
@@ -161,25 +148,12 @@ impl Request {
     /// `op` is one of create, create2, createContainer.
     pub fn create(op: OpCode, path: &str, data: Option<&[u8]>, acl: Acls, flags: i32) -> Self {
         let acl = acl.list();
-        Self::of(
-            op,
-            &rq::CreateRequest {
-                path,
-                data,
-                acl,
-                flags,
-            },
-        )
+        Self::of(op, &rq::CreateRequest { path, data, acl, flags })
     }
 
     /// `create` of a persistent node with any list.
     pub fn create_acl(path: &str, acl: Vec<Acl<'_>>) -> Self {
-        let body = rq::CreateRequest {
-            path,
-            data: Some(b"x"),
-            acl,
-            flags: 0,
-        };
+        let body = rq::CreateRequest { path, data: Some(b"x"), acl, flags: 0 };
         Self::of(OpCode::Create, &body)
     }
 
@@ -190,13 +164,7 @@ impl Request {
 
     pub fn create_ttl(path: &str, data: Option<&[u8]>, acl: Acls, flags: i32, ttl: i64) -> Self {
         let acl = acl.list();
-        let body = rq::CreateTtlRequest {
-            path,
-            data,
-            acl,
-            flags,
-            ttl,
-        };
+        let body = rq::CreateTtlRequest { path, data, acl, flags, ttl };
         Self::of(OpCode::CreateTtl, &body)
     }
 
@@ -205,14 +173,7 @@ impl Request {
     }
 
     pub fn set(path: &str, data: Option<&[u8]>, version: i32) -> Self {
-        Self::of(
-            OpCode::SetData,
-            &rq::SetDataRequest {
-                path,
-                data,
-                version,
-            },
-        )
+        Self::of(OpCode::SetData, &rq::SetDataRequest { path, data, version })
     }
 
     pub fn set_acl(path: &str, acl: Acls, version: i32) -> Self {
@@ -245,26 +206,12 @@ impl Request {
 
     pub fn set_watches(relative_zxid: i64, lists: [Vec<&str>; 3]) -> Self {
         let [data_watches, exist_watches, child_watches] = lists;
-        let body = rq::SetWatches {
-            relative_zxid,
-            data_watches,
-            exist_watches,
-            child_watches,
-        };
-        Self {
-            xid: Some(xid::SET_WATCHES),
-            ..Self::of(OpCode::SetWatches, &body)
-        }
+        let body = rq::SetWatches { relative_zxid, data_watches, exist_watches, child_watches };
+        Self { xid: Some(xid::SET_WATCHES), ..Self::of(OpCode::SetWatches, &body) }
     }
 
     pub fn set_watches2(relative_zxid: i64, lists: [Vec<&str>; 5]) -> Self {
-        let [
-            data_watches,
-            exist_watches,
-            child_watches,
-            persistent_watches,
-            recursive,
-        ] = lists;
+        let [data_watches, exist_watches, child_watches, persistent_watches, recursive] = lists;
         let body = rq::SetWatches2 {
             relative_zxid,
             data_watches,
@@ -273,22 +220,12 @@ impl Request {
             persistent_watches,
             persistent_recursive_watches: recursive,
         };
-        Self {
-            xid: Some(xid::SET_WATCHES),
-            ..Self::of(OpCode::SetWatches2, &body)
-        }
+        Self { xid: Some(xid::SET_WATCHES), ..Self::of(OpCode::SetWatches2, &body) }
     }
 
     pub fn auth(scheme: &str, auth: Option<&[u8]>) -> Self {
-        let body = rq::AuthPacket {
-            auth_type: 0,
-            scheme,
-            auth,
-        };
-        Self {
-            xid: Some(xid::AUTH),
-            ..Self::of(OpCode::Auth, &body)
-        }
+        let body = rq::AuthPacket { auth_type: 0, scheme, auth };
+        Self { xid: Some(xid::AUTH), ..Self::of(OpCode::Auth, &body) }
     }
 
     pub fn reconfig(joining: &str, current: i64) -> Self {
@@ -302,10 +239,7 @@ impl Request {
     }
 
     pub fn ping() -> Self {
-        Self {
-            xid: Some(xid::PING),
-            ..Self::raw(OpCode::Ping.code(), vec![])
-        }
+        Self { xid: Some(xid::PING), ..Self::raw(OpCode::Ping.code(), vec![]) }
     }
 
     pub fn who_am_i() -> Self {
@@ -320,12 +254,7 @@ impl Request {
     pub fn multi(op: OpCode, parts: &[Request]) -> Self {
         let mut body = Vec::new();
         for part in parts {
-            MultiHeader {
-                op: part.op,
-                done: false,
-                err: -1,
-            }
-            .write(&mut body);
+            MultiHeader { op: part.op, done: false, err: -1 }.write(&mut body);
             body.extend_from_slice(&part.body);
         }
         MultiHeader::END.write(&mut body);

@@ -48,10 +48,7 @@ fn costs(count: usize) -> [(&'static str, Duration); 4] {
             (&stranger, HOST),
             Operation::Read,
             resource,
-            Bootstrap {
-                address: "b:1",
-                needs_config: false,
-            },
+            Bootstrap { address: "b:1", needs_config: false },
         ));
     });
     let may_write = |user: &Principal| all.may_somewhere(user, HOST, Operation::Write, TOPIC);
@@ -87,10 +84,7 @@ fn removed_acl_leaves_the_indexes_but_not_an_older_snapshot() {
         let user = Principal::user(&format!("u{n}"));
         let operations = all.allowed_operations(&user, HOST, TOPIC, &format!("team{n}.x"));
         assert_eq!(operations.contains(Operation::Write), expected);
-        assert_eq!(
-            all.may_somewhere(&user, HOST, Operation::Write, TOPIC),
-            expected
-        );
+        assert_eq!(all.may_somewhere(&user, HOST, Operation::Write, TOPIC), expected);
     }
 }
 

@@ -71,18 +71,10 @@ fn change_topics(addr: SocketAddr) -> Vec<Box<dyn FnOnce()>> {
         ..Default::default()
     };
     vec![
-        send(addr, 5, &create, |it| {
-            it.topics.iter().map(|one| one.error_code).collect()
-        }),
-        send(addr, 2, &grow, |it| {
-            it.results.iter().map(|one| one.error_code).collect()
-        }),
-        send(addr, 4, &delete, |it| {
-            it.responses.iter().map(|one| one.error_code).collect()
-        }),
-        send(addr, 1, &configure, |it| {
-            it.responses.iter().map(|one| one.error_code).collect()
-        }),
+        send(addr, 5, &create, |it| it.topics.iter().map(|one| one.error_code).collect()),
+        send(addr, 2, &grow, |it| it.results.iter().map(|one| one.error_code).collect()),
+        send(addr, 4, &delete, |it| it.responses.iter().map(|one| one.error_code).collect()),
+        send(addr, 1, &configure, |it| it.responses.iter().map(|one| one.error_code).collect()),
     ]
 }
 
@@ -100,10 +92,8 @@ fn change_users(addr: SocketAddr) -> Vec<Box<dyn FnOnce()>> {
         }],
         ..Default::default()
     };
-    let limit = quotas::AlterClientQuotasRequest {
-        entries: NAMES.map(limit).into(),
-        ..Default::default()
-    };
+    let limit =
+        quotas::AlterClientQuotasRequest { entries: NAMES.map(limit).into(), ..Default::default() };
     let delete = |name: &str| users::ScramCredentialDeletion {
         name: name.into(),
         mechanism: 1,
@@ -123,30 +113,14 @@ fn change_users(addr: SocketAddr) -> Vec<Box<dyn FnOnce()>> {
         permission_type: ALLOW,
         ..Default::default()
     };
-    let allow = CreateAclsRequest {
-        creations: NAMES.map(allow).into(),
-        ..Default::default()
-    };
+    let allow = CreateAclsRequest { creations: NAMES.map(allow).into(), ..Default::default() };
     vec![
-        send(addr, 1, &limit, |it| {
-            it.entries.iter().map(|one| one.error_code).collect()
-        }),
-        send(addr, 0, &delete, |it| {
-            it.results.iter().map(|one| one.error_code).collect()
-        }),
-        send(addr, 2, &allow, |it| {
-            it.results.iter().map(|one| one.error_code).collect()
-        }),
+        send(addr, 1, &limit, |it| it.entries.iter().map(|one| one.error_code).collect()),
+        send(addr, 0, &delete, |it| it.results.iter().map(|one| one.error_code).collect()),
+        send(addr, 2, &allow, |it| it.results.iter().map(|one| one.error_code).collect()),
         // An empty list in the place of an error would look like no quota and no user.
-        send(addr, 1, &DescribeClientQuotasRequest::default(), |it| {
-            vec![it.error_code; 2]
-        }),
-        send(
-            addr,
-            0,
-            &DescribeUserScramCredentialsRequest::default(),
-            |it| vec![it.error_code; 2],
-        ),
+        send(addr, 1, &DescribeClientQuotasRequest::default(), |it| vec![it.error_code; 2]),
+        send(addr, 0, &DescribeUserScramCredentialsRequest::default(), |it| vec![it.error_code; 2]),
     ]
 }
 
@@ -154,17 +128,8 @@ fn change_users(addr: SocketAddr) -> Vec<Box<dyn FnOnce()>> {
 fn each_item_past_the_deadline_of_its_request_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [
-        WITH_ACLS,
-        "super.users=User:ANONYMOUS",
-        "zookeeper.session.timeout.ms=30000",
-    ];
-    let config = BrokerConfig::new(
-        &dir.path().join("b"),
-        0,
-        &zookeeper.connect_string(),
-        &lines,
-    );
+    let lines = [WITH_ACLS, "super.users=User:ANONYMOUS", "zookeeper.session.timeout.ms=30000"];
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
     let _broker = config.start();
     let mut admin = RawKafka::connect(config.addr()).unwrap();
     for name in NAMES {

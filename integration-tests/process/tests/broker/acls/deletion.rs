@@ -27,16 +27,9 @@ fn start(dir: &Path) -> (ZkServer, BrokerConfig, Process) {
     let connect = zookeeper.connect_string();
     for (user, topic) in [("leaver", "wages"), ("other", "other")] {
         let to = format!("--authorizer-properties zookeeper.connect={connect}");
-        kafka_acls(&format!(
-            "{to} --add --allow-principal User:{user} --topic {topic}"
-        ))
-        .success();
+        kafka_acls(&format!("{to} --add --allow-principal User:{user} --topic {topic}")).success();
     }
-    let lines = [
-        WITH_ACLS,
-        "super.users=User:ANONYMOUS",
-        "zookeeper.session.timeout.ms=30000",
-    ];
+    let lines = [WITH_ACLS, "super.users=User:ANONYMOUS", "zookeeper.session.timeout.ms=30000"];
     let config = BrokerConfig::new(&dir.join("b"), 0, &connect, &lines);
     let broker = config.start();
     (zookeeper, config, broker)
@@ -54,10 +47,7 @@ fn remove_leaver(topic: Option<&str>) -> DeleteAclsRequest {
         permission_type: ANY,
         ..Default::default()
     };
-    DeleteAclsRequest {
-        filters: vec![filter],
-        ..Default::default()
-    }
+    DeleteAclsRequest { filters: vec![filter], ..Default::default() }
 }
 
 fn create(zk: &mut ZkClient, path: &str, data: &[u8], flags: i32) {
@@ -113,25 +103,11 @@ fn deletion_finds_an_acl_that_another_broker_has_just_added() {
     };
     // the broker gets the notification and the request at the same time
     broker.signal(Signal::SIGSTOP);
-    create(
-        &mut zk,
-        &acls_path(&group),
-        &encode_acls(&[entry]),
-        PERSISTENT,
-    );
-    create(
-        &mut zk,
-        &change_path(&group),
-        &encode_change(&group),
-        SEQUENTIAL,
-    );
+    create(&mut zk, &acls_path(&group), &encode_acls(&[entry]), PERSISTENT);
+    create(&mut zk, &change_path(&group), &encode_change(&group), SEQUENTIAL);
     admin.send(3, &remove_leaver(None)).unwrap();
     broker.signal(Signal::SIGCONT);
     let answer = admin.receive::<DeleteAclsRequest>(3).unwrap();
-    assert_eq!(
-        answer.filter_results[0].matching_acls.len(),
-        2,
-        "{answer:?}"
-    );
+    assert_eq!(answer.filter_results[0].matching_acls.len(), 2, "{answer:?}");
     assert_eq!(zk.synced(&acls_path(&group)).unwrap(), None);
 }

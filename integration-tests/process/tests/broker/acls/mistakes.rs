@@ -23,11 +23,9 @@ fn acl_that_matches_no_client_gets_a_warning() {
         assert_eq!(done.status.code(), Some(0), "{}", done.stdout);
         done.stderr
     };
-    for (principal, host) in [
-        ("User:*", "10.0.0.1"),
-        ("User:a", "0:0:0:0:0:0:0:1"),
-        ("User:CN=a,O=b", "*"),
-    ] {
+    for (principal, host) in
+        [("User:*", "10.0.0.1"), ("User:a", "0:0:0:0:0:0:0:1"), ("User:CN=a,O=b", "*")]
+    {
         assert_eq!(deny(principal, host), "");
     }
     for (principal, host, expected) in [
@@ -53,9 +51,7 @@ fn super_user_that_matches_no_client_gets_a_warning() {
         let lines = [WITH_ACLS, &format!("super.users={users}")];
         BrokerConfig::new(dir.path(), 0, &zookeeper.connect_string(), &lines);
         let mut command = Command::new(binary("broker"));
-        command
-            .arg("--check")
-            .arg(dir.path().join("server.properties"));
+        command.arg("--check").arg(dir.path().join("server.properties"));
         let done = run(command, b"");
         done.stdout + &done.stderr
     };

@@ -68,10 +68,7 @@ fn kafka_acls(arguments: &str) -> Finished {
 fn allow_this_machine(zookeeper: &str) {
     let to = format!("--authorizer-properties zookeeper.connect={zookeeper}");
     let who = "--add --allow-principal User:ANONYMOUS --allow-host 127.0.0.1 --operation All";
-    kafka_acls(&format!(
-        "{to} {who} --cluster --topic * --group * --transactional-id *"
-    ))
-    .success();
+    kafka_acls(&format!("{to} {who} --cluster --topic * --group * --transactional-id *")).success();
 }
 
 /// One ACL for the client whose rights change.
@@ -87,30 +84,21 @@ fn grant(admin: &mut RawKafka, acls: &[Acl]) {
         permission_type: 1,
         ..Default::default()
     };
-    let request = DeleteAclsRequest {
-        filters: vec![filter],
-        ..Default::default()
-    };
+    let request = DeleteAclsRequest { filters: vec![filter], ..Default::default() };
     let deleted = admin.call(3, &request).unwrap();
     assert_eq!(deleted.filter_results[0].error_code, ErrorCode::NONE);
     let creation = |(resource_type, name, operation, permission_type): &Acl| AclCreation {
         resource_type: *resource_type,
         resource_name: (*name).into(),
-        resource_pattern_type: if *resource_type == TOPICS {
-            PREFIXED
-        } else {
-            LITERAL
-        },
+        resource_pattern_type: if *resource_type == TOPICS { PREFIXED } else { LITERAL },
         principal: "User:ANONYMOUS".into(),
         host: CLIENT.to_string().into(),
         operation: *operation,
         permission_type: *permission_type,
         ..Default::default()
     };
-    let request = CreateAclsRequest {
-        creations: acls.iter().map(creation).collect(),
-        ..Default::default()
-    };
+    let request =
+        CreateAclsRequest { creations: acls.iter().map(creation).collect(), ..Default::default() };
     let created = admin.call(3, &request).unwrap();
     for result in created.results {
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
@@ -121,8 +109,7 @@ fn grant(admin: &mut RawKafka, acls: &[Acl]) {
 fn phases() -> Vec<(&'static str, Vec<Acl>)> {
     let on = |resource_type, name, operations: &[i8]| -> Vec<Acl> {
         let acls = operations.iter();
-        acls.map(|operation| (resource_type, name, *operation, ALLOW))
-            .collect()
+        acls.map(|operation| (resource_type, name, *operation, ALLOW)).collect()
     };
     let cluster = |operations: &[i8]| on(CLUSTER, "kafka-cluster", operations);
     vec![
@@ -136,18 +123,8 @@ fn phases() -> Vec<(&'static str, Vec<Acl>)> {
             ]
             .concat(),
         ),
-        (
-            "read",
-            [on(TOPICS, TOPIC, &[READ]), on(GROUPS, GROUP, &[READ])].concat(),
-        ),
-        (
-            "write",
-            [
-                on(TOPICS, TOPIC, &[WRITE]),
-                on(TRANSACTIONS, TRANSACTION, &[WRITE]),
-            ]
-            .concat(),
-        ),
+        ("read", [on(TOPICS, TOPIC, &[READ]), on(GROUPS, GROUP, &[READ])].concat()),
+        ("write", [on(TOPICS, TOPIC, &[WRITE]), on(TRANSACTIONS, TRANSACTION, &[WRITE])].concat()),
         (
             "write and read",
             [
@@ -157,28 +134,15 @@ fn phases() -> Vec<(&'static str, Vec<Acl>)> {
             ]
             .concat(),
         ),
-        (
-            "all but reading",
-            vec![(TOPICS, TOPIC, ALL, ALLOW), (TOPICS, TOPIC, READ, DENY)],
-        ),
+        ("all but reading", vec![(TOPICS, TOPIC, ALL, ALLOW), (TOPICS, TOPIC, READ, DENY)]),
         ("configurations", on(TOPICS, TOPIC, &[ALTER_CONFIGS])),
-        (
-            "topics",
-            [
-                on(TOPICS, "n", &[CREATE]),
-                on(TOPICS, TOPIC, &[ALTER, DELETE]),
-            ]
-            .concat(),
-        ),
+        ("topics", [on(TOPICS, "n", &[CREATE]), on(TOPICS, TOPIC, &[ALTER, DELETE])].concat()),
         ("groups", on(GROUPS, "gone", &[DELETE])),
         ("brokers", cluster(&[CLUSTER_ACTION])),
         ("see the cluster", cluster(&[DESCRIBE, DESCRIBE_CONFIGS])),
         ("change the cluster", cluster(&[ALTER, ALTER_CONFIGS])),
         ("idempotence", cluster(&[IDEMPOTENT_WRITE])),
-        (
-            "create",
-            [cluster(&[CREATE]), on(TOPICS, "a", &[DESCRIBE])].concat(),
-        ),
+        ("create", [cluster(&[CREATE]), on(TOPICS, "a", &[DESCRIBE])].concat()),
     ]
 }
 
@@ -222,12 +186,7 @@ fn answers(addr: SocketAddr) -> Side {
     });
     let mut id = |topic| admin.call(12, &metadata(topic, false)).unwrap().topics[0].topic_id;
     let (topic_id, id_in_deletion) = (id(TOPIC), id(doomed));
-    let mut side = Side {
-        addr,
-        answers: Vec::new(),
-        topic_id,
-        id_in_deletion,
-    };
+    let mut side = Side { addr, answers: Vec::new(), topic_id, id_in_deletion };
     for (what, acls) in phases() {
         grant(&mut admin, &acls);
         let first = side.answers.len();
@@ -244,8 +203,7 @@ fn refusals(log: &str) -> BTreeSet<&str> {
     let lines = log.lines().filter_map(|line| {
         let line = &line[line.find("Principal = ")?..];
         let end = line.find(" (").unwrap_or(line.len());
-        line.contains(" is Denied ")
-            .then_some(line[..end].trim_end())
+        line.contains(" is Denied ").then_some(line[..end].trim_end())
     });
     lines.collect()
 }
@@ -255,9 +213,7 @@ fn each_api_refuses_what_apaches_broker_refuses() {
     let dir = tempfile::tempdir().unwrap();
     let zookeepers = ["a", "b"].map(|name| ZkConfig::new(&dir.path().join(name)).start_ours());
     let connects = zookeepers.each_ref().map(|one| one.connect_string());
-    connects
-        .iter()
-        .for_each(|connect| allow_this_machine(connect));
+    connects.iter().for_each(|connect| allow_this_machine(connect));
     let lines = [
         WITH_ACLS,
         "num.partitions=1",
@@ -287,10 +243,7 @@ fn each_api_refuses_what_apaches_broker_refuses() {
     let is_known = |line: &&str| known.contains(*line) || line.contains("= IdempotentWrite ");
     let unknown = refusals(&log).into_iter().filter(|line| !is_known(line));
     differences.extend(unknown.map(|line| format!("not in Java's log: {line}")));
-    let asked: BTreeSet<i16> = asked(config.addr())
-        .into_iter()
-        .map(|(key, _)| key)
-        .collect();
+    let asked: BTreeSet<i16> = asked(config.addr()).into_iter().map(|(key, _)| key).collect();
     let mut client = RawKafka::connect(config.addr()).unwrap();
     let served = client.call(2, &ApiVersionsRequest::default()).unwrap();
     let served = served.api_keys.iter().map(|api| api.api_key);
@@ -298,11 +251,7 @@ fn each_api_refuses_what_apaches_broker_refuses() {
     let missing = served.filter(|key| !asked.contains(key) && *key != ApiKey::Envelope as i16);
     differences.extend(missing.map(|key| format!("API {key} is served and was not asked")));
     let count = differences.len();
-    assert!(
-        count == 0,
-        "{count} differences:\n{}",
-        differences.join("\n")
-    );
+    assert!(count == 0, "{count} differences:\n{}", differences.join("\n"));
 }
 
 /// ACLs as our tool lists them.
@@ -340,29 +289,16 @@ fn tools_change_acls_through_one_broker_and_all_follow() {
     };
     let new = "kafka-3.9.2";
     let old = if is_full_run() { "kafka-2.7.0" } else { new };
-    apaches(
-        new,
-        "--add --allow-principal User:a --operation Read --topic t",
-    );
+    apaches(new, "--add --allow-principal User:a --operation Read --topic t");
     let prefix = "--topic t --resource-pattern-type prefixed";
-    apaches(
-        old,
-        &format!("--add --deny-principal User:b --operation Write {prefix}"),
-    );
+    apaches(old, &format!("--add --deny-principal User:b --operation Write {prefix}"));
     let all = listed(&first);
     assert_eq!(all.len(), before.len() + 4, "{all:?}");
     assert_eq!(acl_lines(&apaches(new, "--list")), all);
-    wait_until("the other broker to know the ACLs", || {
-        listed(&second) == all
-    });
-    apaches(
-        old,
-        "--remove --force --topic t --resource-pattern-type any",
-    );
+    wait_until("the other broker to know the ACLs", || listed(&second) == all);
+    apaches(old, "--remove --force --topic t --resource-pattern-type any");
     assert_eq!(listed(&first), before);
-    wait_until("the other broker to forget them", || {
-        listed(&second) == before
-    });
+    wait_until("the other broker to forget them", || listed(&second) == before);
 }
 
 /// A broker that was away for longer than notifications are kept has to find out all the same.
@@ -381,9 +317,7 @@ fn new_session_reads_acls_without_a_notification() {
         run(command, b"").success()
     };
     broker.signal(Signal::SIGSTOP);
-    wait_until("the session to end", || {
-        zk(&["ls", "/brokers/ids"]).trim_end().ends_with("[]")
-    });
+    wait_until("the session to end", || zk(&["ls", "/brokers/ids"]).trim_end().ends_with("[]"));
     let acl = r#"{"version":1,"acls":[{"principal":"User:late","permissionType":"Deny","operation":"All","host":"*"}]}"#;
     zk(&["create", "/kafka-acl/Topic/t", acl]);
     broker.signal(Signal::SIGCONT);
@@ -409,12 +343,7 @@ fn tool(name: &str, server: &str, arguments: &str, stdin: &str) -> Finished {
 
 /// Properties for a certificate of this name.
 fn certified(ca: &Authority, name: &str) -> String {
-    ca.certify(
-        name,
-        &format!("/O=lab/CN={name}"),
-        "DNS:localhost,IP:127.0.0.1",
-        99,
-    );
+    ca.certify(name, &format!("/O=lab/CN={name}"), "DNS:localhost,IP:127.0.0.1", 99);
     let store = ca.pkcs12(name, "secret", "");
     format!(
         "ssl.keystore.location={}\nssl.keystore.password=secret\nssl.truststore.location={}\n",
@@ -437,11 +366,7 @@ fn certificates_give_clients_rights_of_their_own() {
     );
     let own = certified(&ca, "broker");
     let super_users = "super.users=User:CN=broker,O=lab;User:CN=admin,O=lab";
-    let broker = with_line(
-        &folder,
-        &config,
-        &format!("{own}{listeners}\n{super_users}"),
-    );
+    let broker = with_line(&folder, &config, &format!("{own}{listeners}\n{super_users}"));
     assert!(!broker.log().contains("is not in super.users"));
 
     let server = format!("localhost:{}", tls.number());
@@ -468,10 +393,7 @@ fn certificates_give_clients_rights_of_their_own() {
     };
     assert_eq!(read(&admin), "late\n");
     assert_eq!(read(&writer), "");
-    assert_eq!(
-        produces(config.addr()),
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED
-    );
+    assert_eq!(produces(config.addr()), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
 }
 
 fn with_line(dir: &Path, config: &BrokerConfig, line: &str) -> Process {
@@ -489,18 +411,14 @@ fn dry_run_logs_the_commands_that_let_clients_work() {
     let folder = dir.path().join("b");
     let config = BrokerConfig::new(&folder, 0, &connect, &[WITH_ACLS]);
     let mut broker = with_line(&folder, &config, "authorizer.dry.run=true");
-    RawKafka::connect(config.addr())
-        .unwrap()
-        .await_leaders(TOPIC);
+    RawKafka::connect(config.addr()).unwrap().await_leaders(TOPIC);
     for _ in 0..3 {
         assert_eq!(produces(config.addr()), ErrorCode::NONE);
     }
     let warning = "User:ANONYMOUS, as other brokers know this one, is not in super.users";
     wait_until(warning, || broker.log().contains(warning));
     let log = broker.log();
-    let commands = log
-        .lines()
-        .filter_map(|line| line.split_once("to allow it: kafka-acls.sh "));
+    let commands = log.lines().filter_map(|line| line.split_once("to allow it: kafka-acls.sh "));
     let command = commands.map(|(_, command)| command.split(" (").next().unwrap());
     let mut write = command.filter(|command| command.contains("--operation Write"));
     let command = write.next().expect("a line about the producer").to_owned();
@@ -509,10 +427,7 @@ fn dry_run_logs_the_commands_that_let_clients_work() {
 
     allow_this_machine(&connect);
     let mut broker = with_line(&folder, &config, "authorizer.dry.run=false");
-    assert_eq!(
-        produces(config.addr()),
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED
-    );
+    assert_eq!(produces(config.addr()), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     kafka_acls(command.trim()).success();
     assert_eq!(produces(config.addr()), ErrorCode::NONE);
     broker.stop();
@@ -520,13 +435,7 @@ fn dry_run_logs_the_commands_that_let_clients_work() {
     // its client may do everything, once it is the only thing that counts
     let line = "super.users=User:ANONYMOUS";
     let remove = format!("--authorizer-properties zookeeper.connect={connect} --remove --force");
-    for resource in [
-        "--topic *",
-        "--topic t",
-        "--cluster",
-        "--group *",
-        "--transactional-id *",
-    ] {
+    for resource in ["--topic *", "--topic t", "--cluster", "--group *", "--transactional-id *"] {
         kafka_acls(&format!("{remove} {resource}")).success();
     }
     let _broker = with_line(&folder, &config, line);
@@ -540,9 +449,7 @@ fn brokers_of_both_kinds_replicate_and_follow_each_others_acls() {
     let mut cluster = Cluster::local(dir.path(), &[WITH_ACLS]).java(java);
     let file = dir.path().join("broker1/server.properties");
     let text = std::fs::read_to_string(file).unwrap();
-    let mut connect = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("zookeeper.connect="));
+    let mut connect = text.lines().filter_map(|line| line.strip_prefix("zookeeper.connect="));
     allow_this_machine(connect.next().unwrap());
     cluster.start_all([Kind::Java("3.9.2"), Kind::Ours, Kind::Ours]);
     cluster.create(TOPIC, &[&[1, 2, 3], &[2, 3, 1]]);
@@ -566,17 +473,10 @@ fn refused_topic_deletion_repeats_only_what_the_client_has_sent() {
     let connect = zookeeper.connect_string();
     allow_this_machine(&connect);
     let [controller, other] = [0, 1].map(|id| {
-        BrokerConfig::new(
-            &dir.path().join(format!("b{id}")),
-            id,
-            &connect,
-            &[WITH_ACLS],
-        )
+        BrokerConfig::new(&dir.path().join(format!("b{id}")), id, &connect, &[WITH_ACLS])
     });
     let _brokers = [controller.start(), other.start()];
-    RawKafka::connect(other.addr())
-        .unwrap()
-        .await_leaders(TOPIC);
+    RawKafka::connect(other.addr()).unwrap().await_leaders(TOPIC);
     let mut admin = RawKafka::connect(controller.addr()).unwrap();
     admin.await_leaders(TOPIC);
     let id = admin.call(12, &metadata(TOPIC, false)).unwrap().topics[0].topic_id;
@@ -593,20 +493,12 @@ fn refused_topic_deletion_repeats_only_what_the_client_has_sent() {
         (&controller, &plain, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         (&controller, &ambiguous, ErrorCode::INVALID_REQUEST),
     ] {
-        let request = DeleteTopicsRequest {
-            topics: topics.clone(),
-            ..Default::default()
-        };
+        let request = DeleteTopicsRequest { topics: topics.clone(), ..Default::default() };
         let mut client = RawKafka::connect_from(CLIENT, broker.addr()).unwrap();
         let answers = client.call(6, &request).unwrap().responses;
-        let got: Vec<_> = answers
-            .iter()
-            .map(|one| (&one.name, one.topic_id, one.error_code))
-            .collect();
-        let sent: Vec<_> = topics
-            .iter()
-            .map(|one| (&one.name, one.topic_id, code))
-            .collect();
+        let got: Vec<_> =
+            answers.iter().map(|one| (&one.name, one.topic_id, one.error_code)).collect();
+        let sent: Vec<_> = topics.iter().map(|one| (&one.name, one.topic_id, code)).collect();
         assert_eq!(got, sent);
     }
 }
@@ -618,12 +510,7 @@ fn configuration_that_zookeeper_does_not_return_is_an_error() {
     let connect = zookeeper.connect_string();
     allow_this_machine(&connect);
     let [host, other] = [0, 1].map(|id| {
-        BrokerConfig::new(
-            &dir.path().join(format!("b{id}")),
-            id,
-            &connect,
-            &[WITH_ACLS],
-        )
+        BrokerConfig::new(&dir.path().join(format!("b{id}")), id, &connect, &[WITH_ACLS])
     });
     let _brokers = [host.start(), other.start()];
     let mut admin = RawKafka::connect(host.addr()).unwrap();

@@ -129,8 +129,7 @@ impl Side {
         let answer = fields(&self.answer(version, request));
         let is_refused = answer.contains("AUTHORIZATION_FAILED");
         let answer = if is_refused { answer } else { "allowed".into() };
-        self.answers
-            .push((format!("{} v{version} {what}", R::KEY), answer));
+        self.answers.push((format!("{} v{version} {what}", R::KEY), answer));
     }
 
     /// Notes all names and operations of an answer, in any order.
@@ -206,10 +205,7 @@ fn of_records(side: &mut Side) {
         replica_id: -1,
         topics: vec![ListOffsetsTopic {
             name: topic(),
-            partitions: vec![ListOffsetsPartition {
-                timestamp: -1,
-                ..Default::default()
-            }],
+            partitions: vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }],
             ..Default::default()
         }],
         ..Default::default()
@@ -258,17 +254,11 @@ fn of_metadata(side: &mut Side) {
         side.list(name, 1, &metadata(name, false));
     }
     let by_id = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic {
-            topic_id: side.topic_id,
-            ..Default::default()
-        }]),
+        topics: Some(vec![MetadataRequestTopic { topic_id: side.topic_id, ..Default::default() }]),
         ..Default::default()
     };
     side.list("by id", 12, &with_operations(by_id));
-    let all = MetadataRequest {
-        topics: None,
-        ..Default::default()
-    };
+    let all = MetadataRequest { topics: None, ..Default::default() };
     side.list("all", 12, &with_operations(all));
     // no phase lets clients make topics by asking for them alone
     side.list("creation", 12, &metadata("asked-for", true));
@@ -281,20 +271,13 @@ fn of_metadata(side: &mut Side) {
 
 fn of_groups(side: &mut Side) {
     let (group, topic) = (|| Str::from(GROUP), || Str::from(TOPIC));
-    for (version, key_type, key) in [
-        (3, 0, GROUP),
-        (6, 0, GROUP),
-        (3, 1, TRANSACTION),
-        (6, 1, TRANSACTION),
-    ] {
+    for (version, key_type, key) in
+        [(3, 0, GROUP), (6, 0, GROUP), (3, 1, TRANSACTION), (6, 1, TRANSACTION)]
+    {
         let request = FindCoordinatorRequest {
             key: if version < 4 { key.into() } else { Str::EMPTY },
             key_type,
-            coordinator_keys: if version < 4 {
-                Vec::new()
-            } else {
-                vec![key.into()]
-            },
+            coordinator_keys: if version < 4 { Vec::new() } else { vec![key.into()] },
             ..Default::default()
         };
         side.ask(key, version, &request);
@@ -313,15 +296,9 @@ fn of_groups(side: &mut Side) {
         ..Default::default()
     };
     side.ask("", 5, &request);
-    let request = HeartbeatRequest {
-        group_id: group(),
-        ..Default::default()
-    };
+    let request = HeartbeatRequest { group_id: group(), ..Default::default() };
     side.ask("", 4, &request);
-    let request = LeaveGroupRequest {
-        group_id: group(),
-        ..Default::default()
-    };
+    let request = LeaveGroupRequest { group_id: group(), ..Default::default() };
     side.ask("", 5, &request);
     let request = commit::OffsetCommitRequest {
         group_id: group(),
@@ -350,10 +327,7 @@ fn of_groups(side: &mut Side) {
         };
         side.list("", 9, &request);
     }
-    let request = OffsetFetchRequest {
-        group_id: group(),
-        ..Default::default()
-    };
+    let request = OffsetFetchRequest { group_id: group(), ..Default::default() };
     side.ask("", 5, &request);
     let request = delete_offsets::OffsetDeleteRequest {
         group_id: group(),
@@ -372,10 +346,7 @@ fn of_groups(side: &mut Side) {
     };
     side.list("", 5, &request);
     side.list("", 5, &ListGroupsRequest::default());
-    let request = DeleteGroupsRequest {
-        groups_names: vec!["gone".into()],
-        ..Default::default()
-    };
+    let request = DeleteGroupsRequest { groups_names: vec!["gone".into()], ..Default::default() };
     side.ask("", 2, &request);
 }
 
@@ -388,12 +359,7 @@ fn of_transactions(side: &mut Side) {
     };
     side.ask("", 4, &request(None));
     side.ask("transactional", 4, &request(Some(id())));
-    for (version, name) in [
-        (3, TOPIC),
-        (3, "none"),
-        (3, "__consumer_offsets"),
-        (4, TOPIC),
-    ] {
+    for (version, name) in [(3, TOPIC), (3, "none"), (3, "__consumer_offsets"), (4, TOPIC)] {
         let topics = vec![AddPartitionsToTxnTopic {
             name: name.into(),
             partitions: vec![0],
@@ -430,10 +396,7 @@ fn of_transactions(side: &mut Side) {
         ..Default::default()
     };
     side.ask("", 3, &request);
-    let request = EndTxnRequest {
-        transactional_id: id(),
-        ..Default::default()
-    };
+    let request = EndTxnRequest { transactional_id: id(), ..Default::default() };
     side.ask("", 3, &request);
     let request = markers::WriteTxnMarkersRequest {
         markers: vec![markers::WritableTxnMarker {
@@ -447,10 +410,8 @@ fn of_transactions(side: &mut Side) {
         ..Default::default()
     };
     side.ask("", 1, &request);
-    let request = DescribeTransactionsRequest {
-        transactional_ids: vec![id()],
-        ..Default::default()
-    };
+    let request =
+        DescribeTransactionsRequest { transactional_ids: vec![id()], ..Default::default() };
     side.ask("", 0, &request);
     side.list("", 1, &ListTransactionsRequest::default());
 }
@@ -468,33 +429,22 @@ fn of_topics(side: &mut Side) {
     };
     side.ask("", 7, &request);
     side.ask("", 1, &request);
-    let request = DeleteTopicsRequest {
-        topic_names: vec!["none".into()],
-        ..Default::default()
-    };
+    let request = DeleteTopicsRequest { topic_names: vec!["none".into()], ..Default::default() };
     side.ask("", 5, &request);
     let topic = |name: Option<&str>, topic_id| DeleteTopicState {
         name: name.map(Str::from),
         topic_id,
         ..Default::default()
     };
-    for (what, topic) in [
-        ("by id", topic(None, side.id_in_deletion)),
-        ("by name", topic(Some("none"), Uuid::ZERO)),
-    ] {
-        let request = DeleteTopicsRequest {
-            topics: vec![topic],
-            timeout_ms: 5000,
-            ..Default::default()
-        };
+    for (what, topic) in
+        [("by id", topic(None, side.id_in_deletion)), ("by name", topic(Some("none"), Uuid::ZERO))]
+    {
+        let request =
+            DeleteTopicsRequest { topics: vec![topic], timeout_ms: 5000, ..Default::default() };
         side.ask(what, 6, &request);
     }
     let request = CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic {
-            name: TOPIC.into(),
-            count: 9,
-            ..Default::default()
-        }],
+        topics: vec![CreatePartitionsTopic { name: TOPIC.into(), count: 9, ..Default::default() }],
         validate_only: true,
         ..Default::default()
     };
@@ -502,10 +452,9 @@ fn of_topics(side: &mut Side) {
 }
 
 fn of_configs(side: &mut Side) {
-    for (resource_type, name, key) in [
-        (TOPIC_CONFIG, TOPIC, "retention.ms"),
-        (BROKER_CONFIG, "0", "log.retention.ms"),
-    ] {
+    for (resource_type, name, key) in
+        [(TOPIC_CONFIG, TOPIC, "retention.ms"), (BROKER_CONFIG, "0", "log.retention.ms")]
+    {
         let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
                 resource_type,
@@ -563,10 +512,7 @@ fn of_configs(side: &mut Side) {
     side.ask("", 1, &request);
     // Java's broker does not answer a refused request for all users
     let request = DescribeUserScramCredentialsRequest {
-        users: Some(vec![UserName {
-            name: "u".into(),
-            ..Default::default()
-        }]),
+        users: Some(vec![UserName { name: "u".into(), ..Default::default() }]),
         ..Default::default()
     };
     side.ask("", 0, &request);
@@ -660,10 +606,7 @@ fn of_brokers(side: &mut Side) {
     side.ask("", 7, &LeaderAndIsrRequest::default());
     side.ask("", 4, &StopReplicaRequest::default());
     side.ask("", 8, &UpdateMetadataRequest::default());
-    let request = ControlledShutdownRequest {
-        broker_id: 99,
-        ..Default::default()
-    };
+    let request = ControlledShutdownRequest { broker_id: 99, ..Default::default() };
     side.ask("", 3, &request);
     side.ask("", 3, &AlterPartitionRequest::default());
     side.ask("", 0, &AllocateProducerIdsRequest::default());
@@ -676,10 +619,7 @@ fn without_permission(side: &mut Side) {
         ..Default::default()
     };
     side.ask("", 4, &request);
-    let request = SaslHandshakeRequest {
-        mechanism: "PLAIN".into(),
-        ..Default::default()
-    };
+    let request = SaslHandshakeRequest { mechanism: "PLAIN".into(), ..Default::default() };
     side.ask("", 1, &request);
     side.ask("", 2, &SaslAuthenticateRequest::default());
     side.ask("", 3, &CreateDelegationTokenRequest::default());

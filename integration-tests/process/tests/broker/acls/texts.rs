@@ -19,9 +19,7 @@ fn refusals_begin_with_apaches_text() {
     let _broker = config.start();
     let mut client = RawKafka::connect_from(CLIENT, config.addr()).unwrap();
 
-    let answer = client
-        .call(1, &DescribeClientQuotasRequest::default())
-        .unwrap();
+    let answer = client.call(1, &DescribeClientQuotasRequest::default()).unwrap();
     assert_eq!(
         answer.error_message.unwrap().as_str(),
         "Cluster authorization failed. User:ANONYMOUS has no permission for DescribeConfigs on the cluster."
@@ -30,15 +28,10 @@ fn refusals_begin_with_apaches_text() {
     let text = answer.error_message.unwrap();
     let expected = "Request DescribeAcls is not authorized. Cluster authorization failed. User:";
     assert!(text.starts_with(expected), "{text}");
-    for (key_type, expected) in [
-        (0, "Group authorization failed."),
-        (1, "Transactional Id authorization failed."),
-    ] {
-        let request = FindCoordinatorRequest {
-            key: "k".into(),
-            key_type,
-            ..Default::default()
-        };
+    for (key_type, expected) in
+        [(0, "Group authorization failed."), (1, "Transactional Id authorization failed.")]
+    {
+        let request = FindCoordinatorRequest { key: "k".into(), key_type, ..Default::default() };
         let answer = client.call(3, &request).unwrap();
         assert_eq!(answer.error_message.unwrap().as_str(), expected);
     }

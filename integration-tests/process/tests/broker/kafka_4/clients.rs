@@ -11,21 +11,10 @@ use super::{SETTINGS, program};
 /// A program, its argument, and its output.
 type Scenario = [&'static str; 3];
 
-const CONSUMERS: Scenario = [
-    "Consumers",
-    "features",
-    "uniform\nrange\nstatic\npattern\ntransactions\n",
-];
-const ROLL: Scenario = [
-    "Consumers",
-    "roll",
-    "RangeAssignor\nCooperativeStickyAssignor\n",
-];
-const WORKERS: Scenario = [
-    "Workers",
-    "features",
-    "acknowledgements\nlocks\nlimit\ntransactions\n",
-];
+const CONSUMERS: Scenario =
+    ["Consumers", "features", "uniform\nrange\nstatic\npattern\ntransactions\n"];
+const ROLL: Scenario = ["Consumers", "roll", "RangeAssignor\nCooperativeStickyAssignor\n"];
+const WORKERS: Scenario = ["Workers", "features", "acknowledgements\nlocks\nlimit\ntransactions\n"];
 
 fn play(java: Java, bootstrap: &str, [name, argument, output]: Scenario) {
     let mut command = program(java, name, bootstrap);

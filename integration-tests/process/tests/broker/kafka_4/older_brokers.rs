@@ -62,11 +62,8 @@ fn join_new_groups(broker: &mut RawKafka, name: &str) -> [(ErrorCode, String); 2
     };
     let consumer = broker.call(1, &consumer).unwrap();
     let share = broker.call(1, &share).unwrap();
-    [
-        (consumer.error_code, consumer.error_message),
-        (share.error_code, share.error_message),
-    ]
-    .map(|(code, message)| (code, message.unwrap_or_default().to_string()))
+    [(consumer.error_code, consumer.error_message), (share.error_code, share.error_message)]
+        .map(|(code, message)| (code, message.unwrap_or_default().to_string()))
 }
 
 #[test]
@@ -91,18 +88,12 @@ fn cluster_with_apaches_broker_refuses_both_protocols_and_names_it() {
 
     let folder = dir.path().join("theirs");
     let mut theirs = JavaBroker::start(java, "3.9.2", &folder, 739, &connect, &[]);
-    wait_until("both brokers to be known", || {
-        broker_count(config.addr()) == Some(2)
-    });
+    wait_until("both brokers to be known", || broker_count(config.addr()) == Some(2));
     for (code, message) in join_new_groups(&mut broker, "during") {
         assert_eq!(code, ErrorCode::UNSUPPORTED_VERSION, "{message}");
         assert!(message.contains("739"), "{message}");
     }
-    let steps = [
-        ("consumer:a", REFUSED),
-        ("share:b", REFUSED),
-        ("classic:a", FIRST_FIVE),
-    ];
+    let steps = [("consumer:a", REFUSED), ("share:b", REFUSED), ("classic:a", FIRST_FIVE)];
     read_five(java, &config.bootstrap(), &steps);
 
     theirs.process.stop();

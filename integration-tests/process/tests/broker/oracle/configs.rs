@@ -46,11 +46,7 @@ const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
 pub(crate) fn story(side: &mut Side) {
-    side.create(
-        "configured",
-        1,
-        &[("retention.ms", "5000"), ("cleanup.policy", "compact")],
-    );
+    side.create("configured", 1, &[("retention.ms", "5000"), ("cleanup.policy", "compact")]);
     for version in 0..=4 {
         for (kind, name) in [
             (TOPIC, "configured"),
@@ -67,22 +63,13 @@ pub(crate) fn story(side: &mut Side) {
         for keys in [&["retention.ms", "unheard"][..], &[]] {
             describe(side, version, TOPIC, "configured", Some(keys));
         }
-        describe(
-            side,
-            version,
-            BROKER,
-            "0",
-            Some(&["log.retention.ms", "num.io.threads"]),
-        );
+        describe(side, version, BROKER, "0", Some(&["log.retention.ms", "num.io.threads"]));
     }
     // the topic is created on the first request for it, with the settings that it will need
     let transactions = "__transaction_state";
     side.broker.await_leaders(transactions);
     let known = side.broker.call(5, &metadata(transactions, false)).unwrap();
-    side.note(
-        "partitions of transactions",
-        known.topics[0].partitions.len(),
-    );
+    side.note("partitions of transactions", known.topics[0].partitions.len());
     describe(side, 4, TOPIC, transactions, None);
     let topic = |side: &mut Side, steps: &[(&str, i8, Option<&str>)]| {
         change(side, TOPIC, "configured", steps);
@@ -103,34 +90,13 @@ pub(crate) fn story(side: &mut Side) {
     topic(side, &[("compression.type", SET, Some("rar"))]);
     topic(side, &[("min.cleanable.dirty.ratio", SET, Some("2"))]);
     change(side, BROKER, "0", &[("log.roll.ms", 9, Some("1"))]);
+    topic(side, &[("segment.ms", SET, Some("9000")), ("segment.ms", SET, Some("8000"))]);
+    topic(side, &[("flush.ms", SET, Some("1")), ("max.message.bytes", SET, Some("x"))]);
     topic(
         side,
-        &[
-            ("segment.ms", SET, Some("9000")),
-            ("segment.ms", SET, Some("8000")),
-        ],
+        &[("min.compaction.lag.ms", SET, Some("9")), ("max.compaction.lag.ms", SET, Some("5"))],
     );
-    topic(
-        side,
-        &[
-            ("flush.ms", SET, Some("1")),
-            ("max.message.bytes", SET, Some("x")),
-        ],
-    );
-    topic(
-        side,
-        &[
-            ("min.compaction.lag.ms", SET, Some("9")),
-            ("max.compaction.lag.ms", SET, Some("5")),
-        ],
-    );
-    for (kind, name) in [
-        (TOPIC, "nobody"),
-        (TOPIC, ""),
-        (BROKER, "1"),
-        (BROKER, "x"),
-        (99, "x"),
-    ] {
+    for (kind, name) in [(TOPIC, "nobody"), (TOPIC, ""), (BROKER, "1"), (BROKER, "x"), (99, "x")] {
         change(side, kind, name, &[("retention.ms", SET, Some("1"))]);
         replace(side, kind, name, &[("retention.ms", Some("1"))]);
     }
@@ -180,10 +146,7 @@ fn brokers(side: &mut Side) {
         ] {
             broker(side, &[(key, SET, Some(value))]);
         }
-        broker(
-            side,
-            &[("broker.id", SET, Some("7")), ("log.dir", SET, Some("/"))],
-        );
+        broker(side, &[("broker.id", SET, Some("7")), ("log.dir", SET, Some("/"))]);
         broker(side, &[("num.io.threads", APPEND, Some("1"))]);
         if name.is_empty() {
             for key in ["ssl.keystore.location", "sasl.jaas.config"] {
@@ -326,10 +289,7 @@ fn change(side: &mut Side, kind: i8, name: &str, steps: &[(&str, i8, Option<&str
         };
         let answer = side.broker.call(version, &request).unwrap();
         let done = answer.responses[0].error_code.0 == 0 && !validate_only;
-        side.note(
-            format!("v{version} change {kind} {name:?} {steps:?}"),
-            &answer,
-        );
+        side.note(format!("v{version} change {kind} {name:?} {steps:?}"), &answer);
         for (key, operation, value) in steps.iter().filter(|_| done) {
             match *operation {
                 SET => settle(side, kind, name, key, *value),
@@ -363,10 +323,7 @@ fn replace(side: &mut Side, kind: i8, name: &str, configs: &[(&str, Option<&str>
         };
         let answer = side.broker.call(version, &request).unwrap();
         let done = answer.responses[0].error_code.0 == 0 && !validate_only;
-        side.note(
-            format!("v{version} replace {kind} {name:?} {configs:?}"),
-            &answer,
-        );
+        side.note(format!("v{version} replace {kind} {name:?} {configs:?}"), &answer);
         for (key, value) in configs.iter().filter(|_| done) {
             settle(side, kind, name, key, *value);
         }

@@ -28,10 +28,7 @@ use super::Side;
 
 pub(crate) fn story(side: &mut Side) {
     side.create("offsets", 3, &[]);
-    let find = FindCoordinatorRequest {
-        key: "any".into(),
-        ..Default::default()
-    };
+    let find = FindCoordinatorRequest { key: "any".into(), ..Default::default() };
     wait_until("a coordinator", || {
         side.broker.call(0, &find).unwrap().error_code == ErrorCode::NONE
     });
@@ -80,45 +77,27 @@ fn joined(side: &mut Side, what: &str, mut answer: JoinGroupResponse) -> JoinGro
     side.name("member", &answer.member_id);
     side.name("member", &answer.leader);
     let names = side.names.clone();
-    answer
-        .members
-        .sort_by_key(|m| names.get(m.member_id.as_str()).cloned());
+    answer.members.sort_by_key(|m| names.get(m.member_id.as_str()).cloned());
     side.note(what, &answer);
     answer
 }
 
 fn joins(side: &mut Side, what: &str, version: i16, request: &JoinGroupRequest) -> String {
     let answer = side.broker.call(version, request).unwrap();
-    joined(side, &format!("v{version} {what}"), answer)
-        .member_id
-        .to_string()
+    joined(side, &format!("v{version} {what}"), answer).member_id.to_string()
 }
 
 fn invalid_input_is_refused(side: &mut Side) {
     for version in 0..=9 {
         joins(side, "no group", version, &join("", ""));
         for session_timeout_ms in [0, 99, 60_001, -1] {
-            let request = JoinGroupRequest {
-                session_timeout_ms,
-                ..join("refused", "")
-            };
+            let request = JoinGroupRequest { session_timeout_ms, ..join("refused", "") };
             joins(side, "session timeout", version, &request);
         }
-        joins(
-            side,
-            "unknown member",
-            version,
-            &join("refused", "stranger"),
-        );
-        let request = JoinGroupRequest {
-            protocols: Vec::new(),
-            ..join("refused", "")
-        };
+        joins(side, "unknown member", version, &join("refused", "stranger"));
+        let request = JoinGroupRequest { protocols: Vec::new(), ..join("refused", "") };
         joins(side, "no protocols", version, &request);
-        let request = JoinGroupRequest {
-            protocol_type: "".into(),
-            ..join("refused", "")
-        };
+        let request = JoinGroupRequest { protocol_type: "".into(), ..join("refused", "") };
         joins(side, "no protocol type", version, &request);
         if version >= 5 {
             let request = JoinGroupRequest {
@@ -156,10 +135,7 @@ fn invalid_input_is_refused(side: &mut Side) {
 }
 
 fn leave(side: &mut Side, version: i16, group: &str, member: &str, instance: Option<&str>) {
-    let mut request = LeaveGroupRequest {
-        group_id: group.into(),
-        ..Default::default()
-    };
+    let mut request = LeaveGroupRequest { group_id: group.into(), ..Default::default() };
     if version < 3 {
         request.member_id = member.into();
     } else {
@@ -220,17 +196,11 @@ fn life_of_a_group(side: &mut Side, version: i16) {
         ("unknown member", sync(group, 1, "nobody", &[])),
         (
             "other protocol",
-            SyncGroupRequest {
-                protocol_name: Some("other".into()),
-                ..sync(group, 1, &id, &[&id])
-            },
+            SyncGroupRequest { protocol_name: Some("other".into()), ..sync(group, 1, &id, &[&id]) },
         ),
         (
             "other type",
-            SyncGroupRequest {
-                protocol_type: Some("other".into()),
-                ..sync(group, 1, &id, &[&id])
-            },
+            SyncGroupRequest { protocol_type: Some("other".into()), ..sync(group, 1, &id, &[&id]) },
         ),
         ("its own", sync(group, 1, &id, &[&id])),
         ("again", sync(group, 1, &id, &[])),
@@ -255,15 +225,9 @@ fn life_of_a_group(side: &mut Side, version: i16) {
         ..join(group, &id)
     };
     joins(side, "other protocols", version, &other);
-    let strange = JoinGroupRequest {
-        protocol_type: "connect".into(),
-        ..join(group, "")
-    };
+    let strange = JoinGroupRequest { protocol_type: "connect".into(), ..join(group, "") };
     joins(side, "another type", version, &strange);
-    let strange = JoinGroupRequest {
-        protocols: vec![protocol("unheard")],
-        ..join(group, "")
-    };
+    let strange = JoinGroupRequest { protocols: vec![protocol("unheard")], ..join(group, "") };
     joins(side, "no common protocol", version, &strange);
     delete(side, group);
     leave(side, version.min(5), group, "nobody", None);
@@ -286,9 +250,7 @@ fn describe(side: &mut Side, group: &str) {
         let mut answer = side.broker.call(version, &request).unwrap();
         let names = side.names.clone();
         for group in &mut answer.groups {
-            group
-                .members
-                .sort_by_key(|m| names.get(m.member_id.as_str()).cloned());
+            group.members.sort_by_key(|m| names.get(m.member_id.as_str()).cloned());
         }
         side.note(format!("v{version} describe {group}"), answer);
     }
@@ -296,10 +258,8 @@ fn describe(side: &mut Side, group: &str) {
 
 fn delete(side: &mut Side, group: &str) {
     for version in 0..=2 {
-        let request = DeleteGroupsRequest {
-            groups_names: vec![group.into()],
-            ..Default::default()
-        };
+        let request =
+            DeleteGroupsRequest { groups_names: vec![group.into()], ..Default::default() };
         let answer = side.broker.call(version, &request).unwrap();
         side.note(format!("v{version} delete {group}"), answer);
     }
@@ -380,10 +340,7 @@ fn too_many(side: &mut Side) {
 /// A member that does not join again is taken out when the rebalance's time is over.
 fn one_does_not_come_back(side: &mut Side) {
     let group = "late";
-    let quick = |id: &str| JoinGroupRequest {
-        rebalance_timeout_ms: 2500,
-        ..join(group, id)
-    };
+    let quick = |id: &str| JoinGroupRequest { rebalance_timeout_ms: 2500, ..join(group, id) };
     let mut first = side.connect();
     let one = first.call(3, &quick("")).unwrap();
     let one = joined(side, "one", one).member_id;
@@ -405,21 +362,13 @@ fn one_does_not_come_back(side: &mut Side) {
     });
     describe(side, group);
     // a session that ends, since its member sends nothing
-    let silent = JoinGroupRequest {
-        session_timeout_ms: 1500,
-        ..join("silent", "")
-    };
+    let silent = JoinGroupRequest { session_timeout_ms: 1500, ..join("silent", "") };
     let id = joins(side, "silent", 3, &silent);
     let answer = side.broker.call(3, &sync("silent", 1, &id, &[&id]));
     side.note("silent syncs", answer.unwrap());
-    let ask = DescribeGroupsRequest {
-        groups: vec!["silent".into()],
-        ..Default::default()
-    };
+    let ask = DescribeGroupsRequest { groups: vec!["silent".into()], ..Default::default() };
     wait_until("the silent one to be gone", || {
-        side.broker.call(0, &ask).unwrap().groups[0]
-            .members
-            .is_empty()
+        side.broker.call(0, &ask).unwrap().groups[0].members.is_empty()
     });
     let answer = heartbeat(side, "silent", 1, &id);
     side.note("heartbeat of the silent one", answer);
@@ -466,10 +415,8 @@ fn static_members(side: &mut Side) {
             side.note(format!("static commit of {id}"), answer);
         }
         joins(side, "the old id", version, &as_instance(&old));
-        let other = JoinGroupRequest {
-            group_instance_id: Some("other".into()),
-            ..join(group, &new)
-        };
+        let other =
+            JoinGroupRequest { group_instance_id: Some("other".into()), ..join(group, &new) };
         joins(side, "another instance", version, &other);
         describe(side, group);
         leave(side, 3, group, &old, Some("instance"));
@@ -539,12 +486,9 @@ fn offsets(side: &mut Side) {
     }
     for version in [8, 9] {
         for require_stable in [false, true] {
-            let group =
-                |id: &str, topics: Option<Vec<OffsetFetchRequestTopics>>| OffsetFetchRequestGroup {
-                    group_id: id.into(),
-                    topics,
-                    ..Default::default()
-                };
+            let group = |id: &str, topics: Option<Vec<OffsetFetchRequestTopics>>| {
+                OffsetFetchRequestGroup { group_id: id.into(), topics, ..Default::default() }
+            };
             let some = OffsetFetchRequestTopics {
                 name: "offsets".into(),
                 partition_indexes: vec![0, 1],
@@ -602,9 +546,7 @@ fn offsets_of_a_recreated_topic(side: &mut Side) {
     let gone = side.broker.call(4, &delete).unwrap();
     side.note("delete", gone);
     // its znodes go last
-    wait_until("the topic to be there again", || {
-        side.try_create(TOPIC, 1, &[]) == ErrorCode::NONE
-    });
+    wait_until("the topic to be there again", || side.try_create(TOPIC, 1, &[]) == ErrorCode::NONE);
     let asked = OffsetFetchRequestTopic {
         name: TOPIC.into(),
         partition_indexes: vec![0],

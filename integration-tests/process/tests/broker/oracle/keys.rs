@@ -12,10 +12,7 @@ const HOUR: i64 = 3_600_000;
 
 const TOPICS: &[(&str, &[(&str, &str)])] = &[
     ("plain", &[]),
-    (
-        "difference",
-        &[("message.timestamp.difference.max.ms", "3600000")],
-    ),
+    ("difference", &[("message.timestamp.difference.max.ms", "3600000")]),
     (
         "difference-and-before",
         &[
@@ -26,15 +23,9 @@ const TOPICS: &[(&str, &[(&str, &str)])] = &[
     ("log-time", &[("message.timestamp.type", "LogAppendTime")]),
     (
         "log-time-near",
-        &[
-            ("message.timestamp.type", "LogAppendTime"),
-            ("message.timestamp.before.max.ms", "1000"),
-        ],
+        &[("message.timestamp.type", "LogAppendTime"), ("message.timestamp.before.max.ms", "1000")],
     ),
-    (
-        "not-converted",
-        &[("message.downconversion.enable", "false")],
-    ),
+    ("not-converted", &[("message.downconversion.enable", "false")]),
     ("small", &[("max.message.bytes", "300")]),
     ("two-in-sync", &[("min.insync.replicas", "2")]),
     ("of-gzip", &[("compression.type", "gzip")]),
@@ -46,10 +37,7 @@ const TOPICS: &[(&str, &[(&str, &str)])] = &[
 
 pub(crate) fn story(side: &mut Side) {
     let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
-    let gzip = BatchOptions {
-        compression: Compression::Gzip,
-        ..Default::default()
-    };
+    let gzip = BatchOptions { compression: Compression::Gzip, ..Default::default() };
     let mut big = BatchBuilder::new(BatchOptions::default());
     big.append(now, None, Some(&[b'x'; 400]), std::iter::empty());
     let big = big.build().unwrap();
@@ -103,8 +91,5 @@ fn given_out(side: &mut Side, topic: &str, version: i16, offset: i64) {
     };
     let (error, end) = (partition.error_code, partition.high_watermark);
     assert!(error != ErrorCode::UNKNOWN_SERVER_ERROR, "{topic}");
-    side.note(
-        format!("fetch v{version} of {topic} from {offset}"),
-        (error, end, first),
-    );
+    side.note(format!("fetch v{version} of {topic} from {offset}"), (error, end, first));
 }

@@ -35,12 +35,8 @@ pub(crate) fn story(side: &mut Side) {
 fn sessions(side: &mut Side) {
     side.create("limits-read", 1, &[]);
     let ask = |side: &mut Side, session_id, session_epoch| {
-        let request = FetchRequest {
-            session_id,
-            session_epoch,
-            max_wait_ms: 0,
-            ..fetch("limits-read", 0)
-        };
+        let request =
+            FetchRequest { session_id, session_epoch, max_wait_ms: 0, ..fetch("limits-read", 0) };
         side.broker.call(11, &request).unwrap().session_id
     };
     let mut given: Vec<i32> = (0..20).map(|_| ask(side, 0, 0)).collect();
@@ -75,10 +71,7 @@ fn headers(side: &mut Side, version: i16, topic: &str) -> Vec<BatchHeader> {
 
 /// Where segments begin whose indexes have little room; version 0 of ListOffsets lists them.
 fn segments(side: &mut Side) {
-    let little = [
-        ("segment.index.bytes", "64"),
-        ("index.interval.bytes", "100"),
-    ];
+    let little = [("segment.index.bytes", "64"), ("index.interval.bytes", "100")];
     side.create("limits-indexed", 1, &little);
     for n in 0..60 {
         let records = batch(BatchOptions::default(), &[1_700_000_000_000 + n; 2]);

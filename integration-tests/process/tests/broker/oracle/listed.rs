@@ -84,10 +84,8 @@ fn features(side: &mut Side) {
 }
 
 fn groups(side: &mut Side) {
-    let heartbeat = |_| ConsumerGroupHeartbeatRequest {
-        group_id: "g".into(),
-        ..Default::default()
-    };
+    let heartbeat =
+        |_| ConsumerGroupHeartbeatRequest { group_id: "g".into(), ..Default::default() };
     // only ours names the key that is off
     each(side, "", 0..=0, heartbeat, |answer| {
         answer.error_message = None;

@@ -192,10 +192,8 @@ impl Versions {
         let mut broker = RawKafka::connect(addr).unwrap();
         let answer = broker.call(2, &ApiVersionsRequest::default()).unwrap();
         let range = |api: &ApiVersion| (api.api_key, api.min_version..=api.max_version);
-        let mut versions = Self {
-            listed: answer.api_keys.iter().map(range).collect(),
-            asked: BTreeMap::new(),
-        };
+        let mut versions =
+            Self { listed: answer.api_keys.iter().map(range).collect(), asked: BTreeMap::new() };
         for (key, version) in asked(addr) {
             versions.asked.entry(key).or_default().insert(version);
         }
@@ -203,9 +201,7 @@ impl Versions {
     }
 
     fn was_asked(&self, key: i16, version: i16) -> bool {
-        self.asked
-            .get(&key)
-            .is_some_and(|all| all.contains(&version))
+        self.asked.get(&key).is_some_and(|all| all.contains(&version))
     }
 }
 
@@ -227,9 +223,7 @@ fn never_asked(ours: &Versions, theirs: &Versions) -> Vec<String> {
             .collect();
         if !versions.is_empty() {
             let key = ApiKey::ALL.iter().find(|key| **key as i16 == api);
-            missing.push(format!(
-                "{key:?} is served and was never asked: v{versions:?}"
-            ));
+            missing.push(format!("{key:?} is served and was never asked: v{versions:?}"));
         }
     }
     missing
@@ -239,9 +233,7 @@ fn never_asked(ours: &Versions, theirs: &Versions) -> Vec<String> {
 fn other_versions(ours: &Versions, theirs: &Versions) -> Vec<String> {
     let (ours, theirs) = (&ours.listed, &theirs.listed);
     let all: BTreeSet<i16> = ours.keys().chain(theirs.keys()).copied().collect();
-    let differ = all
-        .into_iter()
-        .filter(|key| ours.get(key) != theirs.get(key));
+    let differ = all.into_iter().filter(|key| ours.get(key) != theirs.get(key));
     differ
         .map(|key| {
             let (ours, theirs) = (ours.get(&key), theirs.get(&key));
@@ -269,29 +261,17 @@ fn the_same_requests_get_the_same_answers() {
     let file = |subject: &str| format!("requests-{subject}-kafka-3.9.2");
     let mut wrong = Vec::new();
     for (name, story) in STORIES {
-        let theirs = recorded(&file(name), &questions, |java| {
-            transcript(apaches(java), story)
-        });
+        let theirs = recorded(&file(name), &questions, |java| transcript(apaches(java), story));
         let differences = transcript(ours.addr(), story).differences(&theirs);
-        wrong.extend(
-            differences
-                .into_iter()
-                .filter(|one| !configs::is_about_key_of_kafka_4(one)),
-        );
+        wrong.extend(differences.into_iter().filter(|one| !configs::is_about_key_of_kafka_4(one)));
     }
     quotas::await_no_mutation_quota(ours.addr());
     let theirs = recorded(&file("texts"), &questions, |java| texts::ask(apaches(java)));
     wrong.extend(texts::differences(&texts::ask(ours.addr()), &theirs));
-    let theirs = recorded(&file("served"), &questions, |java| {
-        Versions::of(apaches(java))
-    });
+    let theirs = recorded(&file("served"), &questions, |java| Versions::of(apaches(java)));
     let ours = Versions::of(ours.addr());
     wrong.extend(never_asked(&ours, &theirs));
     wrong.extend(other_versions(&ours, &theirs));
     let count = wrong.len();
-    assert!(
-        wrong.is_empty(),
-        "{count} answers differ:\n{}",
-        wrong.join("\n")
-    );
+    assert!(wrong.is_empty(), "{count} answers differ:\n{}", wrong.join("\n"));
 }

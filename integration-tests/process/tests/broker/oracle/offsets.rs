@@ -10,11 +10,7 @@ use super::{Side, batch};
 const TOPIC: &str = "times";
 
 pub(crate) fn story(side: &mut Side) {
-    side.create(
-        TOPIC,
-        1,
-        &[("segment.bytes", "700"), ("index.interval.bytes", "100")],
-    );
+    side.create(TOPIC, 1, &[("segment.bytes", "700"), ("index.interval.bytes", "100")]);
     side.create("empty", 1, &[]);
     side.create("stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
     // rising, falling and equal times; some without any
@@ -33,10 +29,7 @@ pub(crate) fn story(side: &mut Side) {
     .enumerate()
     {
         let compression = Compression::from_id(u8::try_from(round % 5).unwrap()).unwrap();
-        let options = BatchOptions {
-            compression,
-            ..Default::default()
-        };
+        let options = BatchOptions { compression, ..Default::default() };
         side.append(TOPIC, batch(options, times));
     }
     side.append("stamped", batch(BatchOptions::default(), &[1, 2]));

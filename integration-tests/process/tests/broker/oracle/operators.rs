@@ -51,10 +51,7 @@ fn elections(side: &mut Side) {
                     ..Default::default()
                 };
                 let answer = side.broker.call(version, &request).unwrap();
-                side.note(
-                    format!("election {election_type} v{version} {what}"),
-                    answer,
-                );
+                side.note(format!("election {election_type} v{version} {what}"), answer);
             }
         }
     }
@@ -104,11 +101,8 @@ fn reassignments(side: &mut Side) {
     };
     let named = Some(vec![of(TOPIC), of("nobody")]);
     for (what, topics) in [("all", None), ("named", named)] {
-        let request = ListPartitionReassignmentsRequest {
-            timeout_ms: 10_000,
-            topics,
-            ..Default::default()
-        };
+        let request =
+            ListPartitionReassignmentsRequest { timeout_ms: 10_000, topics, ..Default::default() };
         let answer = side.broker.call(0, &request).unwrap();
         note(side, what, answer);
     }
@@ -124,15 +118,10 @@ fn log_dirs(side: &mut Side) {
         partitions: vec![0, 9],
         ..Default::default()
     };
-    for (what, topics) in [
-        ("all", None),
-        ("none", Some(vec![])),
-        ("named", Some(vec![of(TOPIC), of("nobody")])),
-    ] {
-        let request = |_| DescribeLogDirsRequest {
-            topics: topics.clone(),
-            ..Default::default()
-        };
+    for (what, topics) in
+        [("all", None), ("none", Some(vec![])), ("named", Some(vec![of(TOPIC), of("nobody")]))]
+    {
+        let request = |_| DescribeLogDirsRequest { topics: topics.clone(), ..Default::default() };
         each(side, what, 0..=4, request, |answer| {
             for dir in &mut answer.results {
                 // others have been here

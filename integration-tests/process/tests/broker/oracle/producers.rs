@@ -43,25 +43,15 @@ fn ids(side: &mut Side) -> Vec<i64> {
         side.broker.call(0, &request).unwrap().error_code == ErrorCode::NONE
     });
     for version in 0..=5 {
-        let request = InitProducerIdRequest {
-            transaction_timeout_ms: 1000,
-            ..Default::default()
-        };
+        let request = InitProducerIdRequest { transaction_timeout_ms: 1000, ..Default::default() };
         ids.push(init(side, version, &request));
-        let empty = InitProducerIdRequest {
-            transactional_id: Some("".into()),
-            ..request.clone()
-        };
+        let empty = InitProducerIdRequest { transactional_id: Some("".into()), ..request.clone() };
         init(side, version, &empty);
         if version < 3 {
             continue;
         }
         for (producer_id, producer_epoch) in [(5, -1), (-1, 5), (ids[0], 0), (ids[0], i16::MAX)] {
-            let request = InitProducerIdRequest {
-                producer_id,
-                producer_epoch,
-                ..request.clone()
-            };
+            let request = InitProducerIdRequest { producer_id, producer_epoch, ..request.clone() };
             let answer = side.broker.call(version, &request).unwrap();
             let new = answer.producer_id >= 0 && !ids.contains(&answer.producer_id);
             let what = format!("v{version} {} {producer_epoch}", producer_id >= 0);
@@ -144,12 +134,7 @@ fn sequences(side: &mut Side, id: i64) {
 
 /// Requests on their way together; the second time one is missing in the middle.
 fn five_in_flight(side: &mut Side, id: i64) {
-    for numbers in [
-        [0, 1, 2, 3, 4],
-        [5, 7, 8, 9, 10],
-        [6, 7, 8, 9, 10],
-        [6, 7, 8, 9, 10],
-    ] {
+    for numbers in [[0, 1, 2, 3, 4], [5, 7, 8, 9, 10], [6, 7, 8, 9, 10], [6, 7, 8, 9, 10]] {
         for sequence in numbers {
             let request = produce(TOPIC, 1, -1, numbered(id, 0, sequence, 1));
             side.broker.send(9, &request).unwrap();
@@ -175,10 +160,7 @@ fn changed(mut batch: Vec<u8>, at: usize, to: &[u8], crc: bool) -> Vec<u8> {
 fn not_to_be_decompressed(side: &mut Side) {
     for id in 1..=4 {
         let compression = Compression::from_id(id).unwrap();
-        let options = BatchOptions {
-            compression,
-            ..Default::default()
-        };
+        let options = BatchOptions { compression, ..Default::default() };
         let good = batch(options, &[1_700_000_000_000; 9]);
         let middle = 61 + (good.len() - 61) / 2;
         for (what, at, bytes) in [("head", 61, [0xaa; 4]), ("middle", middle, [0xff; 4])] {
@@ -202,10 +184,7 @@ fn not_to_be_decompressed(side: &mut Side) {
 
 fn broken_batches() -> Vec<(&'static str, Vec<u8>)> {
     let plain = || batch(BatchOptions::default(), &[1_700_000_000_000; 3]);
-    let control = BatchOptions {
-        control: true,
-        ..Default::default()
-    };
+    let control = BatchOptions { control: true, ..Default::default() };
     let transactional = BatchOptions {
         transactional: true,
         producer_id: 1,
@@ -227,14 +206,8 @@ fn broken_batches() -> Vec<(&'static str, Vec<u8>)> {
         ("count 0", changed(plain(), 57, &0i32.to_be_bytes(), true)),
         ("count 4", changed(plain(), 57, &4i32.to_be_bytes(), true)),
         ("delta 1", changed(plain(), 23, &1i32.to_be_bytes(), true)),
-        (
-            "delta -1",
-            changed(plain(), 23, &(-1i32).to_be_bytes(), true),
-        ),
-        (
-            "append time",
-            changed(plain(), 21, &8i16.to_be_bytes(), true),
-        ),
+        ("delta -1", changed(plain(), 23, &(-1i32).to_be_bytes(), true)),
+        ("append time", changed(plain(), 21, &8i16.to_be_bytes(), true)),
         ("broken record", changed(plain(), 61, &[0x7f], true)),
         ("no records", plain()[..61].to_vec()),
         ("half", plain()[..70].to_vec()),
@@ -242,10 +215,7 @@ fn broken_batches() -> Vec<(&'static str, Vec<u8>)> {
         ("control", batch(control, &[1])),
         ("transactional", batch(transactional, &[1])),
         ("large", large.build().unwrap()),
-        (
-            "far in the future",
-            batch(BatchOptions::default(), &[i64::MAX / 2]),
-        ),
+        ("far in the future", batch(BatchOptions::default(), &[i64::MAX / 2])),
         ("nothing", Vec::new()),
         ("garbage", vec![0x55; 100]),
     ]
@@ -267,12 +237,7 @@ fn refused(side: &mut Side) {
     keyless.append(5, None, Some(b"v"), std::iter::empty());
     let keyless = keyless.build().unwrap();
     for version in [3, 8, 9, 11] {
-        send(
-            side,
-            "without keys",
-            version,
-            &produce("compacted", 0, -1, keyless.clone()),
-        );
+        send(side, "without keys", version, &produce("compacted", 0, -1, keyless.clone()));
         let plain = || batch(BatchOptions::default(), &[1]);
         for acks in [-2, 2, 0] {
             let request = produce("nobody", 0, acks, plain());
@@ -287,22 +252,9 @@ fn refused(side: &mut Side) {
         send(side, "nobody", version, &produce("nobody", 0, 1, plain()));
         send(side, "9", version, &produce(TOPIC, 9, 1, plain()));
         send(side, "-1", version, &produce(TOPIC, -1, 1, plain()));
-        send(
-            side,
-            "internal",
-            version,
-            &produce("__consumer_offsets", 0, 1, plain()),
-        );
-        let zstd = BatchOptions {
-            compression: Compression::Zstd,
-            ..Default::default()
-        };
-        send(
-            side,
-            "zstd",
-            version,
-            &produce(TOPIC, 0, 1, batch(zstd, &[1])),
-        );
+        send(side, "internal", version, &produce("__consumer_offsets", 0, 1, plain()));
+        let zstd = BatchOptions { compression: Compression::Zstd, ..Default::default() };
+        send(side, "zstd", version, &produce(TOPIC, 0, 1, batch(zstd, &[1])));
     }
 }
 

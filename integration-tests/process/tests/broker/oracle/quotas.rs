@@ -44,11 +44,7 @@ fn entry(entity: Entity, ops: &[(&str, Option<f64>)]) -> RequestEntryData {
         remove: value.is_none(),
         ..Default::default()
     });
-    RequestEntryData {
-        entity: parts.collect(),
-        ops: ops.collect(),
-        ..Default::default()
-    }
+    RequestEntryData { entity: parts.collect(), ops: ops.collect(), ..Default::default() }
 }
 
 fn alter(
@@ -170,10 +166,8 @@ fn descriptions(side: &mut Side) {
 
 fn credentials(side: &mut Side) {
     for names in [&[][..], &["u 1"], &[""], &["a", "a", "b"]] {
-        let named = names.iter().map(|name| UserName {
-            name: (*name).into(),
-            ..Default::default()
-        });
+        let named =
+            names.iter().map(|name| UserName { name: (*name).into(), ..Default::default() });
         let users: Vec<UserName> = named.collect();
         let request = |_| DescribeUserScramCredentialsRequest {
             users: Some(users.clone()),

@@ -29,16 +29,8 @@ pub(crate) fn story(side: &mut Side) {
         ("by-time", &[small, hour], true),
         ("by-both", &[small, hour, ("retention.bytes", "2500")], true),
         ("by-nothing", &[small, keep], false),
-        (
-            "compacted",
-            &[small, hour, ("cleanup.policy", "compact")],
-            false,
-        ),
-        (
-            "small-enough",
-            &[small, keep, ("retention.bytes", "100000")],
-            false,
-        ),
+        ("compacted", &[small, hour, ("cleanup.policy", "compact")], false),
+        ("small-enough", &[small, keep, ("retention.bytes", "100000")], false),
         ("all", &[keep, ("retention.bytes", "0")], true),
     ];
     for (topic, ..) in topics {
@@ -102,10 +94,7 @@ fn ends(side: &mut Side, topic: &str) -> (i64, i64) {
             replica_id: -1,
             topics: vec![ListOffsetsTopic {
                 name: topic.into(),
-                partitions: vec![ListOffsetsPartition {
-                    timestamp,
-                    ..Default::default()
-                }],
+                partitions: vec![ListOffsetsPartition { timestamp, ..Default::default() }],
                 ..Default::default()
             }],
             ..Default::default()

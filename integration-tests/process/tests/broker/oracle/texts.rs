@@ -73,11 +73,7 @@ fn new_topics(side: &mut Side) -> Vec<Text> {
     ];
     let answers = requests.iter().enumerate().map(|(at, request)| {
         let answer = &side.broker.call(5, request).unwrap().topics[0];
-        text(
-            format!("CreateTopics {at}"),
-            answer.error_code,
-            &answer.error_message,
-        )
+        text(format!("CreateTopics {at}"), answer.error_code, &answer.error_message)
     });
     answers.collect()
 }
@@ -174,11 +170,7 @@ fn configs(side: &mut Side) -> Vec<Text> {
             ..Default::default()
         };
         let answer = &side.broker.call(1, &request).unwrap().responses[0];
-        text(
-            format!("{case:?}"),
-            answer.error_code,
-            &answer.error_message,
-        )
+        text(format!("{case:?}"), answer.error_code, &answer.error_message)
     });
     answers.into()
 }
@@ -186,29 +178,14 @@ fn configs(side: &mut Side) -> Vec<Text> {
 fn lookups(side: &mut Side) -> Vec<Text> {
     let mut texts = Vec::new();
     for endpoint_type in [0, 2, 3] {
-        let request = DescribeClusterRequest {
-            endpoint_type,
-            ..Default::default()
-        };
+        let request = DescribeClusterRequest { endpoint_type, ..Default::default() };
         let answer = side.broker.call(1, &request).unwrap();
-        texts.push(text(
-            "DescribeCluster",
-            answer.error_code,
-            &answer.error_message,
-        ));
+        texts.push(text("DescribeCluster", answer.error_code, &answer.error_message));
     }
     for key_type in [2, 9] {
-        let request = FindCoordinatorRequest {
-            key: "k".into(),
-            key_type,
-            ..Default::default()
-        };
+        let request = FindCoordinatorRequest { key: "k".into(), key_type, ..Default::default() };
         let answer = side.broker.call(3, &request).unwrap();
-        texts.push(text(
-            "FindCoordinator",
-            answer.error_code,
-            &answer.error_message,
-        ));
+        texts.push(text("FindCoordinator", answer.error_code, &answer.error_message));
     }
     for name in ["nobody", "a b", TOPIC] {
         let request = DescribeProducersRequest {
@@ -220,11 +197,7 @@ fn lookups(side: &mut Side) -> Vec<Text> {
             ..Default::default()
         };
         let answer = &side.broker.call(0, &request).unwrap().topics[0].partitions[0];
-        texts.push(text(
-            "DescribeProducers",
-            answer.error_code,
-            &answer.error_message,
-        ));
+        texts.push(text("DescribeProducers", answer.error_code, &answer.error_message));
     }
     texts
 }

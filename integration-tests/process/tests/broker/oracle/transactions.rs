@@ -35,11 +35,7 @@ pub(crate) fn story(side: &mut Side) {
     side.create(TOPIC, 2, &[]);
     side.append(TOPIC, batch(BatchOptions::default(), &[1]));
     wait_until("a coordinator", || {
-        let find = FindCoordinatorRequest {
-            key: "any".into(),
-            key_type: 1,
-            ..Default::default()
-        };
+        let find = FindCoordinatorRequest { key: "any".into(), key_type: 1, ..Default::default() };
         side.broker.call(3, &find).unwrap().error_code == ErrorCode::NONE
     });
     for version in 0..=5 {
@@ -104,10 +100,7 @@ fn init(side: &mut Side, version: i16, name: &str, from: Producer) -> (ErrorCode
         ..Default::default()
     };
     let answer = settled(side, version, &request, |answer| answer.error_code);
-    let producer = Producer {
-        id: answer.producer_id,
-        epoch: answer.producer_epoch,
-    };
+    let producer = Producer { id: answer.producer_id, epoch: answer.producer_epoch };
     (answer.error_code, producer)
 }
 
@@ -119,9 +112,8 @@ fn codes(answer: &AddPartitionsToTxnResponse) -> Vec<(i32, i16)> {
         .flat_map(|one| &one.topic_results)
         .chain(&answer.results_by_topic_v3_and_below);
     let partitions = topics.flat_map(|topic| &topic.results_by_partition);
-    let mut codes: Vec<_> = partitions
-        .map(|one| (one.partition_index, one.partition_error_code))
-        .collect();
+    let mut codes: Vec<_> =
+        partitions.map(|one| (one.partition_index, one.partition_error_code)).collect();
     codes.sort_unstable();
     codes
 }
@@ -154,10 +146,7 @@ fn add(side: &mut Side, version: i16, name: &str, who: Producer, partitions: &[i
     };
     let first = |answer: &AddPartitionsToTxnResponse| ErrorCode(codes(answer)[0].1);
     let answer = settled(side, version, &request, first);
-    let what = format!(
-        "add v{version} {partitions:?} verify {verify} epoch {}",
-        who.epoch
-    );
+    let what = format!("add v{version} {partitions:?} verify {verify} epoch {}", who.epoch);
     side.note(what, codes(&answer));
 }
 
@@ -170,10 +159,7 @@ fn add_offsets(side: &mut Side, version: i16, name: &str, who: Producer) {
         ..Default::default()
     };
     let answer = settled(side, version, &request, |answer| answer.error_code);
-    side.note(
-        format!("add offsets v{version} epoch {}", who.epoch),
-        answer,
-    );
+    side.note(format!("add offsets v{version} epoch {}", who.epoch), answer);
 }
 
 fn commit_offsets(side: &mut Side, version: i16, name: &str, who: Producer, generation_id: i32) {
@@ -200,10 +186,7 @@ fn commit_offsets(side: &mut Side, version: i16, name: &str, who: Producer, gene
     for topic in &mut answer.topics {
         topic.partitions.sort_by_key(|one| one.partition_index);
     }
-    let what = format!(
-        "commit offsets v{version} epoch {} generation {generation_id}",
-        who.epoch
-    );
+    let what = format!("commit offsets v{version} epoch {} generation {generation_id}", who.epoch);
     side.note(what, answer);
 }
 
@@ -241,25 +224,13 @@ fn round(side: &mut Side, version: i16) {
     let (code, old) = init(side, version, name, NOBODY);
     side.note(format!("init v{version}"), (code, old.epoch));
     let (code, new) = init(side, version, name, NOBODY);
-    side.note(
-        format!("init v{version}"),
-        (code, new.epoch, new.id == old.id),
-    );
-    let of_others = Producer {
-        id: 1 << 40,
-        epoch: new.epoch,
-    };
-    let of_later = Producer {
-        epoch: new.epoch + 1,
-        ..new
-    };
+    side.note(format!("init v{version}"), (code, new.epoch, new.id == old.id));
+    let of_others = Producer { id: 1 << 40, epoch: new.epoch };
+    let of_later = Producer { epoch: new.epoch + 1, ..new };
     let older = version.min(4);
     end(side, older, name, new, true);
     for who in [old, of_later, of_others, new] {
-        for verify in [false, true]
-            .into_iter()
-            .filter(|verify| version > 3 || !verify)
-        {
+        for verify in [false, true].into_iter().filter(|verify| version > 3 || !verify) {
             add(side, version, name, who, &[0, 1], verify);
         }
         add_offsets(side, older, name, who);
@@ -292,13 +263,7 @@ fn going_on(side: &mut Side) {
             ("with the present epoch", second),
             ("with the one before", second),
             ("with an old one", first),
-            (
-                "with another id",
-                Producer {
-                    id: 1 << 40,
-                    ..first
-                },
-            ),
+            ("with another id", Producer { id: 1 << 40, ..first }),
         ] {
             let (code, producer) = init(side, version, name, from);
             side.note(format!("v{version} goes on {what}"), (code, producer.epoch));
@@ -382,10 +347,7 @@ fn administration(side: &mut Side) {
         side.note(format!("producers before {version}"), found);
         for producer_epoch in [open.epoch, open.epoch - 1] {
             let request = WriteTxnMarkersRequest {
-                markers: vec![WritableTxnMarker {
-                    producer_epoch,
-                    ..marker.clone()
-                }],
+                markers: vec![WritableTxnMarker { producer_epoch, ..marker.clone() }],
                 ..Default::default()
             };
             let mut written = side.broker.call(version, &request).unwrap();
@@ -403,10 +365,7 @@ fn administration(side: &mut Side) {
             part.topics[0].partition_indexes = partition_indexes;
             part
         });
-        let request = WriteTxnMarkersRequest {
-            markers: parts.into(),
-            ..Default::default()
-        };
+        let request = WriteTxnMarkersRequest { markers: parts.into(), ..Default::default() };
         let mut written = side.broker.call(version, &request).unwrap();
         for result in &mut written.markers {
             result.producer_id = 0;

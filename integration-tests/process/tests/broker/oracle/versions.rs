@@ -46,12 +46,7 @@ pub(crate) fn story(side: &mut Side) {
     side.create(TOPIC, 2, &[]);
     side.append(TOPIC, batch(BatchOptions::default(), &[1000, 1001]));
     side.append(TOPIC, batch(BatchOptions::default(), &[1002]));
-    let id = side
-        .broker
-        .call(12, &metadata(TOPIC, false))
-        .unwrap()
-        .topics[0]
-        .topic_id;
+    let id = side.broker.call(12, &metadata(TOPIC, false)).unwrap().topics[0].topic_id;
     about_the_broker(side);
     access_control(side);
     fetches(side, id);
@@ -98,14 +93,8 @@ fn about_the_broker(side: &mut Side) {
         |answer: &mut <proto::kafka::messages::metadata::MetadataRequest as Request>::Response| {
             answer.brokers.clear();
             answer.cluster_id = None;
-            answer
-                .topics
-                .iter_mut()
-                .for_each(|t| t.topic_id = Uuid::ZERO);
-            answer
-                .topics
-                .iter_mut()
-                .for_each(|t| t.partitions.sort_by_key(|p| p.partition_index));
+            answer.topics.iter_mut().for_each(|t| t.topic_id = Uuid::ZERO);
+            answer.topics.iter_mut().for_each(|t| t.partitions.sort_by_key(|p| p.partition_index));
         };
     each(side, "known", 0..=12, known(TOPIC), clean);
     each(side, "unknown", 4..=12, known("nobody"), clean);
@@ -130,17 +119,11 @@ fn about_the_broker(side: &mut Side) {
         answer.brokers.iter_mut().for_each(|broker| broker.port = 0);
     });
     for endpoint_type in [0, 2, 3] {
-        let of_others = |_| DescribeClusterRequest {
-            endpoint_type,
-            ..Default::default()
-        };
+        let of_others = |_| DescribeClusterRequest { endpoint_type, ..Default::default() };
         let what = format!("type {endpoint_type}");
         each(side, &what, 1..=1, of_others, |_| {});
     }
-    let plain = |_| SaslHandshakeRequest {
-        mechanism: "PLAIN".into(),
-        ..Default::default()
-    };
+    let plain = |_| SaslHandshakeRequest { mechanism: "PLAIN".into(), ..Default::default() };
     each(side, "", 0..=1, plain, |_| {});
 }
 
@@ -287,10 +270,7 @@ fn topics(side: &mut Side) {
     each(side, "twice", 0..=7, twice, |_| {});
     let without_values = |_| {
         let mut request = create("valueless", 1, 1);
-        let config = |name: &str| CreatableTopicConfig {
-            name: name.into(),
-            ..Default::default()
-        };
+        let config = |name: &str| CreatableTopicConfig { name: name.into(), ..Default::default() };
         request.topics[0].configs = ["a", "b"].map(config).to_vec();
         request
     };
@@ -308,11 +288,9 @@ fn topics(side: &mut Side) {
         let name = format!("made-{version}");
         side.broker.await_leaders(&name);
     }
-    for (what, name, count) in [
-        ("fewer", TOPIC, 1),
-        ("as many", TOPIC, 2),
-        ("unknown", "nobody", 2),
-    ] {
+    for (what, name, count) in
+        [("fewer", TOPIC, 1), ("as many", TOPIC, 2), ("unknown", "nobody", 2)]
+    {
         let request = |_| more(name, count);
         each(side, what, 0..=3, request, |_| {});
     }
@@ -322,13 +300,7 @@ fn topics(side: &mut Side) {
         request
     };
     each(side, "twice", 0..=3, twice, |_| {});
-    each(
-        side,
-        "more",
-        0..=3,
-        |v| more(&format!("made-{v}"), 2),
-        |_| {},
-    );
+    each(side, "more", 0..=3, |v| more(&format!("made-{v}"), 2), |_| {});
     let unknown = |version| delete(version, "nobody");
     each(side, "unknown", 0..=6, unknown, |_| {});
     // which of the two is meant the broker cannot know
@@ -342,10 +314,7 @@ fn topics(side: &mut Side) {
     each(side, "by name and id", 6..=6, by_both, |_| {});
     let known = |version| delete(version, &format!("made-{version}"));
     each(side, "known", 0..=6, known, |answer| {
-        answer
-            .responses
-            .iter_mut()
-            .for_each(|t| t.topic_id = Uuid::ZERO);
+        answer.responses.iter_mut().for_each(|t| t.topic_id = Uuid::ZERO);
     });
     let nothing = |_| AlterConfigsRequest {
         resources: vec![AlterConfigsResource {
@@ -373,28 +342,18 @@ fn create(name: &str, num_partitions: i32, replication_factor: i16) -> CreateTop
 
 fn more(name: &str, count: i32) -> CreatePartitionsRequest {
     CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic {
-            name: name.into(),
-            count,
-            ..Default::default()
-        }],
+        topics: vec![CreatePartitionsTopic { name: name.into(), count, ..Default::default() }],
         timeout_ms: 30_000,
         ..Default::default()
     }
 }
 
 fn delete(version: i16, name: &str) -> DeleteTopicsRequest {
-    let mut request = DeleteTopicsRequest {
-        timeout_ms: 30_000,
-        ..Default::default()
-    };
+    let mut request = DeleteTopicsRequest { timeout_ms: 30_000, ..Default::default() };
     if version < 6 {
         request.topic_names = vec![name.into()];
     } else {
-        request.topics = vec![DeleteTopicState {
-            name: Some(name.into()),
-            ..Default::default()
-        }];
+        request.topics = vec![DeleteTopicState { name: Some(name.into()), ..Default::default() }];
     }
     request
 }
@@ -403,17 +362,8 @@ fn of_controllers(side: &mut Side) {
     // no controller has epoch 0
     each(side, "", 0..=7, |_| LeaderAndIsrRequest::default(), |_| {});
     each(side, "", 0..=4, |_| StopReplicaRequest::default(), |_| {});
-    each(
-        side,
-        "",
-        0..=8,
-        |_| UpdateMetadataRequest::default(),
-        |_| {},
-    );
-    let stranger = |_| ControlledShutdownRequest {
-        broker_id: 99,
-        ..Default::default()
-    };
+    each(side, "", 0..=8, |_| UpdateMetadataRequest::default(), |_| {});
+    let stranger = |_| ControlledShutdownRequest { broker_id: 99, ..Default::default() };
     each(side, "", 0..=3, stranger, |_| {});
 }
 
@@ -422,11 +372,7 @@ fn of_groups(side: &mut Side) {
         let find = |version| FindCoordinatorRequest {
             key: if version < 4 { "g".into() } else { "".into() },
             key_type: if version < 1 { 0 } else { key_type },
-            coordinator_keys: if version < 4 {
-                Vec::new()
-            } else {
-                vec!["g".into()]
-            },
+            coordinator_keys: if version < 4 { Vec::new() } else { vec!["g".into()] },
             ..Default::default()
         };
         each(side, &format!("type {key_type}"), 0..=6, find, |answer| {
@@ -444,10 +390,7 @@ fn of_groups(side: &mut Side) {
             }
         });
     }
-    let nobody = |_| DescribeGroupsRequest {
-        groups: vec!["nobody".into()],
-        ..Default::default()
-    };
+    let nobody = |_| DescribeGroupsRequest { groups: vec!["nobody".into()], ..Default::default() };
     each(side, "nobody", 0..=5, nobody, |_| {});
     let nobody = |_| OffsetFetchRequest {
         group_id: "nobody".into(),

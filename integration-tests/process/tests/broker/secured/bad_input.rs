@@ -53,10 +53,7 @@ fn kafka_frame<R: Request>(request: &R) -> Vec<u8> {
 }
 
 fn kafka_handshake() -> Vec<u8> {
-    kafka_frame(&SaslHandshakeRequest {
-        mechanism: "SCRAM-SHA-256".into(),
-        ..Default::default()
-    })
+    kafka_frame(&SaslHandshakeRequest { mechanism: "SCRAM-SHA-256".into(), ..Default::default() })
 }
 
 fn kafka_login(token_bytes: usize) -> Vec<u8> {
@@ -121,10 +118,7 @@ fn hold(addr: SocketAddr, count: usize, bytes: &[u8]) -> Vec<TcpStream> {
     let open = |_| {
         let mut socket = TcpStream::connect(addr).unwrap();
         // a reset at the end frees the port at once for other tests
-        let reset = linger {
-            l_onoff: 1,
-            l_linger: 0,
-        };
+        let reset = linger { l_onoff: 1, l_linger: 0 };
         setsockopt(&socket, sockopt::Linger, &reset).unwrap();
         let limit = Duration::from_millis(20);
         socket.set_write_timeout(Some(limit)).unwrap();
@@ -179,10 +173,7 @@ fn secured_ports_bear_bad_input() {
     let session = || {
         let mut config = ClientConfig::new(&secure.addr().to_string(), Duration::from_secs(40));
         config.tls = Some(tls.clone());
-        config.login = Some(Login {
-            user: "app".to_owned(),
-            password: "secret".to_owned(),
-        });
+        config.login = Some(Login { user: "app".to_owned(), password: "secret".to_owned() });
         runtime.block_on(async {
             let client = ZkClient::connect(config).unwrap().0;
             client.wait_connected(TEST_TIMEOUT).await.unwrap();
@@ -206,12 +197,7 @@ fn secured_ports_bear_bad_input() {
     let log = zookeeper.process.log();
     assert!(!log.contains("handshake took longer"), "{log}");
     drop(held);
-    assert_bounded(
-        "zk-server",
-        &mut zookeeper.process,
-        before_kb,
-        MAX_ZOOKEEPER_GROWTH_KB,
-    );
+    assert_bounded("zk-server", &mut zookeeper.process, before_kb, MAX_ZOOKEEPER_GROWTH_KB);
 
     let connect = zookeeper.connect_string();
     tool(&format!(
@@ -251,11 +237,7 @@ fn secured_ports_bear_bad_input() {
         exchange_with_tls(&runtime, &tls, with_tls.addr(), login);
         exchange(without_tls.addr(), login);
     }
-    assert!(
-        broker
-            .log()
-            .contains("more than sasl.server.max.receive.size")
-    );
+    assert!(broker.log().contains("more than sasl.server.max.receive.size"));
     for (addr, count, bytes) in [
         (with_tls.addr(), HALF_OPEN, half_hello),
         (without_tls.addr(), HALF_OPEN, &kafka_handshake()[..]),

@@ -57,14 +57,7 @@ impl Secured {
             let (plain, secure) = (Port::reserve(), Port::reserve());
             let (to, login) = (plain.addr(), None);
             let tunnel = tunnel::open(&runtime, from, Route { to, login });
-            (
-                id,
-                Ports {
-                    plain,
-                    secure,
-                    tunnel,
-                },
-            )
+            (id, Ports { plain, secure, tunnel })
         });
         let ports = ports.collect();
         let text = std::fs::read_to_string(dir.join("broker1/server.properties")).unwrap();
@@ -129,10 +122,7 @@ impl Secured {
     }
 
     fn route(&self, ports: &Ports, user: &'static str) -> Route {
-        Route {
-            to: ports.secure.addr(),
-            login: Some((self.tls.clone(), user)),
-        }
+        Route { to: ports.secure.addr(), login: Some((self.tls.clone(), user)) }
     }
 
     fn move_clients(&self) {
@@ -181,16 +171,13 @@ impl Secured {
         }
         self.zkcli("delete").success();
         let elected = format!("\"brokerid\":{id}");
-        wait_until("an election", || {
-            self.zkcli("get").stdout.contains(&elected)
-        });
+        wait_until("an election", || self.zkcli("get").stdout.contains(&elected));
         for other in &others {
             self.cluster.pause(*other, false);
         }
-        wait_until(
-            &format!("all to know broker {id} as the controller"),
-            || self.cluster.wait_in_sync() == id,
-        );
+        wait_until(&format!("all to know broker {id} as the controller"), || {
+            self.cluster.wait_in_sync() == id
+        });
     }
 
     fn finish(mut self, load: Load) {
@@ -244,11 +231,7 @@ fn brokers_of_three_kinds_lead_and_control_each_other() {
     println!("TEST_SEED={seed}");
     let kinds = [Kind::Java("2.7.0"), Kind::Java("3.9.2"), Kind::Ours];
     let dir = tempfile::tempdir().unwrap();
-    let lines = [
-        "inter.broker.protocol.version=2.7",
-        BETWEEN_BROKERS,
-        AUTHORIZER,
-    ];
+    let lines = ["inter.broker.protocol.version=2.7", BETWEEN_BROKERS, AUTHORIZER];
     let mut secured = Secured::new(dir.path(), Cluster::local(dir.path(), &lines).java(java));
     secured.add_keys_and_users();
     secured.add_acls();

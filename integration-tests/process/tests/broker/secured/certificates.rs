@@ -25,9 +25,7 @@ struct Lab {
 
 impl Lab {
     fn new() -> Self {
-        let lab = Self {
-            dir: tempfile::tempdir().unwrap(),
-        };
+        let lab = Self { dir: tempfile::tempdir().unwrap() };
         let (dir, list) = (lab.dir.path(), lab.path("ca.crl"));
         let authority = Authority::new(dir);
         let names = format!("DNS:localhost,IP:127.0.0.1\ncrlDistributionPoints=URI:file://{list}");
@@ -36,10 +34,7 @@ impl Lab {
         }
         let write = |name, text: &str| std::fs::write(dir.join(name), text).unwrap();
         write("index", "");
-        write(
-            "ca.cnf",
-            "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n",
-        );
+        write("ca.cnf", "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n");
         let ca = "ca -config ca.cnf -cert ca.pem -keyfile ca.key";
         openssl(dir, &format!("{ca} -revoke revoked.crt"));
         openssl(dir, &format!("{ca} -gencrl -crldays 9 -out ca.crl"));
@@ -71,9 +66,7 @@ impl Lab {
             stream.read_u8().await
         };
         let names = ["good", "revoked", "weak"].into_iter();
-        names
-            .filter(|name| runtime().block_on(ask(name)).is_ok())
-            .collect()
+        names.filter(|name| runtime().block_on(ask(name)).is_ok()).collect()
     }
 
     /// A ZooKeeper server that shows the certificate `own` on `port`.
@@ -97,11 +90,7 @@ impl Lab {
         let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
         let config = BrokerConfig::new(&dir, 1, &zookeeper.connect_string(), &[]);
         let lines = [
-            format!(
-                "listeners=PLAINTEXT://{},SSL://{}",
-                config.addr(),
-                port.addr()
-            ),
+            format!("listeners=PLAINTEXT://{},SSL://{}", config.addr(), port.addr()),
             format!("ssl.keystore.location={}", self.path("good.pem")),
             format!("ssl.truststore.location={}", self.path("ca.pem")),
             format!("ssl.client.auth=required\n{line}"),
@@ -142,10 +131,9 @@ fn check_and_doctor_name_a_list_that_is_out_of_date() {
     );
     std::fs::write(&broker, lines).unwrap();
     for (service, file) in [("zk-server", zookeeper), ("broker", broker)] {
-        for (program, arguments) in [
-            (service, &["--check"][..]),
-            ("kafka-tools", &["kafka-doctor", "--config"]),
-        ] {
+        for (program, arguments) in
+            [(service, &["--check"][..]), ("kafka-tools", &["kafka-doctor", "--config"])]
+        {
             let mut command = Command::new(binary(program));
             command.args(arguments).arg(&file).env_remove("LOG_DIR");
             let printed = run(command, b"").stdout;
@@ -164,15 +152,9 @@ fn revoked_certificates_of_servers_are_refused() {
     let mut ensemble = Ensemble::local(&lab.dir.path().join("ensemble"), 3, 0)
         .line("sslQuorum=true")
         .line(&store("good.pem"))
-        .line(&format!(
-            "ssl.quorum.trustStore.location={}",
-            lab.path("ca.pem")
-        ));
+        .line(&format!("ssl.quorum.trustStore.location={}", lab.path("ca.pem")));
     ensemble.own_line(1, "ssl.quorum.crl=true");
-    ensemble.own_line(
-        2,
-        &format!("ssl.quorum.crl.location={}", lab.path("ca.crl")),
-    );
+    ensemble.own_line(2, &format!("ssl.quorum.crl.location={}", lab.path("ca.crl")));
     ensemble.own_line(3, &store("revoked.pem"));
     (1..=2).for_each(|id| ensemble.start(id, Kind::Ours));
     ensemble.wait_serving();
@@ -185,14 +167,8 @@ fn revoked_certificates_of_servers_are_refused() {
 #[test]
 fn one_key_admits_weak_certificates() {
     let (lab, all) = (Lab::new(), ["good", "revoked", "weak"]);
-    assert_eq!(
-        lab.admitted_by_zookeeper("ssl.allowWeakCertificates=true"),
-        all
-    );
-    assert_eq!(
-        lab.admitted_by_broker("ssl.allow.weak.certificates=true", ""),
-        all
-    );
+    assert_eq!(lab.admitted_by_zookeeper("ssl.allowWeakCertificates=true"), all);
+    assert_eq!(lab.admitted_by_broker("ssl.allow.weak.certificates=true", ""), all);
 }
 
 #[test]
@@ -206,8 +182,6 @@ fn revoked_zookeeper_is_refused_by_its_clients() {
         let lines = ["zookeeper.ssl.client.enable=true", &trusted, line];
         let dir = lab.dir.path().join(format!("broker{id}"));
         let broker = BrokerConfig::new(&dir, id, &port.addr().to_string(), &lines).spawn();
-        wait_until("the refusal", || {
-            broker.log().contains("CN=revoked was revoked")
-        });
+        wait_until("the refusal", || broker.log().contains("CN=revoked was revoked"));
     }
 }

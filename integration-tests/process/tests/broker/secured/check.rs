@@ -63,10 +63,7 @@ fn check_names_users_and_open_ports_of_zookeeper() {
         );
         std::fs::write(&file, text).unwrap();
         let mut check = Command::new(binary("zk-server"));
-        check.arg(format!(
-            "-Djava.security.auth.login.config={}",
-            jaas.display()
-        ));
+        check.arg(format!("-Djava.security.auth.login.config={}", jaas.display()));
         check.arg("--check").arg(&file);
         run(check, b"").success()
     };
@@ -76,10 +73,7 @@ fn check_names_users_and_open_ports_of_zookeeper() {
          quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true\n",
     );
     for part in ["port 2181 accepts any client", "accept any server"] {
-        assert!(
-            open.contains(part) && !closed.contains(part),
-            "{open}{closed}"
-        );
+        assert!(open.contains(part) && !closed.contains(part), "{open}{closed}");
     }
     assert!(closed.contains("users: alice") && !closed.contains("geheim"));
 }
@@ -92,12 +86,7 @@ fn mapping_rule_uses_named_groups_and_refuses_unknown_ones() {
     let user = rule("${name}.$1\\$").unwrap().apply("CN=alice,O=lab");
     assert_eq!(user.as_deref(), Some("alice.alice$"));
     for wrong in ["${other}", "$name", "${name"] {
-        assert!(
-            rule(wrong)
-                .unwrap_err()
-                .to_string()
-                .contains("names no group")
-        );
+        assert!(rule(wrong).unwrap_err().to_string().contains("names no group"));
     }
 }
 
@@ -121,10 +110,7 @@ fn check_broker(dir: &Path, lines: &str) -> Finished {
 fn stores(dir: &Path) -> (String, String) {
     let authority = Authority::new(dir);
     authority.certify("own", "/CN=own", "DNS:localhost", 99);
-    let paths = [
-        authority.pkcs12("own", "right", ""),
-        authority.path("ca.pem"),
-    ];
+    let paths = [authority.pkcs12("own", "right", ""), authority.path("ca.pem")];
     paths.map(|path| path.display().to_string()).into()
 }
 
@@ -169,10 +155,7 @@ fn fault_in_a_store_of_zookeeper_names_the_line_of_its_key() {
     for (port, prefix) in [
         ("secureClientPort=2281", "ssl"),
         (members, "ssl.quorum"),
-        (
-            "admin.enableServer=true\nadmin.forceHttps=true",
-            "ssl.quorum",
-        ),
+        ("admin.enableServer=true\nadmin.forceHttps=true", "ssl.quorum"),
     ] {
         let start = format!(
             "dataDir={}\nclientPort=2181\ntickTime=2000\ninitLimit=5\nsyncLimit=2\n{port}\n\
@@ -203,10 +186,7 @@ fn foreign_classes_of_a_listener_are_refused() {
     ] {
         let refused = check_broker(dir.path(), lines);
         let first = lines.lines().next().unwrap();
-        assert!(
-            !refused.status.success() && refused.stderr.contains(first),
-            "{lines}"
-        );
+        assert!(!refused.status.success() && refused.stderr.contains(first), "{lines}");
     }
 }
 

@@ -24,10 +24,7 @@ fn leaders_of_both_kinds_are_killed_with_tls_and_logins() {
         .property("zookeeper.fips-mode", "false")
         .line("sslQuorum=true")
         .line(&format!("ssl.quorum.keyStore.location={}", key.display()))
-        .line(&format!(
-            "ssl.quorum.trustStore.location={}",
-            trusted.display()
-        ))
+        .line(&format!("ssl.quorum.trustStore.location={}", trusted.display()))
         .line("quorum.auth.enableSasl=true")
         .line("quorum.auth.learnerRequireSasl=true")
         .line("quorum.auth.serverRequireSasl=true");

@@ -39,11 +39,7 @@ fn clients_of_zookeeper_write_no_lines() {
         .start_ours();
     let connect = || ZkClient::connect(zookeeper.addr(), 30_000).unwrap();
     for scheme in ["ensemble", FORGED] {
-        let packet = AuthPacket {
-            auth_type: 0,
-            scheme,
-            auth: Some(FORGED.as_bytes()),
-        };
+        let packet = AuthPacket { auth_type: 0, scheme, auth: Some(FORGED.as_bytes()) };
         let answer = connect().call(OpCode::Auth, &packet.to_vec());
         assert!(!matches!(answer, Ok((0, _))));
     }
@@ -51,29 +47,17 @@ fn clients_of_zookeeper_write_no_lines() {
     client.authenticate("digest", format!("{FORGED}:password").as_bytes());
     assert_ne!(client.create(&path, 0).unwrap(), 0);
     assert_eq!(client.create("/a\u{202e}b", 1).unwrap(), 0);
-    let watch = PathWatchRequest {
-        path: &path,
-        watch: true,
-    };
+    let watch = PathWatchRequest { path: &path, watch: true };
     client.call(OpCode::Exists, &watch.to_vec()).unwrap();
 
     assert!(zookeeper.four_letter("wchp").contains(r"/x\u{a}FORGED"));
     for word in ["wchp", "wchc", "dump", "mntr", "cons"] {
         assert_escaped(&zookeeper.four_letter(word));
     }
-    for path in [
-        "/commands/watches",
-        "/commands/dump",
-        "/commands/monitor",
-        "/",
-    ] {
-        assert_escaped(&String::from_utf8_lossy(
-            &http_get(admin.addr(), path, &[]).body,
-        ));
+    for path in ["/commands/watches", "/commands/dump", "/commands/monitor", "/"] {
+        assert_escaped(&String::from_utf8_lossy(&http_get(admin.addr(), path, &[]).body));
     }
-    wait_until("the audit line", || {
-        zookeeper.process.log().contains(r"znode=/a\u{202e}b")
-    });
+    wait_until("the audit line", || zookeeper.process.log().contains(r"znode=/a\u{202e}b"));
     assert_escaped(&zookeeper.process.log());
 }
 
@@ -98,13 +82,8 @@ fn clients_of_a_broker_write_no_lines() {
     assert!(!logs_in_as(sasl.addr(), FORGED, "b"));
     let mut client = RawKafka::connect(config.addr()).unwrap();
     client.call(4, &metadata(FORGED, true)).unwrap();
-    let find = FindCoordinatorRequest {
-        key: FORGED.into(),
-        ..Default::default()
-    };
-    wait_until("a coordinator", || {
-        client.call(3, &find).unwrap().error_code.is_none()
-    });
+    let find = FindCoordinatorRequest { key: FORGED.into(), ..Default::default() };
+    wait_until("a coordinator", || client.call(3, &find).unwrap().error_code.is_none());
     let tool = |arguments: &[&str]| {
         let mut command = Command::new(binary("kafka-tools"));
         command.args(arguments);
@@ -122,13 +101,7 @@ fn clients_of_a_broker_write_no_lines() {
         "1000",
     ];
     wait_until("the group in the log", || {
-        tool(
-            &[
-                &consumer[..],
-                &["--group", FORGED, "--consumer-property", &id],
-            ]
-            .concat(),
-        );
+        tool(&[&consumer[..], &["--group", FORGED, "--consumer-property", &id]].concat());
         broker.log().contains(r"group x\u{a}FORGED")
     });
     let registration = serde_json::json!({"version": 1, "host": FORGED, "port": 1}).to_string();
@@ -151,9 +124,7 @@ fn clients_of_a_broker_write_no_lines() {
     assert_escaped(&tool(&["kafka-why", "--config", file]));
     assert_escaped(&tool(&["kafka-why", "--json", "--config", file]));
     for path in ["/", "/status.json", "/metrics"] {
-        assert_escaped(&String::from_utf8_lossy(
-            &http_get(status.addr(), path, &[]).body,
-        ));
+        assert_escaped(&String::from_utf8_lossy(&http_get(status.addr(), path, &[]).body));
     }
     assert_escaped(&broker.log());
 }

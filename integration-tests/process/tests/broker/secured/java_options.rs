@@ -72,10 +72,7 @@ fn jaas_file_in_any_variable_is_read() {
     let section = format!("KafkaServer {{ {module} user_alice=\"a\"; }};");
     // with an umlaut in the encoding of Windows
     std::fs::write(&jaas, [b"// Zug\xe4nge\r\n", section.as_bytes()].concat()).unwrap();
-    let options = format!(
-        "-Xmx1g -Djava.security.auth.login.config={}",
-        jaas.display()
-    );
+    let options = format!("-Xmx1g -Djava.security.auth.login.config={}", jaas.display());
     for variable in kafka_variables() {
         let printed = check("broker", &file, variable, &options).success();
         assert!(printed.contains("PLAIN (alice)"), "{variable}: {printed}");

@@ -24,11 +24,7 @@ fn check_with(program: &str, file: &Path, lines: &str, options: &str) -> Finishe
 #[track_caller]
 fn assert_verdict(checked: &Finished, part: &str, case: &str) {
     let printed = format!("{}{}", checked.stdout, checked.stderr);
-    assert_eq!(
-        checked.status.success(),
-        part.is_empty(),
-        "{case}: {printed}"
-    );
+    assert_eq!(checked.status.success(), part.is_empty(), "{case}: {printed}");
     assert!(checked.stderr.contains(part), "{case}: {printed}");
 }
 
@@ -36,50 +32,28 @@ fn assert_verdict(checked: &Finished, part: &str, case: &str) {
 fn java_option_that_restricts_ends_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let listed = dir.path().join("options");
-    std::fs::write(
-        &listed,
-        "# -Djava.security.manager\n-Xmx1g\n-Djdk.tls.namedGroups=x448\n",
-    )
-    .unwrap();
+    std::fs::write(&listed, "# -Djava.security.manager\n-Xmx1g\n-Djdk.tls.namedGroups=x448\n")
+        .unwrap();
     let listed = listed.display();
     let suite = "-Djdk.tls.server.cipherSuites=TLS_AES_256_GCM_SHA384";
     for (program, file) in files_with_tls(dir.path()) {
         // Apache's broker ignores the JDK's list too.
-        let of_protocols = if program == "broker" {
-            ""
-        } else {
-            "would accept TLSv1.2"
-        };
+        let of_protocols = if program == "broker" { "" } else { "would accept TLSv1.2" };
         for (option, part) in [
             ("@/no/such/file", "a file with options cannot be read"),
             ("-Djava.security.manager", "security manager"),
             ("-Djava.security.manager=allow", ""),
             ("-Djdk.tls.server.protocols=TLSv1.3", of_protocols),
-            (
-                "-Djdk.tls.server.protocols=TLSv1.2 -Djdk.tls.client.protocols=TLSv1.2",
-                "",
-            ),
+            ("-Djdk.tls.server.protocols=TLSv1.2 -Djdk.tls.client.protocols=TLSv1.2", ""),
             (suite, "would accept other suites"),
-            (
-                "-Djdk.tls.namedGroups=secp384r1",
-                "KAFKA_OPTS: -Djdk.tls.namedGroups",
-            ),
-            (
-                "-Djdk.tls.server.SignatureSchemes=ed25519",
-                "SignatureSchemes",
-            ),
+            ("-Djdk.tls.namedGroups=secp384r1", "KAFKA_OPTS: -Djdk.tls.namedGroups"),
+            ("-Djdk.tls.server.SignatureSchemes=ed25519", "SignatureSchemes"),
             ("-Djdk.tls.maxCertificateChainLength=2", "ChainLength=2"),
             ("-Djdk.tls.maxCertificateChainLength=20", ""),
-            (
-                "-Djdk.tls.server.maxInboundCertificateChainLength=1",
-                "ChainLength=1",
-            ),
+            ("-Djdk.tls.server.maxInboundCertificateChainLength=1", "ChainLength=1"),
             ("-Djdk.tls.maxHandshakeMessageSize=4096", "MessageSize"),
             ("-Djdk.tls.allowLegacyMasterSecret=false", "only TLSv1.3"),
-            (
-                "-Dsun.security.ssl.allowLegacyHelloMessages=false",
-                "only TLSv1.3",
-            ),
+            ("-Dsun.security.ssl.allowLegacyHelloMessages=false", "only TLSv1.3"),
             (
                 "-Djdk.tls.ephemeralDHKeySize=2048 -Djdk.tls.rejectClientInitiatedRenegotiation=true",
                 "",
@@ -119,42 +93,15 @@ fn security_property_that_restricts_ends_the_start() {
                 "line 1 (-Djava.security.properties of KAFKA_OPTS)",
             ),
             ("jdk.tls.disabledAlgorithms=TLSv1.3", "would accept TLSv1.3"),
-            (
-                "jdk.tls.disabledAlgorithms=TLS_AES_128_GCM_SHA256",
-                "would accept TLS_AES_128",
-            ),
-            (
-                "jdk.tls.disabledAlgorithms=TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA",
-                "",
-            ),
-            (
-                "jdk.tls.disabledAlgorithms=ECDHE_RSA",
-                "the entry ECDHE_RSA",
-            ),
-            (
-                "jdk.tls.disabledAlgorithms=include more\nmore=secp256r1",
-                "the entry secp256r1",
-            ),
-            (
-                "jdk.certpath.disabledAlgorithms=RSA keySize < 3072",
-                "the entry RSA keySize < 3072",
-            ),
-            (
-                "jdk.certpath.disabledAlgorithms=RSA keySize <= 2048",
-                "the entry RSA",
-            ),
-            (
-                "jdk.certpath.disabledAlgorithms=EC keySize < 384",
-                "the entry EC",
-            ),
-            (
-                "jdk.certpath.disabledAlgorithms=SHA256withECDSA",
-                "the entry SHA256",
-            ),
-            (
-                "security.provider.1=org.example.FipsProvider",
-                "cannot be loaded",
-            ),
+            ("jdk.tls.disabledAlgorithms=TLS_AES_128_GCM_SHA256", "would accept TLS_AES_128"),
+            ("jdk.tls.disabledAlgorithms=TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA", ""),
+            ("jdk.tls.disabledAlgorithms=ECDHE_RSA", "the entry ECDHE_RSA"),
+            ("jdk.tls.disabledAlgorithms=include more\nmore=secp256r1", "the entry secp256r1"),
+            ("jdk.certpath.disabledAlgorithms=RSA keySize < 3072", "the entry RSA keySize < 3072"),
+            ("jdk.certpath.disabledAlgorithms=RSA keySize <= 2048", "the entry RSA"),
+            ("jdk.certpath.disabledAlgorithms=EC keySize < 384", "the entry EC"),
+            ("jdk.certpath.disabledAlgorithms=SHA256withECDSA", "the entry SHA256"),
+            ("security.provider.1=org.example.FipsProvider", "cannot be loaded"),
             ("ssl.TrustManagerFactory.algorithm=Own", "cannot be loaded"),
             ("login.config.url.1=file:/etc/jaas.conf", "JAAS file"),
         ] {
@@ -184,42 +131,14 @@ fn key_that_restricts_ends_the_start() {
     for (lines, options, part) in [
         ("ssl.provider=BCJSSE", "", "ssl.provider=BCJSSE"),
         ("ssl.provider=SunJSSE", "", ""),
-        (
-            "listener.name.ssl.ssl.provider=BCJSSE",
-            "",
-            "listener.name.ssl.ssl.provider",
-        ),
-        (
-            "security.providers=org.example.Creator",
-            "",
-            "security.providers",
-        ),
-        (
-            "listener.name.ssl.ssl.trustmanager.algorithm=Own",
-            "",
-            "trustmanager",
-        ),
-        (
-            "listener.name.ssl.ssl.engine.factory.class=org.example.Own",
-            "",
-            "engine.factory",
-        ),
-        (
-            &format!("{sasl}=OAUTHBEARER\n{jaas}=org.example.Module required;"),
-            "",
-            "a login module",
-        ),
-        (
-            &format!("{sasl}=PLAIN"),
-            &without_plain,
-            "would serve PLAIN",
-        ),
+        ("listener.name.ssl.ssl.provider=BCJSSE", "", "listener.name.ssl.ssl.provider"),
+        ("security.providers=org.example.Creator", "", "security.providers"),
+        ("listener.name.ssl.ssl.trustmanager.algorithm=Own", "", "trustmanager"),
+        ("listener.name.ssl.ssl.engine.factory.class=org.example.Own", "", "engine.factory"),
+        (&format!("{sasl}=OAUTHBEARER\n{jaas}=org.example.Module required;"), "", "a login module"),
+        (&format!("{sasl}=PLAIN"), &without_plain, "would serve PLAIN"),
         (&format!("{sasl}=SCRAM-SHA-512"), &without_plain, ""),
-        (
-            &format!("{authorizer}.client.enable=true"),
-            "",
-            "authorizer.zookeeper.ssl.client.enable",
-        ),
+        (&format!("{authorizer}.client.enable=true"), "", "authorizer.zookeeper.ssl.client.enable"),
         (
             &format!("{authorizer}.keystore.password=hush\nzookeeper.ssl.client.enable=true"),
             "",
@@ -228,37 +147,17 @@ fn key_that_restricts_ends_the_start() {
         (&format!("{authorizer}.keystore.password=hush"), "", ""),
         ("", secure, "zookeeper.ssl.truststore.location is missing"),
         ("zookeeper.ssl.client.enable=false", secure, "contradicts"),
-        (
-            "",
-            &format!("{secure} -Dzookeeper.ssl.context.supplier.class=a.B"),
-            "supplier",
-        ),
+        ("", &format!("{secure} -Dzookeeper.ssl.context.supplier.class=a.B"), "supplier"),
         ("", &format!("{secure} -Dzookeeper.ssl.ocsp=true"), "ocsp"),
     ] {
         assert_verdict(&check_with("broker", &broker, lines, options), part, lines);
     }
     for (lines, options, part) in [
-        (
-            "authProvider.1=org.example.StrictX509",
-            "",
-            "line 5: authProvider.1",
-        ),
-        (
-            "",
-            "-Dzookeeper.authProvider.x509=org.example.StrictX509",
-            "authProvider.x509",
-        ),
-        (
-            "authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider",
-            "",
-            "",
-        ),
+        ("authProvider.1=org.example.StrictX509", "", "line 5: authProvider.1"),
+        ("", "-Dzookeeper.authProvider.x509=org.example.StrictX509", "authProvider.x509"),
+        ("authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider", "", ""),
     ] {
-        assert_verdict(
-            &check_with("zk-server", &zookeeper, lines, options),
-            part,
-            lines,
-        );
+        assert_verdict(&check_with("zk-server", &zookeeper, lines, options), part, lines);
     }
 }
 
@@ -286,21 +185,12 @@ fn broker_and_tools_reach_zookeeper_with_the_tls_of_java_properties() {
     );
     // The key of the file outranks its property.
     let lines = format!("zookeeper.set.acl=true\nzookeeper.ssl.truststore.location={trusted}");
-    let config = BrokerConfig::new(
-        &dir.path().join("b"),
-        1,
-        &port.addr().to_string(),
-        &[&lines],
-    );
+    let config = BrokerConfig::new(&dir.path().join("b"), 1, &port.addr().to_string(), &[&lines]);
     let broker = config.start_with(&[("KAFKA_OPTS", Path::new(&format!("{options}/no/such")))]);
     assert!(!broker.log().contains("hush-hush"));
     let mut tool = Command::new(binary("kafka-tools"));
-    let line = format!(
-        "kafka-configs --zookeeper {} --describe --entity-type users",
-        port.addr()
-    );
-    tool.args(line.split(' '))
-        .env("KAFKA_OPTS", format!("{options}{trusted}"));
+    let line = format!("kafka-configs --zookeeper {} --describe --entity-type users", port.addr());
+    tool.args(line.split(' ')).env("KAFKA_OPTS", format!("{options}{trusted}"));
     run(tool, b"").success();
 }
 
@@ -312,12 +202,9 @@ fn option_for_ipv4_closes_the_ports_for_ipv6() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let data = dir.path().display();
-    for (program, value) in [
-        ("broker", true),
-        ("broker", false),
-        ("zk-server", true),
-        ("zk-server", false),
-    ] {
+    for (program, value) in
+        [("broker", true), ("broker", false), ("zk-server", true), ("zk-server", false)]
+    {
         let port = Port::reserve();
         let (number, connect) = (port.number(), zookeeper.connect_string());
         let text = match program {
@@ -331,10 +218,7 @@ fn option_for_ipv4_closes_the_ports_for_ipv6() {
         std::fs::write(&file, text).unwrap();
         let mut command = Command::new(binary(program));
         command.arg(file).env_remove("LOG_DIR");
-        command.env(
-            "JAVA_TOOL_OPTIONS",
-            format!("-Djava.net.preferIPv4Stack={value}"),
-        );
+        command.env("JAVA_TOOL_OPTIONS", format!("-Djava.net.preferIPv4Stack={value}"));
         let mut process = Process::spawn(program, command, &dir.path().join("log"));
         wait_until("the port", || {
             process.assert_running();
@@ -365,16 +249,10 @@ fn lists_of_allowed_urls_and_forbidden_modules_count() {
     );
     for (option, part) in [
         (format!("{urls}=file:/keys,http://localhost/keys"), ""),
-        (
-            format!("{urls}=http://localhost/"),
-            "does not list this URL",
-        ),
+        (format!("{urls}=http://localhost/"), "does not list this URL"),
         (format!("{urls}="), "does not list this URL"),
         (format!("{modules}=a.B"), ""),
-        (
-            format!("{modules}=a.B,{package}.OAuthBearerLoginModule"),
-            "forbids",
-        ),
+        (format!("{modules}=a.B,{package}.OAuthBearerLoginModule"), "forbids"),
     ] {
         assert_verdict(&check_with("broker", &file, &lines, &option), part, &option);
     }

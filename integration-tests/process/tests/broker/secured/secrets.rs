@@ -59,9 +59,7 @@ impl Lab {
         let mut command = Command::new(self.dir.path().join(words.next().unwrap()));
         command.args(words.map(|word| word.replace('~', " ")));
         command.current_dir(self.dir.path());
-        command
-            .env("KAFKA_OPTS", JAVA_OPTIONS)
-            .env_remove("LOG_DIR");
+        command.env("KAFKA_OPTS", JAVA_OPTIONS).env_remove("LOG_DIR");
         let done = run(command, b"");
         self.note(line, format!("{}{}", done.stdout, done.stderr));
         done
@@ -77,9 +75,7 @@ impl Lab {
     /// Runs the doctor in all its forms, and returns the content of its bundle.
     fn run_doctor(&self, files: &str) -> String {
         for form in ["--json", "--facts", "--bundle bundle.tar.gz"] {
-            self.run(&format!(
-                "kafka/bin/kafka-doctor.sh {form} --config {files}"
-            ));
+            self.run(&format!("kafka/bin/kafka-doctor.sh {form} --config {files}"));
         }
         self.run(&format!("kafka/bin/kafka-why.sh --config {files}"));
         let mut tar = Command::new("tar");
@@ -125,14 +121,9 @@ fn running_servers_show_no_secret() {
         "Server {{ {DIGEST} user_kafka=\"HushZkUser\"; }};\nClient {{ {DIGEST} username=kafka password=\"HushZkUser\"; }};"
     );
     let jaas = lab.write("jaas.conf", &jaas);
-    let options = format!(
-        "{JAVA_OPTIONS} -Djava.security.auth.login.config={}",
-        jaas.display()
-    );
-    let environment = [
-        ("KAFKA_OPTS", Path::new(&options)),
-        ("DATABASE_URL", Path::new("HushVariable")),
-    ];
+    let options = format!("{JAVA_OPTIONS} -Djava.security.auth.login.config={}", jaas.display());
+    let environment =
+        [("KAFKA_OPTS", Path::new(&options)), ("DATABASE_URL", Path::new("HushVariable"))];
     for service in ["zk", "b"] {
         lab.write(&format!("{service}/logging.yaml"), "level: trace");
     }
@@ -147,14 +138,10 @@ fn running_servers_show_no_secret() {
     );
     let slips = SLIPS.replace("KEY", "ssl.keyStore.password");
     let last = format!("ssl.protocol=TLSv1.3\n{}\n{slips}", zookeeper_secrets());
-    let config = lines
-        .lines()
-        .fold(ZkConfig::new(&dir.join("zk")), ZkConfig::line);
+    let config = lines.lines().fold(ZkConfig::new(&dir.join("zk")), ZkConfig::line);
     let zookeeper = config.line(&last).start_ours_with(&environment);
     let connect = zookeeper.connect_string();
-    ZkClient::connect(zookeeper.addr(), 30_000)
-        .unwrap()
-        .authenticate("digest", b"bob:HushDigest");
+    ZkClient::connect(zookeeper.addr(), 30_000).unwrap().authenticate("digest", b"bob:HushDigest");
 
     let authority = Authority::new(&dir.join("ca"));
     authority.certify("b", "/CN=b", "IP:127.0.0.1", 9);
@@ -194,46 +181,27 @@ fn running_servers_show_no_secret() {
             "{configs} {way} --alter {of_user} --add-config SCRAM-SHA-256=[password=HushScram]"
         ))
         .success();
-        lab.run(&format!("{configs} {way} --describe {of_user}"))
-            .success();
-        lab.run(&format!("{configs} {way} --describe {of_broker}"))
-            .success();
+        lab.run(&format!("{configs} {way} --describe {of_user}")).success();
+        lab.run(&format!("{configs} {way} --describe {of_broker}")).success();
         for (entity, wrong) in [
-            (
-                of_user,
-                "SCRAM-SHA-256=[iterations=1,password=HushFewIterations]",
-            ),
+            (of_user, "SCRAM-SHA-256=[iterations=1,password=HushFewIterations]"),
             (of_user, "SCRAM-SHA-256=[password=HushOne,HushTwo"),
             (of_user, "SCRAM-SHA-256=[pasword=HushTypo]"),
             (of_user, "SCRAM-SHA-1=[password=HushMechanism]"),
-            (
-                of_user,
-                "SCRAM-SHA-256=[iterations=HushSwapped,password=4096]",
-            ),
+            (of_user, "SCRAM-SHA-256=[iterations=HushSwapped,password=4096]"),
             (of_broker, "ssl.key.password=HushComma,HushSecondHalf"),
             (of_broker, "ssl.key.password=HushBlank HushNextWord"),
-            (
-                of_broker,
-                "listener.name.ssl.ssl.key.password=Hush\u{201d}Quote",
-            ),
-            (
-                of_broker,
-                "listener.name.ssl.sasl.jaas.config=[X~required~HushSyntax]",
-            ),
+            (of_broker, "listener.name.ssl.ssl.key.password=Hush\u{201d}Quote"),
+            (of_broker, "listener.name.ssl.sasl.jaas.config=[X~required~HushSyntax]"),
         ] {
-            lab.run(&format!(
-                "{configs} {way} --alter {entity} --add-config {wrong}"
-            ));
+            lab.run(&format!("{configs} {way} --alter {entity} --add-config {wrong}"));
         }
     }
     let described = lab.run(&format!("{configs} {server} --describe --all {of_broker}"));
     assert!(described.success().contains("ssl.key.password=null"));
-    for (at, jaas) in [
-        "username=alice password=\"HushClient\";",
-        "password=HushOne HushTwo",
-    ]
-    .into_iter()
-    .enumerate()
+    for (at, jaas) in ["username=alice password=\"HushClient\";", "password=HushOne HushTwo"]
+        .into_iter()
+        .enumerate()
     {
         let slips = SLIPS.replace("KEY", "ssl.key.password");
         let lines = format!(
@@ -245,31 +213,18 @@ fn running_servers_show_no_secret() {
     }
 
     let words = "conf cons dirs dump envi mntr srvr stat wchc wchp";
-    words
-        .split(' ')
-        .for_each(|word| lab.note(word, zookeeper.four_letter(word)));
-    for command in [
-        "configuration",
-        "environment",
-        "system_properties",
-        "monitor",
-        "connections",
-    ] {
+    words.split(' ').for_each(|word| lab.note(word, zookeeper.four_letter(word)));
+    for command in ["configuration", "environment", "system_properties", "monitor", "connections"] {
         lab.get(admin, &format!("/commands/{command}"));
     }
-    assert!(
-        lab.get(admin, "/commands/initial_configuration")
-            .contains("tickTime=2000")
-    );
+    assert!(lab.get(admin, "/commands/initial_configuration").contains("tickTime=2000"));
     for address in [admin, metrics, status] {
         for path in ["/", "/status.json", "/metrics", "/why"] {
             lab.get(address, path);
         }
     }
-    lab.run("zookeeper/lib/zk-server --check zk/zoo.cfg")
-        .success();
-    lab.run("kafka/libs/broker --check b/server.properties")
-        .success();
+    lab.run("zookeeper/lib/zk-server --check zk/zoo.cfg").success();
+    lab.run("kafka/libs/broker --check b/server.properties").success();
     lab.note("the broker's log", broker.log());
     lab.note("ZooKeeper's log", zookeeper.process.log());
     // Apache's servers and former versions have logged secrets.
@@ -281,11 +236,7 @@ fn running_servers_show_no_secret() {
     lab.write("kafka/logs/server.log", &(broker.log() + &former));
     lab.write("zookeeper/logs/zookeeper.log", &zookeeper.process.log());
     let bundle = lab.run_doctor("zk b");
-    for part in [
-        "[KafkaServer id=1] started",
-        "\"tickTime\"",
-        "\"listeners\"",
-    ] {
+    for part in ["[KafkaServer id=1] started", "\"tickTime\"", "\"listeners\""] {
         assert!(bundle.contains(part), "{part}\n{bundle}");
     }
     lab.assert_no_marker();
@@ -295,20 +246,11 @@ fn running_servers_show_no_secret() {
 fn secret_joined_to_a_path_is_in_no_log_and_no_description() {
     let lab = Lab::new();
     let dir = lab.dir.path();
-    let data = format!(
-        "dataDir={}/data\\\nssl.keyStore.password=HushZk",
-        dir.display()
-    );
+    let data = format!("dataDir={}/data\\\nssl.keyStore.password=HushZk", dir.display());
     let zookeeper = ZkConfig::new(&dir.join("zk")).line(&data).start_ours();
     let config = BrokerConfig::new(&dir.join("b"), 1, &zookeeper.connect_string(), &[]);
     let file = dir.join("b/server.properties");
-    append(
-        &file,
-        &format!(
-            "log.dirs={}/logs\\\nssl.key.password=HushDir",
-            dir.display()
-        ),
-    );
+    append(&file, &format!("log.dirs={}/logs\\\nssl.key.password=HushDir", dir.display()));
     let broker = config.start();
     let of_broker = "--describe --all --entity-type brokers --entity-name 1";
     let described = lab.run(&format!(
@@ -325,11 +267,7 @@ fn secret_joined_to_a_path_is_in_no_log_and_no_description() {
         "listeners=PLAINTEXT://localhost:1,SSL://localhost:2\nssl.keystore.location=/k\\\nssl.keystore.password=HushStore",
     );
     let checked = lab.run("kafka/libs/broker --check b/server.properties");
-    assert!(
-        checked.stderr.contains("=[hidden] cannot be read"),
-        "{}",
-        checked.stderr
-    );
+    assert!(checked.stderr.contains("=[hidden] cannot be read"), "{}", checked.stderr);
     lab.assert_no_marker();
 }
 
@@ -340,10 +278,8 @@ fn failing_starts_show_no_secret() {
     let ports = [(); 2].map(|()| Port::reserve());
     let [one, two] = ports.each_ref().map(Port::number);
     let store = lab.write("store.jks", "HushNoStore").display().to_string();
-    let jaas = lab.write(
-        "jaas.conf",
-        &format!("Server {{ {DIGEST} user_a=HushOne HushTwo \"HushThree"),
-    );
+    let jaas =
+        lab.write("jaas.conf", &format!("Server {{ {DIGEST} user_a=HushOne HushTwo \"HushThree"));
     let of_broker = [
         "num.partitions=1\\\nssl.key.password=HushJoined".to_owned(),
         "num.partitions=1 # the password is HushBehind".to_owned(),
@@ -377,9 +313,7 @@ fn failing_starts_show_no_secret() {
         lab.run("kafka/bin/kafka-doctor.sh --files server.properties");
     }
     for wrong in ["ssl.key.password:HushColon", "ssl.key.password HushApart"] {
-        lab.run(&format!(
-            "kafka/libs/broker --check server.properties --override {wrong}"
-        ));
+        lab.run(&format!("kafka/libs/broker --check server.properties --override {wrong}"));
     }
     for lines in [
         "tickTime=2000\\\nssl.keyStore.password=HushJoined".to_owned(),

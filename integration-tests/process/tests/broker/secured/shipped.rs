@@ -39,10 +39,7 @@ fn secured_files_are_the_plain_ones_with_the_lines_of_the_script() {
     make_keys(dir.path());
     for name in NAMES {
         let broker = format!("{name}/server.properties");
-        for (path, added) in [
-            ("zoo.cfg", "zoo.cfg.tls"),
-            (&broker[..], "server.properties.tls"),
-        ] {
+        for (path, added) in [("zoo.cfg", "zoo.cfg.tls"), (&broker[..], "server.properties.tls")] {
             let (plain, secured) = (shipped(path), shipped(&format!("secured/{path}")));
             let added = fs::read_to_string(dir.path().join(name).join(added)).unwrap();
             let kept = plain.lines();
@@ -62,10 +59,7 @@ struct Machines {
 
 impl Machines {
     fn new(dir: &Path) -> Self {
-        let machines = Self {
-            dir: dir.to_owned(),
-            net: Net::new(3).unwrap(),
-        };
+        let machines = Self { dir: dir.to_owned(), net: Net::new(3).unwrap() };
         let keys = dir.join("keys");
         make_keys(&keys);
         let mut hosts = "127.0.0.1 localhost\n".to_owned();
@@ -140,10 +134,7 @@ impl Machines {
     fn certify(&self, id: u8, days: u32, file: &Path) {
         let (keys, name) = (self.dir.join("keys"), NAMES[usize::from(id) - 1]);
         openssl(&keys, &format!("pkey -in {name}/server.pem -out new.key"));
-        openssl(
-            &keys,
-            &format!("req -new -key new.key -subj /CN={name} -out new.csr"),
-        );
+        openssl(&keys, &format!("req -new -key new.key -subj /CN={name} -out new.csr"));
         let names = format!("subjectAltName=DNS:{name},DNS:localhost\n");
         fs::write(keys.join("new.ext"), names).unwrap();
         let sign = format!(
@@ -230,9 +221,7 @@ fn secured_cluster_is_sound_and_counts_the_days_of_its_certificates() {
     brokers[2].stop();
     wait_until("a restart to be unsafe", || {
         let findings = machines.findings(" --restart 2", ADMIN);
-        findings
-            .concat()
-            .starts_with("restart: stopping broker 2 now stops acks=all on t-0")
+        findings.concat().starts_with("restart: stopping broker 2 now stops acks=all on t-0")
     });
     let waiting = machines.tool("kafka-doctor --restart 2 --wait", ADMIN);
     let mut waiting = Process::spawn("doctor", waiting, &dir.path().join("doctor"));

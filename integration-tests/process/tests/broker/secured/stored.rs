@@ -46,12 +46,7 @@ impl Lab {
         let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
         let config = BrokerConfig::new(&dir.path().join("b"), 1, &zookeeper.connect_string(), &[]);
         let port = Port::reserve();
-        let lab = Self {
-            dir,
-            zookeeper,
-            config,
-            port,
-        };
+        let lab = Self { dir, zookeeper, config, port };
         lab.add(&format!(
             "listeners=PLAINTEXT://{},{protocol}://{}\nsasl.enabled.mechanisms=PLAIN\n{JAAS}={PLAIN} user_alice=\"old-pw\";",
             lab.config.addr(),
@@ -145,10 +140,7 @@ pub(super) fn logs_in(addr: SocketAddr, password: &str) -> bool {
 
 pub(super) fn logs_in_as(addr: SocketAddr, user: &str, password: &str) -> bool {
     let mut client = RawKafka::connect(addr).unwrap();
-    let handshake = SaslHandshakeRequest {
-        mechanism: "PLAIN".into(),
-        ..Default::default()
-    };
+    let handshake = SaslHandshakeRequest { mechanism: "PLAIN".into(), ..Default::default() };
     client.call(1, &handshake).unwrap();
     let request = SaslAuthenticateRequest {
         auth_bytes: format!("\0{user}\0{password}").into(),
@@ -189,9 +181,7 @@ fn users_that_apache_stored_replace_those_of_the_file() {
 fn old_secret_is_needed_for_one_start() {
     let lab = Lab::new("SASL_PLAINTEXT");
     lab.write(JAAS, OF_APACHE);
-    lab.add(&format!(
-        "password.encoder.secret=other\npassword.encoder.old.secret={SECRET}"
-    ));
+    lab.add(&format!("password.encoder.secret=other\npassword.encoder.old.secret={SECRET}"));
     assert!(lab.config.start().stop().success());
     lab.add("password.encoder.old.secret=none");
     let _process = lab.config.start();
@@ -211,10 +201,7 @@ fn stored_stores_and_client_auth_are_in_force() {
         "ssl.truststore.location={}\npassword.encoder.secret={SECRET}",
         retired.path("ca.pem").display()
     ));
-    let key_store = current
-        .pkcs12("host", "hush-hush", "")
-        .display()
-        .to_string();
+    let key_store = current.pkcs12("host", "hush-hush", "").display().to_string();
     let own = "listener.name.ssl.ssl";
     let lines = format!(
         "{own}.keystore.location={key_store}\n{own}.keystore.password=hush-hush\n\
@@ -223,8 +210,7 @@ fn stored_stores_and_client_auth_are_in_force() {
     );
     let refused = lab.store(&lines);
     assert!(refused.stderr.contains("password.encoder.secret must be"));
-    lab.store(&format!("{lines}password.encoder.secret={SECRET}"))
-        .success();
+    lab.store(&format!("{lines}password.encoder.secret={SECRET}")).success();
     let znode = lab.znode();
     assert!(!znode.contains("hush-hush") && !znode.contains(SECRET));
 
@@ -249,10 +235,7 @@ fn stored_stores_and_client_auth_are_in_force() {
 
     let location = format!("{own}.keystore.location");
     assert_eq!(lab.alter(&location, Some(&key_store)), ErrorCode::NONE);
-    assert_eq!(
-        lab.alter(&location, Some("/other")),
-        ErrorCode::INVALID_REQUEST
-    );
+    assert_eq!(lab.alter(&location, Some("/other")), ErrorCode::INVALID_REQUEST);
 }
 
 #[test]
@@ -281,10 +264,7 @@ fn running_broker_refuses_restrictions_that_it_does_not_apply() {
         key_store.display()
     ));
     let _process = lab.config.start();
-    for (key, value) in [
-        ("ssl.client.auth", "required"),
-        ("connections.max.reauth.ms", "60000"),
-    ] {
+    for (key, value) in [("ssl.client.auth", "required"), ("connections.max.reauth.ms", "60000")] {
         let code = lab.alter(&format!("listener.name.sasl_ssl.{key}"), Some(value));
         assert_eq!(code, ErrorCode::INVALID_REQUEST, "{key}");
     }
@@ -293,10 +273,9 @@ fn running_broker_refuses_restrictions_that_it_does_not_apply() {
 #[test]
 fn stored_rules_of_the_authorizer_outrank_the_file() {
     const OPEN: &str = "allow.everyone.if.no.acl.found";
-    for (key, in_file, stored) in [
-        (OPEN, "true", "false"),
-        ("super.users", "User:ANONYMOUS", "User:admin"),
-    ] {
+    for (key, in_file, stored) in
+        [(OPEN, "true", "false"), ("super.users", "User:ANONYMOUS", "User:admin")]
+    {
         let lab = Lab::new("SASL_PLAINTEXT");
         lab.add(&format!(
             "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n{key}={in_file}"
@@ -321,9 +300,7 @@ fn stored_rules_of_the_authorizer_outrank_the_file() {
 #[test]
 fn variable_of_a_stored_provider_ends_the_start() {
     let lab = Lab::new("SASL_PLAINTEXT");
-    lab.add(&format!(
-        "{JAAS}={PLAIN} user_alice=\"${{file:/etc/pw:alice}}\";"
-    ));
+    lab.add(&format!("{JAAS}={PLAIN} user_alice=\"${{file:/etc/pw:alice}}\";"));
     lab.write("config.providers", "file");
     lab.assert_refuses_start("config.providers is stored in ZooKeeper");
 }
@@ -333,20 +310,10 @@ fn tool_hides_a_password_that_is_stored_in_clear() {
     let lab = Lab::new("SASL_PLAINTEXT");
     lab.write("password.encoder.secret", SECRET);
     let mut tool = Command::new(binary("kafka-tools"));
-    tool.args([
-        "kafka-configs",
-        "--describe",
-        "--entity-type",
-        "brokers",
-        "--entity-name",
-        "1",
-    ]);
+    tool.args(["kafka-configs", "--describe", "--entity-type", "brokers", "--entity-name", "1"]);
     tool.args(["--zookeeper", &lab.zookeeper.connect_string()]);
     let shown = run(tool, b"").success();
-    assert!(
-        shown.contains("password.encoder.secret=[hidden]"),
-        "{shown}"
-    );
+    assert!(shown.contains("password.encoder.secret=[hidden]"), "{shown}");
 }
 
 #[test]
@@ -385,8 +352,7 @@ fn apaches_broker_reads_what_our_tool_stored_and_the_reverse() {
 
     let arguments = lab.arguments(&format!("{lines}{gcm}"));
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    java.tool("kafka-3.9.2", "kafka.admin.ConfigCommand", &arguments, "")
-        .success();
+    java.tool("kafka-3.9.2", "kafka.admin.ConfigCommand", &arguments, "").success();
     assert!(lab.znode().contains("AES/GCM"));
     let _process = lab.config.start();
     lab.assert_password_is_new();
@@ -400,16 +366,9 @@ fn each_cipher_needs_its_secret() {
         ("AES/CBC/PKCS5Padding", 256),
         ("AES/GCM/NoPadding", 128),
     ] {
-        let parameters = Parameters {
-            cipher,
-            key_bits,
-            ..Parameters::default()
-        };
+        let parameters = Parameters { cipher, key_bits, ..Parameters::default() };
         let encoded = password_encoder::encode("é, 🔑:", SECRET, &parameters).unwrap();
-        assert_eq!(
-            password_encoder::decode(&encoded, SECRET).unwrap(),
-            "é, 🔑:"
-        );
+        assert_eq!(password_encoder::decode(&encoded, SECRET).unwrap(), "é, 🔑:");
         let decoded = password_encoder::decode(&encoded, "other");
         assert_eq!(decoded, Err(Error::WrongSecret));
         let cut = password_encoder::decode(&encoded[..encoded.len() / 2], SECRET);
@@ -420,10 +379,7 @@ fn each_cipher_needs_its_secret() {
 #[test]
 fn stored_principal_builder_ends_the_start() {
     let lab = Lab::new("SASL_PLAINTEXT");
-    for key in [
-        "principal.builder.class",
-        "listener.name.plaintext.principal.builder.class",
-    ] {
+    for key in ["principal.builder.class", "listener.name.plaintext.principal.builder.class"] {
         lab.write(key, "com.example.Builder");
         lab.assert_refuses_start(&format!("{key}=com.example.Builder"));
     }
@@ -439,24 +395,14 @@ fn request_cannot_make_the_broker_read_or_load_anything() {
     let _broker = lab.config.start();
     assert_eq!(lab.alter("log.retention.ms", Some("1000")), ErrorCode::NONE);
     for (key, value) in [
-        (
-            "log.retention.ms",
-            format!("${{file:{}:n}}", file.display()),
-        ),
-        (
-            JAAS,
-            "com.sun.security.auth.module.JndiLoginModule required;".to_owned(),
-        ),
+        ("log.retention.ms", format!("${{file:{}:n}}", file.display())),
+        (JAAS, "com.sun.security.auth.module.JndiLoginModule required;".to_owned()),
         (
             "listener.name.sasl_plaintext.sasl.oauthbearer.jwks.endpoint.url",
             format!("file://{}", file.display()),
         ),
     ] {
-        assert_eq!(
-            lab.alter(key, Some(&value)),
-            ErrorCode::INVALID_REQUEST,
-            "{key}"
-        );
+        assert_eq!(lab.alter(key, Some(&value)), ErrorCode::INVALID_REQUEST, "{key}");
     }
 }
 
@@ -473,9 +419,5 @@ fn validator_without_keys_ends_the_start() {
     ));
     let mut broker = lab.config.spawn();
     assert!(!broker.wait().success());
-    assert!(
-        broker.log().contains("sasl.oauthbearer.jwks.endpoint.url"),
-        "{}",
-        broker.log()
-    );
+    assert!(broker.log().contains("sasl.oauthbearer.jwks.endpoint.url"), "{}", broker.log());
 }

@@ -63,10 +63,8 @@ async fn carry(mut client: TcpStream, route: Route) -> io::Result<()> {
 }
 
 async fn log_in(stream: &mut Stream, user: &str) -> io::Result<()> {
-    let handshake = SaslHandshakeRequest {
-        mechanism: MECHANISM.name().into(),
-        ..Default::default()
-    };
+    let handshake =
+        SaslHandshakeRequest { mechanism: MECHANISM.name().into(), ..Default::default() };
     call(stream, &handshake).await?;
     let (client, first) = ScramClient::new(MECHANISM, user, &password(user), false, "nonce");
     let challenge = authenticate(stream, first).await?;
@@ -76,10 +74,7 @@ async fn log_in(stream: &mut Stream, user: &str) -> io::Result<()> {
 }
 
 async fn authenticate(stream: &mut Stream, token: Vec<u8>) -> io::Result<Vec<u8>> {
-    let request = SaslAuthenticateRequest {
-        auth_bytes: token.into(),
-        ..Default::default()
-    };
+    let request = SaslAuthenticateRequest { auth_bytes: token.into(), ..Default::default() };
     let answer = call(stream, &request).await?;
     match answer.error_code {
         ErrorCode::NONE => Ok(answer.auth_bytes.to_vec()),

@@ -40,9 +40,7 @@ fn log_in(
     let mut client = RawKafka::connect(addr).ok()?;
     client.call(1, &handshake(mechanism.name())).ok()?;
     let (exchange, first) = ScramClient::new(mechanism, id, &base64(hmac), true, "nonce");
-    let (proof, last) = exchange
-        .prove(&authenticate(&mut client, first).ok()?.auth_bytes)
-        .ok()?;
+    let (proof, last) = exchange.prove(&authenticate(&mut client, first).ok()?.auth_bytes).ok()?;
     let answer = authenticate(&mut client, last).ok()?;
     proof.check(&answer.auth_bytes).ok()?;
     Some((client, answer.session_lifetime_ms))
@@ -110,10 +108,7 @@ fn share(maker: SocketAddr, other: SocketAddr) {
     assert_eq!(refused, ErrorCode::INVALID_PRINCIPAL_TYPE);
     let own = create(user(maker, "alice"), None, BOB);
     let times = [own.expiry_timestamp_ms, own.max_timestamp_ms];
-    assert_eq!(
-        times.map(|time| time - own.issue_timestamp_ms),
-        [500_000, 900_000]
-    );
+    assert_eq!(times.map(|time| time - own.issue_timestamp_ms), [500_000, 900_000]);
     let mut lent = Token::default();
     wait_until("the ACL for tokens of another user", || {
         lent = create(user(maker, "alice"), Some("CN=dä ve"), ("User", "eve"));
@@ -126,10 +121,7 @@ fn share(maker: SocketAddr, other: SocketAddr) {
     let (client, lifetime) = log_in(other, Mechanism::Sha512, &own.token_id, &own.hmac).unwrap();
     assert!((1..=500_000).contains(&lifetime), "{lifetime}");
     let refused = create(client, None, BOB);
-    assert_eq!(
-        refused.error_code,
-        ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
-    );
+    assert_eq!(refused.error_code, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     assert_eq!(refused.principal_name, "alice");
     assert!(log_in(other, Mechanism::Sha256, &own.token_id, &lent.hmac).is_none());
 
@@ -159,29 +151,16 @@ fn share(maker: SocketAddr, other: SocketAddr) {
     });
     assert_eq!(expire(user(other, "alice"), &own, 1), ErrorCode::NONE);
     wait_until("the controller to delete the token", || {
-        [maker, other]
-            .into_iter()
-            .all(|addr| describe(user(addr, "bob"), None).is_empty())
+        [maker, other].into_iter().all(|addr| describe(user(addr, "bob"), None).is_empty())
     });
-    assert_eq!(
-        renew(user(maker, "bob"), &own, -1),
-        (ErrorCode::DELEGATION_TOKEN_NOT_FOUND, -1)
-    );
+    assert_eq!(renew(user(maker, "bob"), &own, -1), (ErrorCode::DELEGATION_TOKEN_NOT_FOUND, -1));
     assert_eq!(expire(user(other, "eve"), &lent, -1), ErrorCode::NONE);
-    wait_until("the deletion at the first broker", || {
-        !is_valid(maker, &lent)
-    });
+    wait_until("the deletion at the first broker", || !is_valid(maker, &lent));
 }
 
 pub(crate) fn check(dir: &Path, cluster: &mut Cluster, [theirs, ours]: [SocketAddr; 2]) {
-    let acl = format!(
-        "--bootstrap-server {} --add --allow-principal",
-        cluster.addrs()[&2]
-    );
-    for grant in [
-        "User:carol --operation DescribeTokens",
-        "User:alice --operation CreateTokens",
-    ] {
+    let acl = format!("--bootstrap-server {} --add --allow-principal", cluster.addrs()[&2]);
+    for grant in ["User:carol --operation DescribeTokens", "User:alice --operation CreateTokens"] {
         let resource = "--user-principal User:CN= --resource-pattern-type prefixed";
         tool("kafka-acls", &format!("{acl} {grant} {resource}")).success();
     }
@@ -196,19 +175,15 @@ pub(crate) fn check(dir: &Path, cluster: &mut Cluster, [theirs, ours]: [SocketAd
         let server = format!("--bootstrap-server {ours} --command-config {file}");
         tool("kafka-delegation-tokens", &format!("{server} {arguments}"))
     };
-    let created = tokens(
-        &password,
-        "--create --max-life-time-period -1 --renewer-principal User:bob",
-    )
-    .success();
+    let created =
+        tokens(&password, "--create --max-life-time-period -1 --renewer-principal User:bob")
+            .success();
     let row = created.lines().last().unwrap();
     let [id, hmac, owner, _, renewers, ..] = row.split_whitespace().collect::<Vec<_>>()[..] else {
         panic!("{created}");
     };
     assert_eq!((owner, renewers), ("User:alice", "[User:bob]"));
-    wait_until("the token in the list", || {
-        tokens(&password, "--describe").success().contains(row)
-    });
+    wait_until("the token in the list", || tokens(&password, "--describe").success().contains(row));
     let jaas = format!("{SCRAM} username=\"{id}\" password=\"{hmac}\" tokenauth=\"true\";");
     let delegated = client_file(
         dir,
@@ -228,20 +203,9 @@ pub(crate) fn check(dir: &Path, cluster: &mut Cluster, [theirs, ours]: [SocketAd
     cluster.start(2, Kind::Ours);
     wait_until("the token after a restart", || logs_in(ours));
     let refused = tokens(&delegated, "--describe").stderr;
-    assert!(
-        refused.contains("DELEGATION_TOKEN_REQUEST_NOT_ALLOWED"),
-        "{refused}"
-    );
-    tokens(
-        &password,
-        &format!("--renew --hmac {hmac} --renew-time-period -1"),
-    )
-    .success();
-    tokens(
-        &password,
-        &format!("--expire --hmac {hmac} --expiry-time-period 0"),
-    )
-    .success();
+    assert!(refused.contains("DELEGATION_TOKEN_REQUEST_NOT_ALLOWED"), "{refused}");
+    tokens(&password, &format!("--renew --hmac {hmac} --renew-time-period -1")).success();
+    tokens(&password, &format!("--expire --hmac {hmac} --expiry-time-period 0")).success();
     wait_until("our controller to delete the token", || {
         describe(user(ours, "alice"), None).is_empty()
     });

@@ -65,17 +65,11 @@ fn credentials(provider: &Provider, prefix: &str, id: &str, secret: &str) -> Str
 }
 
 fn handshake(mechanism: &str) -> SaslHandshakeRequest {
-    SaslHandshakeRequest {
-        mechanism: mechanism.into(),
-        ..Default::default()
-    }
+    SaslHandshakeRequest { mechanism: mechanism.into(), ..Default::default() }
 }
 
 fn authenticate(client: &mut RawKafka, token: Vec<u8>) -> io::Result<SaslAuthenticateResponse> {
-    let request = SaslAuthenticateRequest {
-        auth_bytes: token.into(),
-        ..Default::default()
-    };
+    let request = SaslAuthenticateRequest { auth_bytes: token.into(), ..Default::default() };
     client.call(1, &request)
 }
 
@@ -99,16 +93,11 @@ fn is_accepted(addr: SocketAddr, token: &str) -> bool {
 fn outlast_sessions(addr: SocketAddr, mechanism: Mechanism, jaas: &str) {
     let module = parse_value("test", jaas).unwrap();
     let mut options = Options::default();
-    options.security.login = Some(Arc::new(
-        Login::new(mechanism, &[module], &mut |_| None).unwrap(),
-    ));
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    options.security.login =
+        Some(Arc::new(Login::new(mechanism, &[module], &mut |_| None).unwrap()));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(async {
-        let connection = Connection::connect("127.0.0.1", addr.port(), options)
-            .await
-            .unwrap();
+        let connection = Connection::connect("127.0.0.1", addr.port(), options).await.unwrap();
         let (begun, request) = (Instant::now(), metadata("t", false));
         while begun.elapsed() < Duration::from_millis(2 * SESSION_MS as u64) {
             let (one, other) = tokio::join!(connection.call(&request), connection.call(&request));
@@ -130,9 +119,7 @@ fn check_sessions(addr: SocketAddr) {
         client
     };
     let (mut late, mut silent) = (connect(), connect());
-    wait_until("a session to end", || {
-        silent.call(4, &metadata("t", false)).is_err()
-    });
+    wait_until("a session to end", || silent.call(4, &metadata("t", false)).is_err());
     // a login is still possible after the end
     late.call(1, &handshake("PLAIN")).unwrap();
     assert_eq!(log_in(&mut late, "alice").session_lifetime_ms, SESSION_MS);
@@ -151,9 +138,8 @@ fn check_sessions(addr: SocketAddr) {
     );
     other.call(4, &metadata("t", false)).unwrap_err();
     let mut other = connect();
-    let changed = other
-        .call(1, &handshake("OAUTHBEARER"))
-        .and_then(|_| authenticate(&mut other, vec![1]));
+    let changed =
+        other.call(1, &handshake("OAUTHBEARER")).and_then(|_| authenticate(&mut other, vec![1]));
     changed.unwrap_err();
 }
 
@@ -180,10 +166,7 @@ fn clients_log_in_with_tokens_and_keys_rotate() {
     let _web = Process::spawn("openssl", command, &dir.join("web.log"));
 
     let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
-    let (place, validator) = (
-        dir.display(),
-        "oauthbearer.sasl.server.callback.handler.class",
-    );
+    let (place, validator) = (dir.display(), "oauthbearer.sasl.server.callback.handler.class");
     let lines = format!(
         "listeners=PLAINTEXT://{plain},OPEN://{open},HTTP://{http},HTTPS://{https},FILE://{file}\n\
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OPEN:SASL_PLAINTEXT,HTTP:SASL_PLAINTEXT,HTTPS:SASL_PLAINTEXT,FILE:SASL_PLAINTEXT\n\
@@ -228,17 +211,12 @@ fn clients_log_in_with_tokens_and_keys_rotate() {
     assert!(show(http, &token).is_err());
     provider.publish(Some(&["rsa", "p256"]));
     assert!(is_accepted(http, &token));
-    wait_until("the keys from the server with TLS", || {
-        show(https, &token).is_ok()
-    });
+    wait_until("the keys from the server with TLS", || show(https, &token).is_ok());
     assert!(is_accepted(https, &token));
     assert!(!is_accepted(open, &token) && !is_accepted(file, &token));
 
     let signed = |secret| {
-        format!(
-            "sasl.mechanism=OAUTHBEARER\n{}",
-            credentials(&provider, "", "alice", secret)
-        )
+        format!("sasl.mechanism=OAUTHBEARER\n{}", credentials(&provider, "", "alice", secret))
     };
     let unsigned = format!(
         "sasl.mechanism=OAUTHBEARER\nsasl.jaas.config={OAUTH} unsecuredLoginStringClaim_sub=\"bob\";"
@@ -262,21 +240,11 @@ fn clients_log_in_with_tokens_and_keys_rotate() {
 
     let list = |server: SocketAddr, lines: &str| {
         let file = client_file(dir, "tool", server, lines);
-        tool(
-            "kafka-topics",
-            &format!("--bootstrap-server {server} --command-config {file} --list"),
-        )
+        tool("kafka-topics", &format!("--bootstrap-server {server} --command-config {file} --list"))
     };
     std::fs::write(dir.join("token"), format!("{token}\r\n")).unwrap();
-    let of_file = format!(
-        "{}\nsasl.oauthbearer.token.endpoint.url=file:{place}/token",
-        signed("")
-    );
-    for (server, lines) in [
-        (http, &signed(SECRET)),
-        (open, &unsigned),
-        (https, &of_file),
-    ] {
+    let of_file = format!("{}\nsasl.oauthbearer.token.endpoint.url=file:{place}/token", signed(""));
+    for (server, lines) in [(http, &signed(SECRET)), (open, &unsigned), (https, &of_file)] {
         assert_eq!(list(server, lines).success(), "t\n");
     }
     for (lines, part) in [
@@ -285,21 +253,12 @@ fn clients_log_in_with_tokens_and_keys_rotate() {
     ] {
         let refused = list(http, lines);
         let refused = refused.stdout + &refused.stderr;
-        assert!(
-            refused.contains(part) && !refused.contains("hush"),
-            "{refused}"
-        );
+        assert!(refused.contains(part) && !refused.contains("hush"), "{refused}");
     }
 
-    let arguments = format!(
-        "--bootstrap-server {open} --command-config {} --describe",
-        files[2]
-    );
+    let arguments = format!("--bootstrap-server {open} --command-config {} --describe", files[2]);
     let refused = tool("kafka-delegation-tokens", &arguments).stderr;
-    assert!(
-        refused.contains("DELEGATION_TOKEN_AUTH_DISABLED"),
-        "{refused}"
-    );
+    assert!(refused.contains("DELEGATION_TOKEN_AUTH_DISABLED"), "{refused}");
 
     // a new key counts at its first token, and a withdrawn one until the next read
     let named = claims("alice", &json!({"email": "a@lab"}));
@@ -332,9 +291,7 @@ fn clients_log_in_with_tokens_and_keys_rotate() {
 fn compare_tokens(provider: &Provider, brokers: [SocketAddr; 2]) {
     let now = now_ms() / 1000;
     let mut tokens = Vec::new();
-    for algorithm in [
-        "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384",
-    ] {
+    for algorithm in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384"] {
         let token = provider.sign(algorithm, &claims("alice", &json!({})));
         tokens.push((algorithm.to_owned(), token, algorithm != "ES384"));
     }
@@ -359,11 +316,7 @@ fn compare_tokens(provider: &Provider, brokers: [SocketAddr; 2]) {
     let parts: Vec<&str> = valid.split('.').collect();
     let other = base64_url(claims("broker", &json!({})).to_string().as_bytes());
     let none = base64_url(br#"{"alg":"none","kid":"rsa"}"#);
-    tokens.push((
-        "changed".to_owned(),
-        format!("{}.{other}.{}", parts[0], parts[2]),
-        false,
-    ));
+    tokens.push(("changed".to_owned(), format!("{}.{other}.{}", parts[0], parts[2]), false));
     tokens.push(("unsigned".to_owned(), format!("{none}.{other}."), false));
     for (name, token, is_valid) in tokens {
         let [theirs, ours] = brokers.map(|addr| show(addr, &token).unwrap().1);
@@ -400,10 +353,7 @@ fn brokers_of_both_kinds_share_tokens_and_renew_sessions() {
     for ((id, plain), port) in cluster.addrs().into_iter().zip(&ports) {
         let file = dir.path().join(format!("broker{id}/server.properties"));
         let text = std::fs::read_to_string(&file).unwrap();
-        let listeners = format!(
-            "listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{}",
-            port.addr()
-        );
+        let listeners = format!("listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{}", port.addr());
         std::fs::write(&file, format!("{text}{listeners}\n")).unwrap();
     }
     cluster.start_all([Kind::Java("3.9.2"), Kind::Ours, Kind::Ours]);
@@ -423,10 +373,7 @@ fn brokers_of_both_kinds_share_tokens_and_renew_sessions() {
     assert!(log.contains("its SASL session has expired"), "{log}");
     // only other brokers have used its listener with SASL
     let log = cluster.log(3);
-    assert!(
-        !log.contains("SASL session") && !log.contains("Failed "),
-        "{log}"
-    );
+    assert!(!log.contains("SASL session") && !log.contains("Failed "), "{log}");
     delegation::check(dir.path(), &mut cluster, brokers);
     let log = cluster.log(2);
     assert!(!log.contains(SECRET) && !log.contains("pässword"), "{log}");

@@ -16,9 +16,7 @@ pub(crate) const SECRET: &str = "open sesame";
 pub(crate) fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let digits = bytes.chunks(3).flat_map(|chunk| {
-        let bits = (0..3).fold(0, |bits, at| {
-            bits << 8 | usize::from(*chunk.get(at).unwrap_or(&0))
-        });
+        let bits = (0..3).fold(0, |bits, at| bits << 8 | usize::from(*chunk.get(at).unwrap_or(&0)));
         let length = chunk.len();
         (0..4).map(move |at| match at <= length {
             true => char::from(DIGITS[bits >> (18 - 6 * at) & 63]),
@@ -29,10 +27,7 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
 }
 
 pub(crate) fn base64_url(bytes: &[u8]) -> String {
-    base64(bytes)
-        .replace('+', "-")
-        .replace('/', "_")
-        .replace('=', "")
+    base64(bytes).replace('+', "-").replace('/', "_").replace('=', "")
 }
 
 /// Claims that the brokers of these tests accept, with `changes`. A null removes a claim.
@@ -64,10 +59,7 @@ impl Provider {
             ("p384", "EC -pkeyopt ec_paramgen_curve:P-384"),
         ] {
             openssl(dir, &format!("genpkey -algorithm {options} -out {id}.key"));
-            openssl(
-                dir,
-                &format!("pkey -in {id}.key -pubout -outform DER -out {id}.der"),
-            );
+            openssl(dir, &format!("pkey -in {id}.key -pubout -outform DER -out {id}.der"));
         }
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let this = Arc::new(Self {
@@ -118,16 +110,13 @@ impl Provider {
         let (family, bits) = algorithm.split_at(2);
         let (id, options) = match family {
             "RS" => ("rsa".to_owned(), ""),
-            "PS" => (
-                "rsa".to_owned(),
-                " -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest",
-            ),
+            "PS" => {
+                ("rsa".to_owned(), " -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest")
+            }
             _ => (format!("p{bits}"), ""),
         };
         let parts = [&json!({"alg": algorithm, "kid": id}), claims];
-        let signed = parts
-            .map(|json| base64_url(json.to_string().as_bytes()))
-            .join(".");
+        let signed = parts.map(|json| base64_url(json.to_string().as_bytes())).join(".");
         let file = self.signatures.fetch_add(1, Ordering::Relaxed);
         std::fs::write(self.dir.join(format!("{file}.in")), &signed).unwrap();
         openssl(
@@ -140,9 +129,7 @@ impl Provider {
             let size = bits.parse::<usize>().unwrap() / 8;
             let (r, s) = signature[4..].split_at(signature[3].into());
             let padded = [r, &s[2..]].map(|number| [&vec![0; size], number].concat());
-            signature = padded
-                .map(|number| number[number.len() - size..].to_vec())
-                .concat();
+            signature = padded.map(|number| number[number.len() - size..].to_vec()).concat();
         }
         format!("{signed}.{}", base64_url(&signature))
     }
@@ -152,9 +139,7 @@ impl Provider {
         while reader.read_line(&mut head)? > 2 {}
         let header = |name: &str| {
             let mut fields = head.lines().filter_map(|line| line.split_once(": "));
-            fields
-                .find(|(own, _)| own.eq_ignore_ascii_case(name))
-                .map_or("", |(_, value)| value)
+            fields.find(|(own, _)| own.eq_ignore_ascii_case(name)).map_or("", |(_, value)| value)
         };
         let mut form = vec![0; header("content-length").parse().unwrap_or(0)];
         reader.read_exact(&mut form)?;
@@ -165,14 +150,10 @@ impl Provider {
                 && form == b"grant_type=client_credentials&scope=read+write"
         };
         let (status, body) = if head.starts_with("GET /keys ") {
-            self.key_set()
-                .map_or((503, String::new()), |keys| (200, keys))
+            self.key_set().map_or((503, String::new()), |keys| (200, keys))
         } else if let Some(id) = ["broker", "alice"].into_iter().find(is_client) {
             let token = self.sign("RS256", &claims(id, &json!({})));
-            (
-                200,
-                json!({"access_token": token, "expires_in": 600}).to_string(),
-            )
+            (200, json!({"access_token": token, "expires_in": 600}).to_string())
         } else {
             (401, json!({"error": "invalid_client"}).to_string())
         };

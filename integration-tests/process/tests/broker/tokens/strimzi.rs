@@ -28,10 +28,7 @@ fn user_of(addr: SocketAddr, token: &str) -> Option<String> {
     if answer.error_code != ErrorCode::NONE {
         return None;
     }
-    let request = CreateDelegationTokenRequest {
-        max_lifetime_ms: -1,
-        ..Default::default()
-    };
+    let request = CreateDelegationTokenRequest { max_lifetime_ms: -1, ..Default::default() };
     let answer = client.call(1, &request).unwrap();
     assert_eq!(answer.error_code, ErrorCode::NONE);
     Some(answer.principal_name.to_string())
@@ -81,9 +78,7 @@ fn tokens(provider: &Provider) -> Vec<(String, String, [&'static str; 3])> {
     let now = now_ms() / 1000;
     let sign = |algorithm: &str, changes: &serde_json::Value| {
         let mut all = json!({"typ": "Bearer", "user": {"name": " ann "}});
-        all.as_object_mut()
-            .unwrap()
-            .extend(changes.as_object().unwrap().clone());
+        all.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
         provider.sign(algorithm, &claims("a", &all))
     };
     let (valid, loose, not_strict, none) =
@@ -111,46 +106,28 @@ fn tokens(provider: &Provider) -> Vec<(String, String, [&'static str; 3])> {
         (json!({"sub": 7}), ["7", "7", "u-ann"]),
         (json!({"sub": null}), ["", "", "u-ann"]),
         (json!({"user": null}), not_strict),
-        (
-            json!({"user": {"name": ""}, "client.id": "job"}),
-            ["a", "a", "c-job"],
-        ),
+        (json!({"user": {"name": ""}, "client.id": "job"}), ["a", "a", "c-job"]),
         (json!({"user": null, "client": {"id": "job"}}), not_strict),
     ] {
         tokens.push((changes.to_string(), sign("RS256", &changes), users));
     }
-    let [first, second] = [0, 3].map(|at| {
-        tokens[at]
-            .1
-            .split('.')
-            .map(str::to_owned)
-            .collect::<Vec<_>>()
-    });
+    let [first, second] =
+        [0, 3].map(|at| tokens[at].1.split('.').map(str::to_owned).collect::<Vec<_>>());
     let unsigned = base64_url(br#"{"alg":"none","kid":"rsa"}"#);
-    tokens.push((
-        "changed".into(),
-        format!("{}.{}.{}", first[0], first[1], second[2]),
-        none,
-    ));
+    tokens.push(("changed".into(), format!("{}.{}.{}", first[0], first[1], second[2]), none));
     tokens.push(("unsigned".into(), format!("{unsigned}.{}.", first[1]), none));
     tokens
 }
 
 #[test]
 fn tokens_get_the_verdicts_and_users_of_strimzi() {
-    let java = if is_full_run() {
-        Some(java_or_skip!())
-    } else {
-        None
-    };
+    let java = if is_full_run() { Some(java_or_skip!()) } else { None };
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
     let provider = Provider::start(&dir.join("provider"));
     let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
     let ports = [(); 2].map(|()| [(); 4].map(|()| Port::reserve()));
-    let addrs = ports
-        .each_ref()
-        .map(|ports| ports.each_ref().map(Port::addr));
+    let addrs = ports.each_ref().map(|ports| ports.each_ref().map(Port::addr));
     let _brokers = [0, 1].map(|id| {
         let [plain, listeners @ ..] = addrs[id];
         let lines = format!("{},PLAINTEXT://{plain}", lines(&provider, listeners));
@@ -160,13 +137,8 @@ fn tokens_get_the_verdicts_and_users_of_strimzi() {
             (0, Some(java)) => java.command("kafka-3.9.2-strimzi", &[], "kafka.Kafka"),
             _ => Command::new(binary("broker")),
         };
-        command
-            .arg(folder.join("server.properties"))
-            .env_remove("LOG_DIR");
-        command.env(
-            "OAUTH_JWKS_ENDPOINT_URI",
-            format!("http://{}/keys", provider.addr),
-        );
+        command.arg(folder.join("server.properties")).env_remove("LOG_DIR");
+        command.env("OAUTH_JWKS_ENDPOINT_URI", format!("http://{}/keys", provider.addr));
         let mut process = Process::spawn("broker", command, &folder.join("server.log"));
         // The first is the controller, and reaches the second with Strimzi's login.
         wait_until("the broker to serve", || {
@@ -249,28 +221,14 @@ fn unserved_option_of_strimzi_is_refused_by_name() {
             "-Doauth.custom.claim.check=hush",
             "-Doauth.custom.claim.check of KAFKA_HEAP_OPTS",
         ),
-        (
-            "OAUTH_CUSTOM_CLAIM_CHECK",
-            "hush",
-            "oauth.custom.claim.check (the variable OAUTH_CUSTOM",
-        ),
-        (
-            "oauth.custom.claim.check",
-            "hush",
-            "the variable oauth.custom",
-        ),
+        ("OAUTH_CUSTOM_CLAIM_CHECK", "hush", "oauth.custom.claim.check (the variable OAUTH_CUSTOM"),
+        ("oauth.custom.claim.check", "hush", "the variable oauth.custom"),
         ("OAUTH_CHECK_AUDIENCE", "true", "oauth.client.id is missing"),
     ] {
         assert_refused(issuer, &[(variable, value)], part);
     }
     assert_refused("", &[], "oauth.valid.issuer.uri is missing");
-    let outranked = [
-        ("KAFKA_OPTS", "-Doauth.check.issuer=false"),
-        ("OAUTH_CHECK_ISSUER", "true"),
-    ];
+    let outranked = [("KAFKA_OPTS", "-Doauth.check.issuer=false"), ("OAUTH_CHECK_ISSUER", "true")];
     let (is_accepted, printed) = check(dir.path(), "oauth.enable.metrics=\"true\"", &outranked);
-    assert!(
-        is_accepted && printed.contains("set oauth.valid.issuer.uri"),
-        "{printed}"
-    );
+    assert!(is_accepted && printed.contains("set oauth.valid.issuer.uri"), "{printed}");
 }

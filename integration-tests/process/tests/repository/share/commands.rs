@@ -4,16 +4,11 @@ use clap::{Arg, ArgAction, Command, ValueHint};
 use zk_server::tools::{backup, snapshot, txnlog};
 
 fn script(name: &'static str, description: &'static str) -> Command {
-    Command::new(name)
-        .about(description)
-        .disable_help_flag(true)
+    Command::new(name).about(description).disable_help_flag(true)
 }
 
 fn flag(long: &'static str, help: &'static str) -> Arg {
-    Arg::new(long)
-        .long(long)
-        .help(help)
-        .action(ArgAction::SetTrue)
+    Arg::new(long).long(long).help(help).action(ArgAction::SetTrue)
 }
 
 fn hint(name: &str) -> ValueHint {
@@ -25,11 +20,7 @@ fn hint(name: &str) -> ValueHint {
 }
 
 fn value(long: &'static str, name: &'static str, help: &'static str) -> Arg {
-    Arg::new(long)
-        .long(long)
-        .help(help)
-        .value_name(name)
-        .value_hint(hint(name))
+    Arg::new(long).long(long).help(help).value_name(name).value_hint(hint(name))
 }
 
 fn word(name: &'static str, help: &'static str) -> Arg {
@@ -37,18 +28,11 @@ fn word(name: &'static str, help: &'static str) -> Arg {
 }
 
 fn config_dir() -> Arg {
-    value(
-        "config",
-        "DIR",
-        "Folder of zoo.cfg. Must be the first option",
-    )
+    value("config", "DIR", "Folder of zoo.cfg. Must be the first option")
 }
 
 fn daemon() -> Arg {
-    flag(
-        "daemon",
-        "Run in the background, with the output in the folder LOG_DIR",
-    )
+    flag("daemon", "Run in the background, with the output in the folder LOG_DIR")
 }
 
 fn shell_command() -> Arg {
@@ -56,15 +40,8 @@ fn shell_command() -> Arg {
 }
 
 fn zk_server() -> Command {
-    let commands = [
-        "start",
-        "start-foreground",
-        "stop",
-        "restart",
-        "status",
-        "version",
-        "print-cmd",
-    ];
+    let commands =
+        ["start", "start-foreground", "stop", "restart", "status", "version", "print-cmd"];
     script(
         "zkServer.sh",
         "Controls the ZooKeeper server. ZOOCFGDIR and ZOOCFG name its configuration, and ZOO_LOG_DIR the folder of its log. \
@@ -97,11 +74,7 @@ fn of_zookeeper() -> Vec<(&'static str, Command)> {
     )
     .args([
         config_dir(),
-        value(
-            "configfile",
-            "FILE",
-            "Configuration of the server (default: zoo.cfg)",
-        ),
+        value("configfile", "FILE", "Configuration of the server (default: zoo.cfg)"),
         value("myid", "ID", "Id to write into myid, from 1 to 255"),
         flag("force", "Remove existing data folders, with their data"),
     ]);
@@ -123,26 +96,14 @@ fn of_zookeeper() -> Vec<(&'static str, Command)> {
         ("Run commands on a ZooKeeper ensemble", zk_cli()),
         ("Prepare the data folders of a new server", initialize),
         ("Remove old snapshots and logs", cleanup),
-        (
-            "Print, check or repair a transaction log",
-            txnlog::command("zkTxnLogToolkit.sh"),
-        ),
-        (
-            "Print a snapshot",
-            snapshot::format_command("zkSnapShotToolkit.sh"),
-        ),
+        ("Print, check or repair a transaction log", txnlog::command("zkTxnLogToolkit.sh")),
+        ("Print a snapshot", snapshot::format_command("zkSnapShotToolkit.sh")),
         (
             "Print the number and size of the znodes in a snapshot",
             snapshot::summary_command("zkSnapshotRecursiveSummaryToolkit.sh"),
         ),
-        (
-            "Compare two snapshots",
-            snapshot::compare::command("zkSnapshotComparer.sh"),
-        ),
-        (
-            "Back up znodes, show their past, and restore them",
-            backup::command("zkBackup.sh"),
-        ),
+        ("Compare two snapshots", snapshot::compare::command("zkSnapshotComparer.sh")),
+        ("Back up znodes, show their past, and restore them", backup::command("zkBackup.sh")),
         shared("kafka-doctor.sh", "zkDoctor.sh"),
         shared("kafka-why.sh", "zkWhy.sh"),
     ]
@@ -150,18 +111,12 @@ fn of_zookeeper() -> Vec<(&'static str, Command)> {
 
 fn of_kafka() -> Vec<(&'static str, Command)> {
     let start = broker::start::arguments::command("kafka-server-start.sh");
-    let start_zookeeper = script(
-        "zookeeper-server-start.sh",
-        "Starts ZooKeeper from Kafka's installation.",
-    )
-    .args([
-        daemon(),
-        flag(
-            "check",
-            "Read the configuration as a start does, and start nothing",
-        ),
-        word("FILE", "Configuration of the server").required(true),
-    ]);
+    let start_zookeeper =
+        script("zookeeper-server-start.sh", "Starts ZooKeeper from Kafka's installation.").args([
+            daemon(),
+            flag("check", "Read the configuration as a start does, and start nothing"),
+            word("FILE", "Configuration of the server").required(true),
+        ]);
     let stop = |name| {
         script(
             name,
@@ -175,11 +130,7 @@ fn of_kafka() -> Vec<(&'static str, Command)> {
     .override_usage("zookeeper-shell.sh SERVERS [-zk-tls-config-file FILE] [COMMAND]...")
     .args([
         word("SERVERS", "Servers to connect to: host:port[,...][/chroot]").required(true),
-        value(
-            "zk-tls-config-file",
-            "FILE",
-            "Property file for TLS and logins",
-        ),
+        value("zk-tls-config-file", "FILE", "Property file for TLS and logins"),
         shell_command(),
     ]);
     let run_class = script(
@@ -196,15 +147,9 @@ fn of_kafka() -> Vec<(&'static str, Command)> {
     ]);
     let scripts = [
         ("Start the broker", start.arg(daemon())),
-        (
-            "Stop the brokers of this installation",
-            stop("kafka-server-stop.sh"),
-        ),
+        ("Stop the brokers of this installation", stop("kafka-server-stop.sh")),
         ("Start the ZooKeeper server", start_zookeeper),
-        (
-            "Stop the ZooKeeper servers of this installation",
-            stop("zookeeper-server-stop.sh"),
-        ),
+        ("Stop the ZooKeeper servers of this installation", stop("zookeeper-server-stop.sh")),
         ("Run commands on a ZooKeeper ensemble", shell),
         ("Run a tool by the name of its Java class", run_class),
     ];
@@ -226,9 +171,5 @@ pub(super) fn all() -> Vec<Command> {
         };
         command.about(summary).long_about(description)
     };
-    of_zookeeper()
-        .into_iter()
-        .chain(of_kafka())
-        .map(complete)
-        .collect()
+    of_zookeeper().into_iter().chain(of_kafka()).map(complete).collect()
 }

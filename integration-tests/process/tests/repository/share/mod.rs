@@ -2,11 +2,7 @@
 //!
 //! They are committed because `install.sh` also installs programs that cannot run on its machine.
 //! `TEST_WRITE_SHARE=1` writes them again.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: reads the repository"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: reads the repository")]
 
 mod commands;
 
@@ -25,16 +21,7 @@ const ONE_HYPHEN: [(&str, &[&str]); 6] = [
     ("zookeeper-server-start.sh", &["daemon"]),
     ("zookeeper-shell.sh", &["zk-tls-config-file"]),
     ("zkSnapShotToolkit.sh", &["json"]),
-    (
-        "zkCli.sh",
-        &[
-            "server",
-            "timeout",
-            "waitforconnection",
-            "noprompt",
-            "client-configuration",
-        ],
-    ),
+    ("zkCli.sh", &["server", "timeout", "waitforconnection", "noprompt", "client-configuration"]),
 ];
 
 fn manual_page(command: &Command) -> String {
@@ -42,9 +29,7 @@ fn manual_page(command: &Command) -> String {
     let man = clap_mangen::Man::new(command.clone());
     let man = man.source("zookeeper-kafka").manual("ZooKeeper and Kafka");
     man.render(&mut page).unwrap();
-    let page = String::from_utf8(page)
-        .unwrap()
-        .replace(".SH EXTRA", ".SH NOTES");
+    let page = String::from_utf8(page).unwrap().replace(".SH EXTRA", ".SH NOTES");
     // roff skips the empty date unless it has quotes.
     page.replacen(" 1  ", " 1 \"\" ", 1)
 }
@@ -54,12 +39,10 @@ fn completion(shell: Shell, command: &Command) -> String {
     // Both generators would offer the options of old releases.
     let shown = command.get_arguments().filter(|arg| !arg.is_hide_set());
     // zsh offers no options in the place of an argument that has no completion.
-    let shown = shown
-        .cloned()
-        .map(|arg| match (arg.is_positional(), arg.get_value_hint()) {
-            (true, ValueHint::Other) => arg.value_hint(ValueHint::Unknown),
-            _ => arg,
-        });
+    let shown = shown.cloned().map(|arg| match (arg.is_positional(), arg.get_value_hint()) {
+        (true, ValueHint::Other) => arg.value_hint(ValueHint::Unknown),
+        _ => arg,
+    });
     let mut command = Command::new(name.to_owned())
         .disable_help_flag(command.is_disable_help_flag_set())
         .args(shown);
@@ -106,9 +89,7 @@ fn generate() -> BTreeMap<String, String> {
 
 fn file_names(dir: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(dir).unwrap();
-    entries
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect()
+    entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
 #[test]
@@ -118,10 +99,7 @@ fn pages_and_completions_match_the_command_lines() {
     names.extend(files.keys().cloned());
     names.retain(|name| fs::read_to_string(dir.join(name)).ok().as_ref() != files.get(name));
     if std::env::var_os("TEST_WRITE_SHARE").is_none() {
-        assert!(
-            names.is_empty(),
-            "run this test with TEST_WRITE_SHARE=1 to update {names:?}"
-        );
+        assert!(names.is_empty(), "run this test with TEST_WRITE_SHARE=1 to update {names:?}");
     }
     for name in names {
         match files.get(&name) {
@@ -134,16 +112,11 @@ fn pages_and_completions_match_the_command_lines() {
 #[test]
 fn each_installed_script_has_a_definition() {
     let mut scripts = file_names(&repo_root().join("scripts"));
-    let is_installed = |name: &str| {
-        ["zk", "kafka-", "zookeeper-"]
-            .iter()
-            .any(|it| name.starts_with(it))
-    };
+    let is_installed =
+        |name: &str| ["zk", "kafka-", "zookeeper-"].iter().any(|it| name.starts_with(it));
     scripts.retain(|name| {
         is_installed(name) && !["zkEnv.sh", "kafka-env.sh"].contains(&name.as_str())
     });
-    let defined = commands::all()
-        .into_iter()
-        .map(|command| command.get_name().to_owned());
+    let defined = commands::all().into_iter().map(|command| command.get_name().to_owned());
     assert_eq!(scripts, defined.collect());
 }

@@ -47,9 +47,7 @@ fn comments_begin_with_a_noun_or_a_verb() {
         let mut previous = "";
         for (n, line) in text.lines().map(str::trim).enumerate() {
             let header = line.strip_prefix("//! ").filter(|_| n == 0);
-            let item = line
-                .strip_prefix("/// ")
-                .filter(|_| !previous.starts_with("///"));
+            let item = line.strip_prefix("/// ").filter(|_| !previous.starts_with("///"));
             if header.or(item).is_some_and(begins_vaguely) && !is_excepted(line) {
                 complaints.push(format!("{path}:{}: {line}", n + 1));
             }
@@ -84,10 +82,7 @@ fn constants_say_of_what() {
     let mut complaints = Vec::new();
     for (path, text) in all_sources() {
         for (n, line) in text.lines().map(str::trim).enumerate() {
-            let name = line
-                .split("const ")
-                .nth(1)
-                .and_then(|rest| rest.split(':').next());
+            let name = line.split("const ").nth(1).and_then(|rest| rest.split(':').next());
             let declares = line.starts_with("const ") || line.starts_with("pub");
             if declares && name.is_some_and(|name| SIZE_WORDS.contains(&name)) {
                 complaints.push(format!("{path}:{}: {line}", n + 1));
@@ -99,18 +94,12 @@ fn constants_say_of_what() {
 
 /// Arguments of each logging macro in `code`, up to the end of its statement.
 fn log_statements(code: &str) -> impl Iterator<Item = &str> {
-    ["info!(", "warn!(", "error!("]
-        .into_iter()
-        .flat_map(move |start| {
-            let statements = code.split(start).skip(1);
-            let ends = |rest: &str| {
-                [");", "),\n", "\n\n"]
-                    .iter()
-                    .filter_map(|end| rest.find(end))
-                    .min()
-            };
-            statements.map(move |rest| &rest[..ends(rest).unwrap_or(rest.len())])
-        })
+    ["info!(", "warn!(", "error!("].into_iter().flat_map(move |start| {
+        let statements = code.split(start).skip(1);
+        let ends =
+            |rest: &str| [");", "),\n", "\n\n"].iter().filter_map(|end| rest.find(end)).min();
+        statements.map(move |rest| &rest[..ends(rest).unwrap_or(rest.len())])
+    })
 }
 
 #[test]
@@ -120,10 +109,8 @@ fn log_lines_use_plain_words() {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         for statement in log_statements(code) {
             let line = statement.split_whitespace().collect::<Vec<_>>().join(" ");
-            let lower = format!(
-                " {} ",
-                line.to_lowercase().replace(['"', ',', '.', ';', ':'], " ")
-            );
+            let lower =
+                format!(" {} ", line.to_lowercase().replace(['"', ',', '.', ';', ':'], " "));
             for (word, plain) in LOG_WORDS {
                 if lower.contains(&format!(" {word} ")) && !is_excepted(&line) {
                     complaints.push(format!("{path}: \"{word}\" instead of \"{plain}\": {line}"));

@@ -24,10 +24,7 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).expect("a readable folder") {
             let path = entry.expect("a readable entry").path();
-            let name = path
-                .file_name()
-                .and_then(|n| n.to_str())
-                .unwrap_or_default();
+            let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
             if path.is_dir() {
                 // What is built or fetched, and what Apache's programs wrote.
                 if !name.starts_with('.') && name != "target" && name != "golden" {
@@ -35,10 +32,7 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
                 }
                 continue;
             }
-            let extension = path
-                .extension()
-                .and_then(|e| e.to_str())
-                .unwrap_or_default();
+            let extension = path.extension().and_then(|e| e.to_str()).unwrap_or_default();
             if wanted.contains(&extension) {
                 let text = fs::read_to_string(&path).expect("UTF-8");
                 let path = path.strip_prefix(&root).expect("below the root");
@@ -66,19 +60,11 @@ const CRATES: [(&str, &[&str]); 15] = [
     ("broker/server", &["broker/storage"]),
     ("broker/tools", &["broker/common", "proto/container"]),
     ("integration-tests/harness", &["proto/client"]),
-    (
-        "integration-tests/sim",
-        &["integration-tests/harness", "zk-server", "broker/server"],
-    ),
+    ("integration-tests/sim", &["integration-tests/harness", "zk-server", "broker/server"]),
     ("integration-tests/bench", &["integration-tests/harness"]),
     (
         "integration-tests/process",
-        &[
-            "integration-tests/bench",
-            "zk-server",
-            "broker/server",
-            "broker/tools",
-        ],
+        &["integration-tests/bench", "zk-server", "broker/server", "broker/tools"],
     ),
 ];
 
@@ -125,14 +111,8 @@ fn files_are_short() {
             .filter_map(|(path, text)| {
                 let lines = text.lines().count();
                 let header = text.lines().take_while(|line| line.starts_with("//!"));
-                let excused = header
-                    .into_iter()
-                    .any(|line| line.starts_with("//! Long because "));
-                let limit = if excused {
-                    MAX_EXCUSED_LINES
-                } else {
-                    MAX_LINES
-                };
+                let excused = header.into_iter().any(|line| line.starts_with("//! Long because "));
+                let limit = if excused { MAX_EXCUSED_LINES } else { MAX_LINES };
                 (lines > limit).then(|| format!("{path}: {lines} lines, more than {limit}"))
             })
             .collect(),
@@ -172,12 +152,9 @@ fn nothing_is_left_undone() {
             .flat_map(|folder| files(folder, &["rs", "sh", "toml", "md", "py", "java"]))
             .chain(files("scripts", &["sh"]))
             .flat_map(|(path, text)| {
-                let hits = text
-                    .lines()
-                    .enumerate()
-                    .filter(|(_, l)| marks.iter().any(|m| l.contains(m)));
-                hits.map(|(n, l)| format!("{path}:{}: {l}", n + 1))
-                    .collect::<Vec<_>>()
+                let hits =
+                    text.lines().enumerate().filter(|(_, l)| marks.iter().any(|m| l.contains(m)));
+                hits.map(|(n, l)| format!("{path}:{}: {l}", n + 1)).collect::<Vec<_>>()
             })
             .collect(),
     );
@@ -186,11 +163,7 @@ fn nothing_is_left_undone() {
 /// `str::trim` takes off what Java leaves, a no-break space for instance: that is another folder then.
 #[test]
 fn values_of_files_are_trimmed_as_java_trims_them() {
-    let folders = [
-        "zk-server/src/config",
-        "broker/common/src/config",
-        "proto/wire/src/quorum",
-    ];
+    let folders = ["zk-server/src/config", "broker/common/src/config", "proto/wire/src/quorum"];
     let found = folders.map(|folder| lines_with(folder, &[".trim()", "str::trim"]));
     let mut found = found.concat();
     // what the first release read, and tests
@@ -199,13 +172,8 @@ fn values_of_files_are_trimmed_as_java_trims_them() {
 }
 
 fn may_use(user: &str, used: &str) -> bool {
-    let (_, direct) = CRATES
-        .iter()
-        .find(|(name, _)| *name == user)
-        .expect("a listed crate");
-    direct
-        .iter()
-        .any(|name| *name == used || may_use(name, used))
+    let (_, direct) = CRATES.iter().find(|(name, _)| *name == user).expect("a listed crate");
+    direct.iter().any(|name| *name == used || may_use(name, used))
 }
 
 #[test]
@@ -216,10 +184,7 @@ fn crates_use_only_those_below_them() {
     let workspace = section(&read("."), "workspace.dependencies");
     let mut complaints = Vec::new();
     for (user, _) in CRATES {
-        for (name, value) in workspace
-            .iter()
-            .filter(|(_, value)| value.contains("path ="))
-        {
+        for (name, value) in workspace.iter().filter(|(_, value)| value.contains("path =")) {
             let used = value.split('"').nth(1).expect("a quoted path");
             if read(user).contains(&format!("\n{name}.workspace")) && !may_use(user, used) {
                 complaints.push(format!("{user} depends on {used}"));
@@ -235,11 +200,8 @@ fn no_crate_holds_another() {
     let folders: Vec<String> = manifests
         .filter_map(|(path, _)| path.strip_suffix("Cargo.toml").map(str::to_owned))
         .collect();
-    let holds_another = |outer: &&String| {
-        folders
-            .iter()
-            .any(|inner| inner != *outer && inner.starts_with(*outer))
-    };
+    let holds_another =
+        |outer: &&String| folders.iter().any(|inner| inner != *outer && inner.starts_with(*outer));
     none(folders.iter().filter(holds_another).cloned().collect());
 }
 
@@ -281,16 +243,8 @@ const BROKER_COMMON_LAYERS: [&str; 13] = [
 ];
 
 /// The modules of the broker's storage, lowest first: each uses those before it only.
-const BROKER_STORAGE_LAYERS: [&str; 8] = [
-    "mutants",
-    "threads",
-    "metadata",
-    "metrics",
-    "partition",
-    "log",
-    "shard",
-    "fetch",
-];
+const BROKER_STORAGE_LAYERS: [&str; 8] =
+    ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
 const BROKER_LAYERS: [&str; 19] = [
@@ -343,14 +297,8 @@ fn against_layers(folder: &str, layers: &[&[&str]]) -> Vec<String> {
         }
         let own = layer(module.trim_end_matches(".rs"));
         assert!(own.is_some(), "{path} is in no layer");
-        let code = text
-            .split("#[cfg(test)]\nmod tests")
-            .next()
-            .unwrap_or_default();
-        for line in code
-            .lines()
-            .filter(|line| !line.trim_start().starts_with("//"))
-        {
+        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+        for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
             for used in line.split("crate::").skip(1) {
                 let end = used.find(|c: char| !c.is_ascii_lowercase() && c != '_');
                 if layer(&used[..end.unwrap_or(used.len())]) > own {
@@ -385,10 +333,7 @@ fn proto_does_no_io_and_reads_no_clock() {
     none(found);
     let manifest = fs::read_to_string(root().join("proto/wire/Cargo.toml")).expect("a manifest");
     for crate_name in ["tokio", "nix", "socket2", "getrandom", "hyper"] {
-        assert!(
-            !manifest.contains(crate_name),
-            "proto depends on {crate_name}"
-        );
+        assert!(!manifest.contains(crate_name), "proto depends on {crate_name}");
     }
 }
 
@@ -423,9 +368,7 @@ fn each_dependency_has_its_reason() {
     let mut complaints = Vec::new();
     for (name, value) in section(&read("Cargo.toml"), "workspace.dependencies") {
         if !value.contains("path =") && !named.contains(&&*name) {
-            complaints.push(format!(
-                "{name} has no line in ARCHITECTURE.md, \"Dependencies\""
-            ));
+            complaints.push(format!("{name} has no line in ARCHITECTURE.md, \"Dependencies\""));
         }
     }
     for (member, _) in CRATES {
@@ -447,9 +390,7 @@ fn packages_come_from_where_everyone_gets_them() {
     let mut complaints = Vec::new();
     for lock in ["Cargo.lock", "integration-tests/fuzz/Cargo.lock"] {
         let text = fs::read_to_string(root().join(lock)).expect("a lock file");
-        let sources = text
-            .lines()
-            .filter_map(|line| line.strip_prefix("source = "));
+        let sources = text.lines().filter_map(|line| line.strip_prefix("source = "));
         let others = sources.filter(|source| source.trim_matches('"') != CRATES);
         complaints.extend(others.map(|source| format!("{lock}: {source}")));
     }
@@ -461,10 +402,7 @@ fn packages_come_from_where_everyone_gets_them() {
         concat!("GOP", "ROXY"),
         concat!("[source", "."),
     ];
-    let texts = files(
-        "integration-tests",
-        &["rs", "sh", "xml", "toml", "py", "txt", "mod"],
-    );
+    let texts = files("integration-tests", &["rs", "sh", "xml", "toml", "py", "txt", "mod"]);
     for (path, text) in texts.into_iter().chain(files("scripts", &["sh"])) {
         for setting in settings {
             if text.contains(setting) {
@@ -487,9 +425,7 @@ fn keys_of_the_broker_that_have_an_effect_are_read() {
 
     const TABLE: &str = "broker/common/src/config/broker.rs";
     let mut code = String::new();
-    let both = [sources("broker/server/src"), sources("broker/storage/src")]
-        .concat()
-        .into_iter();
+    let both = [sources("broker/server/src"), sources("broker/storage/src")].concat().into_iter();
     for (path, text) in both.chain(sources("broker/common/src")) {
         let text = text.split("#[cfg(test)]").next().unwrap_or_default();
         match path.as_str() {
@@ -510,20 +446,13 @@ fn keys_of_the_broker_that_have_an_effect_are_read() {
             !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_')
         };
         code.contains(&format!("\"{name}\""))
-            || code
-                .match_indices(&format!(".{field}"))
-                .any(|(at, _)| whole(at + 1))
+            || code.match_indices(&format!(".{field}")).any(|(at, _)| whole(at + 1))
     };
     none(
         broker_keys()
             .filter(|key| key.status == Status::Effective)
             .filter(|key| !of_topics.contains(&key.name) && !read(key.name))
-            .map(|key| {
-                format!(
-                    "{} is said to have an effect, and nothing reads it",
-                    key.name
-                )
-            })
+            .map(|key| format!("{} is said to have an effect, and nothing reads it", key.name))
             .collect(),
     );
 }

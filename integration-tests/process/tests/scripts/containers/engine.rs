@@ -193,14 +193,8 @@ impl Engine {
 }
 
 enum Backend {
-    Runtime {
-        runtime: &'static Runtime,
-        name: String,
-    },
-    Namespaces {
-        user: String,
-        variables: Vec<String>,
-    },
+    Runtime { runtime: &'static Runtime, name: String },
+    Namespaces { user: String, variables: Vec<String> },
 }
 
 pub(crate) struct Container {

@@ -108,12 +108,7 @@ fn released_volumes_stay_and_the_compose_file_mounts_them_all() {
     let Some(engine) = Engine::new() else { return };
     for service in compose_services() {
         let released: &[&str] = match service.hostname.starts_with("zoo") {
-            true => &[
-                "/data",
-                "/datalog",
-                "/var/lib/zookeeper/data",
-                "/var/lib/zookeeper/log",
-            ],
+            true => &["/data", "/datalog", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log"],
             false => &["/var/lib/kafka/data"],
         };
         let mut images = IMAGES.unpacked.iter();
@@ -122,10 +117,7 @@ fn released_volumes_stay_and_the_compose_file_mounts_them_all() {
         assert_eq!(image.config["User"], "1000:1000");
         assert_eq!(service.anonymous_volumes(image), [""; 0]);
     }
-    let bare = [
-        service("zoo1", ""),
-        service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1"),
-    ];
+    let bare = [service("zoo1", ""), service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1")];
     for container in start_healthy(&engine, &bare).into_iter().rev() {
         let log = container.stop();
         assert!(log.contains("data is on an anonymous volume: "), "{log}");

@@ -126,10 +126,6 @@ impl Image {
         fs::remove_dir_all(layout).unwrap();
         // A container mounts its own file there.
         fs::write(root.join("etc/hosts"), "").unwrap();
-        Self {
-            tag: texts(&docker["RepoTags"]).remove(0),
-            root,
-            config: config["config"].clone(),
-        }
+        Self { tag: texts(&docker["RepoTags"]).remove(0), root, config: config["config"].clone() }
     }
 }

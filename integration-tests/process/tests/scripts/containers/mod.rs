@@ -161,9 +161,7 @@ fn server_without_quorum_is_unhealthy() {
     let Some(engine) = Engine::new() else { return };
     let mut servers = start_healthy(&engine, &compose_services()[..2]);
     stop_all(servers.pop());
-    wait_until("a server without a quorum to be unhealthy", || {
-        !servers[0].is_healthy()
-    });
+    wait_until("a server without a quorum to be unhealthy", || !servers[0].is_healthy());
     stop_all(servers);
 }
 
@@ -198,11 +196,8 @@ fn variables_of_confluent_and_apache_work() {
     let store = fs::read(authority.pkcs12("host", STORE_PASSWORD, "")).unwrap();
     let ca = fs::read(authority.path("ca.pem")).unwrap();
     let credentials = format!("{STORE_PASSWORD}\r\n");
-    let secrets = [
-        ("host.p12", &store[..]),
-        ("ca.pem", &ca),
-        ("credentials", credentials.as_bytes()),
-    ];
+    let secrets =
+        [("host.p12", &store[..]), ("ca.pem", &ca), ("credentials", credentials.as_bytes())];
     fill(&engine.volume("secrets"), &secrets);
     let mounted = ("server.properties", &b"num.partitions=7\nbroker.id=8"[..]);
     fill(&engine.volume("shared"), &[mounted]);
@@ -411,18 +406,9 @@ fn failed_starts_end_with_one_sentence() {
             service("kafka1", connect).with("KAFKA_SSL_KEY_CREDENTIALS=none"),
             "KAFKA_SSL_KEY_CREDENTIALS needs the file /etc/kafka/secrets/none",
         ),
-        (
-            service("kafka1", connect).with("KAFKA_NUM_PARTITIONS=many"),
-            "num.partitions=many: ",
-        ),
-        (
-            service("zoo1", "ZOO_ENABLE_AUTH=\"on\""),
-            "ZOO_ENABLE_AUTH needs ZOO_SERVER_USERS ",
-        ),
-        (
-            service("zoo1", "ZOO_ENABLE_AUTH=enabled"),
-            "ZOO_ENABLE_AUTH must be yes or no.",
-        ),
+        (service("kafka1", connect).with("KAFKA_NUM_PARTITIONS=many"), "num.partitions=many: "),
+        (service("zoo1", "ZOO_ENABLE_AUTH=\"on\""), "ZOO_ENABLE_AUTH needs ZOO_SERVER_USERS "),
+        (service("zoo1", "ZOO_ENABLE_AUTH=enabled"), "ZOO_ENABLE_AUTH must be yes or no."),
         (
             service("zoo1", "ALLOW_ANONYMOUS_LOGIN=no"),
             "ALLOW_ANONYMOUS_LOGIN=no needs ZOO_ENABLE_AUTH=yes",
@@ -431,14 +417,8 @@ fn failed_starts_end_with_one_sentence() {
             service("zoo1", "ZOO_TLS_QUORUM_ENABLE=yes").mount("conf:/conf"),
             "ZOO_TLS_QUORUM_ENABLE has no effect with the mounted /conf/zoo.cfg: ",
         ),
-        (
-            service("zoo1", "ZOO_LOG_LEVEL=info: x"),
-            "The log level must be one word",
-        ),
-        (
-            service("zoo1", "").mount("of-root:/data"),
-            "The user 1000 cannot write to /data: ",
-        ),
+        (service("zoo1", "ZOO_LOG_LEVEL=info: x"), "The log level must be one word"),
+        (service("zoo1", "").mount("of-root:/data"), "The user 1000 cannot write to /data: "),
     ] {
         let mut container = engine.start(&service);
         assert_eq!(container.process.wait().code(), Some(1));

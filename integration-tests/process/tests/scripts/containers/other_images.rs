@@ -51,10 +51,7 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
     wait_for_topic(&first[0], "kafka1:9092", "t", "PartitionCount: 2");
     let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
     first[0].exec(produce, "kept\n").success();
-    for data in [
-        "tree/version-2",
-        "records/kafka-logs-kafka1/meta.properties",
-    ] {
+    for data in ["tree/version-2", "records/kafka-logs-kafka1/meta.properties"] {
         assert_eq!(fs::metadata(engine.volume(data)).unwrap().uid(), 1000);
     }
     stop_all(first);
@@ -67,12 +64,7 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
     // ZooKeeper has lost its data. As with wurstmeister's image the broker begins a new folder, and keeps the former one.
     fs::remove_dir_all(engine.volume("tree/version-2")).unwrap();
     let third = start("kafka3");
-    assert!(
-        third[0]
-            .process
-            .log()
-            .contains("does not use that in /kafka/kafka-logs-kafka1.")
-    );
+    assert!(third[0].process.log().contains("does not use that in /kafka/kafka-logs-kafka1."));
     assert!(engine.volume("records/kafka-logs-kafka1/t-0").exists());
     stop_all(third);
 }
@@ -81,22 +73,14 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
 fn variables_and_commands_of_debezium_work() {
     let Some(engine) = Engine::new() else { return };
     let zookeeper = with_command(service("zoo1", ""), &["start"]);
-    let broker = service(
-        "kafka1",
-        "ZOOKEEPER_CONNECT=zoo1:2181\nBROKER_ID=3\nCREATE_TOPICS=t:1:1",
-    );
+    let broker = service("kafka1", "ZOOKEEPER_CONNECT=zoo1:2181\nBROKER_ID=3\nCREATE_TOPICS=t:1:1");
     let all = start_healthy(&engine, &[broker.mount("records:/kafka/data"), zookeeper]);
     wait_for_topic(&all[0], "kafka1:9092", "t", "Leader: 3");
-    all[0]
-        .exec("/docker-entrypoint.sh create-topic -p 2 u", "")
-        .success();
+    all[0].exec("/docker-entrypoint.sh create-topic -p 2 u", "").success();
     let produce =
         "/kafka/bin/kafka-console-producer.sh --bootstrap-server kafka1:9092 --topic u --sync";
     all[0].exec(produce, "seen\n").success();
-    let watched = all[0].exec(
-        "/docker-entrypoint.sh watch-topic -a u --max-messages 1",
-        "",
-    );
+    let watched = all[0].exec("/docker-entrypoint.sh watch-topic -a u --max-messages 1", "");
     assert_eq!(watched.success(), "seen\n");
     assert!(engine.volume("records/3/meta.properties").exists());
     stop_all(all);
@@ -119,10 +103,7 @@ fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
     };
     let first = start_healthy(&engine, &[broker("kafka1"), service("zoo1", "")]);
     let findings = first[0].exec("kafka-doctor.sh", "").stdout;
-    assert!(
-        findings.contains("offsets of groups have fewer replicas"),
-        "{findings}"
-    );
+    assert!(findings.contains("offsets of groups have fewer replicas"), "{findings}");
     let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
     first[0].exec(produce, "read\n").success();
     assert_eq!(read_in_group(&first[0], "kafka1:9092", "g"), "read\n");
@@ -145,10 +126,7 @@ fn start_scripts_jaas_file_and_continued_lines_work() {
     let Some(engine) = Engine::new() else { return };
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
     let jaas = format!("KafkaServer {{ {module} user_alice=\"of-file\"; }};");
-    fill(
-        &engine.volume("config"),
-        &[("kafka_jaas.conf", jaas.as_bytes())],
-    );
+    fill(&engine.volume("config"), &[("kafka_jaas.conf", jaas.as_bytes())]);
     let mut broker = service(
         "kafka1",
         "KAFKA_CFG_ZOOKEEPER_CONNECT=zoo1
@@ -175,14 +153,9 @@ fn start_scripts_jaas_file_and_continued_lines_work() {
 #[test]
 fn health_checks_and_tools_of_other_images_work() {
     let Some(engine) = Engine::new() else { return };
-    let broker = service(
-        "kafka1",
-        "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181\nKAFKA_LOG_DIRS=/bitnami/kafka/data",
-    );
-    let all = start_healthy(
-        &engine,
-        &[broker.mount("records:/bitnami"), service("zoo1", "")],
-    );
+    let broker =
+        service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181\nKAFKA_LOG_DIRS=/bitnami/kafka/data");
+    let all = start_healthy(&engine, &[broker.mount("records:/bitnami"), service("zoo1", "")]);
     let (broker, zookeeper) = (&all[0], &all[1]);
     for line in [
         "echo ruok | nc localhost 2181 | grep imok",
@@ -217,10 +190,7 @@ fn health_checks_and_tools_of_other_images_work() {
         assert_eq!(broker.shell(line).status.code(), Some(1), "{line}");
     }
     let facts = broker.shell("kafka-doctor.sh --facts").success();
-    assert!(
-        facts.contains("/dev/shm/kafka/server.properties"),
-        "{facts}"
-    );
+    assert!(facts.contains("/dev/shm/kafka/server.properties"), "{facts}");
     assert!(!facts.contains("/tmp/kafka-logs"), "{facts}");
     stop_all(all);
 }
@@ -235,11 +205,7 @@ fn broker_starts_before_its_name_has_an_address() {
     let mut all = start_healthy(&engine, &[broker, service("zoo1", "")]);
     all[0].wait_for_log("advertised.listeners=PLAINTEXT://later:9092: later has no address here");
     let hosts = fs::read_to_string(engine.volume("hosts")).unwrap();
-    fs::write(
-        engine.volume("hosts"),
-        hosts.replace(" kafka1", " kafka1 later"),
-    )
-    .unwrap();
+    fs::write(engine.volume("hosts"), hosts.replace(" kafka1", " kafka1 later")).unwrap();
     wait_for_topic(&all[0], "kafka1:9092", "t", "Leader: 1001");
     stop_all(all);
 }
@@ -255,18 +221,11 @@ fn commands_that_bypass_the_entry_point_are_healthy() {
     let all = [
         (service("zoo1", ""), zookeeper.as_str()),
         (service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1"), &broker),
-        (
-            service("kafka2", "KAFKA_ZOOKEEPER_CONNECT=ignored"),
-            "exec sleep infinity",
-        ),
+        (service("kafka2", "KAFKA_ZOOKEEPER_CONNECT=ignored"), "exec sleep infinity"),
     ];
-    let all = start_healthy(
-        &engine,
-        &all.map(|(one, line)| with_command(one, &["sh", "-c", line])),
-    );
-    all[2]
-        .shell("cub kafka-ready -b kafka1:9092 1 600")
-        .success();
+    let all =
+        start_healthy(&engine, &all.map(|(one, line)| with_command(one, &["sh", "-c", line])));
+    all[2].shell("cub kafka-ready -b kafka1:9092 1 600").success();
 }
 
 #[test]

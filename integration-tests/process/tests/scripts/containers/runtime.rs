@@ -126,10 +126,9 @@ impl Network {
     pub(crate) fn run_options(&self, host: u8) -> Vec<String> {
         match self {
             Self::Namespaces(net) => vec![format!("--network=ns:/run/netns/{}", net.host(host))],
-            Self::Docker { name, .. } => vec![
-                format!("--network={name}"),
-                format!("--ip={}", host_address(host)),
-            ],
+            Self::Docker { name, .. } => {
+                vec![format!("--network={name}"), format!("--ip={}", host_address(host))]
+            }
         }
     }
 }

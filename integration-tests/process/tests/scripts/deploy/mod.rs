@@ -49,10 +49,7 @@ fn assert_only_tls_is_open(pis: &Pis) {
 
 /// Runs the command for records that `deploy.sh` has printed in `log`.
 fn assert_tunnel_shows_records(pis: &Pis, log: &str) {
-    let line = log
-        .lines()
-        .find_map(|line| line.strip_prefix("All records:"))
-        .unwrap();
+    let line = log.lines().find_map(|line| line.strip_prefix("All records:")).unwrap();
     let mut ssh = pis.spawn("ssh", pis.ssh(line.trim().strip_prefix("ssh ").unwrap()));
     wait_until("the address", || {
         ssh.assert_running();
@@ -60,9 +57,7 @@ fn assert_tunnel_shows_records(pis: &Pis, log: &str) {
     });
     let printed = ssh.log();
     let mut words = printed.split_whitespace();
-    let path = words
-        .find_map(|word| word.strip_prefix("http://127.0.0.1:7073"))
-        .unwrap();
+    let path = words.find_map(|word| word.strip_prefix("http://127.0.0.1:7073")).unwrap();
     wait_until("a record in the page", || {
         let page = http_get(
             ([127, 0, 0, 1], 7073).into(),
@@ -83,10 +78,7 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     fs::write(pis.file(1, BROKER_FILE), own).unwrap();
     let log = pis.deploy("--packages 1", 0);
     assert!(log.contains("pi-node13:9092,pi-node14:9092,pi-node15:9092"));
-    assert_eq!(
-        pis.on_each("cat /opt/zookeeper_data/myid"),
-        ["1\n", "2\n", "3\n"]
-    );
+    assert_eq!(pis.on_each("cat /opt/zookeeper_data/myid"), ["1\n", "2\n", "3\n"]);
     create_topic(&pis, None);
     let plain = Producer::start(&pis, 1, None);
 
@@ -119,10 +111,7 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
 
     // The client has its topic, and neither another one nor the znodes with the ACLs.
     let topics = |keys, line: &str| {
-        let line = format!(
-            "kafka-topics {} {line}",
-            connection("--command-config", keys)
-        );
+        let line = format!("kafka-topics {} {line}", connection("--command-config", keys));
         run(pis.tool(&line), b"")
     };
     assert!(!log.contains("/tmp/tmp."), "{log}");
@@ -134,10 +123,7 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     assert_tunnel_shows_records(&pis, &log);
     // The doctor finds the machine's own keys.
     let findings = run(pis.ssh("pi-node13 sudo kafka-doctor.sh"), b"").stdout;
-    assert!(
-        !findings.is_empty() && !findings.contains("not asked"),
-        "{findings}"
-    );
+    assert!(!findings.is_empty() && !findings.contains("not asked"), "{findings}");
     let greet = |store: &str| {
         let line = format!(
             "printf srvr | openssl s_client -quiet -connect 10.77.0.1:2281 -cert keys/{store}/client.pem 2>&1 || true"

@@ -51,9 +51,8 @@ pub(super) fn shell(script: &str, folder: &Path) -> String {
 impl Pis {
     /// Boots the machines, and puts the calling thread on their switch. Returns `None` for a skipped test.
     pub(super) fn boot() -> Option<Self> {
-        let missing = ["/usr/sbin/sshd", "/usr/bin/sudo"]
-            .into_iter()
-            .find(|path| !Path::new(path).exists());
+        let missing =
+            ["/usr/sbin/sshd", "/usr/bin/sudo"].into_iter().find(|path| !Path::new(path).exists());
         let reason = netns::unavailable()
             .or(crate::packages::why_no_tree().map(str::to_owned))
             .or(missing.map(|path| format!("{path} is missing")));
@@ -90,10 +89,7 @@ impl Pis {
     }
 
     fn power_on(&self, n: usize) -> Pi {
-        let (own, tests) = (
-            self.path(NAMES[n]),
-            repo_root().join("integration-tests/packages"),
-        );
+        let (own, tests) = (self.path(NAMES[n]), repo_root().join("integration-tests/packages"));
         fs::create_dir_all(own.join("tree")).unwrap();
         fs::write(own.join("hostname"), NAMES[n]).unwrap();
         fs::write(own.join("hosts"), self.hosts(Some(n))).unwrap();
@@ -165,10 +161,7 @@ impl Pis {
         let scripts = [
             ("python3", ""),
             ("dpkg-deb", "mv \"$5\" \"$PACKAGE_DIR/tree\""),
-            (
-                "gzip",
-                "[ \"$1\" != -1 ] || exec cat > /dev/null\nexec /bin/gzip \"$@\"",
-            ),
+            ("gzip", "[ \"$1\" != -1 ] || exec cat > /dev/null\nexec /bin/gzip \"$@\""),
         ];
         for (name, text) in scripts {
             fs::write(tools.join(name), format!("#!/bin/sh\n{text}\n")).unwrap();
@@ -221,10 +214,7 @@ impl Pis {
     }
 
     pub(super) fn spawn(&self, name: &str, command: Command) -> Process {
-        let (_, log) = tempfile::NamedTempFile::new_in(self.dir.path())
-            .unwrap()
-            .keep()
-            .unwrap();
+        let (_, log) = tempfile::NamedTempFile::new_in(self.dir.path()).unwrap().keep().unwrap();
         Process::spawn(name, command, &log)
     }
 

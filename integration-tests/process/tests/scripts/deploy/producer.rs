@@ -48,13 +48,9 @@ impl Producer {
 
     fn values(&self, event: &str) -> Vec<String> {
         let log = self.0.log();
-        let lines = log
-            .lines()
-            .filter_map(|line| serde_json::from_str(line).ok());
+        let lines = log.lines().filter_map(|line| serde_json::from_str(line).ok());
         let events = lines.filter(|line: &Value| line["name"] == event);
-        events
-            .map(|line| line["value"].as_str().unwrap().to_owned())
-            .collect()
+        events.map(|line| line["value"].as_str().unwrap().to_owned()).collect()
     }
 
     #[track_caller]
@@ -76,10 +72,8 @@ impl Producer {
 
 #[track_caller]
 pub(super) fn assert_all_stored(pis: &Pis, keys: Option<&str>, acknowledged: &[String]) {
-    let line = format!(
-        "kafka-get-offsets {} --topic {TOPIC}",
-        connection("--command-config", keys)
-    );
+    let line =
+        format!("kafka-get-offsets {} --topic {TOPIC}", connection("--command-config", keys));
     let ends = run(pis.tool(&line), b"").success();
     let mut stored = BTreeSet::new();
     for end in ends.lines() {

@@ -44,10 +44,7 @@ fn unfit_machines_are_refused_before_any_change() {
         1,
         "printf '#!/bin/sh\\nexec /bin/date -d \"1 day ago\" \"$@\"\\n' > /usr/local/bin/date; chmod +x /usr/local/bin/date",
     );
-    pis.on(
-        2,
-        "mkdir /opt/kafka_data; mount -t tmpfs -o size=20m small /opt/kafka_data",
-    );
+    pis.on(2, "mkdir /opt/kafka_data; mount -t tmpfs -o size=20m small /opt/kafka_data");
     harness::proc::wait_until("the other program to listen", || {
         pis.on(0, "ss -Hltn").contains(":9092")
     });
@@ -66,11 +63,7 @@ fn unfit_machines_are_refused_before_any_change() {
         "mkdir -p /opt/kafka/config /tmp/kafka-logs; echo num.partitions=2 > /opt/kafka/config/server.properties
          echo broker.id=2 > /tmp/kafka-logs/meta.properties",
     );
-    assert_refused(
-        &pis,
-        "",
-        &["pi-node14: /tmp/kafka-logs/meta.properties is data"],
-    );
+    assert_refused(&pis, "", &["pi-node14: /tmp/kafka-logs/meta.properties is data"]);
     pis.on(1, "rm -r /opt/kafka /tmp/kafka-logs");
 
     // Two empty servers would make the third drop its znodes.
@@ -97,11 +90,7 @@ fn unfit_machines_are_refused_before_any_change() {
 #[test]
 fn wrong_arguments_are_refused_before_any_connection() {
     for (script, line, sentence) in [
-        (
-            "deploy.sh",
-            "a b",
-            "two machines stop when either one fails",
-        ),
+        ("deploy.sh", "a b", "two machines stop when either one fails"),
         ("deploy.sh", "a pi@a c", "a is named twice"),
         ("deploy.sh", "a,b,c", "is not a machine"),
         ("deploy.sh", "a:22", "is not a machine"),

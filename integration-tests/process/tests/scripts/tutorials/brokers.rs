@@ -9,16 +9,10 @@ use nix::sys::signal::Signal;
 
 use crate::tutorials::lab::Lab;
 
-const ONE: [&str; 3] = [
-    "broker.id = 1",
-    "listeners=PLAINTEXT://localhost:9093",
-    "log.dirs=/tmp/kafka-logs-1",
-];
-const TWO: [&str; 3] = [
-    "broker.id = 2",
-    "listeners=PLAINTEXT://localhost:9094",
-    "log.dirs=/tmp/kafka-logs-2",
-];
+const ONE: [&str; 3] =
+    ["broker.id = 1", "listeners=PLAINTEXT://localhost:9093", "log.dirs=/tmp/kafka-logs-1"];
+const TWO: [&str; 3] =
+    ["broker.id = 2", "listeners=PLAINTEXT://localhost:9094", "log.dirs=/tmp/kafka-logs-2"];
 
 /// ZooKeeper and the three brokers of the exercise.
 fn start() -> (Lab, [Process; 4]) {
@@ -31,9 +25,7 @@ fn start() -> (Lab, [Process; 4]) {
     lab.edit_server_properties(server, &["log.dirs=/tmp/kafka-logs"]);
     let zookeeper = lab.start("zookeeper-server-start.sh $KAFKA_HOME/config/zookeeper.properties");
     let brokers = ["server", "server-one", "server-two"].map(|name| {
-        lab.start(&format!(
-            "kafka-server-start.sh $KAFKA_HOME/config/{name}.properties"
-        ))
+        lab.start(&format!("kafka-server-start.sh $KAFKA_HOME/config/{name}.properties"))
     });
     for port in [9092, 9093, 9094] {
         lab.wait_for_brokers(port, 3);
@@ -45,9 +37,7 @@ fn start() -> (Lab, [Process; 4]) {
 /// The leaders that `kafka-topics --describe` names, in partition order.
 fn leaders(lab: &Lab, topic: &str) -> Vec<String> {
     let described = lab
-        .run(&format!(
-            "kafka-topics.sh --describe --zookeeper localhost:2181 --topic {topic}"
-        ))
+        .run(&format!("kafka-topics.sh --describe --zookeeper localhost:2181 --topic {topic}"))
         .success();
     let fields = described.lines().skip(1).map(|line| line.split('\t'));
     let field = |mut fields: std::str::Split<'_, char>| {
@@ -59,9 +49,7 @@ fn leaders(lab: &Lab, topic: &str) -> Vec<String> {
 #[test]
 fn several_brokers_share_out_partitions() {
     let (lab, [_zookeeper, _server, _one, mut two]) = start();
-    let ids = lab
-        .run("zookeeper-shell.sh localhost:2181 ls /brokers/ids")
-        .success();
+    let ids = lab.run("zookeeper-shell.sh localhost:2181 ls /brokers/ids").success();
     assert!(ids.contains("[0, 1, 2]"), "{ids}");
 
     lab.run(
@@ -74,11 +62,7 @@ fn several_brokers_share_out_partitions() {
         let leaders = leaders(&lab, "Hello-Kafka");
         leaders.len() == 6 && leaders.iter().cloned().collect::<BTreeSet<_>>() == all
     });
-    for (logs, port) in [
-        ("kafka-logs", 9092),
-        ("kafka-logs-1", 9093),
-        ("kafka-logs-2", 9094),
-    ] {
+    for (logs, port) in [("kafka-logs", 9092), ("kafka-logs-1", 9093), ("kafka-logs-2", 9094)] {
         // Each broker serves what it leads, whichever is the bootstrap server.
         let lines: String = (0..20).map(|n| format!("{port}-{n}\n")).collect();
         let produce =
@@ -88,10 +72,7 @@ fn several_brokers_share_out_partitions() {
             let dir = lab.path("/tmp").join(logs);
             let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
             let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-            names
-                .filter(|name| name.starts_with("Hello-Kafka-"))
-                .count()
-                == 2
+            names.filter(|name| name.starts_with("Hello-Kafka-")).count() == 2
         });
     }
     let mut consumer = lab.start(
@@ -105,10 +86,7 @@ fn several_brokers_share_out_partitions() {
     consumer.signal(Signal::SIGINT);
     consumer.wait();
     let output = consumer.log();
-    assert!(
-        output.contains("Processed a total of 60 messages\n"),
-        "{output}"
-    );
+    assert!(output.contains("Processed a total of 60 messages\n"), "{output}");
 
     // A broker that ends is missed by the others, and is back when it starts again.
     assert_eq!(two.stop().code(), Some(0));
@@ -122,9 +100,6 @@ fn several_brokers_share_out_partitions() {
     let _two = lab.start("kafka-server-start.sh $KAFKA_HOME/config/server-two.properties");
     lab.wait_for_brokers(9094, 3);
     wait_until("every broker to lead again", || {
-        leaders(&lab, "Hello-Kafka")
-            .into_iter()
-            .collect::<BTreeSet<_>>()
-            == all
+        leaders(&lab, "Hello-Kafka").into_iter().collect::<BTreeSet<_>>() == all
     });
 }

@@ -81,10 +81,7 @@ impl Pis {
         let files = [
             ("zoo.cfg".to_owned(), "zookeeper/conf/zoo.cfg"),
             (format!("{name}/myid"), "zookeeper_data/myid"),
-            (
-                format!("{name}/server.properties"),
-                "kafka/config/server.properties",
-            ),
+            (format!("{name}/server.properties"), "kafka/config/server.properties"),
         ];
         for (from, to) in files {
             copy(conf.join(&from), opt.join(to)).unwrap();
@@ -139,19 +136,9 @@ impl Pis {
         let mut command = Command::new("bash");
         let path = std::env::var("PATH").unwrap_or_default();
         command
-            .arg(
-                repo_root()
-                    .join("integration-tests/scenarios/seeds/000")
-                    .join(name),
-            )
+            .arg(repo_root().join("integration-tests/scenarios/seeds/000").join(name))
             .env("PATH", format!("{}:{path}", self.commands().display()));
-        for name in [
-            "SERVER_JVMFLAGS",
-            "JVMFLAGS",
-            "ZOO_LOG_DIR",
-            "LOG_DIR",
-            "KAFKA_OPTS",
-        ] {
+        for name in ["SERVER_JVMFLAGS", "JVMFLAGS", "ZOO_LOG_DIR", "LOG_DIR", "KAFKA_OPTS"] {
             command.env_remove(name);
         }
         run(command, b"").success()
@@ -182,10 +169,9 @@ impl Pis {
     fn wait_for_brokers(&self, machines: &[usize]) {
         for &machine in machines {
             let addr = self.addr(machine, 9092);
-            wait_until(
-                &format!("{} brokers known at {addr}", machines.len()),
-                || broker_count(addr) == Some(machines.len() as i32),
-            );
+            wait_until(&format!("{} brokers known at {addr}", machines.len()), || {
+                broker_count(addr) == Some(machines.len() as i32)
+            });
         }
     }
 
@@ -239,27 +225,16 @@ fn cluster_start_and_stop() {
         return skipped(&why);
     }
     let mut pis = Pis::boot();
-    assert!(
-        pis.script("cluster-start.sh")
-            .ends_with("Thunderbirds Go !\n")
-    );
+    assert!(pis.script("cluster-start.sh").ends_with("Thunderbirds Go !\n"));
     pis.wait_for_leader(&[0, 1, 2]);
     pis.wait_for_brokers(&[0, 1, 2]);
     for machine in 0..3 {
-        let status = pis
-            .on(machine, "/opt/zookeeper/bin/zkServer.sh status")
-            .success();
-        assert!(
-            status.contains("Mode: leader") || status.contains("Mode: follower"),
-            "{status}"
-        );
+        let status = pis.on(machine, "/opt/zookeeper/bin/zkServer.sh status").success();
+        assert!(status.contains("Mode: leader") || status.contains("Mode: follower"), "{status}");
     }
     let topics = "/opt/kafka/bin/kafka-topics.sh --zookeeper localhost:2181";
     let output = pis
-        .on(
-            0,
-            &format!("{topics} --create --replication-factor 1 --partitions 3 --topic test"),
-        )
+        .on(0, &format!("{topics} --create --replication-factor 1 --partitions 3 --topic test"))
         .success();
     assert_eq!(output, "Created topic test.\n");
     let produce = "printf 'test test\\nmessage test\\n' | /opt/kafka/bin/kafka-console-producer.sh \
@@ -290,9 +265,7 @@ fn cluster_of_the_manual_has_no_finding_and_no_warning() {
     let zookeeper = "/opt/zookeeper/bin/zkServer.sh start";
     pis.on(0, zookeeper).success();
     wait_until("the first server to report the others", || {
-        pis.on(0, "grep -r 'No quorum for' /opt/zookeeper/logs")
-            .status
-            .success()
+        pis.on(0, "grep -r 'No quorum for' /opt/zookeeper/logs").status.success()
     });
     for machine in 1..3 {
         pis.on(machine, zookeeper).success();
@@ -303,8 +276,7 @@ fn cluster_of_the_manual_has_no_finding_and_no_warning() {
         pis.on(machine, kafka).success();
         pis.wait_for_brokers(&[0, 1, 2][..=machine]);
     }
-    pis.on(0, &format!("{TOPICS} --create --topic test --partitions 3"))
-        .success();
+    pis.on(0, &format!("{TOPICS} --create --topic test --partitions 3")).success();
     pis.wait_for_recovery(0);
     assert_no_finding(&pis.on(0, "/opt/kafka/bin/kafka-doctor.sh --json"));
     for name in NAMES {
@@ -383,9 +355,7 @@ fn cluster_stop_ends_everything() {
         wait_until("both services to end", || {
             // init, this shell and ps itself
             let left = pis.on(machine, "ps -e -o comm=").success();
-            !left
-                .lines()
-                .any(|name| matches!(name, "zk-server" | "broker"))
+            !left.lines().any(|name| matches!(name, "zk-server" | "broker"))
         });
     }
 }

@@ -73,8 +73,7 @@ const CONSUME: &str = "$KAFKA_HOME/bin/kafka-console-consumer --bootstrap-server
 /// Installs both services, with the tutorial's files, and starts ZooKeeper.
 fn start_zookeeper() -> (Lab, Process) {
     let lab = Lab::install();
-    lab.run("mkdir $KAFKA_HOME/tmp && mkdir $KAFKA_HOME/tmp/zookeeper")
-        .success();
+    lab.run("mkdir $KAFKA_HOME/tmp && mkdir $KAFKA_HOME/tmp/zookeeper").success();
     lab.run("echo 1 > $KAFKA_HOME/tmp/zookeeper/myid").success();
     lab.write("/opt/kafka/etc/kafka/zookeeper.properties", ZOOKEEPER);
     lab.write("/opt/kafka/etc/kafka/server.properties", SERVER);
@@ -89,10 +88,7 @@ fn as_far_as_one_node_goes() {
     let mut broker = lab.start(KAFKA);
     lab.wait_for_brokers(9092, 1);
     zookeeper.assert_running();
-    for key in [
-        "confluent.support.metrics.enable",
-        "offsets.topic.replication.factor",
-    ] {
+    for key in ["confluent.support.metrics.enable", "offsets.topic.replication.factor"] {
         wait_until(&format!("a warning of {key}"), || {
             let warned = |line: &str| line.contains("WARN") && line.contains(key);
             broker.log().lines().any(warned)
@@ -110,16 +106,12 @@ fn as_far_as_one_node_goes() {
     lab.type_into(PRODUCE, "one\ntwo\n").success();
 
     // A group has to wait for the third broker, but a consumer that names the partition needs no group.
-    let read = lab
-        .run(&format!("{CONSUME} --partition 0 --max-messages 2"))
-        .success();
+    let read = lab.run(&format!("{CONSUME} --partition 0 --max-messages 2")).success();
     assert_eq!(read, "one\ntwo\n");
 
     // With one copy of the group's topic the tutorial's line works.
     assert_eq!(broker.stop().code(), Some(0));
-    let mut broker = lab.start(&format!(
-        "{KAFKA} --override offsets.topic.replication.factor=1"
-    ));
+    let mut broker = lab.start(&format!("{KAFKA} --override offsets.topic.replication.factor=1"));
     lab.wait_for_brokers(9092, 1);
     let mut consumer = lab.start(CONSUME);
     wait_until("the consumer to print both lines", || {
@@ -133,11 +125,7 @@ fn as_far_as_one_node_goes() {
     }
     consumer.signal(Signal::SIGINT);
     consumer.wait();
-    assert!(
-        consumer
-            .log()
-            .ends_with("Processed a total of 2 messages\n")
-    );
+    assert!(consumer.log().ends_with("Processed a total of 2 messages\n"));
     let shell = lab.run("zookeeper-shell 192.168.1.122:2181 ls /brokers/ids");
     assert!(shell.success().ends_with("[1]\n"));
     lab.run("kafka-server-stop").success();
@@ -150,9 +138,7 @@ fn as_far_as_one_node_goes() {
 fn two_lines_with_the_tools_of_2_7() {
     let java = java_or_skip!();
     let (lab, _zookeeper) = start_zookeeper();
-    let _broker = lab.start(&format!(
-        "{KAFKA} --override offsets.topic.replication.factor=1"
-    ));
+    let _broker = lab.start(&format!("{KAFKA} --override offsets.topic.replication.factor=1"));
     lab.wait_for_brokers(9092, 1);
     lab.use_tools_of_apache(java, "2.7.0");
     let created = lab.run(&format!("{CREATE} 1")).success();

@@ -63,12 +63,8 @@ impl Lab {
             let inside = out.ends_with(|c: char| c.is_ascii_alphanumeric() || "./-_".contains(c));
             for folder in FOLDERS.iter().filter(|_| !inside) {
                 if rest.starts_with(folder) {
-                    write!(
-                        out,
-                        "{}/",
-                        self.path(folder.trim_end_matches('/')).display()
-                    )
-                    .expect("a String grows");
+                    write!(out, "{}/", self.path(folder.trim_end_matches('/')).display())
+                        .expect("a String grows");
                     rest = &rest[folder.len()..];
                     continue 'text;
                 }
@@ -101,10 +97,7 @@ impl Lab {
         command
             .args(["-c", &self.mapped(line)])
             .current_dir(self.path("/opt"))
-            .env(
-                "PATH",
-                format!("{}:{path}", self.path("/opt/kafka/bin").display()),
-            )
+            .env("PATH", format!("{}:{path}", self.path("/opt/kafka/bin").display()))
             .env("KAFKA_HOME", self.path("/opt/kafka"))
             // Another program may use 8080.
             .env(

@@ -32,9 +32,7 @@ fn one_machine_of_the_manual_has_no_finding_and_no_warning() {
     };
 
     let page = std::fs::read_to_string(repo_root().join("docs/install.md")).unwrap();
-    let lines = ["From source", "Send a record"]
-        .map(|heading| commands(&page, heading))
-        .concat();
+    let lines = ["From source", "Send a record"].map(|heading| commands(&page, heading)).concat();
     let mut output = String::new();
     for line in lines.iter().filter(|line| !line.contains("install.sh")) {
         output = shell(line).success();

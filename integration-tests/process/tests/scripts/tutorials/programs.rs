@@ -17,9 +17,7 @@ const PRODUCE_WITH_KEYS: &str = "kafka-console-producer.sh --broker-list localho
                                  --property parse.key=true";
 
 fn source(name: &str) -> PathBuf {
-    repo_root()
-        .join("integration-tests/scenarios/seeds")
-        .join(name)
+    repo_root().join("integration-tests/scenarios/seeds").join(name)
 }
 
 /// ZooKeeper and one broker, as start-kafka-zookeeper.sh of the exercises starts them.
@@ -27,10 +25,8 @@ fn start() -> Lab {
     let lab = Lab::install();
     lab.edit_zookeeper_properties();
     lab.edit_server_properties("/opt/kafka/config/server.properties", &[]);
-    lab.run("zookeeper-server-start.sh -daemon $KAFKA_HOME/config/zookeeper.properties")
-        .success();
-    lab.run("kafka-server-start.sh -daemon $KAFKA_HOME/config/server.properties")
-        .success();
+    lab.run("zookeeper-server-start.sh -daemon $KAFKA_HOME/config/zookeeper.properties").success();
+    lab.run("kafka-server-start.sh -daemon $KAFKA_HOME/config/server.properties").success();
     lab.wait_for_brokers(9092, 1);
     lab
 }
@@ -67,10 +63,7 @@ fn simple_producer_with_apaches_clients() {
 
     lab.use_tools_of_apache(java, "2.7.0");
     let created = lab.run(CREATE_DATA_STREAM).success();
-    assert!(
-        created.contains("Created topic data_stream.\n"),
-        "{created}"
-    );
+    assert!(created.contains("Created topic data_stream.\n"), "{created}");
 }
 
 #[track_caller]
@@ -96,9 +89,7 @@ fn read_what_was_sent(lab: &Lab, producers: usize) {
 fn received(consumer: &Process) -> Vec<u64> {
     let log = consumer.log();
     let complete = log.rsplit_once('\n').map_or("", |(complete, _)| complete);
-    let lines = complete
-        .lines()
-        .filter_map(|line| line.strip_prefix("offset = "));
+    let lines = complete.lines().filter_map(|line| line.strip_prefix("offset = "));
     let mut offsets = Vec::new();
     for line in lines {
         let (offset, rest) = line.split_once(", ").unwrap();
@@ -155,10 +146,7 @@ fn produce_and_consume_in_python() {
     };
     let lab = start();
     let created = lab.run(CREATE_DATA_STREAM).success();
-    assert!(
-        created.ends_with("Created topic data_stream.\n"),
-        "{created}"
-    );
+    assert!(created.ends_with("Created topic data_stream.\n"), "{created}");
     let script = |name: &str| {
         let mut command = Command::new(&python);
         command
@@ -171,10 +159,7 @@ fn produce_and_consume_in_python() {
     let lines: Vec<&str> = delivered.lines().collect();
     assert_eq!(lines.len(), 10, "{delivered}");
     let start = "Message delivered: <cimpl.Message object at ";
-    assert!(
-        lines.iter().all(|line| line.starts_with(start)),
-        "{delivered}"
-    );
+    assert!(lines.iter().all(|line| line.starts_with(start)), "{delivered}");
 
     let mut consumer = lab.start_command("consume.py", script("001/consume.py"));
     let expected = "Received message: Insérer ici votre premier message

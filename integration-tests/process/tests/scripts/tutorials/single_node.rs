@@ -135,18 +135,15 @@ fn walkthrough_with_our_tools() {
 
     // One that still waits for ZooKeeper stops as well.
     let mut early = lab.start("kafka-server-start.sh $KAFKA_HOME/config/server.properties");
-    wait_until("the port to be taken", || {
-        std::net::TcpStream::connect(lab.addr(9092)).is_ok()
-    });
+    wait_until("the port to be taken", || std::net::TcpStream::connect(lab.addr(9092)).is_ok());
     early.signal(nix::sys::signal::Signal::SIGINT);
     assert_eq!(early.wait().code(), Some(0));
 
     start_both(&lab, &format!("LOG_DIR=/data/logs {START_KAFKA}"));
     assert_logs_in(&lab, "/data/logs");
-    for (consume, last) in [
-        (CONSUME, "Processed a total of 2 messages\n"),
-        (CONSUME_OLD, "Consumed 2 messages\n"),
-    ] {
+    for (consume, last) in
+        [(CONSUME, "Processed a total of 2 messages\n"), (CONSUME_OLD, "Consumed 2 messages\n")]
+    {
         let read = read_both_lines(&lab, consume);
         let expected = format!("test test\nmessage test\n{last}");
         assert!(read.ends_with(&expected), "{read}");
@@ -164,10 +161,8 @@ fn stop_both(lab: &Lab, lines: [&str; 2]) {
 /// cluster-start.sh.
 #[track_caller]
 fn start_both(lab: &Lab, start_kafka: &str) {
-    lab.run("/opt/zookeeper/bin/zkServer.sh start > /dev/null 2>&1 &")
-        .success();
-    lab.run(&format!("{start_kafka} > /dev/null 2>&1 &"))
-        .success();
+    lab.run("/opt/zookeeper/bin/zkServer.sh start > /dev/null 2>&1 &").success();
+    lab.run(&format!("{start_kafka} > /dev/null 2>&1 &")).success();
     lab.wait_for_brokers(9092, 1);
 }
 
@@ -197,8 +192,7 @@ fn two_lines_through_a_topic(lab: &Lab) {
         "Topic: test\tPartitionCount: 1\tReplicationFactor: 1\tConfigs: \n\
          \tTopic: test\tPartition: 0\tLeader: 0\tReplicas: 0\tIsr: 0\n"
     );
-    lab.type_into(PRODUCE, "test test\nmessage test\n")
-        .success();
+    lab.type_into(PRODUCE, "test test\nmessage test\n").success();
     let read = read_both_lines(lab, CONSUME);
     assert!(read.contains("test test\nmessage test\n"), "{read}");
     assert!(read.contains("Processed a total of 2 messages\n"), "{read}");
@@ -220,17 +214,14 @@ fn walkthrough_with_the_tools_of_0_8() {
     start_kafka(&lab);
     lab.use_tools_of_apache(java, "0.8.2.1");
     assert_eq!(lab.run(CREATE).success(), "Created topic \"test\".\n");
-    let listed = lab
-        .run("kafka-topics.sh --list --zookeeper localhost:2181")
-        .success();
+    let listed = lab.run("kafka-topics.sh --list --zookeeper localhost:2181").success();
     assert_eq!(listed, "test\n");
     wait_until("the topic to have a leader", || {
         lab.run(DESCRIBE).success()
             == "Topic:test\tPartitionCount:1\tReplicationFactor:1\tConfigs:\n\
                 \tTopic: test\tPartition: 0\tLeader: 0\tReplicas: 0\tIsr: 0\n"
     });
-    lab.type_into(PRODUCE, "test test\nmessage test\n")
-        .success();
+    lab.type_into(PRODUCE, "test test\nmessage test\n").success();
     let read = read_both_lines(&lab, CONSUME_OLD);
     assert!(read.contains("test test\nmessage test\n"), "{read}");
     assert!(read.contains("Consumed 2 messages\n"), "{read}");

@@ -27,10 +27,7 @@ impl Installed {
         install.arg("--binaries").arg(binaries.parent().unwrap());
         install.arg("--systemd").arg(dir.path().join("units"));
         run(install, b"").success();
-        let installed = Self {
-            dir,
-            port: Port::reserve(),
-        };
+        let installed = Self { dir, port: Port::reserve() };
         let cfg = format!(
             "dataDir={}\ndataLogDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\n\
              admin.enableServer=false\npreAllocSize=64\n{lines}\n",
@@ -98,12 +95,8 @@ impl Installed {
     pub(super) fn fill(&self, count: usize) {
         let mut client = ZkClient::connect(self.port.addr(), 20_000).unwrap();
         for _ in 0..count {
-            let create = CreateRequest {
-                path: "/n-",
-                data: Some(b"x"),
-                acl: vec![Acl::OPEN],
-                flags: 2,
-            };
+            let create =
+                CreateRequest { path: "/n-", data: Some(b"x"), acl: vec![Acl::OPEN], flags: 2 };
             client.must(OpCode::Create, &create);
         }
         // Nothing of it ends by itself later.

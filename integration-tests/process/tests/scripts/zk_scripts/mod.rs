@@ -1,11 +1,7 @@
 //! Operators' scripts other than `zkServer.sh start`, from an installation of its own: the other
 //! commands of zkServer.sh, zkServer-initialize.sh, zkCleanup.sh, the toolkits, systemd's units,
 //! logging.yaml.
-#![allow(
-    clippy::unwrap_used,
-    clippy::disallowed_methods,
-    reason = "a test: drives real processes"
-)]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 mod installed;
 mod share;
@@ -43,25 +39,17 @@ fn zkserver_sh_knows_all_its_commands() {
     let print = run(print, b"");
     assert_eq!(print.status.code(), Some(0));
     let output = print.stdout;
-    assert!(
-        output.contains(" \"-Xmx1g\" \"-Djute.maxbuffer=777\" "),
-        "{output}"
-    );
+    assert!(output.contains(" \"-Xmx1g\" \"-Djute.maxbuffer=777\" "), "{output}");
     let logs = at.path("zookeeper/bin/../logs");
-    for part in [
-        at.path("zookeeper/bin/../lib/zk-server"),
-        at.path("zookeeper/bin/../conf/zoo.cfg"),
-        logs,
-    ] {
+    for part in
+        [at.path("zookeeper/bin/../lib/zk-server"), at.path("zookeeper/bin/../conf/zoo.cfg"), logs]
+    {
         assert!(output.contains(&part.display().to_string()), "{output}");
     }
     // Java's script prints its usage, and that is no failure.
     let no_such = at.run("zkServer.sh");
     assert_eq!(no_such.status.code(), Some(0));
-    for part in [
-        "{start|start-foreground|stop|version|restart|status|print-cmd}",
-        "--check ",
-    ] {
+    for part in ["{start|start-foreground|stop|version|restart|status|print-cmd}", "--check "] {
         assert!(no_such.stderr.contains(part), "{}", no_such.stderr);
     }
     for line in ["--no-such start", "start --no-such"] {
@@ -73,14 +61,9 @@ fn zkserver_sh_knows_all_its_commands() {
     at.start();
     let first = at.pid();
     let restarted = at.run("zkServer.sh restart").success();
-    assert_eq!(
-        restarted,
-        "Stopping zookeeper ... STOPPED\nStarting zookeeper ... STARTED\n"
-    );
+    assert_eq!(restarted, "Stopping zookeeper ... STOPPED\nStarting zookeeper ... STARTED\n");
     assert_ne!(at.pid(), first);
-    wait_until("the second server to serve", || {
-        at.srvr().contains("Mode: standalone")
-    });
+    wait_until("the second server to serve", || at.srvr().contains("Mode: standalone"));
     at.run("zkServer.sh stop").success();
 }
 
@@ -122,24 +105,15 @@ fn scripts_read_zoo_cfg_as_the_server_does() {
 fn an_argument_that_is_not_utf_8_is_refused_with_a_sentence() {
     use std::os::unix::ffi::OsStrExt;
     let word = std::ffi::OsStr::from_bytes(b"caf\xe9");
-    for name in [
-        "zk-server",
-        "zk-cli",
-        "zk-txnlog",
-        "zk-snapshot",
-        "zk-cleanup",
-        "broker",
-        "kafka-tools",
-    ] {
+    for name in
+        ["zk-server", "zk-cli", "zk-txnlog", "zk-snapshot", "zk-cleanup", "broker", "kafka-tools"]
+    {
         let mut command = Command::new(binary(name));
         command.arg(word);
         let finished = run(command, b"");
         assert_eq!(finished.status.code(), Some(1), "{name}: {finished:?}");
         let expected = "the argument \"caf\\xE9\" is not UTF-8: ";
-        assert!(
-            finished.stderr.starts_with(expected),
-            "{name}: {finished:?}"
-        );
+        assert!(finished.stderr.starts_with(expected), "{name}: {finished:?}");
     }
 }
 
@@ -165,9 +139,7 @@ fn zkserver_sh_heeds_its_environment() {
     }
     started.success();
     assert!(at.path("elsewhere.pid").exists() && !at.path("data/zookeeper_server.pid").exists());
-    wait_until("the server to serve", || {
-        four_letter(at.port.addr(), "ruok") == "imok"
-    });
+    wait_until("the server to serve", || four_letter(at.port.addr(), "ruok") == "imok");
     let log = fs::read_to_string(at.path("my/logs/named-by-flag.log")).unwrap();
     for note in ["-Xmx1g", "-XX:+UseG1GC"] {
         assert!(log.contains(note), "{note} is not noted in\n{log}");
@@ -175,10 +147,7 @@ fn zkserver_sh_heeds_its_environment() {
     let mut frame = 778_i32.to_be_bytes().to_vec();
     frame.resize(782, 0);
     let answer = harness::proc::exchange(at.port.addr(), &frame);
-    assert_eq!(
-        answer, b"",
-        "a frame over jute.maxbuffer ends the connection"
-    );
+    assert_eq!(answer, b"", "a frame over jute.maxbuffer ends the connection");
     let mut stop = at.command("zkServer.sh stop");
     stop.env("ZOOPIDFILE", at.path("elsewhere.pid"));
     assert_eq!(run(stop, b"").success(), "Stopping zookeeper ... STOPPED\n");
@@ -211,9 +180,7 @@ fn taken_apart(line: &str) -> Option<(&str, u32, &str)> {
 #[test]
 fn in_the_foreground_the_console_has_the_log() {
     let admin = Port::reserve().number();
-    let at = Installed::new(&format!(
-        "admin.enableServer=true\nadmin.serverPort={admin}"
-    ));
+    let at = Installed::new(&format!("admin.enableServer=true\nadmin.serverPort={admin}"));
     let mut command = at.command("zkServer.sh start-foreground");
     // No user can create this folder, not even root.
     command.env("ZOO_LOG_DIR", "/proc/none/logs");
@@ -229,9 +196,7 @@ fn in_the_foreground_the_console_has_the_log() {
     let log = server.log();
     let lines: Vec<_> = log.lines().filter_map(taken_apart).collect();
     assert!(lines.len() > 20, "{log}");
-    let binding = lines
-        .iter()
-        .find(|(.., message)| message.starts_with("binding"));
+    let binding = lines.iter().find(|(.., message)| message.starts_with("binding"));
     assert_eq!(binding.unwrap().0, "NIOServerCnxnFactory");
 }
 
@@ -303,10 +268,7 @@ fn another_users_server_is_not_reported_as_stopped() {
     wait_until("it to serve", || at.srvr().contains("Mode: "));
     let finished = as_nobody("kafka/bin/zookeeper-server-stop.sh", "");
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
-    assert!(
-        finished.stderr.contains(" belongs to root: "),
-        "{finished:?}"
-    );
+    assert!(finished.stderr.contains(" belongs to root: "), "{finished:?}");
     server.stop();
     let finished = as_nobody("kafka/bin/zookeeper-server-stop.sh", "");
     assert_eq!(finished.stdout, "No zookeeper server to stop\n");
@@ -333,17 +295,10 @@ fn memory_is_given_back() {
     let at = Installed::new("maxClientCnxns=0");
     at.start();
     let connect = || ZkClient::connect(at.port.addr(), 20_000).unwrap();
-    let big = CreateRequest {
-        path: "/big",
-        data: Some(&[7; 900_000]),
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let big =
+        CreateRequest { path: "/big", data: Some(&[7; 900_000]), acl: vec![Acl::OPEN], flags: 0 };
     connect().must(OpCode::Create, &big);
-    let read = PathWatchRequest {
-        path: "/big",
-        watch: false,
-    };
+    let read = PathWatchRequest { path: "/big", watch: false };
     // The library learns from what is freed.
     connect().must(OpCode::GetData, &read);
     let megabytes = || resident_kib(at.pid() as u32).unwrap() / 1024;
@@ -369,15 +324,9 @@ fn zkserver_sh_stop_says_what_is_true() {
     kill(Pid::from_raw(pid), Signal::SIGKILL).unwrap();
     wait_until("its end", || at.srvr().is_empty());
     let file = at.path("data/zookeeper_server.pid");
-    let none = format!(
-        "no zookeeper to stop (process {pid} of {} has ended)\n",
-        file.display()
-    );
+    let none = format!("no zookeeper to stop (process {pid} of {} has ended)\n", file.display());
     let (code, output) = at.output("zkServer.sh stop");
-    assert_eq!(
-        (code, output),
-        (Some(0), format!("Stopping zookeeper ... {none}"))
-    );
+    assert_eq!((code, output), (Some(0), format!("Stopping zookeeper ... {none}")));
     assert!(!file.exists());
 }
 
@@ -426,10 +375,7 @@ fn zkserver_initialize_makes_what_a_first_start_needs() {
     assert_eq!(code, Some(0));
     assert!(output.starts_with("Force enabled, data/txnlog directories will be re-initialized\n"));
     assert!(output.contains("No myid provided"), "{output}");
-    assert_eq!(
-        (at.files("data"), at.files("logs-of-transactions")),
-        (vec![], vec![])
-    );
+    assert_eq!((at.files("data"), at.files("logs-of-transactions")), (vec![], vec![]));
     assert!(!at.path("data/myid").exists());
     // Without the marker there is nothing that a server alone could serve.
     fs::remove_file(at.path("data/initialize")).unwrap();
@@ -465,45 +411,28 @@ fn zkcleanup_removes_what_javas_does() {
         let to = at.path("java").join(folder).join("version-2");
         fs::create_dir_all(&to).unwrap();
         for name in at.files(folder) {
-            fs::copy(
-                at.path(folder).join("version-2").join(&name),
-                to.join(&name),
-            )
-            .unwrap();
+            fs::copy(at.path(folder).join("version-2").join(&name), to.join(&name)).unwrap();
         }
     }
     at.start();
     let of_java = |folder: &str| at.path("java").join(folder).display().to_string();
-    let arguments = [
-        of_java("logs-of-transactions"),
-        of_java("data"),
-        "-n".into(),
-        "4".into(),
-    ];
+    let arguments = [of_java("logs-of-transactions"), of_java("data"), "-n".into(), "4".into()];
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let purge = "org.apache.zookeeper.server.PurgeTxnLog";
-    let javas = java
-        .tool("zookeeper-3.9.5", purge, &arguments, "")
-        .success();
+    let javas = java.tool("zookeeper-3.9.5", purge, &arguments, "").success();
     // The server runs meanwhile; its start may have written one more snapshot.
     let before = at.files("data").len() - names(&at.path("java/data/version-2")).len();
     let output = at.run("zkCleanup.sh -n 4").success();
     let removed = |text: &str| {
-        let lines = text
-            .lines()
-            .filter(|line| line.starts_with("Removing file: "));
-        let mut names: Vec<String> = lines
-            .map(|line| line.rsplit('/').next().unwrap().to_owned())
-            .collect();
+        let lines = text.lines().filter(|line| line.starts_with("Removing file: "));
+        let mut names: Vec<String> =
+            lines.map(|line| line.rsplit('/').next().unwrap().to_owned()).collect();
         names.sort();
         names
     };
     assert!(before > 0 && !removed(&output).is_empty(), "{output}");
     for name in removed(&javas) {
-        assert!(
-            removed(&output).contains(&name),
-            "Java removes {name}\n{output}"
-        );
+        assert!(removed(&output).contains(&name), "Java removes {name}\n{output}");
     }
     assert_eq!(at.files("data").len(), 4, "{:?}", at.files("data"));
     let kept = names(&at.path("java/logs-of-transactions/version-2"));
@@ -531,26 +460,16 @@ fn the_toolkits_scripts_print_files() {
     at.fill(2);
     at.run("zkServer.sh stop").success();
     let log = at.path("logs-of-transactions/version-2/log.1");
-    let output = at
-        .run(&format!("zkTxnLogToolkit.sh -d {}", log.display()))
-        .success();
+    let output = at.run(&format!("zkTxnLogToolkit.sh -d {}", log.display())).success();
     assert!(
         output
             .starts_with("ZooKeeper Transactional Log File with dbid 0 txnlog format version 2\n")
     );
     assert!(output.contains("create /n-0000000001,"), "{output}");
     let snapshot = at.path("data/version-2/snapshot.0");
-    let output = at
-        .run(&format!("zkSnapShotToolkit.sh {}", snapshot.display()))
-        .success();
-    assert!(
-        output.contains("/zookeeper/quota\n  cZxid = 0x"),
-        "{output}"
-    );
-    assert_eq!(
-        at.run("zkTxnLogToolkit.sh /no/such/file").status.code(),
-        Some(1)
-    );
+    let output = at.run(&format!("zkSnapShotToolkit.sh {}", snapshot.display())).success();
+    assert!(output.contains("/zookeeper/quota\n  cZxid = 0x"), "{output}");
+    assert_eq!(at.run("zkTxnLogToolkit.sh /no/such/file").status.code(), Some(1));
 }
 
 #[test]
@@ -586,16 +505,9 @@ fn logs_follow_logging_yaml() {
         at.srvr();
     }
     at.run("zkServer.sh stop").success();
-    assert!(
-        ends(".out") && ends(".log") && ends(".log.1") && !ends(".log.3"),
-        "{:?}",
-        logs()
-    );
+    assert!(ends(".out") && ends(".log") && ends(".log.1") && !ends(".log.3"), "{:?}", logs());
     for name in logs() {
-        assert!(
-            name.starts_with("zookeeper-") && name.contains("-server-"),
-            "{name}"
-        );
+        assert!(name.starts_with("zookeeper-") && name.contains("-server-"), "{name}");
         let text = fs::read_to_string(at.path("zookeeper/logs").join(&name)).unwrap();
         assert!(text.len() <= 2048, "{name} has {} bytes", text.len());
         assert!(name.ends_with(".out") == text.is_empty(), "{name}: {text}");
@@ -608,11 +520,7 @@ fn logs_follow_logging_yaml() {
         "{}, line 1: level: loud is not a level",
         at.path("zookeeper/conf/logging.yaml").display()
     );
-    assert!(
-        refused.stderr.replace("bin/../", "").contains(&why),
-        "{}",
-        refused.stderr
-    );
+    assert!(refused.stderr.replace("bin/../", "").contains(&why), "{}", refused.stderr);
 }
 
 /// Also where no zoo.cfg is yet. None does anything else.
@@ -629,10 +537,7 @@ fn every_script_says_how_it_is_used() {
             let finished = run(help, b"");
             let text = format!("{}{}", finished.stdout, finished.stderr).to_lowercase();
             let told = ["usage", "options:", "-server host:port"];
-            assert!(
-                told.iter().any(|told| text.contains(told)),
-                "{script}: {text}"
-            );
+            assert!(told.iter().any(|told| text.contains(told)), "{script}: {text}");
         }
     }
 }
@@ -644,15 +549,9 @@ fn an_installation_of_apaches_is_kept() {
     let at = Installed::new("");
     let over = at.path("over");
     for (file, text) in [
-        (
-            "zookeeper/bin/zkServer.sh",
-            "ZOOMAIN=org.apache.zookeeper.server.quorum.QuorumPeerMain",
-        ),
+        ("zookeeper/bin/zkServer.sh", "ZOOMAIN=org.apache.zookeeper.server.quorum.QuorumPeerMain"),
         ("zookeeper/conf/zoo_sample.cfg", "clientPort=1"),
-        (
-            "kafka/bin/kafka-run-class.sh",
-            "#!/bin/sh\n# CLASSPATH\necho \"theirs: $*\"",
-        ),
+        ("kafka/bin/kafka-run-class.sh", "#!/bin/sh\n# CLASSPATH\necho \"theirs: $*\""),
         ("kafka/bin/kafka-topics.sh", "theirs"),
         ("kafka/config/server.properties", "broker.id=7"),
     ] {
@@ -664,9 +563,7 @@ fn an_installation_of_apaches_is_kept() {
     let install = || {
         let mut install = Command::new(repo_root().join("scripts/install.sh"));
         install.arg("--prefix").arg(&over);
-        install
-            .arg("--binaries")
-            .arg(binary("zk-server").parent().unwrap());
+        install.arg("--binaries").arg(binary("zk-server").parent().unwrap());
         run(install, b"").success()
     };
     let kept = format!("kept in {}/kafka/bin.apache.", over.display());
@@ -686,10 +583,7 @@ fn an_installation_of_apaches_is_kept() {
         .stdout
     };
     assert_eq!(class("kafka.tools.GetOffsetShell"), "3.9.2\n");
-    assert_eq!(
-        class("kafka.tools.JmxTool"),
-        "theirs: -name x kafka.tools.JmxTool --version\n"
-    );
+    assert_eq!(class("kafka.tools.JmxTool"), "theirs: -name x kafka.tools.JmxTool --version\n");
     assert!(text("kafka/bin/kafka-topics.sh").contains("kafka-env.sh"));
     assert!(text("zookeeper/bin.apache/zkServer.sh").contains("QuorumPeerMain"));
     assert!(!text("zookeeper/bin/zkServer.sh").contains("QuorumPeerMain"));

@@ -43,10 +43,7 @@ fn pages_and_completions_are_linked_under_each_name() {
     for (file, text) in [
         ("man/man1/kafka-topics.1", r"\-\-replication\-factor"),
         ("man/man1/zkBackup.sh.1", r"\-\-restore"),
-        (
-            "zsh/site-functions/_kafka-topics.sh",
-            "--replication-factor",
-        ),
+        ("zsh/site-functions/_kafka-topics.sh", "--replication-factor"),
     ] {
         let found = fs::read_to_string(links.join(file)).unwrap();
         assert!(found.contains(text), "{file}: {found}");
@@ -60,9 +57,7 @@ fn pages_and_completions_are_linked_under_each_name() {
             "${BASH_REMATCH[1]}" "$2" "$3" "$2"; echo "${COMPREPLY[*]}""#;
         let file = links.join("bash-completion/completions").join(script);
         let mut bash = Command::new("bash");
-        bash.args(["-c", complete, "-"])
-            .arg(file)
-            .args([script, word]);
+        bash.args(["-c", complete, "-"]).arg(file).args([script, word]);
         assert_eq!(run(bash, b"").stdout, offered, "{script}");
     }
 }

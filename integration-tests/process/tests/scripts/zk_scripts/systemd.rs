@@ -20,18 +20,11 @@ fn systemd_units_name_what_was_installed() {
         let file = at.path(&format!("units/{unit}.service"));
         let text = fs::read_to_string(&file).unwrap();
         let start = format!("ExecStart={}", at.path(start).display());
-        assert!(
-            text.contains(&start) && !text.contains("@PREFIX@"),
-            "{text}"
-        );
+        assert!(text.contains(&start) && !text.contains("@PREFIX@"), "{text}");
         verify.arg(file);
     }
     // Where systemd-analyze is there, it checks more.
-    if Command::new("systemd-analyze")
-        .arg("--version")
-        .output()
-        .is_ok()
-    {
+    if Command::new("systemd-analyze").arg("--version").output().is_ok() {
         let verified = run(verify, b"");
         assert!(verified.status.success(), "{}", verified.stderr);
     }
@@ -63,31 +56,13 @@ fn zkserver_sh_knows_the_server_of_systemd() {
     wait_until("the server to serve", || at.srvr().contains("Mode: "));
     let pid = server.pid();
     for (line, code, shown, why) in [
-        (
-            "status",
-            0,
-            "Mode: standalone".to_owned(),
-            "systemctl status zookeeper",
-        ),
-        (
-            "start",
-            1,
-            format!("already running as process {pid}."),
-            "systemctl status zookeeper",
-        ),
-        (
-            "stop",
-            1,
-            "FAILED TO STOP".to_owned(),
-            "systemctl stop zookeeper",
-        ),
+        ("status", 0, "Mode: standalone".to_owned(), "systemctl status zookeeper"),
+        ("start", 1, format!("already running as process {pid}."), "systemctl status zookeeper"),
+        ("stop", 1, "FAILED TO STOP".to_owned(), "systemctl stop zookeeper"),
     ] {
         let finished = run_as_unit(&format!("zkServer.sh {line}"), "zookeeper", pid);
         assert_eq!(finished.status.code(), Some(code), "{finished:?}");
-        assert!(
-            finished.stdout.ends_with(&format!("{shown}\n")),
-            "{finished:?}"
-        );
+        assert!(finished.stdout.ends_with(&format!("{shown}\n")), "{finished:?}");
         assert!(finished.stderr.contains(why), "{finished:?}");
         // cron's, which has merely started it
         let finished = run_as_unit(&format!("zkServer.sh {line}"), "cron", pid);

@@ -41,16 +41,8 @@ fn each_script_works() {
     expect("zkCleanup.sh -n 3", 0, "");
     expect(&format!("zkTxnLogToolkit.sh -d {log}"), 0, "/gone");
     expect(&format!("zkSnapShotToolkit.sh {snapshot}"), 0, "/zookeeper");
-    expect(
-        &format!("zkSnapshotRecursiveSummaryToolkit.sh {snapshot} / 1"),
-        0,
-        "/zookeeper",
-    );
-    expect(
-        &format!("zkSnapshotComparer.sh -l {snapshot} -r {snapshot} -b 1 -n 1"),
-        0,
-        "",
-    );
+    expect(&format!("zkSnapshotRecursiveSummaryToolkit.sh {snapshot} / 1"), 0, "/zookeeper");
+    expect(&format!("zkSnapshotComparer.sh -l {snapshot} -r {snapshot} -b 1 -n 1"), 0, "");
     assert_eq!(Vec::from_iter(tested), names(&at.path("zookeeper/bin")));
 }
 
@@ -64,31 +56,19 @@ fn doctor_checks_zookeeper_and_refuses_questions_about_brokers() {
     doctor.env("ZOOCFGDIR", &elsewhere);
     let found = findings(&run(doctor, b""));
     let ids: BTreeSet<_> = found.iter().filter_map(|one| one["id"].as_str()).collect();
-    assert!(
-        ids.contains("purge") && ids.contains("quorum"),
-        "{found:#?}"
-    );
+    assert!(ids.contains("purge") && ids.contains("quorum"), "{found:#?}");
 
     // The doctor is a process of `zk-server` with this file among its arguments, and is not the server.
-    let facts = at
-        .run(&format!(
-            "zkDoctor.sh --facts --config {}/zoo.cfg",
-            elsewhere.display()
-        ))
-        .success();
+    let facts =
+        at.run(&format!("zkDoctor.sh --facts --config {}/zoo.cfg", elsewhere.display())).success();
     assert!(facts.contains(r#""servers":[]"#), "{facts}");
 
     let broker = repo_root().join("conf/server.properties");
-    for arguments in [
-        "--restart 1",
-        "--bootstrap-server pi:9092",
-        &format!("--files {}", broker.display()),
-    ] {
+    for arguments in
+        ["--restart 1", "--bootstrap-server pi:9092", &format!("--files {}", broker.display())]
+    {
         let refused = at.run(&format!("zkDoctor.sh {arguments}"));
         assert_eq!(refused.status.code(), Some(3), "{refused:?}");
-        assert!(
-            refused.stderr.contains("needs the checks of Kafka"),
-            "{refused:?}"
-        );
+        assert!(refused.stderr.contains("needs the checks of Kafka"), "{refused:?}");
     }
 }

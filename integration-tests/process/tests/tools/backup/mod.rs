@@ -35,10 +35,7 @@ fn zk_backup(from: &Path, args: &[&str]) -> Finished {
 
 #[track_caller]
 fn assert_refused(finished: Finished, message: &str) {
-    assert!(
-        !finished.status.success() && finished.stderr.contains(message),
-        "{finished:?}"
-    );
+    assert!(!finished.status.success() && finished.stderr.contains(message), "{finished:?}");
 }
 
 #[track_caller]

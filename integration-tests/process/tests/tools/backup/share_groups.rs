@@ -44,10 +44,8 @@ fn restored_share_group_continues_at_its_start_offset() {
     append("open");
     tool("kafka-backup", "--to BACKUP").success();
 
-    let request = DeleteGroupsRequest {
-        groups_names: vec!["workers".into()],
-        ..Default::default()
-    };
+    let request =
+        DeleteGroupsRequest { groups_names: vec!["workers".into()], ..Default::default() };
     wait_until("the group to be deleted", || {
         (client.call(2, &request).unwrap().results[0].error_code).is_none()
     });

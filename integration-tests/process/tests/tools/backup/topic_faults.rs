@@ -53,17 +53,9 @@ impl Single {
         let dir = tempfile::tempdir().unwrap();
         let zk = ZkConfig::new(&dir.path().join("zk"));
         let zk_server = zk.start_ours();
-        let lines = [
-            "auto.create.topics.enable=false",
-            "log.cleaner.enable=false",
-        ];
+        let lines = ["auto.create.topics.enable=false", "log.cleaner.enable=false"];
         let config = BrokerConfig::new(&dir.path().join("broker"), 1, &zk.connect_string(), &lines);
-        Self {
-            broker: config.start(),
-            config,
-            _zk: (zk_server, zk),
-            dir,
-        }
+        Self { broker: config.start(), config, _zk: (zk_server, zk), dir }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -80,8 +72,7 @@ impl Single {
     }
 
     fn create(&self, topic: &str, lines: &str) {
-        self.tool(&format!("topics --create --topic {topic}"))
-            .success();
+        self.tool(&format!("topics --create --topic {topic}")).success();
         self.produce(topic, lines);
     }
 
@@ -104,8 +95,7 @@ impl Single {
         });
         let count = range.map(|(start, end)| end - start).unwrap();
         let from = format!("--topic {topic} --partition 0 --offset earliest");
-        self.tool(&format!("console-consumer {from} --max-messages {count}"))
-            .success()
+        self.tool(&format!("console-consumer {from} --max-messages {count}")).success()
     }
 
     fn alter(&self, topic: &str, configs: &str) {
@@ -116,9 +106,7 @@ impl Single {
     }
 
     fn configs(&self, topic: &str) -> String {
-        let described = self
-            .tool(&format!("topics --describe --topic {topic}"))
-            .stdout;
+        let described = self.tool(&format!("topics --describe --topic {topic}")).stdout;
         let configs = described.split("Configs:").nth(1).unwrap_or_default();
         let first_line = configs.lines().next().unwrap_or_default();
         let mut configs: Vec<&str> = first_line.trim().split(',').collect();
@@ -130,8 +118,7 @@ impl Single {
         let partition = format!(r#"{{"topic":"{topic}","partition":0,"offset":{offset}}}"#);
         let json = format!(r#"{{"version":1,"partitions":[{partition}]}}"#);
         fs::write(self.path("delete.json"), json).unwrap();
-        self.tool("delete-records --offset-json-file delete.json")
-            .success();
+        self.tool("delete-records --offset-json-file delete.json").success();
     }
 
     /// Starts the broker on a log directory that `fill` has written.
@@ -148,9 +135,7 @@ fn damage(random: &mut Rng, path: &Path, whole: &[u8]) -> Option<Vec<u8>> {
     let mut at = random.below(whole.len() - 1);
     let is_cut = random.chance(40);
     if path.extension().is_some_and(|ending| ending == "log") && random.chance(50) {
-        let sizes: Vec<usize> = Batches::new(whole)
-            .map(|one| one.unwrap().bytes.len())
-            .collect();
+        let sizes: Vec<usize> = Batches::new(whole).map(|one| one.unwrap().bytes.len()).collect();
         let start = sizes[..random.below(sizes.len())].iter().sum::<usize>();
         // The CRC of a batch covers none of its first 17 bytes.
         at = start + if is_cut { 0 } else { random.below(17) };
@@ -181,20 +166,15 @@ fn damaged_backup_is_neither_restored_in_part_nor_continued() {
     let paths: Vec<&PathBuf> = whole.keys().collect();
     for trial in 0..60 {
         let segment = PathBuf::from("logs/t-0/00000000000000000000.log");
-        let path = if random.chance(40) {
-            &segment
-        } else {
-            *random.pick(&paths)
-        };
+        let path = if random.chance(40) { &segment } else { *random.pick(&paths) };
         match damage(&mut random, path, &whole[path]) {
             Some(bytes) => fs::write(backup.join(path), bytes).unwrap(),
             None => fs::remove_file(backup.join(path)).unwrap(),
         }
         let damaged = contents(&backup);
         assert_refused(single.tool("backup --from backup --verify"), "backup");
-        let logs = single.tool(&format!(
-            "backup --from backup --restore-logs logs{trial} --execute"
-        ));
+        let logs =
+            single.tool(&format!("backup --from backup --restore-logs logs{trial} --execute"));
         if *path == segment || path.ends_with("manifest.json") {
             assert_refused(logs, "backup");
             assert!(!single.path(&format!("logs{trial}")).exists());
@@ -209,15 +189,10 @@ fn damaged_backup_is_neither_restored_in_part_nor_continued() {
             logs.success();
             let restored = contents(&single.path(&format!("logs{trial}")));
             assert!(
-                restored
-                    .iter()
-                    .all(|(path, bytes)| whole[&Path::new("logs").join(path)] == *bytes)
+                restored.iter().all(|(path, bytes)| whole[&Path::new("logs").join(path)] == *bytes)
             );
             assert_eq!(restored.len(), whole.len() - 1);
-            assert_lines(
-                &single.tool("backup --to backup").stderr,
-                &["written again"],
-            );
+            assert_lines(&single.tool("backup --to backup").stderr, &["written again"]);
             single.tool("backup --from backup --verify").success();
         }
         for (path, bytes) in &whole {
@@ -233,29 +208,17 @@ fn released_backup_is_verified_and_restored() {
     let mut tar = Command::new("tar");
     let archive =
         repo_root().join("integration-tests/golden/released/topic-backup-334f8a38.tar.xz");
-    tar.current_dir(single.dir.path())
-        .args(["--no-same-owner", "-xJf"])
-        .arg(archive);
+    tar.current_dir(single.dir.path()).args(["--no-same-owner", "-xJf"]).arg(archive);
     run(tar, b"").success();
     let verified = single.tool("backup --from kafka --verify").success();
-    assert_lines(
-        &verified,
-        &["An earlier version", "38363 bytes of 4 topic(s)"],
-    );
+    assert_lines(&verified, &["An earlier version", "38363 bytes of 4 topic(s)"]);
     for (topic, records) in [("plain", 900), ("txn", 500)] {
         let restored = single.tool(&format!("backup --from kafka --restore {topic} --execute"));
-        assert_lines(
-            &restored.success(),
-            &[&format!("Restored {records} record(s)")],
-        );
+        assert_lines(&restored.success(), &[&format!("Restored {records} record(s)")]);
     }
-    single
-        .tool("backup --from kafka --restore-logs logs --execute")
-        .success();
+    single.tool("backup --from kafka --restore-logs logs --execute").success();
     let mut restored = contents(&single.path("logs"));
-    restored
-        .remove(Path::new("log-start-offset-checkpoint"))
-        .unwrap();
+    restored.remove(Path::new("log-start-offset-checkpoint")).unwrap();
     assert_eq!(restored, contents(&single.path("kafka/logs")));
 
     // It has no checksums of offsets and epochs, but their sequence shows the damage.
@@ -282,9 +245,7 @@ fn deleted_records_stay_deleted() {
     let restored = single.tool("backup --from backup --restore t --as r --execute");
     assert_lines(&restored.success(), &["leave out 27 record(s)"]);
     assert_eq!(single.consume("r"), numbers(37..100));
-    single
-        .tool("backup --from backup --restore t --as all --include-deleted --execute")
-        .success();
+    single.tool("backup --from backup --restore t --as all --include-deleted --execute").success();
     assert_eq!(single.consume("all"), numbers(10..100));
 
     single.replace_logs(|single| copy(&single.path("backup/logs"), &single.config.log_dir()));
@@ -313,9 +274,7 @@ fn restore_of_logs_overwrites_nothing_and_continues() {
         let mut refusing = single.config.spawn();
         assert!(!refusing.wait().success());
         assert_lines(&refusing.log(), &["has an unfinished restore"]);
-        single
-            .tool(&format!("{restore} --broker-id 1 --execute"))
-            .success();
+        single.tool(&format!("{restore} --broker-id 1 --execute")).success();
         assert_private(&single.path("broker/logs/t-0"));
     });
     assert_eq!(single.consume("t"), numbers(0..100));
@@ -331,10 +290,7 @@ fn topic_is_restored_against_its_own_settings() {
     single.alter("t", configs);
     single.tool("backup --to backup").success();
     let restored = single.tool("backup --from backup --restore t --as r --execute");
-    let warnings = [
-        "Warning: compaction will delete",
-        "no further records of acks=all",
-    ];
+    let warnings = ["Warning: compaction will delete", "no further records of acks=all"];
     assert_lines(&restored.success(), &warnings);
     wait_until("the topic's own configs", || single.configs("r") == configs);
     assert_eq!(single.consume("r"), values);
@@ -350,19 +306,9 @@ fn misspelt_topic_and_unmeant_folder_are_refused() {
     let waiting = single.tool("backup --to backup --topic orders,later.*");
     assert_lines(&waiting.stderr, &["no topic matches later.*"]);
     waiting.success();
-    for option in [
-        "--to",
-        "--verify --from",
-        "--from backup --execute --restore-logs",
-    ] {
-        assert_refused(
-            single.tool(&format!("backup {option}=~/backup")),
-            "did not expand the ~",
-        );
-        assert_refused(
-            single.tool(&format!("backup {option} nas:/backup")),
-            "of this machine",
-        );
+    for option in ["--to", "--verify --from", "--from backup --execute --restore-logs"] {
+        assert_refused(single.tool(&format!("backup {option}=~/backup")), "did not expand the ~");
+        assert_refused(single.tool(&format!("backup {option} nas:/backup")), "of this machine");
     }
     assert!(!single.path("~").exists() && !single.path("nas:").exists());
 }
@@ -377,21 +323,13 @@ fn interrupt(single: &Single, args: &str, step: &str, is_ready: impl Fn() -> boo
     );
     let screen = single.path("screen");
     let mut command = Command::new("script");
-    command
-        .current_dir(single.dir.path())
-        .args(["-qfec", &line, "/dev/null"]);
-    command
-        .stdin(Stdio::piped())
-        .stdout(fs::File::create(&screen).unwrap());
+    command.current_dir(single.dir.path()).args(["-qfec", &line, "/dev/null"]);
+    command.stdin(Stdio::piped()).stdout(fs::File::create(&screen).unwrap());
     let mut child = command.spawn().unwrap();
     let shown = || fs::read_to_string(&screen).unwrap();
-    wait_until("the line of progress", || {
-        shown().contains(&format!("\r{step}: ")) && is_ready()
-    });
+    wait_until("the line of progress", || shown().contains(&format!("\r{step}: ")) && is_ready());
     child.stdin.as_mut().unwrap().write_all(b"\x03").unwrap();
-    wait_until("the end of the tool", || {
-        child.try_wait().unwrap().is_some()
-    });
+    wait_until("the end of the tool", || child.try_wait().unwrap().is_some());
     assert_eq!(child.wait().unwrap().code(), Some(130), "{}", shown());
     shown()
 }
@@ -404,9 +342,7 @@ fn interrupted_backup_and_restore_continue_as_advised() {
         return skipped("needs script, and env with --default-signal");
     }
     let single = Single::start();
-    let values: String = (0..1_000)
-        .map(|number| format!("{number:010000}\n"))
-        .collect();
+    let values: String = (0..1_000).map(|number| format!("{number:010000}\n")).collect();
     single.create("t", &values);
     single.alter("t", "max.message.bytes=5000");
     single.create("other", "1\n");
@@ -422,10 +358,7 @@ fn interrupted_backup_and_restore_continue_as_advised() {
 
     set_quota("consumer_byte_rate", true);
     let screen = interrupt(&single, "--to backup", "Backing up", || true);
-    assert_lines(
-        &screen,
-        &["Interrupted.", "Run the same command again to continue"],
-    );
+    assert_lines(&screen, &["Interrupted.", "Run the same command again to continue"]);
     assert_refused(single.tool("backup --from backup --verify"), "incomplete");
     set_quota("consumer_byte_rate", false);
     single.tool("backup --to backup").success();
@@ -433,9 +366,7 @@ fn interrupted_backup_and_restore_continue_as_advised() {
 
     set_quota("producer_byte_rate", true);
     let restore = "--from backup --restore t --as r --execute";
-    let screen = interrupt(&single, restore, "Restoring", || {
-        single.offset("r", -1) > Some(0)
-    });
+    let screen = interrupt(&single, restore, "Restoring", || single.offset("r", -1) > Some(0));
     assert_lines(&screen, &["r is incomplete", "again with --resume"]);
     assert!(single.offset("r", -1) < Some(1_000));
     set_quota("producer_byte_rate", false);
@@ -444,9 +375,7 @@ fn interrupted_backup_and_restore_continue_as_advised() {
         single.tool(&format!("backup {restore} --resume")).success();
         assert!(single.consume("r") == values);
     }
-    wait_until("the topic's own configs", || {
-        single.configs("r") == "max.message.bytes=5000"
-    });
+    wait_until("the topic's own configs", || single.configs("r") == "max.message.bytes=5000");
     let foreign = single.tool("backup --from backup --restore t --as other --execute --resume");
     assert_refused(foreign, "not an interrupted restore");
     assert_eq!(single.consume("other"), "1\n");

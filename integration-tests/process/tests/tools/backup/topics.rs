@@ -56,9 +56,7 @@ impl Cluster {
     fn tool(&self, name: &str, args: &[&str]) -> Finished {
         let mut command = Command::new(binary("kafka-tools"));
         let server = self.addrs[&2].to_string();
-        command
-            .args([name, "--bootstrap-server", &server])
-            .args(args);
+        command.args([name, "--bootstrap-server", &server]).args(args);
         run(command, b"")
     }
 
@@ -83,9 +81,7 @@ impl Cluster {
     }
 
     fn create(&mut self, topic: &str, leaders: &[i32], configs: &[(&str, &str)]) {
-        let replicas = leaders
-            .iter()
-            .map(|id| vec![*id, id % 3 + 1, (id + 1) % 3 + 1]);
+        let replicas = leaders.iter().map(|id| vec![*id, id % 3 + 1, (id + 1) % 3 + 1]);
         let mut request = create_on(topic, replicas);
         let config = |(name, value): &(&str, &str)| CreatableTopicConfig {
             name: (*name).into(),
@@ -107,10 +103,7 @@ impl Cluster {
     fn append(&mut self, topic: &str, values: &[&str], options: BatchOptions) {
         let mut builder = BatchBuilder::new(options);
         for (index, value) in values.iter().enumerate() {
-            let header = Header {
-                key: b"header",
-                value: (index == 0).then_some(value.as_bytes()),
-            };
+            let header = Header { key: b"header", value: (index == 0).then_some(value.as_bytes()) };
             let key = format!("key of {value}");
             let value = Some(value.as_bytes()).filter(|value| !value.is_empty());
             let timestamp = 1000 + key.len() as i64 - index as i64;
@@ -127,11 +120,8 @@ impl Cluster {
     /// Writes one record in a transaction, and commits it, aborts it or leaves it open.
     fn transact(&mut self, topic: &str, value: &str, commits: Option<bool>) {
         let coordinator = |client: &mut Client| {
-            let request = FindCoordinatorRequest {
-                key: topic.into(),
-                key_type: 1,
-                ..Default::default()
-            };
+            let request =
+                FindCoordinatorRequest { key: topic.into(), key_type: 1, ..Default::default() };
             Some(client.ask(2, &request).ok()?.node_id)
         };
         let init = InitProducerIdRequest {
@@ -217,10 +207,7 @@ impl Cluster {
 
     /// Writes the offsets 0 to 9: three records, an aborted and a committed transaction, two records, an open one.
     fn fill(&mut self, topic: &str) {
-        let gzip = BatchOptions {
-            compression: Compression::Gzip,
-            ..Default::default()
-        };
+        let gzip = BatchOptions { compression: Compression::Gzip, ..Default::default() };
         self.append(topic, &["a", "", "größe"], gzip);
         self.transact(topic, "aborted", Some(false));
         self.transact(topic, "committed", Some(true));
@@ -258,9 +245,7 @@ fn check_no_group_is_ahead(backup: &Path) {
 
 /// Returns the records of [`Cluster::fill`] that a restore produces, with their new offsets.
 fn restored(original: &[Found]) -> Vec<Found> {
-    let kept = original
-        .iter()
-        .filter(|(offset, _)| ![3, 9].contains(offset));
+    let kept = original.iter().filter(|(offset, _)| ![3, 9].contains(offset));
     (0..).zip(kept.map(|(_, record)| record.clone())).collect()
 }
 
@@ -276,10 +261,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     let mut brokers: Vec<Process> = configs.iter().map(BrokerConfig::start).collect();
     let mut cluster = Cluster::new((1..).zip(configs.iter().map(BrokerConfig::addr)).collect());
     cluster.create("load", &[1, 2, 3], &[]);
-    let keys = [
-        ("max.message.bytes", "2000"),
-        ("message.timestamp.type", "LogAppendTime"),
-    ];
+    let keys = [("max.message.bytes", "2000"), ("message.timestamp.type", "LogAppendTime")];
     cluster.create("test", &[3, 1], &keys);
     cluster.create("kept", &[1], &[]);
     let load = Load::start(&cluster.addrs, "load", 3);
@@ -297,9 +279,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
         let mut segment = fs::OpenOptions::new().append(true).open(segment).unwrap();
         segment.write_all(b"half of a batch").unwrap();
     }
-    cluster
-        .tool("kafka-topics", &["--delete", "--topic", "test"])
-        .success();
+    cluster.tool("kafka-topics", &["--delete", "--topic", "test"]).success();
     wait_until("the backup to miss the topic", || {
         cluster.tool("kafka-backup", &["--to", text(&backup)]);
         let listed = cluster.tool("kafka-backup", &["--from", text(&backup), "--list"]);
@@ -336,10 +316,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     assert_refused(restore(&cluster, "test --execute"), "name one with --as");
 
     cluster.append("test", &["newer"], BatchOptions::default());
-    assert_lines(
-        &cluster.back_up(&backup),
-        &["test was deleted and created again"],
-    );
+    assert_lines(&cluster.back_up(&backup), &["test was deleted and created again"]);
     assert_refused(restore(&cluster, "test --as test2"), "--generation");
     restore(&cluster, "test --as test2 --generation 1 --execute").success();
     assert_eq!(cluster.read("test2", 0), restored(&original));
@@ -354,9 +331,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     let json = dir.join("delete.json");
     let partitions = r#"{"version":1,"partitions":[{"topic":"trimmed","partition":0,"offset":2}]}"#;
     fs::write(&json, partitions).unwrap();
-    cluster
-        .tool("kafka-delete-records", &["--offset-json-file", text(&json)])
-        .success();
+    cluster.tool("kafka-delete-records", &["--offset-json-file", text(&json)]).success();
     wait_until("a backup without new records", || {
         cluster.back_up(&backup).contains("Added 0 bytes")
     });
@@ -364,13 +339,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     assert_private(&backup);
     let zk_folder = dir.join("zk-backup");
     zk_backup(&zk.data_dir(), &["--to", text(&zk_folder)]).success();
-    let partitions = [
-        ("load", 0),
-        ("load", 1),
-        ("load", 2),
-        ("test", 0),
-        ("kept", 0),
-    ];
+    let partitions = [("load", 0), ("load", 1), ("load", 2), ("test", 0), ("kept", 0)];
     let wanted = partitions.map(|(topic, index)| (topic, index, cluster.read(topic, index)));
 
     let damaged = backup.join("replaced/test.1/test-0/00000000000000000000.log");
@@ -390,14 +359,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     cluster.read("alone", 0);
     brokers[2].stop();
     let partial = dir.join("partial");
-    let args = [
-        "--to",
-        text(&partial),
-        "--topic",
-        "alone,kept",
-        "--timeout",
-        "2000",
-    ];
+    let args = ["--to", text(&partial), "--topic", "alone,kept", "--timeout", "2000"];
     assert_refused(cluster.tool("kafka-backup", &args), "alone-0: ");
     let topics = &manifest(&partial)["topics"];
     assert_eq!(topics[0]["partitions"][0]["has_failed"], true);
@@ -431,12 +393,7 @@ fn start_from_backup(
     let restore_logs = |id: i32, log_dir: &Path| {
         let mut command = Command::new(binary("kafka-tools"));
         command.args(["kafka-backup", "--from", text(backup), "--execute"]);
-        command.args([
-            "--restore-logs",
-            text(log_dir),
-            "--broker-id",
-            &id.to_string(),
-        ]);
+        command.args(["--restore-logs", text(log_dir), "--broker-id", &id.to_string()]);
         let printed = run(command, b"").success();
         super::assert_lines(&printed, &["The topics were backed up at 2"]);
     };
@@ -470,9 +427,7 @@ fn start_from_backup(
         let starts = cluster.tool("kafka-get-offsets", &["--topic", "trimmed", "--time", "-2"]);
         starts.stdout.contains("trimmed:0:2")
     });
-    wait_until("the group's offset", || {
-        cluster.committed("billing", "kept") == Some(7)
-    });
+    wait_until("the group's offset", || cluster.committed("billing", "kept") == Some(7));
     // The transaction that was open holds no consumer back, and stays invisible.
     cluster.append("kept", &["after"], BatchOptions::default());
     let args =
@@ -487,15 +442,7 @@ fn start_from_backup(
     copy(backup, &continued);
     let output = cluster.back_up(&continued);
     assert!(!output.contains("generation"), "{output}");
-    let args = [
-        "--from",
-        text(&continued),
-        "--restore",
-        "kept",
-        "--as",
-        "copy",
-        "--execute",
-    ];
+    let args = ["--from", text(&continued), "--restore", "kept", "--as", "copy", "--execute"];
     cluster.tool("kafka-backup", &args).success();
     assert_eq!(cluster.read("copy", 0), restored(&cluster.read("kept", 0)));
 }

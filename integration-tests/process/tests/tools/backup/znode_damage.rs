@@ -40,9 +40,7 @@ fn make_backup(dir: &Path) -> (PathBuf, PathBuf) {
 
 fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let paths = fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
-    let mut files: Vec<_> = paths
-        .map(|it| (it.clone(), fs::read(it).unwrap()))
-        .collect();
+    let mut files: Vec<_> = paths.map(|it| (it.clone(), fs::read(it).unwrap())).collect();
     files.sort();
     files
 }
@@ -81,12 +79,7 @@ fn damaged_backup_is_refused_by_every_command() {
             &["history", "/"],
             &["--restore", "/"],
             &["--to", text(&data_dir)],
-            &[
-                "--zoo-cfg",
-                text(&zoo_cfg),
-                "--restore-data-dir",
-                "--execute",
-            ],
+            &["--zoo-cfg", text(&zoo_cfg), "--restore-data-dir", "--execute"],
         ] {
             assert_refused(zk_backup(&backup, args), "is damaged");
         }
@@ -95,10 +88,8 @@ fn damaged_backup_is_refused_by_every_command() {
         assert!(!data_dir.exists());
     };
 
-    let (folders, source_folders) = (
-        Folders::new(&backup, &backup),
-        Folders::new(&source, &source),
-    );
+    let (folders, source_folders) =
+        (Folders::new(&backup, &backup), Folders::new(&source, &source));
     assert_eq!(files(&backup).len(), 8);
     for (path, whole) in files(&backup) {
         let versions = damaged_versions(&whole, &mut random);
@@ -140,10 +131,7 @@ fn backup_without_manifest_is_checked_by_its_content() {
             let is_undetectable = version.len() == one_record && name != "log.100000001";
             fs::write(&path, &version).unwrap();
             let is_refused = check_source(&folders).is_err();
-            assert!(
-                is_refused || is_in_header || is_undetectable,
-                "{name}: {version:?}"
-            );
+            assert!(is_refused || is_in_header || is_undetectable, "{name}: {version:?}");
         }
         fs::write(&path, whole).unwrap();
     }
@@ -156,10 +144,7 @@ fn backup_without_manifest_is_checked_by_its_content() {
     zk_backup(&source, &["--to", text(&backup)]).success();
     assert_eq!(zk_backup(&backup, &["--verify"]).stderr, "");
     fs::remove_file(backup.join("log.200000001")).unwrap();
-    assert_refused(
-        zk_backup(&backup, &["get", "/"]),
-        "log.200000001 is missing",
-    );
+    assert_refused(zk_backup(&backup, &["get", "/"]), "log.200000001 is missing");
 }
 
 #[test]
@@ -212,21 +197,10 @@ fn data_dir_restore_overwrites_nothing() {
     let [zoo_cfg, data, logs] = ["zoo.cfg", "data", "logs"].map(|name| dir.path().join(name));
     let lines = format!("dataDir={}\ndataLogDir={}", text(&data), text(&logs));
     fs::write(&zoo_cfg, lines).unwrap();
-    let args = [
-        "--zoo-cfg",
-        text(&zoo_cfg),
-        "--restore-data-dir",
-        "--execute",
-    ];
-    assert_lines(
-        &zk_backup(&backup, &args[..3]).success(),
-        &["copy 7 file(s)"],
-    );
+    let args = ["--zoo-cfg", text(&zoo_cfg), "--restore-data-dir", "--execute"];
+    assert_lines(&zk_backup(&backup, &args[..3]).success(), &["copy 7 file(s)"]);
     assert!(!data.exists());
-    assert_lines(
-        &zk_backup(&backup, &args).success(),
-        &["Restored 7 file(s)"],
-    );
+    assert_lines(&zk_backup(&backup, &args).success(), &["Restored 7 file(s)"]);
     let (data, logs) = (data.join("version-2"), logs.join("version-2"));
     assert_private(&data);
     let restored = (files(&data), files(&logs));
@@ -235,10 +209,7 @@ fn data_dir_restore_overwrites_nothing() {
     // An interrupted restore has not renamed its oldest snapshot.
     let oldest = &restored.0[2].0;
     fs::rename(oldest, data.join("writing.snapshot.100000000.gz")).unwrap();
-    assert_lines(
-        &zk_backup(&backup, &args).success(),
-        &["Restored 1 file(s)"],
-    );
+    assert_lines(&zk_backup(&backup, &args).success(), &["Restored 1 file(s)"]);
     assert_eq!((files(&data), files(&logs)), restored);
 
     for name in ["log.200000003", "log.200000001"] {
@@ -252,12 +223,9 @@ fn data_dir_restore_overwrites_nothing() {
 #[test]
 fn remote_and_unexpanded_folders_are_refused() {
     let dir = tempfile::tempdir().unwrap();
-    for option in [
-        "--to=~/backup",
-        "--to=nas:/backup",
-        "--from=~/backup",
-        "--zoo-cfg=~/conf/zoo.cfg",
-    ] {
+    for option in
+        ["--to=~/backup", "--to=nas:/backup", "--from=~/backup", "--zoo-cfg=~/conf/zoo.cfg"]
+    {
         assert_refused(zk_backup(dir.path(), &[option]), "begin with ./");
     }
 }

@@ -17,19 +17,9 @@ pub(super) const EPOCH: i64 = 1 << 32;
 
 /// A transaction that sets the data of `/` to its zxid.
 fn record(zxid: i64, client_id: i64) -> Vec<u8> {
-    let header = TxnHeader {
-        client_id,
-        cxid: 0,
-        zxid,
-        time: 0,
-        op: OpCode::SetData.code(),
-    };
+    let header = TxnHeader { client_id, cxid: 0, zxid, time: 0, op: OpCode::SetData.code() };
     let data = format!("{zxid:#x}");
-    let body = SetDataTxn {
-        path: "/",
-        data: Some(data.as_bytes()),
-        version: 1,
-    };
+    let body = SetDataTxn { path: "/", data: Some(data.as_bytes()), version: 1 };
     [header.to_vec(), body.to_vec()].concat()
 }
 
@@ -65,13 +55,8 @@ fn ensemble_restored_from_an_older_copy_leaves_the_backup_unchanged() {
         write_snapshot(&source, 0);
         let back_up = || zk_backup(&source, &["--to", text(&backup)]);
         back_up().success();
-        let header = |zxid, time, op: OpCode| TxnHeader {
-            client_id: 2,
-            cxid: 0,
-            zxid,
-            time,
-            op: op.code(),
-        };
+        let header =
+            |zxid, time, op: OpCode| TxnHeader { client_id: 2, cxid: 0, zxid, time, op: op.code() };
         let older = log(&[EPOCH + 1], 1);
         let mut newer = older.clone();
         let created = header(EPOCH + 2, 0, OpCode::CreateSession).to_vec();
@@ -147,14 +132,8 @@ fn backup_never_mixes_histories() {
     assert_refused(back_up(), "past the end of the file");
     // A server writes into zeros that it has reserved.
     fs::write(&first_log, [torn, &[0; 4096]].concat()).unwrap();
-    assert_lines(
-        &back_up().success(),
-        &["1 snapshot(s) and 3 transaction(s)"],
-    );
-    assert_lines(
-        &back_up().success(),
-        &["0 snapshot(s) and 0 transaction(s)"],
-    );
+    assert_lines(&back_up().success(), &["1 snapshot(s) and 3 transaction(s)"]);
+    assert_lines(&back_up().success(), &["0 snapshot(s) and 0 transaction(s)"]);
 
     let mut damaged = log(&zxids, 1);
     damaged[whole.len() + 20] ^= 1;

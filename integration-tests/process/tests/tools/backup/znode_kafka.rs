@@ -32,31 +32,21 @@ fn produce_large_record(broker: SocketAddr) -> (bool, bool) {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(0, None, Some(&[0; 5000]), std::iter::empty());
     let request = produce("t", -1, batch.build().unwrap());
-    let response = RawKafka::connect(broker)
-        .unwrap()
-        .call(7, &request)
-        .unwrap();
+    let response = RawKafka::connect(broker).unwrap().call(7, &request).unwrap();
     let error = response.responses[0].partition_responses[0].error_code;
     (error.is_none(), response.throttle_time_ms.0 > 0)
 }
 
 /// Removes settings after a backup, restores `root`, and waits until the running broker has them again.
 fn check_restored_settings(setup: &Setup, broker: SocketAddr, chroot: &str, root: &str) {
-    let acls = [
-        "--topic t",
-        "--transactional-id pay",
-        "--group app --resource-pattern-type prefixed",
-    ];
+    let acls =
+        ["--topic t", "--transactional-id pay", "--group app --resource-pattern-type prefixed"];
     // An idle session would expire while the broker starts.
     let client = || connect(setup.config.addr());
     let quota = "kafka-configs --entity-type clients --entity-default --alter";
     let user = "kafka-configs --entity-type users --entity-name ann";
     let has_user = || tool(broker, &format!("{user} --describe")).contains("SCRAM-SHA-256");
-    let count_acls = || {
-        tool(broker, "kafka-acls --list")
-            .matches("User:guest")
-            .count()
-    };
+    let count_acls = || tool(broker, "kafka-acls --list").matches("User:guest").count();
     for topic in ["t", "deleted"] {
         tool(broker, &format!("kafka-topics --create --topic {topic}"));
     }
@@ -68,14 +58,8 @@ fn check_restored_settings(setup: &Setup, broker: SocketAddr, chroot: &str, root
             ),
         );
     }
-    tool(
-        broker,
-        &format!("{user} --alter --add-config SCRAM-SHA-256=[password=secret]"),
-    );
-    tool(
-        broker,
-        &format!("{quota} --add-config producer_byte_rate=100"),
-    );
+    tool(broker, &format!("{user} --alter --add-config SCRAM-SHA-256=[password=secret]"));
+    tool(broker, &format!("{quota} --add-config producer_byte_rate=100"));
     wait_until("the first settings", || {
         count_acls() == 3 && has_user() && produce_large_record(broker) == (true, true)
     });
@@ -84,18 +68,9 @@ fn check_restored_settings(setup: &Setup, broker: SocketAddr, chroot: &str, root
     for resource in acls {
         tool(broker, &format!("kafka-acls --remove --force {resource}"));
     }
-    tool(
-        broker,
-        &format!("{user} --alter --delete-config SCRAM-SHA-256"),
-    );
-    tool(
-        broker,
-        "kafka-configs --topic t --alter --add-config max.message.bytes=1000",
-    );
-    tool(
-        broker,
-        &format!("{quota} --delete-config producer_byte_rate"),
-    );
+    tool(broker, &format!("{user} --alter --delete-config SCRAM-SHA-256"));
+    tool(broker, "kafka-configs --topic t --alter --add-config max.message.bytes=1000");
+    tool(broker, &format!("{quota} --delete-config producer_byte_rate"));
     tool(broker, "kafka-topics --alter --topic t --partitions 2");
     tool(broker, "kafka-topics --delete --topic deleted");
     let path = |name: &str| format!("{chroot}/{name}");
@@ -115,19 +90,9 @@ fn check_restored_settings(setup: &Setup, broker: SocketAddr, chroot: &str, root
         count_acls() == 3 && has_user() && produce_large_record(broker) == (true, true)
     });
     assert_eq!(content(&mut client(), &path("brokers/topics")), topics);
-    assert_eq!(
-        client().synced(&path("config/topics/deleted")).unwrap(),
-        None
-    );
-    for name in [
-        "brokers",
-        "brokers/topics/t",
-        "brokers/topics/deleted/partitions/0",
-    ] {
-        assert_refused(
-            setup.restore(&path(name), &["--execute"]),
-            "belongs to Kafka's brokers",
-        );
+    assert_eq!(client().synced(&path("config/topics/deleted")).unwrap(), None);
+    for name in ["brokers", "brokers/topics/t", "brokers/topics/deleted/partitions/0"] {
+        assert_refused(setup.restore(&path(name), &["--execute"]), "belongs to Kafka's brokers");
     }
 }
 
@@ -145,10 +110,7 @@ fn restored_settings_are_in_force_on_our_broker() {
 fn restored_settings_are_in_force_on_apaches_broker() {
     let java = java_or_skip!();
     let setup = Setup::new();
-    let (dir, connect) = (
-        setup.dir.path().join("broker"),
-        setup.config.connect_string(),
-    );
+    let (dir, connect) = (setup.dir.path().join("broker"), setup.config.connect_string());
     let broker = JavaBroker::start(java, "3.9.2", &dir, 1, &connect, &LINES);
     check_restored_settings(&setup, broker.addr(), "", "/");
 }
@@ -160,18 +122,12 @@ fn restore_never_sets_kafkas_counters_back() {
     let owned = |number: i32| {
         [
             ("/controller_epoch", number.to_string()),
-            (
-                "/latest_producer_id_block",
-                format!(r#"{{"block_end":"{number}"}}"#),
-            ),
+            ("/latest_producer_id_block", format!(r#"{{"block_end":"{number}"}}"#)),
             (state, format!(r#"{{"leader_epoch":{number}}}"#)),
         ]
     };
     let request = "/admin/delete_topics/t";
-    let parents = state
-        .match_indices('/')
-        .skip(1)
-        .map(|(end, _)| &state[..end]);
+    let parents = state.match_indices('/').skip(1).map(|(end, _)| &state[..end]);
     for path in parents.chain(["/brokers/ids", "/admin", "/admin/delete_topics", request]) {
         create(&mut setup.client, path, b"", Acl::OPEN, 0);
     }

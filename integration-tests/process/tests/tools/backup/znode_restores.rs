@@ -83,26 +83,15 @@ fn znode_gets_its_acl_before_its_data() {
     setup.restore_with_login("/key").success();
     assert_eq!(content(&mut setup.client, "/key"), wanted);
     let history = zk_backup(&setup.config.data_dir(), &["history", "/key"]).success();
-    let changes: Vec<&str> = history
-        .lines()
-        .map(|it| it.split(' ').nth(5).unwrap())
-        .collect();
-    assert!(
-        changes.ends_with(&["create", "setAcl", "set", "setAcl"]),
-        "{history}"
-    );
+    let changes: Vec<&str> = history.lines().map(|it| it.split(' ').nth(5).unwrap()).collect();
+    assert!(changes.ends_with(&["create", "setAcl", "set", "setAcl"]), "{history}");
 }
 
 #[test]
 fn hidden_hash_of_another_password_gets_no_data() {
     let mut setup = Setup::new();
     let writer = Acl::new(perms::READ | perms::WRITE, OWNER.id);
-    let acl = |hash| {
-        vec![
-            writer.clone(),
-            Acl::new(perms::ALL, Id::new("digest", hash)),
-        ]
-    };
+    let acl = |hash| vec![writer.clone(), Acl::new(perms::ALL, Id::new("digest", hash))];
     create(&mut setup.client, "/key", b"secret", Acl::OPEN, 0);
     set_acl(&mut setup.client, "/key", acl("owner:right"));
     setup.back_up();
@@ -138,20 +127,12 @@ fn sequence_numbers_do_not_repeat_after_restore() {
         for node in setup.client.below("/q").iter().rev() {
             delete(&mut setup.client, &node.path);
         }
-        let skipped = setup
-            .restore(root, &["--at", at, "--skip-counters"])
-            .success();
+        let skipped = setup.restore(root, &["--at", at, "--skip-counters"]).success();
         assert!(!skipped.contains("counter"), "{skipped}");
         let options = ["--at", at, "--execute"];
         let plan = setup.restore(root, &options).success();
-        assert_lines(
-            &plan,
-            &["of /q from 7 on", " writes, and ", "Stop the clients"],
-        );
-        assert_lines(
-            &setup.restore(root, &options).success(),
-            &["Nothing to restore"],
-        );
+        assert_lines(&plan, &["of /q from 7 on", " writes, and ", "Stop the clients"]);
+        assert_lines(&setup.restore(root, &options).success(), &["Nothing to restore"]);
         assert_eq!(setup.create_sequential(), "/q/n-0000000007");
     }
 }
@@ -162,13 +143,8 @@ fn write_queue(dir: &Path, time_ms: i64, counter: i32) {
     write_snapshot(dir, 1);
     let mut bytes = log(&[], 1);
     for (zxid, path, parent_cversion) in [(2, "/q", 1), (3, "/q/last", counter)] {
-        let header = TxnHeader {
-            client_id: 1,
-            cxid: 0,
-            zxid,
-            time: time_ms,
-            op: OpCode::Create.code(),
-        };
+        let header =
+            TxnHeader { client_id: 1, cxid: 0, zxid, time: time_ms, op: OpCode::Create.code() };
         let body = CreateTxn {
             path,
             data: Some(b"data"),
@@ -201,24 +177,13 @@ fn long_restore_shows_cost_progress_and_advice() {
         setup.config.connect_string()
     );
     let mut command = Command::new("script");
-    command
-        .args(["-qefc", &line, "/dev/null"])
-        .env("SHELL", "/bin/sh");
+    command.args(["-qefc", &line, "/dev/null"]).env("SHELL", "/bin/sh");
     let mut terminal = Process::spawn("script", command, &setup.dir.path().join("terminal"));
-    wait_until("the progress line", || {
-        terminal.log().contains(" of 200000000 writes")
-    });
-    let pid = fs::read_to_string(pid_file)
-        .unwrap()
-        .trim()
-        .parse()
-        .unwrap();
+    wait_until("the progress line", || terminal.log().contains(" of 200000000 writes"));
+    let pid = fs::read_to_string(pid_file).unwrap().trim().parse().unwrap();
     kill(Pid::from_raw(pid), Signal::SIGINT).unwrap();
     assert_eq!(terminal.wait().code(), Some(130));
-    assert_lines(
-        &terminal.log(),
-        &["Interrupted.", "Run the command again to continue"],
-    );
+    assert_lines(&terminal.log(), &["Interrupted.", "Run the command again to continue"]);
 
     let rest = setup.restore("/q", &[]).success();
     assert!(!rest.contains("create /q"), "{rest}");
@@ -233,9 +198,7 @@ fn printed_time_that_occurs_twice_leads_back() {
     write_queue(dir.path(), 1_603_589_400_000, 1);
     let in_berlin = |args: &[&str]| {
         let mut command = Command::new(binary("zk-server"));
-        command
-            .arg0("zk-backup")
-            .env("TZ", "CET-1CEST,M3.5.0,M10.5.0/3");
+        command.arg0("zk-backup").env("TZ", "CET-1CEST,M3.5.0,M10.5.0/3");
         command.arg("--from").arg(dir.path()).args(args);
         run(command, b"")
     };
@@ -243,8 +206,5 @@ fn printed_time_that_occurs_twice_leads_back() {
     let time = history.split(" 0x").next().unwrap();
     assert_eq!(time, "2020-10-25 02:30:00.000+01:00");
     assert_eq!(in_berlin(&["--at", time, "get", "/q"]).success(), "data\n");
-    assert_refused(
-        in_berlin(&["--at", "2020-10-25 02:30", "get", "/q"]),
-        "occurs twice",
-    );
+    assert_refused(in_berlin(&["--at", "2020-10-25 02:30", "get", "/q"]), "occurs twice");
 }

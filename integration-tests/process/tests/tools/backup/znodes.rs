@@ -36,26 +36,14 @@ pub(super) fn create(
     acl: Acl<'_>,
     flags: i32,
 ) -> String {
-    let request = CreateRequest {
-        path,
-        data: Some(data),
-        acl: vec![acl],
-        flags,
-    };
+    let request = CreateRequest { path, data: Some(data), acl: vec![acl], flags };
     let reply = client.must(OpCode::Create, &request);
     PathResponse::from_bytes(&reply).unwrap().path.to_owned()
 }
 
 pub(super) fn set(client: &mut ZkClient, path: &str, data: &str) {
     let (data, version) = (Some(data.as_bytes()), -1);
-    client.must(
-        OpCode::SetData,
-        &SetDataRequest {
-            path,
-            data,
-            version,
-        },
-    );
+    client.must(OpCode::SetData, &SetDataRequest { path, data, version });
 }
 
 pub(super) fn set_acl(client: &mut ZkClient, path: &str, acl: Vec<Acl<'_>>) {
@@ -171,10 +159,7 @@ fn deleted_subtree_and_lost_ensemble_are_restored() {
     assert_lines(&plan, &steps);
     assert_eq!(client.synced("/top").unwrap(), None);
     let execute = [&restore[..], &["--execute"]].concat();
-    assert_refused(
-        script(&execute),
-        "Insufficient permission : /top/app/secret/key",
-    );
+    assert_refused(script(&execute), "Insufficient permission : /top/app/secret/key");
     let execute = [&execute[..], &["--auth-file", text(&logins)]].concat();
     script(&execute).success();
     assert_eq!(content(&mut client, "/top/app"), wanted);
@@ -225,12 +210,7 @@ fn deleted_subtree_and_lost_ensemble_are_restored() {
         let zoo_cfg = dir.join("restore.cfg");
         let data_dir = ensemble.member_dir(id).join("data");
         fs::write(&zoo_cfg, format!("dataDir={}", text(&data_dir))).unwrap();
-        let args = [
-            "--zoo-cfg",
-            text(&zoo_cfg),
-            "--restore-data-dir",
-            "--execute",
-        ];
+        let args = ["--zoo-cfg", text(&zoo_cfg), "--restore-data-dir", "--execute"];
         zk_backup(&backup, &args).success();
     }
     ensemble.start_all(&[Kind::Ours; 3]);

@@ -28,10 +28,8 @@ fn unshared(flags: &[&str], script: &str, command: &Command) -> Command {
 
 /// Runs a command in the namespaces of a container, as `docker exec` does.
 fn run_inside(container: &Process, command: &Command) -> Finished {
-    let (mut nsenter, namespaces) = (
-        Command::new("nsenter"),
-        format!("/proc/{}/ns", container.pid()),
-    );
+    let (mut nsenter, namespaces) =
+        (Command::new("nsenter"), format!("/proc/{}/ns", container.pid()));
     nsenter.arg(format!("--pid={namespaces}/pid_for_children"));
     nsenter.arg(format!("--mount={namespaces}/mnt"));
     run(behind(nsenter, command), b"")
@@ -57,17 +55,11 @@ fn page_advises_the_way_in_which_its_server_is_run() {
     ];
     for (id, (flags, script, advice)) in (1..).zip(cases) {
         let (folder, web) = (dir.path().join(id.to_string()), Port::reserve());
-        let lines = format!(
-            "metrics.http.host=127.0.0.1\nmetrics.http.port={}",
-            web.number()
-        );
+        let lines = format!("metrics.http.host=127.0.0.1\nmetrics.http.port={}", web.number());
         let _config = BrokerConfig::new(&folder, id, &format!("{connect}/{id}"), &[&lines]);
         let command = server_command("broker", &folder.join("server.properties"));
-        let broker = Process::spawn(
-            "broker",
-            unshared(flags, script, &command),
-            &folder.join("out"),
-        );
+        let broker =
+            Process::spawn("broker", unshared(flags, script, &command), &folder.join("out"));
         wait_until("the page", || broker.log().contains("Serving metrics"));
         let about = stopped.addr().to_string();
         wait_finding(web.addr(), "server-down", |one| {
@@ -98,9 +90,7 @@ fn second_server_in_a_container_gets_no_advice_to_stop_the_first() {
     let (properties, zoo) = (folder.join("server.properties"), server.write());
     let (first_broker, first_server) = (start("broker", &properties), start("zk-server", &zoo));
     wait_until("both servers", || {
-        first_broker
-            .log()
-            .contains("started (kafka.server.KafkaServer)")
+        first_broker.log().contains("started (kafka.server.KafkaServer)")
             && TcpStream::connect(server.addr()).is_ok()
     });
     let (other_port, other_folder) = (Port::reserve(), dir.path().display());
@@ -110,39 +100,18 @@ fn second_server_in_a_container_gets_no_advice_to_stop_the_first() {
         let second = run_inside(first, &server_command(program, &copy));
         let output = second.stdout + &second.stderr;
         let advice = output.lines().find(|line| line.contains(message));
-        assert!(
-            advice.is_some_and(|line| !line.contains("stop ")),
-            "{output}"
-        );
+        assert!(advice.is_some_and(|line| !line.contains("stop ")), "{output}");
     };
     let line = format!("log.dirs={other_folder}/logs");
-    refuse(
-        &first_broker,
-        ("broker", &properties),
-        &line,
-        "is taken by process 1 ",
-    );
+    refuse(&first_broker, ("broker", &properties), &line, "is taken by process 1 ");
     let line = format!("listeners=PLAINTEXT://{}", other_port.addr());
-    refuse(
-        &first_broker,
-        ("broker", &properties),
-        &line,
-        "(process 1) is using",
-    );
+    refuse(&first_broker, ("broker", &properties), &line, "(process 1) is using");
     let line = format!("dataDir={other_folder}/data");
-    refuse(
-        &first_server,
-        ("zk-server", &zoo),
-        &line,
-        "is taken (process 1 ",
-    );
+    refuse(&first_server, ("zk-server", &zoo), &line, "is taken (process 1 ");
 
     install(dir.path());
     let mut stop = Command::new(dir.path().join("zookeeper/bin/zkServer.sh"));
     stop.arg("stop").arg(&zoo);
     let advice = run_inside(&first_server, &stop).stderr;
-    assert!(
-        advice.contains("this container") && !advice.contains("kill"),
-        "{advice}"
-    );
+    assert!(advice.contains("this container") && !advice.contains("kill"), "{advice}");
 }

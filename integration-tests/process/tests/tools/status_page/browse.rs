@@ -40,41 +40,27 @@ fn records_are_shown_with_the_rights_of_the_login() {
     }
     assert!(html(broker.page(), "/?records=orders").contains("kafka-browse.sh"));
 
-    let mut browse = Process::spawn(
-        "browse",
-        tool("kafka-browse --port 0"),
-        &dir.path().join("browse.log"),
-    );
+    let mut browse =
+        Process::spawn("browse", tool("kafka-browse --port 0"), &dir.path().join("browse.log"));
     wait_until("the address", || {
         browse.assert_running();
         browse.log().contains("Ctrl-C")
     });
     let log = browse.log();
-    let url = log
-        .split_whitespace()
-        .find(|word| word.starts_with("http://"))
-        .unwrap();
+    let url = log.split_whitespace().find(|word| word.starts_with("http://")).unwrap();
     let (addr, path) = url["http://".len()..].split_at(url["http://".len()..].find('/').unwrap());
     let addr: SocketAddr = addr.parse().unwrap();
     for other in ["/", "/?records=orders", &format!("/{}/", "0".repeat(32))] {
         assert_eq!(http_get(addr, other, &[]).status, 403, "{other}");
     }
-    for (topic, note) in [
-        ("listed", "no ACL lets this login read"),
-        ("hidden", "may not see it"),
-    ] {
-        wait_until(note, || {
-            html(addr, &format!("{path}?records={topic}")).contains(note)
-        });
+    for (topic, note) in [("listed", "no ACL lets this login read"), ("hidden", "may not see it")] {
+        wait_until(note, || html(addr, &format!("{path}?records={topic}")).contains(note));
         assert!(!html(addr, &format!("{path}?records={topic}")).contains("4711"));
     }
 
     browser.open(url);
     let topics = browser.text("#topics");
-    assert!(
-        topics.contains("listed") && !topics.contains("hidden"),
-        "{topics}"
-    );
+    assert!(topics.contains("listed") && !topics.contains("hidden"), "{topics}");
     browser.click("orders");
     wait_until("the records", || browser.text("#records").contains(MARKUP));
     browser.evaluate("document.querySelector('#selection [name=search]').value = '4711'");

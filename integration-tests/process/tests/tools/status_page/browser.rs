@@ -54,11 +54,7 @@ impl Browser {
             "goog:chromeOptions": { "binary": chromium, "args": flags },
             "goog:loggingPrefs": { "browser": "ALL" },
         });
-        let mut browser = Self {
-            port,
-            session: String::new(),
-            _driver: driver,
-        };
+        let mut browser = Self { port, session: String::new(), _driver: driver };
         let session = browser.post("", &json!({ "capabilities": { "alwaysMatch": options } }));
         browser.session = format!("/{}", session["sessionId"].as_str().unwrap());
         Some(browser)
@@ -99,19 +95,15 @@ impl Browser {
     /// Evaluates an expression in the page.
     #[track_caller]
     pub(crate) fn evaluate(&self, expression: &str) -> Value {
-        self.post(
-            "/execute/sync",
-            &json!({ "script": format!("return {expression}"), "args": [] }),
-        )
+        self.post("/execute/sync", &json!({ "script": format!("return {expression}"), "args": [] }))
     }
 
     /// The visible text of the first element that a selector finds, or an empty one.
     #[track_caller]
     pub(crate) fn text(&self, selector: &str) -> String {
         let element = format!("document.querySelector({})", json!(selector));
-        let text = self.evaluate(&format!(
-            "{element}?.checkVisibility() ? {element}.innerText : ''"
-        ));
+        let text =
+            self.evaluate(&format!("{element}?.checkVisibility() ? {element}.innerText : ''"));
         text.as_str().unwrap().to_owned()
     }
 
@@ -123,9 +115,7 @@ impl Browser {
             let found = self.request("POST", "/element", &query).unwrap();
             let id = found["element-6066-11e4-a52e-4f735466cecf"].as_str();
             id.is_some_and(|id| {
-                self.request("POST", &format!("/element/{id}/click"), "{}")
-                    .unwrap()
-                    .is_null()
+                self.request("POST", &format!("/element/{id}/click"), "{}").unwrap().is_null()
             })
         });
     }
@@ -134,10 +124,7 @@ impl Browser {
     #[track_caller]
     pub(crate) fn emulate(&self, command: &str, parameters: &Value) {
         let command = format!("Emulation.{command}");
-        self.post(
-            "/goog/cdp/execute",
-            &json!({ "cmd": command, "params": parameters }),
-        );
+        self.post("/goog/cdp/execute", &json!({ "cmd": command, "params": parameters }));
     }
 
     /// The console's messages since the last call. A violation of the content security policy is one.

@@ -16,10 +16,8 @@ use super::{
     MARKUP, RECORD_MS, admin_lines, column, commit, html, status, status_code, wait_finding,
 };
 
-const AUTHORIZER: [&str; 2] = [
-    "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
-    "super.users=User:ANONYMOUS",
-];
+const AUTHORIZER: [&str; 2] =
+    ["authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "super.users=User:ANONYMOUS"];
 
 pub(super) struct Broker {
     pub(super) config: BrokerConfig,
@@ -36,11 +34,7 @@ impl Broker {
         let config = BrokerConfig::new(&dir.join(format!("broker{id}")), id, connect, &lines);
         let process = config.start();
         wait_until("the page", || process.log().contains("Serving metrics"));
-        Self {
-            config,
-            web,
-            process,
-        }
+        Self { config, web, process }
     }
 
     pub(super) fn page(&self) -> SocketAddr {
@@ -68,21 +62,10 @@ impl Broker {
         compression: Compression,
         values: &[(i64, &[u8])],
     ) {
-        let mut batch = BatchBuilder::new(BatchOptions {
-            compression,
-            ..BatchOptions::default()
-        });
+        let mut batch = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
         for (ms, value) in values {
-            let header = Header {
-                key: b"trace",
-                value: Some(&[0, 1]),
-            };
-            batch.append(
-                RECORD_MS + ms,
-                Some(b"k"),
-                Some(value),
-                [header].into_iter(),
-            );
+            let header = Header { key: b"trace", value: Some(&[0, 1]) };
+            batch.append(RECORD_MS + ms, Some(b"k"), Some(value), [header].into_iter());
         }
         let mut request = produce(topic, -1, batch.build().unwrap());
         request.topic_data[0].partition_data[0].index = partition;
@@ -106,9 +89,7 @@ impl Broker {
     fn values(&self, query: &str) -> Vec<String> {
         let page = self.records(query);
         let records = page["records"].as_array().unwrap().iter();
-        records
-            .map(|one| one["value"]["text"].as_str().unwrap().to_owned())
-            .collect()
+        records.map(|one| one["value"]["text"].as_str().unwrap().to_owned()).collect()
     }
 }
 
@@ -130,10 +111,7 @@ fn fill_orders(leaders: [&Broker; 2]) {
         let numbers: Vec<i64> = (partition.into()..200).step_by(2).collect();
         for (numbers, codec) in numbers.chunks(20).zip(codecs) {
             let texts = numbered(numbers.iter().copied());
-            let values = numbers
-                .iter()
-                .zip(&texts)
-                .map(|(ms, text)| (*ms, text.as_bytes()));
+            let values = numbers.iter().zip(&texts).map(|(ms, text)| (*ms, text.as_bytes()));
             leader.append(("orders", partition), codec, &values.collect::<Vec<_>>());
         }
     }
@@ -152,14 +130,8 @@ fn records_are_found_on_any_leader_and_stay_text() {
     assert_eq!(one.values("orders"), numbered((150..200).rev()));
     let older = "orders&partition=1&before=50";
     assert_eq!(one.values(older), numbered((1..100).rev().step_by(2)));
-    assert_eq!(
-        one.values("orders&partition=1&offset=97"),
-        numbered([195, 197, 199].into_iter())
-    );
-    assert_eq!(
-        one.values(&format!("orders&time={}", RECORD_MS + 7)),
-        numbered(7..57)
-    );
+    assert_eq!(one.values("orders&partition=1&offset=97"), numbered([195, 197, 199].into_iter()));
+    assert_eq!(one.values(&format!("orders&time={}", RECORD_MS + 7)), numbered(7..57));
     assert_eq!(one.values("orders&search=N13."), ["n13."]);
     wait_until("the link", || {
         html(one.page(), "/?records=orders&partition=1").contains(&older.replace('&', "&amp;"))
@@ -178,20 +150,13 @@ fn records_are_found_on_any_leader_and_stay_text() {
 
     // Broker 1 has no replica of this topic.
     one.create("odd", &[&[2]]);
-    let (text, large, huge) = (
-        format!("{MARKUP}\x1b\u{202e}"),
-        [b'x'; 300_000],
-        vec![0; 17 << 20],
-    );
+    let (text, large, huge) = (format!("{MARKUP}\x1b\u{202e}"), [b'x'; 300_000], vec![0; 17 << 20]);
     let values = [(0, text.as_bytes()), (1, br#"{"a":1.10}"#), (2, &large)];
     two.append(("odd", 0), Compression::None, &values);
     two.append(("odd", 0), Compression::Zstd, &[(3, &huge)]);
     let page = one.records("odd&offset=0");
     assert!(
-        page["notes"][0]
-            .as_str()
-            .unwrap()
-            .contains("decompress to more than"),
+        page["notes"][0].as_str().unwrap().contains("decompress to more than"),
         "{}",
         page["notes"]
     );
@@ -219,11 +184,7 @@ fn records_are_found_on_any_leader_and_stay_text() {
         for (headers, by_default, if_open) in [
             ("Host: localhost:7071\r\n", "200", "200"),
             ("Host: pi-node13:7071\r\n", "403", "200"),
-            (
-                "Host: localhost\r\nX-Forwarded-For: 192.0.2.1\r\n",
-                "403",
-                "200",
-            ),
+            ("Host: localhost\r\nX-Forwarded-For: 192.0.2.1\r\n", "403", "200"),
             ("Host: rebound.example.org\r\n", "403", "403"),
             ("", "403", "403"),
         ] {
@@ -252,10 +213,7 @@ fn records_are_found_on_any_leader_and_stay_text() {
 
 /// The sum of a line's values, times the seconds of a step.
 fn area(page: &Value, chart: &str, line: &str) -> f64 {
-    let values = page["curves"][chart]["lines"][line]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let values = page["curves"][chart]["lines"][line].as_array().into_iter().flatten();
     values.filter_map(Value::as_f64).sum::<f64>() * 10.0
 }
 
@@ -267,9 +225,7 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     };
     let admin = Port::reserve();
     let config = ZkConfig::new(&dir.path().join("zk"));
-    let config = admin_lines(&admin)
-        .iter()
-        .fold(config, |config, line| config.line(line));
+    let config = admin_lines(&admin).iter().fold(config, |config, line| config.line(line));
     let zookeeper = config.start_ours();
     // The first broker is the controller. The pages are those of the second.
     let [one, two, mut three] =
@@ -293,8 +249,7 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     }
     wait_until("the lag", || {
         let lags = status(two.page(), "curves")["curves"]["lag"]["lines"][MARKUP].take();
-        lags.as_array()
-            .is_some_and(|lags| lags.contains(&json!(99.0)))
+        lags.as_array().is_some_and(|lags| lags.contains(&json!(99.0)))
     });
     wait_until("ZooKeeper's latency", || {
         area(&status(admin.addr(), "curves"), "latency", "writes") > 0.0
@@ -308,13 +263,9 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     for (query, table) in [("topic=moved", "history"), ("table=events", "events")] {
         wait_until("the controller's reason", || {
             let events = column(&status(two.page(), query), table, "event");
-            let mut moves = events
-                .iter()
-                .filter_map(Value::as_str)
-                .filter(|text| text.contains("moved-0"));
-            moves
-                .clone()
-                .any(|text| text.ends_with("(Recorded by broker 1.)"))
+            let mut moves =
+                events.iter().filter_map(Value::as_str).filter(|text| text.contains("moved-0"));
+            moves.clone().any(|text| text.ends_with("(Recorded by broker 1.)"))
                 && !moves
                     .any(|text| text.contains("took the leadership") && text.contains("Ask broker"))
         });
@@ -322,9 +273,7 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
 
     // Broker 2 has no event of its own about the loss.
     wait_finding(two.page(), "broker-down", |one| {
-        one["why"]
-            .as_str()
-            .is_some_and(|why| why.ends_with("(Recorded by broker 1.)"))
+        one["why"].as_str().is_some_and(|why| why.ends_with("(Recorded by broker 1.)"))
     });
 
     browser.open(&format!("http://{}/?paused", two.page()));
@@ -333,13 +282,9 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     assert_eq!(browser.evaluate(marks), true);
     assert!(!browser.text("#topics").contains("__consumer_offsets"));
     browser.click("1 internal topic");
-    wait_until("the rows", || {
-        browser.text("#topics").contains("__consumer_offsets")
-    });
+    wait_until("the rows", || browser.text("#topics").contains("__consumer_offsets"));
     browser.click("Partitions");
-    wait_until("the order", || {
-        browser.text("#topics td") == "__consumer_offsets"
-    });
+    wait_until("the order", || browser.text("#topics td") == "__consumer_offsets");
 
     // The forms need no JavaScript of the page.
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": true }));
@@ -350,9 +295,7 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
         browser.evaluate(&format!("window.isSent || ({send})"));
     };
     submit("header [name=search]", "ORD");
-    wait_until("the search", || {
-        browser.text("#topics tbody").starts_with("orders")
-    });
+    wait_until("the search", || browser.text("#topics tbody").starts_with("orders"));
     assert!(!browser.text("#topics").contains("moved"));
     browser.click("orders");
     browser.click("Records");
@@ -369,18 +312,14 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": false }));
 
     browser.click("ZooKeeper");
-    wait_until("ZooKeeper's page", || {
-        browser.text("#curves").contains("Latency")
-    });
+    wait_until("ZooKeeper's page", || browser.text("#curves").contains("Latency"));
     browser.click("Znodes");
     for name in ["brokers", "topics", "orders"] {
         browser.click(name);
         wait_until(name, || browser.text("#tree [aria-current]") == name);
     }
     browser.click("Kafka");
-    wait_until("a broker's page", || {
-        browser.text(".brand strong") == "Kafka"
-    });
+    wait_until("a broker's page", || browser.text(".brand strong") == "Kafka");
     assert_eq!(browser.messages(), json!([]));
 
     let desktop = json!({ "width": 1280, "height": 800, "deviceScaleFactor": 1, "mobile": false });
@@ -388,16 +327,12 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     let tallest = |selector: &str| {
         let heights =
             format!("[...document.querySelectorAll('{selector}')].map(e => e.offsetHeight)");
-        browser
-            .evaluate(&format!("Math.max(0, ...{heights})"))
-            .as_i64()
-            .unwrap()
+        browser.evaluate(&format!("Math.max(0, ...{heights})")).as_i64().unwrap()
     };
     two.append(("orders", 1), Compression::None, &[(1000, &[0; 5000])]);
-    for (query, selector, max_pixels) in [
-        ("settings=orders", "tbody code", 40),
-        ("records=orders", "article", 300),
-    ] {
+    for (query, selector, max_pixels) in
+        [("settings=orders", "tbody code", 40), ("records=orders", "article", 300)]
+    {
         wait_until(query, || {
             browser.open(&format!("http://{}/?{query}&paused", two.page()));
             tallest(selector) > 0
@@ -409,10 +344,7 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     browser.emulate("setDeviceMetricsOverride", &phone);
     let pages =
         ["records=orders&format=hex", "settings=orders", ""].map(|query| (two.page(), query));
-    for (page, query) in pages
-        .into_iter()
-        .chain([(admin.addr(), "znode=/brokers/topics/orders")])
-    {
+    for (page, query) in pages.into_iter().chain([(admin.addr(), "znode=/brokers/topics/orders")]) {
         browser.open(&format!("http://{page}/?{query}"));
         let overflows = "[...document.querySelectorAll('html, .card')].some(e => e.scrollWidth > e.clientWidth)";
         assert_eq!(browser.evaluate(overflows), false, "{query}");

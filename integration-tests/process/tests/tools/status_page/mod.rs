@@ -46,10 +46,7 @@ fn status(addr: SocketAddr, query: &str) -> Value {
 
 /// One column of a table of a page.
 fn column(page: &Value, table: &str, column: &str) -> Vec<Value> {
-    let rows = page["tables"][table]["rows"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let rows = page["tables"][table]["rows"].as_array().into_iter().flatten();
     rows.map(|row| row[column].clone()).collect()
 }
 
@@ -63,9 +60,7 @@ fn findings(addr: SocketAddr) -> Vec<Value> {
 fn wait_finding(addr: SocketAddr, id: &str, is_complete: impl Fn(&Value) -> bool) -> Value {
     let mut found = None;
     wait_until(id, || {
-        found = findings(addr)
-            .into_iter()
-            .find(|one| one["id"] == id && is_complete(one));
+        found = findings(addr).into_iter().find(|one| one["id"] == id && is_complete(one));
         found.is_some()
     });
     found.unwrap()
@@ -73,10 +68,7 @@ fn wait_finding(addr: SocketAddr, id: &str, is_complete: impl Fn(&Value) -> bool
 
 /// The status of the answer to a request with exactly these headers.
 fn status_code(addr: SocketAddr, path: &str, headers: &str) -> String {
-    let answer = exchange(
-        addr,
-        format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes(),
-    );
+    let answer = exchange(addr, format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes());
     String::from_utf8_lossy(&answer[9..12]).into_owned()
 }
 
@@ -104,26 +96,13 @@ fn assert_only_local(addr: SocketAddr) {
     let tunnel = format!("ssh -L {0}:localhost:{0} ", addr.port());
     assert!(String::from_utf8_lossy(&refused.body).contains(&tunnel));
     assert_eq!(http_post(addr, "/", &[], b"").status, 405);
-    let policy = http_get(addr, "/", &[])
-        .header("content-security-policy")
-        .to_owned();
-    assert!(
-        policy.starts_with("default-src 'none'; script-src 'self';"),
-        "{policy}"
-    );
+    let policy = http_get(addr, "/", &[]).header("content-security-policy").to_owned();
+    assert!(policy.starts_with("default-src 'none'; script-src 'self';"), "{policy}");
 }
 
 fn create(client: &mut ZkClient, path: &str, data: &[u8], acl: &[Acl<'_>]) {
     let (data, acl) = (Some(data), acl.to_vec());
-    client.must(
-        OpCode::Create,
-        &CreateRequest {
-            path,
-            data,
-            acl,
-            flags: 0,
-        },
-    );
+    client.must(OpCode::Create, &CreateRequest { path, data, acl, flags: 0 });
 }
 
 #[test]
@@ -131,15 +110,10 @@ fn page_of_zk_server_guards_access_and_znodes() {
     let dir = tempfile::tempdir().unwrap();
     let port = Port::reserve();
     let (addr, lines) = (port.addr(), admin_lines(&port));
-    let config = lines
-        .iter()
-        .fold(ZkConfig::new(dir.path()), |config, line| config.line(line));
+    let config = lines.iter().fold(ZkConfig::new(dir.path()), |config, line| config.line(line));
     let server = config.start_ours();
     assert_only_local(addr);
-    assert_eq!(
-        status_code(addr, "/commands/ruok", "Host: example.org\r\n"),
-        "200"
-    );
+    assert_eq!(status_code(addr, "/commands/ruok", "Host: example.org\r\n"), "200");
     assert_eq!(status(addr, "")["verdict"], "ZooKeeper runs on one server.");
 
     let mut client = ZkClient::connect(server.addr(), 60_000).unwrap();
@@ -147,12 +121,7 @@ fn page_of_zk_server_guards_access_and_znodes() {
     let (open, bobs) = ([Acl::OPEN], [Acl::new(perms::ALL, Id::new("auth", ""))]);
     create(&mut client, "/private", b"hidden data", &bobs);
     create(&mut client, "/private/hidden-name", &[b'x'; 5000], &open);
-    create(
-        &mut client,
-        "/shared",
-        &[0xff; 1000],
-        &[Acl::READ, bobs[0].clone()],
-    );
+    create(&mut client, "/shared", &[0xff; 1000], &[Acl::READ, bobs[0].clone()]);
     for path in ["/config", "/config/users", "/config/users/bob"] {
         create(&mut client, path, b"hidden", &open);
     }
@@ -185,10 +154,7 @@ fn page_of_zk_server_guards_access_and_znodes() {
     let page = html(addr, "/?znode=/private/known");
     assert!(page.contains(">known</a>") && !page.contains("hidden-name"));
     let found = status(addr, "znode=/&search=MANY/20&table=matches&sort=-path");
-    assert_eq!(
-        column(&found, "matches", "path")[..2],
-        ["/many/204", "/many/203"]
-    );
+    assert_eq!(column(&found, "matches", "path")[..2], ["/many/204", "/many/203"]);
     assert_eq!(found["tables"]["matches"]["total"], 5);
     // Each match repeats the long name above it.
     let long = format!("/many/000/{}", "n".repeat(300_000));
@@ -208,18 +174,12 @@ fn page_of_zk_server_guards_access_and_znodes() {
     let link = "?znode=/%3Cimg%20src%3Dx%20onerror%3Dalert%281%29%3E%26%E2%80%AE";
     assert!(html(addr, "/?znode=/").contains(&format!("href=\"{link}\"")));
     let page = html(addr, &format!("/{link}"));
-    assert!(
-        page.contains("<h1>/&lt;img src=x onerror=alert(1)&gt;&amp;\\u{202e}</h1>"),
-        "{page}"
-    );
+    assert!(page.contains("<h1>/&lt;img src=x onerror=alert(1)&gt;&amp;\\u{202e}</h1>"), "{page}");
     assert!(page.contains("&lt;/pre&gt;&lt;script&gt;\\u{1b}"), "{page}");
 
-    for (page, first, count) in [
-        ("1", "000", 100),
-        ("3", "200", 5),
-        ("99", "200", 5),
-        ("x", "000", 100),
-    ] {
+    for (page, first, count) in
+        [("1", "000", 100), ("3", "200", 5), ("99", "200", 5), ("x", "000", 100)]
+    {
         let names = column(
             &status(addr, &format!("znode=/many&table=children&page={page}")),
             "children",
@@ -228,18 +188,8 @@ fn page_of_zk_server_guards_access_and_znodes() {
         assert_eq!((names[0].as_str().unwrap(), names.len()), (first, count));
     }
     assert!(html(addr, "/?znode=/many").contains("?znode=/many&amp;table=children&amp;page=2"));
-    for query in [
-        "znode=/none",
-        "znode=%FF%00",
-        "topic=t",
-        "broker=x",
-        "group=g",
-    ] {
-        assert_eq!(
-            http_get(addr, &format!("/?{query}"), &[]).status,
-            404,
-            "{query}"
-        );
+    for query in ["znode=/none", "znode=%FF%00", "topic=t", "broker=x", "group=g"] {
+        assert_eq!(http_get(addr, &format!("/?{query}"), &[]).status, 404, "{query}");
     }
 
     for path in ["/many/007", "/private/hidden-name"] {
@@ -257,42 +207,26 @@ fn page_of_zk_server_guards_access_and_znodes() {
     assert!(!html(addr, "/?znode=/private/hidden-name").contains("was deleted"));
     assert_eq!(why("znode=/private/hidden-name").status, 403);
     assert_eq!(why("session=zz").status, 400);
-    assert_eq!(
-        column(&status(addr, ""), "events", "event"),
-        ["The process started."]
-    );
+    assert_eq!(column(&status(addr, ""), "events", "event"), ["The process started."]);
     drop(server);
 
     let config = config.line("admin.status=all").line("admin.commandURL=/");
-    let config = config
-        .line("enforce.auth.enabled=true")
-        .line("enforce.auth.schemes=digest");
+    let config = config.line("enforce.auth.enabled=true").line("enforce.auth.schemes=digest");
     let server = config.start_ours();
     assert_eq!(status_code(addr, "/status", "Host: example.org\r\n"), "200");
     assert!(html(addr, "/").starts_with("<a href=\"/configuration\">"));
     let root = status(addr, "znode=/");
     assert_eq!(root["tables"], json!({}));
-    assert!(
-        root["notes"][0]
-            .as_str()
-            .unwrap()
-            .contains("must authenticate")
-    );
+    assert!(root["notes"][0].as_str().unwrap().contains("must authenticate"));
     drop(server);
 
-    let _server = config
-        .line("admin.status=off")
-        .line("admin.commandURL")
-        .start_ours();
+    let _server = config.line("admin.status=off").line("admin.commandURL").start_ours();
     assert_eq!(http_get(addr, "/status.json", &[]).status, 404);
 }
 
 /// Commits offset 1 of partition 0 for the group [`MARKUP`].
 fn commit(client: &mut Client, topic: &str) {
-    let partition = OffsetCommitRequestPartition {
-        committed_offset: 1,
-        ..Default::default()
-    };
+    let partition = OffsetCommitRequestPartition { committed_offset: 1, ..Default::default() };
     let request = OffsetCommitRequest {
         group_id: MARKUP.into(),
         topics: vec![OffsetCommitRequestTopic {
@@ -303,9 +237,8 @@ fn commit(client: &mut Client, topic: &str) {
         ..Default::default()
     };
     wait_until("the commit", || {
-        let answer = client
-            .coordinator(MARKUP)
-            .and_then(|id| client.call(id, 6, &request, TEST_TIMEOUT));
+        let answer =
+            client.coordinator(MARKUP).and_then(|id| client.call(id, 6, &request, TEST_TIMEOUT));
         answer.is_ok_and(|answer| answer.topics[0].partitions[0].error_code == ErrorCode::NONE)
     });
 }
@@ -338,23 +271,14 @@ fn browser_shows_killed_leaders() {
         "offsets.topic.replication.factor=2",
         "log.retention.ms=-1",
     ];
-    let configs = [1, 2].map(|id| {
-        BrokerConfig::new(
-            &dir.path().join(format!("broker{id}")),
-            id,
-            &connect,
-            &lines,
-        )
-    });
+    let configs = [1, 2]
+        .map(|id| BrokerConfig::new(&dir.path().join(format!("broker{id}")), id, &connect, &lines));
     let first = configs[0].start();
     wait_until("the page", || first.log().contains("Serving metrics"));
     let mut second = configs[1].start();
     wait_until("the warning", || second.log().contains("cannot be bound"));
     let mut client = Client::new(&[(1, configs[0].addr()), (2, configs[1].addr())].into());
-    for request in [
-        create_on("orders", [vec![2, 1], vec![1, 2]]),
-        create_on("single", [vec![2]]),
-    ] {
+    for request in [create_on("orders", [vec![2, 1], vec![1, 2]]), create_on("single", [vec![2]])] {
         wait_until("the topic", || {
             let created = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS];
             client
@@ -379,13 +303,8 @@ fn browser_shows_killed_leaders() {
         findings(zk_page).is_empty() && findings(broker_page).is_empty()
     });
     assert_only_local(broker_page);
-    assert_eq!(
-        status_code(broker_page, "/metrics", "Host: example.org\r\n"),
-        "200"
-    );
-    wait_until("the lag", || {
-        column(&status(broker_page, ""), "groups", "lag") == [3]
-    });
+    assert_eq!(status_code(broker_page, "/metrics", "Host: example.org\r\n"), "200");
+    wait_until("the lag", || column(&status(broker_page, ""), "groups", "lag") == [3]);
     let topic = status(broker_page, "topic=orders");
     assert_eq!(column(&topic, "partitions", "end_offset"), [4, 0]);
     assert_eq!(column(&topic, "partitions", "oldest_record")[0], RECORD_MS);
@@ -395,9 +314,7 @@ fn browser_shows_killed_leaders() {
     browser.open(&format!("http://{broker_page}/"));
     let rows = browser.text("#topics");
     browser.click(MARKUP);
-    wait_until("the group", || {
-        browser.text("h1") == format!("Group {MARKUP}")
-    });
+    wait_until("the group", || browser.text("h1") == format!("Group {MARKUP}"));
     assert_eq!(browser.evaluate("document.images.length"), 0);
     let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
     browser.emulate("setDeviceMetricsOverride", &phone);
@@ -417,10 +334,7 @@ fn browser_shows_killed_leaders() {
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": true }));
     browser.open(&format!("http://{broker_page}/"));
     assert_eq!(browser.text("#topics"), rows);
-    assert_eq!(
-        browser.evaluate("document.querySelectorAll('meta[http-equiv=refresh]').length"),
-        1
-    );
+    assert_eq!(browser.evaluate("document.querySelectorAll('meta[http-equiv=refresh]').length"), 1);
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": false }));
 
     // The page of a follower, while its leader and a broker are killed. It is never loaded again.
@@ -428,9 +342,7 @@ fn browser_shows_killed_leaders() {
     browser.evaluate("window.isFirstLoad = true");
     let name = format!("{leader} ({})", zookeeper.addr(leader).ip());
     wait_until("the leader", || {
-        browser
-            .text("#verdict")
-            .contains(&format!("Server {name} leads 3"))
+        browser.text("#verdict").contains(&format!("Server {name} leads 3"))
     });
     zookeeper.kill(leader);
     let down = format!("ZooKeeper server {name} is down: one more loss stops all writes.");
@@ -441,30 +353,20 @@ fn browser_shows_killed_leaders() {
     second.kill();
     let effect = "producers cannot write to 1 partition.";
     wait_until(effect, || browser.text("#verdict").contains(effect));
-    for (page, state) in [
-        (zk_page, "is stopped, or has no connection to ZooKeeper"),
-        (broker_page, "is down"),
-    ] {
+    for (page, state) in
+        [(zk_page, "is stopped, or has no connection to ZooKeeper"), (broker_page, "is down")]
+    {
         let sentence = format!("Broker 2 (127.0.0.1) {state}: {effect}");
         wait_finding(page, "broker-down", |one| {
             one["since_ms"].is_i64() && one["sentence"] == sentence
         });
         let finding = wait_finding(page, "no-leader", |finding| finding["since_ms"].is_i64());
-        assert_eq!(
-            finding["sentence"],
-            "1 partition without a leader: single-0."
-        );
+        assert_eq!(finding["sentence"], "1 partition without a leader: single-0.");
     }
     let why = |page, id, part: &str| {
-        wait_finding(page, id, |one| {
-            one["why"].as_str().is_some_and(|why| why.contains(part))
-        });
+        wait_finding(page, id, |one| one["why"].as_str().is_some_and(|why| why.contains(part)));
     };
-    why(
-        zk_page,
-        "server-down",
-        &format!("lost its leader, server {leader}:"),
-    );
+    why(zk_page, "server-down", &format!("lost its leader, server {leader}:"));
     why(zk_page, "broker-down", "/kafka/brokers/ids/2");
     why(broker_page, "broker-down", "The cluster lost a broker");
     why(broker_page, "no-leader", "No broker leads single-0");
@@ -474,22 +376,11 @@ fn browser_shows_killed_leaders() {
     let third = 6 - leader - follower;
     zookeeper.pause(third);
     let address = zookeeper.addr(third).to_string();
-    let finding = wait_finding(broker_page, "server-down", |finding| {
-        finding["about"] == address
-    });
-    assert!(
-        finding["sentence"]
-            .as_str()
-            .unwrap()
-            .ends_with("is unreachable.")
-    );
+    let finding = wait_finding(broker_page, "server-down", |finding| finding["about"] == address);
+    assert!(finding["sentence"].as_str().unwrap().ends_with("is unreachable."));
     zookeeper.kill(third);
-    wait_until("no quorum", || {
-        browser.text("#verdict").contains("ZooKeeper has no leader")
-    });
+    wait_until("no quorum", || browser.text("#verdict").contains("ZooKeeper has no leader"));
     zookeeper.kill(follower);
-    wait_until("the banner", || {
-        browser.text("#stale").contains("does not answer")
-    });
+    wait_until("the banner", || browser.text("#stale").contains("does not answer"));
     assert_eq!(browser.evaluate("window.isFirstLoad"), true);
 }

@@ -23,9 +23,7 @@ fn with_pages(mut ensemble: Ensemble) -> (Ensemble, [Port; 3]) {
 
 /// Waits until a page has the reason for which it has no connection to a server, and calls none down.
 fn wait_refusal(page: SocketAddr, id: usize, reason: &str) {
-    wait_until("the page", || {
-        http_get(page, "/status.css", &[]).status == 200
-    });
+    wait_until("the page", || http_get(page, "/status.css", &[]).status == 200);
     let about = id.to_string();
     wait_until(reason, || {
         let all = findings(page);
@@ -44,10 +42,7 @@ fn server_with_a_refused_certificate_is_not_down() {
         let file = authority.certify("server", "/CN=server", "DNS:localhost,IP:127.0.0.1", 9);
         format!("ssl.quorum.keyStore.location={}", file.display())
     };
-    let trust = format!(
-        "ssl.quorum.trustStore.location={}",
-        trusted.path("ca.pem").display()
-    );
+    let trust = format!("ssl.quorum.trustStore.location={}", trusted.path("ca.pem").display());
     let ensemble = Ensemble::local(dir.path(), 3, 0).line("sslQuorum=true");
     let (mut ensemble, admin) = with_pages(ensemble.line(&store(&trusted)).line(&trust));
     ensemble.own_line(3, &store(&other));
@@ -69,10 +64,8 @@ fn server_with_a_refused_certificate_is_not_down() {
 #[test]
 fn server_that_refuses_a_login_is_not_down() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, module) = (
-        dir.path().join("jaas"),
-        "org.apache.zookeeper.server.auth.DigestLoginModule required",
-    );
+    let (file, module) =
+        (dir.path().join("jaas"), "org.apache.zookeeper.server.auth.DigestLoginModule required");
     let text = format!(
         "QuorumServer {{ {module} user_zk=\"secret\"; }};\nQuorumLearner {{ {module} username=\"zk\" password=\"typo\"; }};\n"
     );
@@ -114,10 +107,7 @@ fn broker_that_refuses_a_login_is_not_silent() {
     let finding = wait_finding(web.addr(), "broker-silent", |one| {
         one["about"] == "2" && one["why"].is_string()
     });
-    assert!(
-        finding["sentence"].as_str().unwrap().contains("runs, but"),
-        "{finding}"
-    );
+    assert!(finding["sentence"].as_str().unwrap().contains("runs, but"), "{finding}");
 }
 
 #[test]
@@ -129,28 +119,12 @@ fn broker_without_zookeeper_is_not_down() {
         .start_ours();
     let (web, mut firewall) = (Port::reserve(), Firewall::new());
     firewall.allow(zookeeper.addr());
-    let lines = format!(
-        "metrics.http.host=127.0.0.1\nmetrics.http.port={}",
-        web.number()
-    );
-    let first = BrokerConfig::new(
-        &dir.path().join("1"),
-        1,
-        &zookeeper.connect_string(),
-        &[&lines],
-    );
+    let lines = format!("metrics.http.host=127.0.0.1\nmetrics.http.port={}", web.number());
+    let first = BrokerConfig::new(&dir.path().join("1"), 1, &zookeeper.connect_string(), &[&lines]);
     let process = first.start();
     wait_until("the page", || process.log().contains("Serving metrics"));
-    let lines = [
-        "zookeeper.session.timeout.ms=2000",
-        "zookeeper.connection.timeout.ms=60000",
-    ];
-    let second = BrokerConfig::new(
-        &dir.path().join("2"),
-        2,
-        &firewall.addr().to_string(),
-        &lines,
-    );
+    let lines = ["zookeeper.session.timeout.ms=2000", "zookeeper.connection.timeout.ms=60000"];
+    let second = BrokerConfig::new(&dir.path().join("2"), 2, &firewall.addr().to_string(), &lines);
     let mut running = second.start();
     let mut kafka = RawKafka::connect(first.addr()).unwrap();
     wait_until("the topic", || {
@@ -168,17 +142,11 @@ fn broker_without_zookeeper_is_not_down() {
     });
     assert_eq!(finding["command"], "kafka-doctor.sh");
     assert!(html(web.addr(), "/").contains(">not registered<"));
-    assert_eq!(
-        column(&status(web.addr(), ""), "brokers", "state")[1],
-        "down"
-    );
+    assert_eq!(column(&status(web.addr(), ""), "brokers", "state")[1], "down");
 
     running.kill();
     wait_finding(web.addr(), "broker-down", |one| {
         one["sentence"] == "Broker 2 (127.0.0.1) is down."
     });
-    assert_eq!(
-        column(&status(web.addr(), ""), "brokers", "port")[1],
-        "closed"
-    );
+    assert_eq!(column(&status(web.addr(), ""), "brokers", "port")[1], "closed");
 }

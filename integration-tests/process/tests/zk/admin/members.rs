@@ -83,10 +83,7 @@ fn an_ensemble_takes_what_its_leader_restores() {
         let refused = restore(&admins[follower - 1], &given.body);
         assert_eq!(refused.status, 503, "{refused:?}");
         let why = refused.json()["error"].to_string();
-        assert!(
-            why.contains(&format!("ask server {leader}, the leader")),
-            "{why}"
-        );
+        assert!(why.contains(&format!("ask server {leader}, the leader")), "{why}");
         // What is no snapshot does not cost the leader its role.
         let before = epoch(&ensemble, leader);
         let junk = restore(&admins[leader - 1], &given.body[..given.body.len() / 2]);
@@ -106,10 +103,7 @@ fn an_ensemble_takes_what_its_leader_restores() {
         for id in ensemble.ids() {
             wait_state(&ensemble, id, expected);
             let log = ensemble.log(id);
-            assert!(
-                log.contains("are dropped") || log.contains("are replaced"),
-                "{id}"
-            );
+            assert!(log.contains("are dropped") || log.contains("are replaced"), "{id}");
         }
     }
     let leader = ensemble.wait_serving();
@@ -168,10 +162,7 @@ fn a_leader_that_dies_while_it_restores_takes_nothing_with_it() {
         for id in ensemble.ids() {
             wait_state(&ensemble, id, &now);
             let mut client = connect(&ensemble, id);
-            assert!(
-                data(&mut client, &kept).is_some(),
-                "lost on {id} in round {round}"
-            );
+            assert!(data(&mut client, &kept).is_some(), "lost on {id} in round {round}");
         }
         state = now;
     }
@@ -258,10 +249,8 @@ fn without_a_quorum_nothing_is_given_or_taken() {
             let restored = restore(&admins[0], b"anything");
             [snapshot, restored].map(|answer| (answer.status, answer.json()))
         };
-        let answers = [
-            apache.answer("snapshot, restore", |&java| answers(Some(java))),
-            answers(None),
-        ];
+        let answers =
+            [apache.answer("snapshot, restore", |&java| answers(Some(java))), answers(None)];
         assert_eq!(answers[0][0], answers[1][0]);
         let [java, ours] = [&answers[0][1], &answers[1][1]];
         assert_eq!((java.0, ours.0), (200, 503));
@@ -276,9 +265,7 @@ fn an_observer_names_the_follower_that_serves_it() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let (ensemble, port) = Ensemble::apart(dir.path(), 3, 2);
-    let mut ensemble = ensemble
-        .java(java)
-        .line(&format!("observerMasterPort={port}"));
+    let mut ensemble = ensemble.java(java).line(&format!("observerMasterPort={port}"));
     let admins: Vec<Port> = ensemble.ids().map(|_| Port::reserve()).collect();
     for (i, admin) in admins.iter().enumerate() {
         for line in admin_lines(admin) {

@@ -45,19 +45,10 @@ impl Side {
         let dir = tempfile::tempdir().unwrap();
         let admin = Port::reserve();
         let mut config = ZkConfig::new(dir.path());
-        for line in admin_lines(&admin)
-            .iter()
-            .map(String::as_str)
-            .chain(lines.iter().copied())
-        {
+        for line in admin_lines(&admin).iter().map(String::as_str).chain(lines.iter().copied()) {
             config = config.line(line);
         }
-        Self {
-            config,
-            server: None,
-            admin,
-            dir,
-        }
+        Self { config, server: None, admin, dir }
     }
 
     fn ours(lines: &[&str]) -> Self {
@@ -110,21 +101,13 @@ fn admin_lines(admin: &Port) -> Vec<String> {
 }
 
 fn create(client: &mut ZkClient, path: &str, data: &str) {
-    let request = CreateRequest {
-        path,
-        data: Some(data.as_bytes()),
-        acl: vec![Acl::OPEN],
-        flags: 0,
-    };
+    let request =
+        CreateRequest { path, data: Some(data.as_bytes()), acl: vec![Acl::OPEN], flags: 0 };
     client.must(OpCode::Create, &request);
 }
 
 fn set(client: &mut ZkClient, path: &str, data: &str) {
-    let request = SetDataRequest {
-        path,
-        data: Some(data.as_bytes()),
-        version: -1,
-    };
+    let request = SetDataRequest { path, data: Some(data.as_bytes()), version: -1 };
     client.must(OpCode::SetData, &request);
 }
 
@@ -138,11 +121,7 @@ fn data(client: &mut ZkClient, path: &str) -> Option<String> {
 
 /// Sets the ACL of the root.
 fn root_acl(client: &mut ZkClient, acl: Vec<Acl<'_>>) {
-    let request = SetAclRequest {
-        path: "/",
-        acl,
-        version: -1,
-    };
+    let request = SetAclRequest { path: "/", acl, version: -1 };
     client.must(OpCode::SetAcl, &request);
 }
 
@@ -151,10 +130,7 @@ fn digest(bytes: &[u8]) -> i64 {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot.1");
     std::fs::write(&path, bytes).unwrap();
-    let settings = DatabaseSettings {
-        digest: true,
-        ..DatabaseSettings::default()
-    };
+    let settings = DatabaseSettings { digest: true, ..DatabaseSettings::default() };
     let mut database = settings.for_snapshot();
     snapshot::load(&RealDisk, &path, &mut database).expect("a whole snapshot");
     database.finish_load(Zxid(1));
@@ -170,12 +146,7 @@ fn keys(answer: &HttpAnswer) -> Vec<String> {
 fn outline(answer: &HttpAnswer) -> (u16, String, bool, bool) {
     let has = |name| answer.headers.contains_key(name);
     let kind = answer.header("content-type").split(';').next().unwrap();
-    (
-        answer.status,
-        kind.to_owned(),
-        has("last_zxid"),
-        has("snapshot_size"),
-    )
+    (answer.status, kind.to_owned(), has("last_zxid"), has("snapshot_size"))
 }
 
 #[test]
@@ -202,10 +173,7 @@ fn each_restores_what_the_other_has_given() {
     assert_eq!(outline(java_head), outline(our_head));
     assert_eq!(keys(java_head), keys(our_head));
 
-    let answers = [
-        sides[0].restore(&[ADMIN], &ours.body),
-        sides[1].restore(&[ADMIN], &java.body),
-    ];
+    let answers = [sides[0].restore(&[ADMIN], &ours.body), sides[1].restore(&[ADMIN], &java.body)];
     for (answer, given) in answers.iter().zip([ours, java]) {
         assert_eq!(answer.status, 200, "{answer:?}");
         let zxid = answer.json()["last_zxid"].as_i64().unwrap();
@@ -215,11 +183,7 @@ fn each_restores_what_the_other_has_given() {
     // Java 3.10.0 no longer accepts earlier sessions; new ones see the other's tree.
     for (side, (name, given)) in sides.iter().zip([("ours", ours), ("java", java)]) {
         let again = side.snapshot(SNAPSHOT, &[ADMIN]);
-        assert_eq!(
-            digest(&again.body),
-            digest(&given.body),
-            "with the data of {name}"
-        );
+        assert_eq!(digest(&again.body), digest(&given.body), "with the data of {name}");
         let mut client = side.client();
         assert_eq!(data(&mut client, "/of").as_deref(), Some(name));
         create(&mut client, "/of/later", "");
@@ -262,9 +226,8 @@ fn connections_are_shed_as_java_does() {
             (&[ADMIN], r#"{"percentage": 101}"#),
             (&[ADMIN], r#"{"percentage": 0}"#),
         ] {
-            let javas = theirs.answer(&format!("{headers:?} {body}"), |side| {
-                shed(side, headers, body)
-            });
+            let javas =
+                theirs.answer(&format!("{headers:?} {body}"), |side| shed(side, headers, body));
             assert_eq!(javas, shed(&ours, headers, body), "{body}");
         }
         for side in theirs.live().into_iter().chain([&ours]) {
@@ -313,10 +276,7 @@ fn a_compressed_snapshot_is_restored_as_it_was_given() {
 fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
     with_apache("administrators-zookeeper-3.10.0", |apache| {
         let lines = ["IPAuthenticationProvider.usexforwardedfor=true"];
-        let (theirs, ours) = (
-            apache.start(|&java| Side::java(java, &lines)),
-            Side::ours(&lines),
-        );
+        let (theirs, ours) = (apache.start(|&java| Side::java(java, &lines)), Side::ours(&lines));
         let from = ("X-Forwarded-For", "10.9.9.9,10.1.2.3");
         let auth = |text| ("Authorization", text);
         let requests: [&[(&str, &str)]; 12] = [
@@ -353,10 +313,7 @@ fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
                     let get = side.snapshot(&path, request);
                     // Nothing is restored by it, so that it may be asked often.
                     let post = side.restore(request, b"no snapshot");
-                    assert_eq!(
-                        post.status,
-                        if get.status == 200 { 500 } else { get.status }
-                    );
+                    assert_eq!(post.status, if get.status == 200 { 500 } else { get.status });
                     let bodies = [&get, &post]
                         .map(|answer| (answer.status < 500).then(|| answer.body.clone()));
                     let bodies = bodies
@@ -373,10 +330,7 @@ fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
 #[test]
 fn forwarded_address_is_ignored_by_default() {
     let side = Side::ours(&[]);
-    root_acl(
-        &mut side.client(),
-        vec![Acl::new(perms::ALL, Id::new("ip", "10.1.2.3"))],
-    );
+    root_acl(&mut side.client(), vec![Acl::new(perms::ALL, Id::new("ip", "10.1.2.3"))]);
     let headers = [("Authorization", "ip"), ("X-Forwarded-For", "10.1.2.3")];
     assert_eq!(side.snapshot(SNAPSHOT, &headers).status, 403);
 }
@@ -385,20 +339,11 @@ fn forwarded_address_is_ignored_by_default() {
 fn commands_that_are_off_say_so_as_java() {
     let java = java_or_skip!();
     for (lines, expected) in [
-        (
-            &[
-                "admin.snapshot.enabled=false",
-                "admin.restore.enabled=false",
-            ][..],
-            503,
-        ),
+        (&["admin.snapshot.enabled=false", "admin.restore.enabled=false"][..], 503),
         (&["serializeLastProcessedZxid.enabled=false"], 500),
     ] {
         for side in Side::all(java, lines) {
-            let answers = [
-                side.snapshot(SNAPSHOT, &[ADMIN]),
-                side.restore(&[ADMIN], b"anything"),
-            ];
+            let answers = [side.snapshot(SNAPSHOT, &[ADMIN]), side.restore(&[ADMIN], b"anything")];
             for answer in answers {
                 assert_eq!(answer.status, expected, "{lines:?} {answer:?}");
                 assert!(!answer.headers.contains_key("last_zxid"));
@@ -422,9 +367,7 @@ fn snapshots_and_restores_are_limited_as_java() {
             statuses.ends_with(&[200, 429])
         });
         assert_eq!(statuses[0], 200);
-        wait_until("another interval", || {
-            side.snapshot(SNAPSHOT, &[ADMIN]).status == 200
-        });
+        wait_until("another interval", || side.snapshot(SNAPSHOT, &[ADMIN]).status == 200);
         let restores = [0; 3].map(|_| side.restore(&[ADMIN], b"no snapshot").status);
         assert_eq!(restores, [500, 429, 429]);
     }
@@ -484,9 +427,7 @@ fn invalid_snapshot_upload_changes_nothing() {
     let left = || {
         let entries = std::fs::read_dir(source.dir.path().join("data/version-2")).unwrap();
         let names = entries.map(|e| e.unwrap().file_name().into_string().unwrap());
-        names
-            .filter(|name| name.starts_with("writing."))
-            .collect::<Vec<_>>()
+        names.filter(|name| name.starts_with("writing.")).collect::<Vec<_>>()
     };
     wait_until("nothing to be left of them", || left().is_empty());
 }
@@ -525,11 +466,7 @@ fn a_kill_in_the_middle_of_a_restore_leaves_old_or_new() {
             0 => ("old", new.clone()),
             _ => ("new", old.clone()),
         };
-        assert_eq!(
-            side.restore(&[ADMIN], if before == "old" { &old } else { &new })
-                .status,
-            200
-        );
+        assert_eq!(side.restore(&[ADMIN], if before == "old" { &old } else { &new }).status, 200);
         let admin: SocketAddr = side.admin.addr();
         let asking = std::thread::spawn(move || http_post(admin, RESTORE, &[ADMIN], &body).status);
         std::thread::sleep(Duration::from_millis(rng.below(250) as u64));
@@ -539,11 +476,7 @@ fn a_kill_in_the_middle_of_a_restore_leaves_old_or_new() {
         let mut client = side.client();
         let state = data(&mut client, "/state").expect("the znode is there");
         let is_old = state == "old";
-        assert_eq!(
-            data(&mut client, "/state/old").is_some(),
-            is_old,
-            "a mixture"
-        );
+        assert_eq!(data(&mut client, "/state/old").is_some(), is_old, "a mixture");
         let last = format!("/state/{}", NODES - 1);
         assert!(data(&mut client, &last).is_some());
         if status == 200 {
@@ -551,8 +484,5 @@ fn a_kill_in_the_middle_of_a_restore_leaves_old_or_new() {
         }
         seen[usize::from(state != before)] += 1;
     }
-    println!(
-        "killed in time {} times, too late {} times",
-        seen[0], seen[1]
-    );
+    println!("killed in time {} times, too late {} times", seen[0], seen[1]);
 }

@@ -52,11 +52,7 @@ impl Holder {
         let mut client = ZkClient::connect(ensemble.addr(id), timeout_ms).unwrap();
         let path = format!("/lock{id}");
         assert_eq!(client.create(&path, EPHEMERAL), Ok(0));
-        Self {
-            client,
-            path,
-            is_taken: false,
-        }
+        Self { client, path, is_taken: false }
     }
 
     fn ask(&mut self) {
@@ -180,9 +176,7 @@ fn paused_follower_does_not_answer_an_expired_session() {
     let mut holder = Holder::new(&ensemble, 2, HOLDER_MS);
     ensemble.pause(2);
     let mut rival = ZkClient::connect(ensemble.addr(3), SESSION_MS).unwrap();
-    wait_until("the lock to be free", || {
-        rival.create(&holder.path, EPHEMERAL) == Ok(0)
-    });
+    wait_until("the lock to be free", || rival.create(&holder.path, EPHEMERAL) == Ok(0));
     holder.ask();
     ensemble.unpause(2);
     assert_eq!(holder.client.receive(), Err(Gone));

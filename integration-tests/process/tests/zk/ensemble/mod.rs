@@ -66,9 +66,8 @@ fn killed(dir: &Path, java: Java, kinds: &[Kind], observers: usize) {
 /// Each member in turn stands still, then is cut off from the others, under load; the last ones are observers.
 fn cut_off(dir: &Path, java: Java, kinds: &[Kind], observers: usize) -> Result<(), String> {
     println!("paused and cut off in turn: {}", named(kinds));
-    let mut ensemble = Ensemble::on_hosts(dir, kinds.len() - observers, observers)?
-        .java(java)
-        .line("syncLimit=6");
+    let mut ensemble =
+        Ensemble::on_hosts(dir, kinds.len() - observers, observers)?.java(java).line("syncLimit=6");
     ensemble.start_all(kinds);
     let load = Load::start(&ensemble.addrs(), 3, SESSION_MS);
     for id in ensemble.ids() {
@@ -179,10 +178,7 @@ fn servers_are_replaced_under_load_and_back() {
             [from, to, from].map(|kind| replaced(&mut ensemble, &load, kind))
         });
         check(&mut ensemble, load);
-        assert!(
-            as_soon,
-            "clients wait for longer than where Java is restarted"
-        );
+        assert!(as_soon, "clients wait for longer than where Java is restarted");
     }
 }
 

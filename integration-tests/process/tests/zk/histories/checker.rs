@@ -45,11 +45,7 @@ impl Checker {
         let mut checker = Command::new(&self.0);
         checker.args(["-timeout", timeout]).arg(path);
         let verdict = run(checker, b"");
-        if verdict.status.success() {
-            Ok(())
-        } else {
-            Err(verdict.stdout + &verdict.stderr)
-        }
+        if verdict.status.success() { Ok(()) } else { Err(verdict.stdout + &verdict.stderr) }
     }
 }
 
@@ -97,12 +93,8 @@ fn checker_rejects_wrong_registers() {
     assert_rejects(checker, &written, (Op::Cas, 2, OK));
     assert_rejects(checker, &written, (Op::Cas, 3, Rejected));
     // An unknown write takes effect late or never, and is not undone.
-    let late = [
-        (Op::Write, 1, Unknown),
-        (Op::Write, 9, Unknown),
-        (Op::Read, 0, OK),
-        (Op::Read, 1, OK),
-    ];
+    let late =
+        [(Op::Write, 1, Unknown), (Op::Write, 9, Unknown), (Op::Read, 0, OK), (Op::Read, 1, OK)];
     assert_rejects(checker, &late, (Op::Read, 0, OK));
 }
 
@@ -117,12 +109,8 @@ fn checker_rejects_wrong_locks() {
     assert_rejects(checker, &held, (Op::Release, 1, Rejected));
     let released = [(Op::Acquire, 1, OK), (Op::Release, 1, OK)];
     assert_rejects(checker, &released, (Op::Acquire, 2, Rejected));
-    let taken_over = [
-        (Op::Acquire, 1, OK),
-        (Op::End, 1, Unknown),
-        (Op::Hold, 1, OK),
-        (Op::Acquire, 2, OK),
-    ];
+    let taken_over =
+        [(Op::Acquire, 1, OK), (Op::End, 1, Unknown), (Op::Hold, 1, OK), (Op::Acquire, 2, OK)];
     assert_rejects(checker, &taken_over, (Op::Hold, 1, OK));
     assert_rejects(checker, &taken_over, (Op::Release, 1, OK));
 }

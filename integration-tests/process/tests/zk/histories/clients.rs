@@ -99,12 +99,7 @@ impl<'a> Client<'a> {
     }
 
     fn record(&self, key: &str, op: Op, outcome: Outcome, event: Event) {
-        self.stage.history.record(Event {
-            key: key.to_owned(),
-            op,
-            outcome,
-            ..event
-        });
+        self.stage.history.record(Event { key: key.to_owned(), op, outcome, ..event });
     }
 
     /// Sends a write that may fail with `rejection`.
@@ -187,10 +182,7 @@ impl<'a> Client<'a> {
     /// Asserts that this client's view never goes back, which holds on every server.
     fn observe(&mut self, key: &str, event: &Event) {
         let known = self.versions.insert(key.to_owned(), event.version);
-        assert!(
-            known <= Some(event.version),
-            "{key} goes back from version {known:?}: {event:?}"
-        );
+        assert!(known <= Some(event.version), "{key} goes back from version {known:?}: {event:?}");
     }
 
     /// Competes for a lock until the round ends, and holds it for up to `max_turns` each time.
@@ -226,11 +218,7 @@ impl<'a> Client<'a> {
                 None => {}
             }
             let pings = self.rng.chance(50);
-            let probe = if pings {
-                (OpCode::Ping, Vec::new())
-            } else {
-                get(key)
-            };
+            let probe = if pings { (OpCode::Ping, Vec::new()) } else { get(key) };
             for reply in self.session.read(&[probe], self.habit == Habit::Stays) {
                 let mut outcome = outcome(&reply, ErrorCode::NoNode);
                 if !pings && outcome == Outcome::Ok {
@@ -247,10 +235,7 @@ impl<'a> Client<'a> {
 
     /// Returns whether the outcome is known.
     fn release(&mut self, key: &str) -> bool {
-        let request = DeleteRequest {
-            path: &format!("/{key}"),
-            version: ANY_VERSION,
-        };
+        let request = DeleteRequest { path: &format!("/{key}"), version: ANY_VERSION };
         let request = (OpCode::Delete, request.to_vec());
         let (outcome, event, _) = self.submit(&request, ErrorCode::NoNode);
         self.record(key, Op::Release, outcome, event);

@@ -72,10 +72,7 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn new() -> Self {
-        Self {
-            start: Instant::now(),
-            events: Mutex::default(),
-        }
+        Self { start: Instant::now(), events: Mutex::default() }
     }
 
     pub(crate) fn now(&self) -> u64 {

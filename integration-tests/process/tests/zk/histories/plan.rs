@@ -10,12 +10,8 @@ use crate::histories::clients::Habit;
 /// The timing of `conf/cluster`.
 const CLUSTER_TIMING: [&str; 3] = ["tickTime=500", "initLimit=80", "syncLimit=20"];
 /// The timing of Apache's `zoo_sample.cfg`. A key alone restores its default.
-const SAMPLE_TIMING: [&str; 4] = [
-    "tickTime=2000",
-    "initLimit=10",
-    "syncLimit=5",
-    "minSessionTimeout",
-];
+const SAMPLE_TIMING: [&str; 4] =
+    ["tickTime=2000", "initLimit=10", "syncLimit=5", "minSessionTimeout"];
 pub(crate) const APACHE_VERSION: &str = "3.9.5";
 const ROUNDS: usize = 6;
 
@@ -79,11 +75,7 @@ impl Plan {
     pub(crate) fn short() -> Self {
         let round = |habit, trouble, victims, duration| Round {
             habit,
-            faults: vec![Fault {
-                trouble,
-                victims,
-                duration,
-            }],
+            faults: vec![Fault { trouble, victims, duration }],
         };
         let brief = Some(Duration::from_secs(3));
         Self {
@@ -160,11 +152,7 @@ fn random_round(rng: &mut Rng) -> Round {
 }
 
 fn lasting_fault(rng: &mut Rng, victims: &[Victims]) -> Fault {
-    Fault {
-        trouble: *rng.pick(&SEPARATIONS),
-        victims: *rng.pick(victims),
-        duration: None,
-    }
+    Fault { trouble: *rng.pick(&SEPARATIONS), victims: *rng.pick(victims), duration: None }
 }
 
 fn timed_fault(rng: &mut Rng) -> Fault {

@@ -24,10 +24,7 @@ pub(crate) struct Promises {
 
 impl Promises {
     pub(crate) fn new(kinds: &[Kind]) -> Self {
-        Self {
-            kinds: kinds.to_vec(),
-            ..Self::default()
-        }
+        Self { kinds: kinds.to_vec(), ..Self::default() }
     }
 
     pub(crate) fn note_leader(&mut self, epoch: i64, leader: usize) {
@@ -39,8 +36,7 @@ impl Promises {
             return;
         };
         if victims.contains(leader) {
-            self.companions
-                .extend(victims.iter().map(|&id| (epoch, id)));
+            self.companions.extend(victims.iter().map(|&id| (epoch, id)));
             if trouble == Trouble::Pause {
                 self.paused.insert(epoch);
             }
@@ -84,10 +80,7 @@ impl Promises {
             Op::Read if !self.is_fresh(event) => {
                 let seen = (event.session, event.last_write, event.value, event.version);
                 let is_new = stale_reads.insert((event.key.clone(), seen));
-                is_new.then(|| Event {
-                    call: event.last_write,
-                    ..event.clone()
-                })
+                is_new.then(|| Event { call: event.last_write, ..event.clone() })
             }
             _ => Some(event.clone()),
         };

@@ -55,13 +55,8 @@ pub(crate) fn record(plan: &Plan, dir: &Path, java: Option<Java>, rng: Rng) -> V
     }
     ensemble.start_all(&plan.kinds);
     let history = History::new();
-    let mut run = Run {
-        plan,
-        ensemble,
-        history: &history,
-        promises: Promises::new(&plan.kinds),
-        rng,
-    };
+    let mut run =
+        Run { plan, ensemble, history: &history, promises: Promises::new(&plan.kinds), rng };
     for (n, round) in plan.rounds.iter().enumerate() {
         run.play(n, round);
     }
@@ -160,11 +155,7 @@ impl<'a> Run<'a> {
             };
             // A write blocks on a server without a quorum. A client that only reads continues there.
             let reader = client("reader", server, habit);
-            let writer = client(
-                "writer",
-                server,
-                [Habit::Flees, Habit::FailsOver][server % 2],
-            );
+            let writer = client("writer", server, [Habit::Flees, Habit::FailsOver][server % 2]);
             let holder = client("holder", server, habit);
             let rival = client("rival", server % stage.servers.len() + 1, Habit::Flees);
             threads.extend([
@@ -189,9 +180,8 @@ impl<'a> Run<'a> {
             let (reader, holder) = (format!("reader{server}"), format!("holder{server}"));
             clients.wait_for(&reader, since, 1, |e| e.client == reader);
             let what = format!("{holder} to have {}", lock(round, server));
-            clients.wait_for(&what, since, 1, |e| {
-                e.client == holder && e.is(Op::Hold, Outcome::Ok)
-            });
+            clients
+                .wait_for(&what, since, 1, |e| e.client == holder && e.is(Op::Hold, Outcome::Ok));
         }
     }
 

@@ -70,20 +70,9 @@ impl Side {
         }
         for (i, (admin, metric)) in admins.iter().zip(&metrics).enumerate() {
             ensemble.own_line(i + 1, &format!("admin.serverPort={}", admin.number()));
-            ensemble.own_line(
-                i + 1,
-                &format!("metricsProvider.httpPort={}", metric.number()),
-            );
+            ensemble.own_line(i + 1, &format!("metricsProvider.httpPort={}", metric.number()));
         }
-        Self {
-            ensemble,
-            admins,
-            metrics,
-            masters,
-            clients: Vec::new(),
-            kind,
-            _dir: dir,
-        }
+        Self { ensemble, admins, metrics, masters, clients: Vec::new(), kind, _dir: dir }
     }
 
     fn read_only(mut self, enabled: bool) -> Self {
@@ -104,9 +93,7 @@ impl Side {
     }
 
     fn wait_admin(&self, id: usize) {
-        wait_until("the AdminServer", || {
-            TcpStream::connect(self.admins[id - 1].addr()).is_ok()
-        });
+        wait_until("the AdminServer", || TcpStream::connect(self.admins[id - 1].addr()).is_ok());
     }
 
     fn in_role(&self, role: &str) -> usize {
@@ -132,11 +119,7 @@ impl Side {
     fn plain_text(&self, id: usize, text: &str) -> String {
         let mut text = text.to_owned();
         for other in self.ensemble.ids() {
-            let who = if other == id {
-                "own".to_owned()
-            } else {
-                format!("of{other}")
-            };
+            let who = if other == id { "own".to_owned() } else { format!("of{other}") };
             let [client, quorum, election] = self.ensemble.ports(other);
             for (port, what) in [
                 (client, "client"),
@@ -162,10 +145,7 @@ impl Side {
                 text => text.into(),
             },
             Value::Array(items) => items.into_iter().map(|v| self.plain(id, v)).collect(),
-            Value::Object(map) => map
-                .into_iter()
-                .map(|(k, v)| (k, self.plain(id, v)))
-                .collect(),
+            Value::Object(map) => map.into_iter().map(|(k, v)| (k, self.plain(id, v))).collect(),
             other => other,
         }
     }
@@ -187,9 +167,7 @@ impl Side {
         let files = self.ensemble.member_dir(observer).join("data/version-2");
         for wiped in [true, false] {
             // The second time only its log has this session.
-            ZkClient::connect(self.ensemble.addr(1), SESSION_MS)
-                .unwrap()
-                .close();
+            ZkClient::connect(self.ensemble.addr(1), SESSION_MS).unwrap().close();
             self.wait_level();
             self.wait_logged(observer, &files);
             self.ensemble.kill(observer);
@@ -234,9 +212,7 @@ impl Side {
     fn wait_logged(&self, id: usize, files: &Path) {
         let zxid = self.ensemble.zxid(id).unwrap();
         let zxid = i64::from_str_radix(zxid.trim_start_matches("0x"), 16).unwrap();
-        wait_until("the last transaction to be in a log", || {
-            logged(files, &zxid.to_be_bytes())
-        });
+        wait_until("the last transaction to be in a log", || logged(files, &zxid.to_be_bytes()));
     }
 
     /// Not `Ensemble::wait_level`, which opens a session where it takes long: both sides are to have the
@@ -376,16 +352,12 @@ fn lines(word: &str, text: &str) -> Vec<String> {
 }
 
 fn of_the_process(name: &str) -> bool {
-    ["jvm_", "process_"]
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
+    ["jvm_", "process_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether a name is new in 3.10, and missing in the compared release. No later release has both AdminServer and Prometheus.
 fn is_later(name: &str) -> bool {
-    ["op_count_", "ttl_node_", "jvm.memory."]
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
+    ["op_count_", "ttl_node_", "jvm.memory."].iter().any(|prefix| name.starts_with(prefix))
         || OWN.iter().any(|own| name.starts_with(own))
 }
 
@@ -413,10 +385,7 @@ fn shown(side: &Side, id: usize) -> Shown {
             let name = line.strip_prefix("zk_").unwrap_or_default();
             word != "mntr" || !(of_the_process(name) || is_not_here(name) || is_later(name))
         });
-        (
-            word.to_owned(),
-            lines.iter().flat_map(|line| [line, "\n"]).collect(),
-        )
+        (word.to_owned(), lines.iter().flat_map(|line| [line, "\n"]).collect())
     };
     let command = |command: &str| {
         let (status, mut answer) = side.admin(id, command);
@@ -435,10 +404,7 @@ fn shown(side: &Side, id: usize) -> Shown {
         };
         (command.to_owned(), (status, part))
     };
-    Shown {
-        words: WORDS.map(word).into(),
-        commands: COMMANDS.map(command).into(),
-    }
+    Shown { words: WORDS.map(word).into(), commands: COMMANDS.map(command).into() }
 }
 
 /// Everything that the two members show differently.
@@ -448,9 +414,7 @@ fn differences(java: &Shown, ours: &Shown, context: &str) -> Vec<String> {
         let (java, ours) = (&java.words[word], &ours.words[word]);
         if java != ours {
             let only = |a: &str, b: &str| -> Vec<String> {
-                let only = a
-                    .lines()
-                    .filter(|line| b.lines().all(|other| other != *line));
+                let only = a.lines().filter(|line| b.lines().all(|other| other != *line));
                 only.map(str::to_owned).collect()
             };
             let (java, ours) = (only(java, ours), only(ours, java));
@@ -461,9 +425,7 @@ fn differences(java: &Shown, ours: &Shown, context: &str) -> Vec<String> {
         let (java, ours) = (&java.commands[command], &ours.commands[command]);
         // Java falls over some of them while it has no server.
         if java.0 != 500 && java != ours {
-            all.push(format!(
-                "{context}: {command}: Java {java:#?}, ours {ours:#?}"
-            ));
+            all.push(format!("{context}: {command}: Java {java:#?}, ours {ours:#?}"));
         }
     }
     all
@@ -484,10 +446,7 @@ fn counted(side: &Side, id: usize) -> String {
         format!("{name} {value}\n")
     };
     let samples = side.samples(id).into_iter();
-    samples
-        .filter(|(name, _)| !of_the_process(name))
-        .map(line)
-        .collect()
+    samples.filter(|(name, _)| !of_the_process(name)).map(line).collect()
 }
 
 /// Metrics that Java's member has counted and ours has not.
@@ -570,31 +529,19 @@ fn members_show_what_javas_members_show() {
         for role in ROLES {
             let id = ours.in_role(role);
             let look = |side: &Side| counted(side, side.in_role(role));
-            all.extend(compare(
-                &theirs,
-                &format!("metrics of the {role}"),
-                look,
-                |java| uncounted(java, &ours.samples(id), role),
-            ));
+            all.extend(compare(&theirs, &format!("metrics of the {role}"), look, |java| {
+                uncounted(java, &ours.samples(id), role)
+            }));
         }
         for role in ROLES {
             let id = ours.in_role(role);
-            let cons = |side: &Side| {
-                lines(
-                    "cons",
-                    &side.ensemble.four_letter(side.in_role(role), "cons"),
-                )
-            };
-            all.extend(compare(
-                &theirs,
-                &format!("connections of the {role}"),
-                cons,
-                |java| {
-                    let ours = cons(&ours);
-                    let difference = format!("{role}: cons: Java {java:#?}, ours {ours:#?}");
-                    Vec::from_iter((*java != ours).then_some(difference))
-                },
-            ));
+            let cons =
+                |side: &Side| lines("cons", &side.ensemble.four_letter(side.in_role(role), "cons"));
+            all.extend(compare(&theirs, &format!("connections of the {role}"), cons, |java| {
+                let ours = cons(&ours);
+                let difference = format!("{role}: cons: Java {java:#?}, ours {ours:#?}");
+                Vec::from_iter((*java != ours).then_some(difference))
+            }));
             let look = |side: &Side| shown(side, side.in_role(role));
             all.extend(compare(&theirs, role, look, |java| {
                 differences(java, &shown(&ours, id), role)

@@ -9,12 +9,8 @@ use proto::zk::request::{
 };
 
 pub(super) fn create(client: &mut ZkClient, path: &str, flags: i32) {
-    let request = CreateRequest {
-        path,
-        data: Some(b"data of a znode"),
-        acl: vec![Acl::OPEN],
-        flags,
-    };
+    let request =
+        CreateRequest { path, data: Some(b"data of a znode"), acl: vec![Acl::OPEN], flags };
     client.must(OpCode::Create, &request);
 }
 
@@ -27,77 +23,30 @@ pub(super) fn requests(client: &mut ZkClient, role: &str) {
     create(client, &format!("{top}-ephemeral"), 1);
     let watch = true;
     let watched = format!("{top}/0");
-    client.must(
-        OpCode::GetData,
-        &PathWatchRequest {
-            path: &watched,
-            watch,
-        },
-    );
-    client.must(
-        OpCode::GetChildren2,
-        &PathWatchRequest { path: &top, watch },
-    );
+    client.must(OpCode::GetData, &PathWatchRequest { path: &watched, watch });
+    client.must(OpCode::GetChildren2, &PathWatchRequest { path: &top, watch });
     let later = format!("{top}/later");
-    let _ = client.call(
-        OpCode::Exists,
-        &PathWatchRequest {
-            path: &later,
-            watch,
-        }
-        .to_vec(),
-    );
+    let _ = client.call(OpCode::Exists, &PathWatchRequest { path: &later, watch }.to_vec());
     create(client, &later, 0);
     for _ in 0..20 {
-        let set = SetDataRequest {
-            path: &watched,
-            data: Some(b"other data"),
-            version: -1,
-        };
+        let set = SetDataRequest { path: &watched, data: Some(b"other data"), version: -1 };
         client.must(OpCode::SetData, &set);
-        client.must(
-            OpCode::GetData,
-            &PathWatchRequest {
-                path: &watched,
-                watch: false,
-            },
-        );
+        client.must(OpCode::GetData, &PathWatchRequest { path: &watched, watch: false });
     }
     // Many in flight, reads behind writes.
     for i in 0..40 {
         let path = format!("{top}/many{i}");
-        let request = CreateRequest {
-            path: &path,
-            data: None,
-            acl: vec![Acl::OPEN],
-            flags: 0,
-        };
+        let request = CreateRequest { path: &path, data: None, acl: vec![Acl::OPEN], flags: 0 };
         client.send(OpCode::Create, &request.to_vec());
-        client.send(
-            OpCode::Exists,
-            &PathWatchRequest {
-                path: &path,
-                watch: false,
-            }
-            .to_vec(),
-        );
+        client.send(OpCode::Exists, &PathWatchRequest { path: &path, watch: false }.to_vec());
     }
     for _ in 0..80 {
         assert_eq!(client.receive().unwrap().0, 0);
     }
     client.must(OpCode::Sync, &PathRequest { path: "/" });
-    let gone = DeleteRequest {
-        path: &later,
-        version: -1,
-    };
+    let gone = DeleteRequest { path: &later, version: -1 };
     client.must(OpCode::Delete, &gone);
     let (error, _) = client.call(OpCode::Delete, &gone.to_vec()).unwrap();
     assert_ne!(error, 0);
-    client.must(
-        OpCode::GetData,
-        &PathWatchRequest {
-            path: &watched,
-            watch,
-        },
-    );
+    client.must(OpCode::GetData, &PathWatchRequest { path: &watched, watch });
 }

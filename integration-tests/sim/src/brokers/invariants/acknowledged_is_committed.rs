@@ -3,12 +3,7 @@
 use super::{Facts, Seen, UNCLEAN, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Acknowledged {
-        partition,
-        offset,
-        value,
-    } = seen
-    else {
+    let Seen::Acknowledged { partition, offset, value } = seen else {
         return Verdict::Silent;
     };
     let committed = facts.committed.get(*partition);

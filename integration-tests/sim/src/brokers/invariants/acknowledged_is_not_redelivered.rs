@@ -4,12 +4,7 @@
 use super::{Facts, GroupEvent, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Group(GroupEvent::Delivers {
-        index,
-        offsets,
-        acquired_at,
-    }) = seen
-    else {
+    let Seen::Group(GroupEvent::Delivers { index, offsets, acquired_at }) = seen else {
         return Verdict::Silent;
     };
     let repeated = offsets.iter().find_map(|offset| {

@@ -4,15 +4,10 @@ use super::{Facts, GroupEvent, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let (offset, done, sent) = match *seen {
-        Seen::Offset {
-            offset,
-            done_before,
-        } => (offset, done_before, facts.offset.1),
-        Seen::Group(GroupEvent::Resumes {
-            index,
-            offset,
-            done_before,
-        }) => (offset, done_before, facts.groups.commits(index).prepared),
+        Seen::Offset { offset, done_before } => (offset, done_before, facts.offset.1),
+        Seen::Group(GroupEvent::Resumes { index, offset, done_before }) => {
+            (offset, done_before, facts.groups.commits(index).prepared)
+        }
         _ => return Verdict::Silent,
     };
     let fetched = offset.unwrap_or(0);

@@ -4,18 +4,12 @@ use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let (before, now, what) = match seen {
-        Seen::Elected { epoch, .. } => (
-            facts.controller_epoch.get(),
-            epoch.get(),
-            "the controller".to_owned(),
-        ),
-        Seen::Written {
-            partition, state, ..
-        } => {
-            let before = facts
-                .states
-                .get(*partition)
-                .map_or(-1, |before| before.leader_epoch.get());
+        Seen::Elected { epoch, .. } => {
+            (facts.controller_epoch.get(), epoch.get(), "the controller".to_owned())
+        }
+        Seen::Written { partition, state, .. } => {
+            let before =
+                facts.states.get(*partition).map_or(-1, |before| before.leader_epoch.get());
             (before, state.leader_epoch.get(), partition.to_string())
         }
         _ => return Verdict::Silent,

@@ -3,13 +3,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Obeys {
-        broker,
-        for_epoch,
-        epoch,
-        ..
-    } = seen
-    else {
+    let Seen::Obeys { broker, for_epoch, epoch, .. } = seen else {
         return Verdict::Silent;
     };
     match for_epoch >= epoch {

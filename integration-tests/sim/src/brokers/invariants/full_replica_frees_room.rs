@@ -3,12 +3,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::RetainsOnFullDisk {
-        broker,
-        partition,
-        bytes,
-    } = seen
-    else {
+    let Seen::RetainsOnFullDisk { broker, partition, bytes } = seen else {
         return Verdict::Silent;
     };
     match *bytes {

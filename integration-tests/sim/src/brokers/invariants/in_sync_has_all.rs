@@ -3,14 +3,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::InSync {
-        broker,
-        partition,
-        offset,
-        committed,
-        there,
-    } = seen
-    else {
+    let Seen::InSync { broker, partition, offset, committed, there } = seen else {
         return Verdict::Silent;
     };
     match *there == Some(*committed) {

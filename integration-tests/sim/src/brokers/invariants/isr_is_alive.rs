@@ -3,10 +3,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Written {
-        partition, state, ..
-    } = seen
-    else {
+    let Seen::Written { partition, state, .. } = seen else {
         return Verdict::Silent;
     };
     let before = facts.states.get(*partition);
@@ -14,8 +11,8 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let is_away = |id: &i32| facts.handed_over.contains(id) && *id != state.leader;
     match state.isr.iter().filter(joins).find(|id| is_away(id)) {
         None => Verdict::Holds,
-        Some(id) => Verdict::Broken(format!(
-            "{id} joins the ISR of {partition}, and is leaving: {state:?}"
-        )),
+        Some(id) => {
+            Verdict::Broken(format!("{id} joins the ISR of {partition}, and is leaving: {state:?}"))
+        }
     }
 }

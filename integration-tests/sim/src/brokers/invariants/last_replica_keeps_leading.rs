@@ -4,10 +4,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Written {
-        partition, state, ..
-    } = seen
-    else {
+    let Seen::Written { partition, state, .. } = seen else {
         return Verdict::Silent;
     };
     let before = facts.states.get(*partition);

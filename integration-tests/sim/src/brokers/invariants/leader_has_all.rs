@@ -3,28 +3,14 @@
 use super::{Entry, Facts, Seen, UNCLEAN, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Leads {
-        broker,
-        partition,
-        epoch,
-        end,
-        records,
-        ..
-    } = seen
-    else {
+    let Seen::Leads { broker, partition, epoch, end, records, .. } = seen else {
         return Verdict::Silent;
     };
-    let is_latest = facts
-        .states
-        .get(*partition)
-        .is_some_and(|now| now.leader_epoch == *epoch);
+    let is_latest = facts.states.get(*partition).is_some_and(|now| now.leader_epoch == *epoch);
     if !is_latest || partition.topic.as_ref() == UNCLEAN {
         return Verdict::Silent;
     }
-    let committed = facts
-        .committed
-        .get(*partition)
-        .map_or(&[][..], Vec::as_slice);
+    let committed = facts.committed.get(*partition).map_or(&[][..], Vec::as_slice);
     let broker = broker + 1;
     if (committed.len() as i64) > *end {
         return Verdict::Broken(format!(

@@ -3,10 +3,7 @@
 use super::{Facts, Seen, UNCLEAN, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Written {
-        partition, state, ..
-    } = seen
-    else {
+    let Seen::Written { partition, state, .. } = seen else {
         return Verdict::Silent;
     };
     let Some(before) = facts.states.get(*partition) else {

@@ -14,9 +14,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
         )),
     };
     match *seen {
-        Seen::Commits {
-            partition, records, ..
-        } if &*partition.topic != UNCLEAN => {
+        Seen::Commits { partition, records, .. } if &*partition.topic != UNCLEAN => {
             let mut verdict = Verdict::Silent;
             let open = facts.leaders.unreplicated.get(partition);
             for one in open.into_iter().flatten() {
@@ -29,17 +27,12 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             }
             verdict
         }
-        Seen::Appended {
-            broker,
-            partition,
-            offset,
-            value,
-        } if &*partition.topic != UNCLEAN && facts.leaders.keeps_records(partition, broker) => {
+        Seen::Appended { broker, partition, offset, value }
+            if &*partition.topic != UNCLEAN && facts.leaders.keeps_records(partition, broker) =>
+        {
             let committed = facts.committed.get(partition);
             let there = committed.and_then(|all| all.get(offset as usize));
-            there.map_or(Verdict::Silent, |there| {
-                judge(broker, partition, offset, value, there)
-            })
+            there.map_or(Verdict::Silent, |there| judge(broker, partition, offset, value, there))
         }
         _ => Verdict::Silent,
     }

@@ -64,25 +64,16 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("StableMovesOn", stable_moves_on::check),
     ("DecidedIsKept", decided_is_kept::check),
     ("ReplacedLeaderIsSilent", replaced_is_silent::leader),
-    (
-        "ReplacedCoordinatorIsSilent",
-        replaced_is_silent::coordinator,
-    ),
+    ("ReplacedCoordinatorIsSilent", replaced_is_silent::coordinator),
     ("LiveLeaderLosesNothing", live_leader_loses_nothing::check),
     ("LastReplicaKeepsLeading", last_replica_keeps_leading::check),
     ("SessionOutlastsCut", session_outlasts_cut::check),
-    (
-        "ProducersOutlastFullDisk",
-        producers_outlast_full_disk::check,
-    ),
+    ("ProducersOutlastFullDisk", producers_outlast_full_disk::check),
     ("FullReplicaFreesRoom", full_replica_frees_room::check),
     ("OneOwner", one_owner::check),
     ("OnlyOwnersCommit", only_owners_commit::check),
     ("GroupSettles", group_settles::check),
-    (
-        "AcknowledgedIsNotRedelivered",
-        acknowledged_is_not_redelivered::check,
-    ),
+    ("AcknowledgedIsNotRedelivered", acknowledged_is_not_redelivered::check),
     ("QueueSkipsNothing", queue_skips_nothing::check),
     ("QueueDrains", queue_drains::check),
 ];

@@ -3,18 +3,10 @@
 use super::{Entry, Facts, Seen, UNCLEAN, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Commits {
-        broker,
-        partition,
-        records,
-    } = seen
-    else {
+    let Seen::Commits { broker, partition, records } = seen else {
         return Verdict::Silent;
     };
-    let committed = facts
-        .committed
-        .get(*partition)
-        .map_or(&[][..], Vec::as_slice);
+    let committed = facts.committed.get(*partition).map_or(&[][..], Vec::as_slice);
     let differs = |(offset, entry): &&(i64, Entry)| {
         let known = committed.get(*offset as usize);
         known.is_some_and(|known| known != entry)

@@ -3,12 +3,7 @@
 use super::{Facts, GroupEvent, Seen, Verdict};
 
 pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Group(GroupEvent::Committed {
-        index,
-        offset,
-        done_before,
-    }) = seen
-    else {
+    let Seen::Group(GroupEvent::Committed { index, offset, done_before }) = seen else {
         return Verdict::Silent;
     };
     match offset >= done_before {

@@ -7,12 +7,7 @@ use crate::brokers::plan::SECOND;
 const MAX_STALL: u64 = 4 * SECOND;
 
 pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::ProducesBesideFullDisk {
-        full,
-        partition,
-        stalled_for,
-    } = seen
-    else {
+    let Seen::ProducesBesideFullDisk { full, partition, stalled_for } = seen else {
         return Verdict::Silent;
     };
     match *stalled_for <= MAX_STALL {

@@ -4,12 +4,7 @@
 use super::{Facts, GroupEvent, RecordState, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Group(GroupEvent::Stores {
-        partition,
-        state,
-        delivery_count_limit,
-    }) = seen
-    else {
+    let Seen::Group(GroupEvent::Stores { partition, state, delivery_count_limit }) = seen else {
         return Verdict::Silent;
     };
     let (groups, index) = (&facts.groups, partition.partition);

@@ -17,13 +17,7 @@ pub(super) fn coordinator(facts: &Facts, seen: &Seen<'_>) -> Verdict {
 }
 
 fn check(facts: &Facts, seen: &Seen<'_>, of_coordinators: bool) -> Verdict {
-    let Seen::Serves {
-        broker,
-        partition,
-        is_coordinator,
-        now,
-    } = *seen
-    else {
+    let Seen::Serves { broker, partition, is_coordinator, now } = *seen else {
         return Verdict::Silent;
     };
     if is_coordinator != of_coordinators {

@@ -4,12 +4,7 @@
 use super::{Entry, Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Has {
-        broker,
-        partition,
-        records,
-    } = seen
-    else {
+    let Seen::Has { broker, partition, records } = seen else {
         return Verdict::Silent;
     };
     let differs = |(offset, entry): &&(i64, Entry)| {

@@ -5,11 +5,7 @@ use super::{Facts, RecordState, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     match seen {
-        Seen::ReadsCommitted {
-            partition,
-            offsets,
-            records,
-        } => {
+        Seen::ReadsCommitted { partition, offsets, records } => {
             let mut read = records.iter().map(|(offset, _)| *offset).peekable();
             for offset in offsets.clone() {
                 let is_read = read.next_if_eq(&offset).is_some();
@@ -28,12 +24,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             }
             Verdict::Holds
         }
-        Seen::Ends {
-            partition,
-            producer,
-            commit,
-            ..
-        } => {
+        Seen::Ends { partition, producer, commit, .. } => {
             let place = ((*partition).clone(), *producer);
             let ended = facts.open.get(&place).into_iter();
             let early = facts.read_early.get(*partition);

@@ -7,12 +7,7 @@ use crate::brokers::plan::SECOND;
 const MAX_TXN_TIME: u64 = 6 * SECOND;
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Stable {
-        partition,
-        last_stable,
-        now,
-    } = seen
-    else {
+    let Seen::Stable { partition, last_stable, now } = seen else {
         return Verdict::Silent;
     };
     let first = facts.first_open(partition);

@@ -6,12 +6,7 @@ use super::{Facts, Seen, Verdict};
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let word = |commit| if commit { "committed" } else { "aborted" };
     match seen {
-        Seen::Ends {
-            partition,
-            producer,
-            offset,
-            commit,
-        } => {
+        Seen::Ends { partition, producer, offset, commit } => {
             let place = ((*partition).clone(), *producer);
             let Some(open) = facts.open.get(&place) else {
                 return Verdict::Silent;
@@ -29,13 +24,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
                 return Verdict::Holds;
             };
             let outcome = known.outcome.map(|(commit, _)| commit);
-            match known
-                .ends
-                .values()
-                .copied()
-                .chain(outcome)
-                .find(|end| end != commit)
-            {
+            match known.ends.values().copied().chain(outcome).find(|end| end != commit) {
                 None => Verdict::Holds,
                 Some(other) => Verdict::Broken(format!(
                     "transaction {number} is {} at {offset} of {partition}, and is {}",

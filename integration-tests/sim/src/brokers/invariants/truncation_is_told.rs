@@ -3,13 +3,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::ReadsOn {
-        partition,
-        offset,
-        before,
-        now,
-    } = seen
-    else {
+    let Seen::ReadsOn { partition, offset, before, now } = seen else {
         return Verdict::Silent;
     };
     match *now == Some(*before) {

@@ -6,13 +6,7 @@ use broker_common::zk::json::LeaderAndIsr;
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Written {
-        partition,
-        state,
-        session,
-        writer,
-    } = seen
-    else {
+    let Seen::Written { partition, state, session, writer } = seen else {
         return Verdict::Silent;
     };
     if *session == facts.controller_session && state.controller_epoch <= facts.controller_epoch {

@@ -75,12 +75,7 @@ pub(super) fn check(
 /// Expected result of a multi's parts after `zxid`.
 #[cfg(test)]
 pub(super) fn expected(model: &Model, zxid: i64, parts: &[Operation]) -> Result<(), ErrorCode> {
-    let mut before = Before {
-        model,
-        zxid,
-        session: SessionId(1),
-        changed: BTreeMap::new(),
-    };
+    let mut before = Before { model, zxid, session: SessionId(1), changed: BTreeMap::new() };
     before.all(parts)
 }
 
@@ -177,10 +172,7 @@ impl Before<'_> {
         let children = children.map(|name| format!("{path}/{name}"));
         let mut children = children.filter(|path| !self.changed.contains_key(path));
         let made = |(child, state): (&String, &Option<_>)| {
-            state.is_some()
-                && child
-                    .rsplit_once('/')
-                    .is_some_and(|(parent, _)| parent == path)
+            state.is_some() && child.rsplit_once('/').is_some_and(|(parent, _)| parent == path)
         };
         let empty = children.next().is_none() && !self.changed.iter().any(made);
         empty.then_some(()).ok_or(ErrorCode::NotEmpty)
@@ -222,12 +214,7 @@ fn multi_error(body: &[u8]) -> Result<i32, String> {
 /// Whether the transaction is what was asked for.
 fn done(operation: &Operation, body: &Body<'_>, before: &mut Before<'_>) -> bool {
     match (operation, body) {
-        (
-            Operation::Create {
-                path, data, mode, ..
-            },
-            Body::Create(create),
-        ) => {
+        (Operation::Create { path, data, mode, .. }, Body::Create(create)) => {
             let named = if mode.is_sequential() {
                 let number = create.path.strip_prefix(path.as_str());
                 number.is_some_and(|n| n.len() == 10 && n.bytes().all(|b| b.is_ascii_digit()))
@@ -236,14 +223,7 @@ fn done(operation: &Operation, body: &Body<'_>, before: &mut Before<'_>) -> bool
             };
             named && create.data == Some(&data[..]) && create.kind == kind(*mode)
         }
-        (
-            Operation::Set { path, data, .. },
-            Body::SetData {
-                path: p,
-                data: d,
-                version,
-            },
-        ) => {
+        (Operation::Set { path, data, .. }, Body::SetData { path: p, data: d, version }) => {
             let (old, _) = before.at(path).unwrap_or_default();
             p == path && *d == Some(&data[..]) && *version == old + 1
         }

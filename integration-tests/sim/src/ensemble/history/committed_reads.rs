@@ -42,9 +42,7 @@ pub(super) fn stat_is(path: &str, zxid: i64, stat: &Stat, znode: &Znode) -> Resu
     if actual == expected {
         Ok(())
     } else {
-        Err(format!(
-            "{path} at 0x{zxid:x} was reported as {actual:x?}, it is {expected:x?}"
-        ))
+        Err(format!("{path} at 0x{zxid:x} was reported as {actual:x?}, it is {expected:x?}"))
     }
 }
 
@@ -58,9 +56,7 @@ fn data(facts: &Facts, path: &str, zxid: i64, err: i32, body: &[u8]) -> Result<(
             }
             stat_is(path, zxid, &response.stat, znode)
         }
-        (znode, err) => Err(format!(
-            "{path} at 0x{zxid:x}: got error {err}, it is {znode:?}"
-        )),
+        (znode, err) => Err(format!("{path} at 0x{zxid:x}: got error {err}, it is {znode:?}")),
     }
 }
 
@@ -71,9 +67,7 @@ fn exists(facts: &Facts, path: &str, zxid: i64, err: i32, body: &[u8]) -> Result
             let response = StatResponse::from_bytes(body).map_err(|e| e.to_string())?;
             stat_is(path, zxid, &response.stat, znode)
         }
-        (znode, err) => Err(format!(
-            "{path} at 0x{zxid:x}: got error {err}, it is {znode:?}"
-        )),
+        (znode, err) => Err(format!("{path} at 0x{zxid:x}: got error {err}, it is {znode:?}")),
     }
 }
 
@@ -88,13 +82,9 @@ fn children(facts: &Facts, path: &str, zxid: i64, err: i32, body: &[u8]) -> Resu
             if actual == expected {
                 Ok(())
             } else {
-                Err(format!(
-                    "{path} at 0x{zxid:x} has {expected:?}, the reply has {actual:?}"
-                ))
+                Err(format!("{path} at 0x{zxid:x} has {expected:?}, the reply has {actual:?}"))
             }
         }
-        (znode, err) => Err(format!(
-            "{path} at 0x{zxid:x}: got error {err}, it is {znode:?}"
-        )),
+        (znode, err) => Err(format!("{path} at 0x{zxid:x}: got error {err}, it is {znode:?}")),
     }
 }

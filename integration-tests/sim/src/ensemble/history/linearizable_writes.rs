@@ -38,10 +38,7 @@ impl History {
             let result = if allowed {
                 Ok(())
             } else {
-                Err(format!(
-                    "a server that is cut off answered a write with {}",
-                    header.err
-                ))
+                Err(format!("a server that is cut off answered a write with {}", header.err))
             };
             judged.push((LINEARIZABLE_WRITES, result));
             return;
@@ -52,22 +49,16 @@ impl History {
         }
         self.writes += 1;
         let session = view.session;
-        let claim = facts
-            .proposals
-            .get(&zxid)
-            .filter(|_| facts.is_committed(zxid));
+        let claim = facts.proposals.get(&zxid).filter(|_| facts.is_committed(zxid));
         let right = match claim {
-            None => Err(format!(
-                "a write was answered at 0x{zxid:x}, which is not committed"
-            )),
+            None => Err(format!("a write was answered at 0x{zxid:x}, which is not committed")),
             Some(p) if p.session != session || p.cxid != pending.xid => Err(format!(
                 "write {} of 0x{session:x} was answered with {} at 0x{zxid:x}, which is write {} of 0x{:x}",
                 pending.xid, header.err, p.cxid, p.session
             )),
-            Some(p) if (p.op == OpCode::Error.code()) != (header.err != 0) => Err(format!(
-                "write at 0x{zxid:x} was answered with error {}",
-                header.err
-            )),
+            Some(p) if (p.op == OpCode::Error.code()) != (header.err != 0) => {
+                Err(format!("write at 0x{zxid:x} was answered with error {}", header.err))
+            }
             Some(_) if zxid <= pending.floor => Err(format!(
                 "a write at 0x{zxid:x} began after 0x{:x} was acknowledged",
                 pending.floor
@@ -75,12 +66,7 @@ impl History {
             Some(p) => answers::check(
                 &facts.model,
                 &pending.operation,
-                &Answer {
-                    zxid,
-                    err: header.err,
-                    body,
-                    record: &p.record,
-                },
+                &Answer { zxid, err: header.err, body, record: &p.record },
             )
             .map_err(|why| format!("write {} at 0x{zxid:x}: {why}", pending.xid)),
         };

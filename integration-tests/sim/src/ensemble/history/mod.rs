@@ -173,10 +173,7 @@ impl History {
     ) -> Vec<Judgement> {
         let mut r = Reader::new(frame);
         let Ok(header) = ReplyHeader::read(&mut r) else {
-            return vec![broken(
-                SESSION_ORDER,
-                "a reply that can't be read".to_owned(),
-            )];
+            return vec![broken(SESSION_ORDER, "a reply that can't be read".to_owned())];
         };
         let mut judged = Vec::new();
         let order = if header.xid != pending.xid {
@@ -190,10 +187,7 @@ impl History {
         if let Operation::Check { .. } = pending.operation {
             let refused = header.err == ErrorCode::Unimplemented as i32;
             let result = refused.then_some(()).ok_or_else(|| {
-                format!(
-                    "a check outside of a multi was answered with {}",
-                    header.err
-                )
+                format!("a check outside of a multi was answered with {}", header.err)
             });
             judged.push((LINEARIZABLE_WRITES, result));
         } else if let Operation::Unwatch { path, kind } = &pending.operation {
@@ -211,10 +205,7 @@ impl History {
     /// The reply to a ping says how far its server is, too.
     pub fn ping(facts: &Facts, view: &SessionView, frame: &[u8]) -> Vec<Judgement> {
         let Ok(header) = ReplyHeader::read(&mut Reader::new(frame)) else {
-            return vec![broken(
-                SESSION_ORDER,
-                "a reply that can't be read".to_owned(),
-            )];
+            return vec![broken(SESSION_ORDER, "a reply that can't be read".to_owned())];
         };
         let mut judged = vec![(SESSION_ORDER, in_order(view, header.zxid))];
         missed_watches(facts, view, header.zxid, &mut judged);

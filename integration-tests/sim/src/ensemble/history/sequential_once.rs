@@ -18,10 +18,7 @@ impl History {
         _: CreateMode,
         body: &[u8],
     ) -> Result<(), String> {
-        let made = PathResponse::from_bytes(body)
-            .map_err(|e| e.to_string())?
-            .path
-            .to_owned();
+        let made = PathResponse::from_bytes(body).map_err(|e| e.to_string())?.path.to_owned();
         let number = made.strip_prefix(prefix).is_some_and(|n| n.len() == 10);
         if number && self.sequential.insert(made.clone()) {
             Ok(())

@@ -7,8 +7,5 @@ pub(super) fn in_order(view: &SessionView, zxid: i64) -> Result<(), String> {
     if zxid <= 0 || zxid >= view.seen {
         return Ok(());
     }
-    Err(format!(
-        "session 0x{:x} saw 0x{:x}, then 0x{zxid:x}",
-        view.session, view.seen
-    ))
+    Err(format!("session 0x{:x} saw 0x{:x}, then 0x{zxid:x}", view.session, view.seen))
 }

@@ -6,8 +6,5 @@ use super::{Judgement, SYNC_IS_WHOLE};
 pub fn abandoned(reason: &str) -> Judgement {
     let misfits = ["Committing 0x", "DIFF sync got"];
     let fits = !misfits.iter().any(|start| reason.starts_with(start));
-    (
-        SYNC_IS_WHOLE,
-        fits.then_some(()).ok_or_else(|| reason.to_owned()),
-    )
+    (SYNC_IS_WHOLE, fits.then_some(()).ok_or_else(|| reason.to_owned()))
 }

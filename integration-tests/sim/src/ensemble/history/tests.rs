@@ -20,13 +20,7 @@ fn z(n: i64) -> i64 {
 }
 
 fn record(zxid: i64, op: OpCode, cxid: i32, body: impl FnOnce(&mut Vec<u8>)) -> Bytes {
-    let header = TxnHeader {
-        client_id: SESSION.0,
-        cxid,
-        zxid,
-        time: 0,
-        op: op.code(),
-    };
+    let header = TxnHeader { client_id: SESSION.0, cxid, zxid, time: 0, op: op.code() };
     let mut record = header.to_vec();
     body(&mut record);
     record.into()
@@ -34,10 +28,8 @@ fn record(zxid: i64, op: OpCode, cxid: i32, body: impl FnOnce(&mut Vec<u8>)) -> 
 
 /// The first transaction made /a, the second sets its data.
 fn facts() -> Facts {
-    let mut facts = Facts {
-        configs: BTreeMap::from([(0, Plan::calm(0).view())]),
-        ..Facts::default()
-    };
+    let mut facts =
+        Facts { configs: BTreeMap::from([(0, Plan::calm(0).view())]), ..Facts::default() };
     let create = record(z(1), OpCode::Create, 1, |out| {
         "/a".write(out);
         Some(&b"x"[..]).write(out);
@@ -57,26 +49,15 @@ fn facts() -> Facts {
 }
 
 fn view() -> SessionView {
-    SessionView {
-        session: SESSION,
-        ..SessionView::default()
-    }
+    SessionView { session: SESSION, ..SessionView::default() }
 }
 
 fn asked(xid: i32, operation: Operation) -> Pending {
-    Pending {
-        xid,
-        operation,
-        floor: 0,
-    }
+    Pending { xid, operation, floor: 0 }
 }
 
 fn set() -> Operation {
-    Operation::Set {
-        path: "/a".to_owned(),
-        data: b"y".to_vec(),
-        version: -1,
-    }
+    Operation::Set { path: "/a".to_owned(), data: b"y".to_vec(), version: -1 }
 }
 
 fn look(watch: bool) -> Operation {
@@ -92,21 +73,12 @@ fn reply(xid: i32, zxid: i64, err: i32, body: &[u8]) -> Vec<u8> {
 
 /// The stat of /a after the second transaction, if `version` is 1.
 fn stat(version: i32) -> Vec<u8> {
-    let stat = Stat {
-        czxid: z(1),
-        mzxid: z(2),
-        version,
-        ..Stat::default()
-    };
+    let stat = Stat { czxid: z(1), mzxid: z(2), version, ..Stat::default() };
     stat.to_vec()
 }
 
 fn event(kind: EventType, path: &str, zxid: i64) -> Vec<u8> {
-    let event = WatcherEvent {
-        event_type: kind as i32,
-        state: 3,
-        path,
-    };
+    let event = WatcherEvent { event_type: kind as i32, state: 3, path };
     reply(-1, zxid, 0, &event.to_vec())
 }
 
@@ -130,69 +102,36 @@ fn a_write_is_answered_where_it_is_and_in_time() {
         reply(2, z(2), 0, &stat(2)),
         reply(2, z(2), 0, &[]),
     ] {
-        assert_eq!(
-            broken_by_reply(&mut view(), &asked(2, set()), &wrong),
-            [LINEARIZABLE_WRITES]
-        );
+        assert_eq!(broken_by_reply(&mut view(), &asked(2, set()), &wrong), [LINEARIZABLE_WRITES]);
     }
     // It began when a later one had been acknowledged.
-    let late = Pending {
-        floor: z(2),
-        ..asked(2, set())
-    };
-    assert_eq!(
-        broken_by_reply(&mut view(), &late, &right),
-        [LINEARIZABLE_WRITES]
-    );
+    let late = Pending { floor: z(2), ..asked(2, set()) };
+    assert_eq!(broken_by_reply(&mut view(), &late, &right), [LINEARIZABLE_WRITES]);
 }
 
 #[test]
 fn a_session_goes_neither_back_nor_out_of_order() {
     let right = reply(3, z(2), -101, &[]);
-    let missing = |path: &str| Operation::Exists {
-        path: path.to_owned(),
-        watch: false,
-    };
+    let missing = |path: &str| Operation::Exists { path: path.to_owned(), watch: false };
     assert!(broken_by_reply(&mut view(), &asked(3, missing("/b")), &right).is_empty());
-    assert_eq!(
-        broken_by_reply(&mut view(), &asked(4, missing("/b")), &right),
-        [SESSION_ORDER]
-    );
-    let mut ahead = SessionView {
-        seen: z(3),
-        ..view()
-    };
-    assert_eq!(
-        broken_by_reply(&mut ahead, &asked(3, missing("/b")), &right),
-        [SESSION_ORDER]
-    );
-    let mut wrote = SessionView {
-        last_write: z(2),
-        ..view()
-    };
+    assert_eq!(broken_by_reply(&mut view(), &asked(4, missing("/b")), &right), [SESSION_ORDER]);
+    let mut ahead = SessionView { seen: z(3), ..view() };
+    assert_eq!(broken_by_reply(&mut ahead, &asked(3, missing("/b")), &right), [SESSION_ORDER]);
+    let mut wrote = SessionView { last_write: z(2), ..view() };
     let again = reply(2, z(2), 0, &stat(1));
-    assert_eq!(
-        broken_by_reply(&mut wrote, &asked(2, set()), &again),
-        [SESSION_ORDER]
-    );
+    assert_eq!(broken_by_reply(&mut wrote, &asked(2, set()), &again), [SESSION_ORDER]);
 }
 
 #[test]
 fn a_read_shows_what_is_committed() {
     let wrong = reply(3, z(2), -101, &[]);
-    assert_eq!(
-        broken_by_reply(&mut view(), &asked(3, look(false)), &wrong),
-        [COMMITTED_READS]
-    );
+    assert_eq!(broken_by_reply(&mut view(), &asked(3, look(false)), &wrong), [COMMITTED_READS]);
 }
 
 #[test]
 fn a_sync_brings_what_was_acknowledged() {
     let judge = |floor| {
-        let pending = Pending {
-            floor,
-            ..asked(3, Operation::Sync)
-        };
+        let pending = Pending { floor, ..asked(3, Operation::Sync) };
         broken_by_reply(&mut view(), &pending, &reply(3, z(2), 0, &[]))
     };
     assert!(judge(z(2)).is_empty());
@@ -207,18 +146,8 @@ fn session_is_not_answered_after_its_timeout() {
     facts.timed_out.insert(SESSION, 10);
     assert!(answered(&facts, SESSION, 10).1.is_ok());
     assert!(answered(&facts, SESSION, 11).1.is_err());
-    assert!(confirms_session(&reply(
-        3,
-        z(2),
-        ErrorCode::NoNode as i32,
-        &[]
-    )));
-    assert!(!confirms_session(&reply(
-        3,
-        z(2),
-        ErrorCode::SessionExpired as i32,
-        &[]
-    )));
+    assert!(confirms_session(&reply(3, z(2), ErrorCode::NoNode as i32, &[])));
+    assert!(!confirms_session(&reply(3, z(2), ErrorCode::SessionExpired as i32, &[])));
 }
 
 #[test]
@@ -244,21 +173,13 @@ fn apache_deadline_restarts_with_each_touch_and_leader() {
 
 #[test]
 fn an_event_comes_before_its_change_shows_and_only_for_a_change() {
-    let armed = Armed {
-        zxid: z(1),
-        there: true,
-        again: false,
-        since: z(1),
-    };
+    let armed = Armed { zxid: z(1), there: true, again: false, since: z(1) };
     let watching = || SessionView {
         watches: BTreeMap::from([(("/a".to_owned(), WatchKind::Data), armed)]),
         ..view()
     };
     let frame = reply(2, z(2), 0, &stat(1));
-    assert_eq!(
-        broken_by_reply(&mut watching(), &asked(2, set()), &frame),
-        [WATCH_BEFORE_DATA]
-    );
+    assert_eq!(broken_by_reply(&mut watching(), &asked(2, set()), &frame), [WATCH_BEFORE_DATA]);
     let event = |kind: EventType, path| event(kind, path, -1);
     let changed = event(EventType::NodeDataChanged, "/a");
     let judge = |view: &mut SessionView, frame: &[u8]| {
@@ -282,12 +203,7 @@ fn a_number_is_given_once() {
 }
 
 fn create(path: &str, mode: CreateMode, data: &[u8]) -> Operation {
-    Operation::Create {
-        path: path.to_owned(),
-        data: data.to_vec(),
-        mode,
-        acl: Acls::Open,
-    }
+    Operation::Create { path: path.to_owned(), data: data.to_vec(), mode, acl: Acls::Open }
 }
 
 /// The first transaction of [`facts`] made /a with "x".
@@ -307,11 +223,7 @@ fn successful_write_must_match_its_request() {
         create("/", CreateMode::PersistentSequential, b"x"),
         set(),
     ] {
-        assert_eq!(
-            judge(wrong.clone(), &made)[0],
-            LINEARIZABLE_WRITES,
-            "{wrong:?}"
-        );
+        assert_eq!(judge(wrong.clone(), &made)[0], LINEARIZABLE_WRITES, "{wrong:?}");
     }
 }
 
@@ -327,19 +239,10 @@ fn refused_write_must_have_a_reason() {
         let pending = asked(3, operation);
         broken(&History::default().reply(&mut facts, &mut view(), &pending, &frame))
     };
-    let delete = |path: &str| Operation::Delete {
-        path: path.to_owned(),
-        version: -1,
-    };
+    let delete = |path: &str| Operation::Delete { path: path.to_owned(), version: -1 };
     let plain = |path| create(path, CreateMode::Persistent, b"");
-    let at = |version| Operation::Set {
-        path: "/a".to_owned(),
-        data: Vec::new(),
-        version,
-    };
-    let multi = |parts: &[Operation]| Operation::Multi {
-        parts: parts.to_vec(),
-    };
+    let at = |version| Operation::Set { path: "/a".to_owned(), data: Vec::new(), version };
+    let multi = |parts: &[Operation]| Operation::Multi { parts: parts.to_vec() };
     use ErrorCode::{BadVersion, NoNode, NodeExists, NotEmpty, QuotaExceeded};
     for (operation, right) in [
         (plain("/a"), NodeExists),
@@ -355,10 +258,7 @@ fn refused_write_must_have_a_reason() {
         }
         assert_eq!(judge(operation, right, NotEmpty), [LINEARIZABLE_WRITES]);
     }
-    assert_eq!(
-        judge(delete("/a"), NotEmpty, NotEmpty),
-        [LINEARIZABLE_WRITES]
-    );
+    assert_eq!(judge(delete("/a"), NotEmpty, NotEmpty), [LINEARIZABLE_WRITES]);
     assert_eq!(judge(at(1), BadVersion, BadVersion), [LINEARIZABLE_WRITES]);
     // What a multi does is done for the parts behind it.
     for (parts, right) in [
@@ -373,10 +273,7 @@ fn refused_write_must_have_a_reason() {
         let broken = judge(multi(&parts), right, ErrorCode::Ok);
         assert_eq!(broken, [LINEARIZABLE_WRITES], "it was reported as done");
     }
-    assert_eq!(
-        judge(plain("/b"), NodeExists, NodeExists),
-        [LINEARIZABLE_WRITES]
-    );
+    assert_eq!(judge(plain("/b"), NodeExists, NodeExists), [LINEARIZABLE_WRITES]);
 }
 
 /// Expected result of a multi after the two transactions.
@@ -387,24 +284,16 @@ fn before(parts: &[Operation]) -> Result<(), ErrorCode> {
 
 #[test]
 fn a_watch_is_given_up_where_there_is_one() {
-    let give_up = || Operation::Unwatch {
-        path: "/a".to_owned(),
-        kind: WatchKind::Data,
-    };
+    let give_up = || Operation::Unwatch { path: "/a".to_owned(), kind: WatchKind::Data };
     let none = ErrorCode::NoWatcher as i32;
-    for (mut view, right, wrong) in [
-        (watching(WatchKind::Data, z(2)), 0, none),
-        (watching(WatchKind::Child, z(2)), none, 0),
-    ] {
+    for (mut view, right, wrong) in
+        [(watching(WatchKind::Data, z(2)), 0, none), (watching(WatchKind::Child, z(2)), none, 0)]
+    {
         let mut other = watching(WatchKind::Child, z(2));
         if right == 0 {
             other = watching(WatchKind::Data, z(2));
         }
-        let broken = broken_by_reply(
-            &mut other,
-            &asked(3, give_up()),
-            &reply(3, z(2), wrong, &[]),
-        );
+        let broken = broken_by_reply(&mut other, &asked(3, give_up()), &reply(3, z(2), wrong, &[]));
         assert_eq!(broken, [WATCH_HAS_CAUSE]);
         assert!(
             broken_by_reply(&mut view, &asked(3, give_up()), &reply(3, z(2), right, &[]))
@@ -430,16 +319,8 @@ fn a_request_is_carried_out_once() {
 }
 
 fn watching(kind: WatchKind, since: i64) -> SessionView {
-    let armed = Armed {
-        zxid: since,
-        there: true,
-        again: false,
-        since,
-    };
-    SessionView {
-        watches: BTreeMap::from([(("/a".to_owned(), kind), armed)]),
-        ..view()
-    }
+    let armed = Armed { zxid: since, there: true, again: false, since };
+    SessionView { watches: BTreeMap::from([(("/a".to_owned(), kind), armed)]), ..view() }
 }
 
 #[test]
@@ -449,30 +330,20 @@ fn a_ping_shows_no_change_before_its_event() {
     let watching = watching(WatchKind::Data, z(1));
     assert!(judge(&watching, z(1)).is_empty());
     assert_eq!(judge(&watching, z(2)), [WATCH_BEFORE_DATA]);
-    let ahead = SessionView {
-        seen: z(2),
-        ..view()
-    };
+    let ahead = SessionView { seen: z(2), ..view() };
     assert_eq!(judge(&ahead, z(1)), [SESSION_ORDER]);
 }
 
 #[test]
 fn a_watch_that_is_asked_for_again_is_for_the_same_state() {
     let judge = |mut view: SessionView, zxid| {
-        broken(&History::watched_again(
-            &facts(),
-            &mut view,
-            &reply(-8, zxid, 0, &[]),
-        ))
+        broken(&History::watched_again(&facts(), &mut view, &reply(-8, zxid, 0, &[])))
     };
     let data = |since| watching(WatchKind::Data, since);
     assert!(judge(data(z(1)), z(1)).is_empty());
     assert!(judge(data(z(2)), z(2)).is_empty());
     assert_eq!(judge(data(z(1)), z(2)), [WATCH_BEFORE_DATA]);
-    assert_eq!(
-        judge(watching(WatchKind::Child, 1), z(2)),
-        [WATCH_BEFORE_DATA]
-    );
+    assert_eq!(judge(watching(WatchKind::Child, 1), z(2)), [WATCH_BEFORE_DATA]);
 }
 
 #[test]
@@ -485,10 +356,7 @@ fn events_name_their_transaction_and_come_in_its_order() {
     assert!(judge(&mut fresh(), &changed(z(2))).is_empty());
     assert_eq!(judge(&mut fresh(), &changed(z(1))), [WATCH_HAS_CAUSE]);
     assert_eq!(judge(&mut fresh(), &changed(z(3))), [WATCH_HAS_CAUSE]);
-    let mut late = SessionView {
-        last_event: z(3),
-        ..fresh()
-    };
+    let mut late = SessionView { last_event: z(3), ..fresh() };
     assert_eq!(judge(&mut late, &changed(z(2))), [WATCH_HAS_CAUSE]);
     // Once.
     let mut once = fresh();
@@ -551,9 +419,6 @@ fn containers_go_when_they_are_left() {
     assert_eq!(commit(4, &container(4, "/k/c")), (true, 0));
     assert!(!commit(5, &delete(5, OpCode::DeleteContainer, "/k")).0);
     assert_eq!(commit(6, &delete(6, OpCode::Delete, "/k/c")), (true, 1));
-    assert_eq!(
-        commit(7, &delete(7, OpCode::DeleteContainer, "/k")),
-        (true, 0)
-    );
+    assert_eq!(commit(7, &delete(7, OpCode::DeleteContainer, "/k")), (true, 0));
     assert!(!commit(8, &delete(8, OpCode::DeleteContainer, "/a")).0);
 }

@@ -29,12 +29,7 @@ impl History {
             Operation::Children { path, watch: true } if err == 0 => (path, WatchKind::Child),
             _ => return,
         };
-        let armed = Armed {
-            zxid,
-            there: err == 0,
-            again: false,
-            since: zxid,
-        };
+        let armed = Armed { zxid, there: err == 0, again: false, since: zxid };
         view.watches.insert((path.clone(), kind), armed);
     }
 
@@ -42,10 +37,7 @@ impl History {
     /// be as the client knows it.
     pub fn watched_again(facts: &Facts, view: &mut SessionView, frame: &[u8]) -> Vec<Judgement> {
         let Ok(header) = ReplyHeader::read(&mut Reader::new(frame)) else {
-            return vec![broken(
-                SESSION_ORDER,
-                "a reply that can't be read".to_owned(),
-            )];
+            return vec![broken(SESSION_ORDER, "a reply that can't be read".to_owned())];
         };
         let zxid = header.zxid;
         let mut judged = Vec::new();
@@ -170,9 +162,7 @@ fn cause(
         known = true;
         let remade = [changes, &[Change::Created]].concat();
         let changes = if armed.again { &remade } else { changes };
-        let first = facts
-            .model
-            .first_change(path, armed.zxid, i64::MAX, changes);
+        let first = facts.model.first_change(path, armed.zxid, i64::MAX, changes);
         let it = first.is_some_and(|(at, _)| at == zxid || zxid <= 0 || armed.again);
         if !it {
             return Err(format!(

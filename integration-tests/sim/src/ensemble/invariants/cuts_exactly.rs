@@ -4,13 +4,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
-    let Seen::Cut {
-        node,
-        from,
-        to,
-        sync_target,
-    } = *seen
-    else {
+    let Seen::Cut { node, from, to, sync_target } = *seen else {
         return Verdict::Silent;
     };
     match facts.shared(from, sync_target) {

@@ -6,14 +6,9 @@ use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     match *seen {
-        Seen::Delivered {
-            node, to, digest, ..
+        Seen::Delivered { node, to, digest, .. } | Seen::Settled { node, zxid: to, digest } => {
+            compare(facts, node, to, digest)
         }
-        | Seen::Settled {
-            node,
-            zxid: to,
-            digest,
-        } => compare(facts, node, to, digest),
         _ => Verdict::Silent,
     }
 }

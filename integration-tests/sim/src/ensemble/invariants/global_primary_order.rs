@@ -12,11 +12,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
         return Verdict::Silent;
     }
     // An epoch's history holds nothing of a later one.
-    let past = facts
-        .committed
-        .iter()
-        .rev()
-        .take_while(|&&zxid| zxid >> 32 > new);
+    let past = facts.committed.iter().rev().take_while(|&&zxid| zxid >> 32 > new);
     if new < old || past.count() > 0 && !facts.is_committed(to) {
         return Verdict::Broken(format!("{node} delivers 0x{to:x} after 0x{from:x}"));
     }

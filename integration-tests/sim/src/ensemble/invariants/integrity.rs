@@ -4,9 +4,7 @@ use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     let (node, zxid, same) = match *seen {
-        Seen::Accepted {
-            node, zxid, same, ..
-        } => (node, zxid, same),
+        Seen::Accepted { node, zxid, same, .. } => (node, zxid, same),
         Seen::Delivered { node, to, .. } if to > 0 => (node, to, true),
         _ => return Verdict::Silent,
     };
@@ -16,8 +14,6 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     if same {
         Verdict::Holds
     } else {
-        Verdict::Broken(format!(
-            "{node} has other bytes for 0x{zxid:x} than its leader"
-        ))
+        Verdict::Broken(format!("{node} has other bytes for 0x{zxid:x} than its leader"))
     }
 }

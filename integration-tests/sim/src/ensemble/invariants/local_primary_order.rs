@@ -5,9 +5,7 @@ use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     match *seen {
-        Seen::Accepted {
-            node, zxid, prev, ..
-        } => match facts.proposals.get(&zxid) {
+        Seen::Accepted { node, zxid, prev, .. } => match facts.proposals.get(&zxid) {
             Some(proposal) if proposal.prev != prev => Verdict::Broken(format!(
                 "{node} takes 0x{zxid:x} after 0x{prev:x}; it belongs after 0x{:x}",
                 proposal.prev
@@ -15,11 +13,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
             _ => Verdict::Holds,
         },
         Seen::Broadcast { node, zxid, prev } => {
-            let next = if prev >> 32 == zxid >> 32 {
-                prev + 1
-            } else {
-                ((zxid >> 32) << 32) + 1
-            };
+            let next = if prev >> 32 == zxid >> 32 { prev + 1 } else { ((zxid >> 32) << 32) + 1 };
             if zxid == next {
                 Verdict::Holds
             } else {

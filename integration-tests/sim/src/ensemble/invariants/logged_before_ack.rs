@@ -10,8 +10,6 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     if facts.holds(durable, zxid) {
         Verdict::Holds
     } else {
-        Verdict::Broken(format!(
-            "{node} acks 0x{zxid:x}, its disk has history up to 0x{durable:x}"
-        ))
+        Verdict::Broken(format!("{node} acks 0x{zxid:x}, its disk has history up to 0x{durable:x}"))
     }
 }

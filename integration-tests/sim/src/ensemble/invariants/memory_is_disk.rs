@@ -3,13 +3,7 @@
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
-    let Seen::Idle {
-        node,
-        zxid,
-        logged,
-        digest,
-    } = *seen
-    else {
+    let Seen::Idle { node, zxid, logged, digest } = *seen else {
         return Verdict::Silent;
     };
     if zxid != logged {

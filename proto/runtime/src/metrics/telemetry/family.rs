@@ -105,34 +105,24 @@ pub struct MetricFamily {
 
 impl LabelPair {
     pub fn new(name: &str, value: &str) -> Self {
-        Self {
-            name: Some(name.to_owned()),
-            value: Some(value.to_owned()),
-        }
+        Self { name: Some(name.to_owned()), value: Some(value.to_owned()) }
     }
 }
 
 impl Metric {
     pub fn counter(value: f64) -> Self {
-        Self {
-            counter: Some(Counter { value: Some(value) }),
-            ..Self::default()
-        }
+        Self { counter: Some(Counter { value: Some(value) }), ..Self::default() }
     }
 
     pub fn gauge(value: f64) -> Self {
-        Self {
-            gauge: Some(Gauge { value: Some(value) }),
-            ..Self::default()
-        }
+        Self { gauge: Some(Gauge { value: Some(value) }), ..Self::default() }
     }
 
     /// `quantiles`: rank between 0 and 1, and value
     pub fn summary(count: u64, sum: f64, quantiles: &[(f64, f64)]) -> Self {
-        let quantile = quantiles.iter().map(|(rank, value)| Quantile {
-            quantile: Some(*rank),
-            value: Some(*value),
-        });
+        let quantile = quantiles
+            .iter()
+            .map(|(rank, value)| Quantile { quantile: Some(*rank), value: Some(*value) });
         Self {
             summary: Some(Summary {
                 sample_count: Some(count),
@@ -161,12 +151,7 @@ impl MetricFamily {
     }
 
     pub fn counter(name: &str, help: &str, value: f64) -> Self {
-        Self::with_metrics(
-            name,
-            help,
-            MetricType::Counter,
-            vec![Metric::counter(value)],
-        )
+        Self::with_metrics(name, help, MetricType::Counter, vec![Metric::counter(value)])
     }
 
     pub fn gauge(name: &str, help: &str, value: f64) -> Self {

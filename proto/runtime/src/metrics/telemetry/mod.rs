@@ -103,13 +103,7 @@ mod tests {
         vec![
             MetricFamily::counter("request_count", "requests", 3.0),
             MetricFamily::gauge("uptime", "uptime", 1.5),
-            MetricFamily::summary(
-                "readlatency",
-                "readlatency",
-                2,
-                5.0,
-                &[(0.5, 2.0), (0.99, 3.0)],
-            ),
+            MetricFamily::summary("readlatency", "readlatency", 2, 5.0, &[(0.5, 2.0), (0.99, 3.0)]),
         ]
     }
 
@@ -154,10 +148,7 @@ mod tests {
     #[test]
     fn the_accept_header_decides() {
         let prometheus_with_protobuf = "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited;q=0.7,application/openmetrics-text;version=1.0.0;q=0.6,text/plain;version=0.0.4;q=0.5,*/*;q=0.4";
-        assert_eq!(
-            encode_for_accept(Some(prometheus_with_protobuf), &[]).0,
-            PROTOBUF_TYPE
-        );
+        assert_eq!(encode_for_accept(Some(prometheus_with_protobuf), &[]).0, PROTOBUF_TYPE);
         for accept in [
             None,
             Some(""),

@@ -40,14 +40,7 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
         .or_else(|| metric.gauge.as_ref().map(|gauge| gauge.value))
         .or_else(|| metric.untyped.as_ref().map(|untyped| untyped.value));
     if let Some(value) = single {
-        write_sample(
-            name,
-            "",
-            &metric.label,
-            None,
-            value.unwrap_or_default(),
-            out,
-        );
+        write_sample(name, "", &metric.label, None, value.unwrap_or_default(), out);
     }
     if let Some(summary) = &metric.summary {
         for quantile in &summary.quantile {
@@ -79,14 +72,7 @@ fn write_totals(
     out: &mut String,
 ) {
     if count.is_some() {
-        write_sample(
-            name,
-            "_count",
-            &metric.label,
-            None,
-            count_as_f64(count),
-            out,
-        );
+        write_sample(name, "_count", &metric.label, None, count_as_f64(count), out);
     }
     if let Some(sum) = sum {
         write_sample(name, "_sum", &metric.label, None, sum, out);

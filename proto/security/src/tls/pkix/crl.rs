@@ -126,16 +126,12 @@ impl Crl {
     ) -> Result<(), ListFault> {
         let algorithm = self.algorithm.as_ref().map_err(Cause::clone)?;
         if self.issuer != link.issuer {
-            return Err(ListFault::OtherIssuer {
-                issuer: link.issuer_text(),
-            });
+            return Err(ListFault::OtherIssuer { issuer: link.issuer_text() });
         }
         if self.signer.get().is_none_or(|key| key != issuer.key_der()) {
             let key = issuer.key().ok();
             if !key.is_some_and(|key| key.verifies(*algorithm, &self.signed, &self.signature)) {
-                return Err(ListFault::BadSignature {
-                    issuer: issuer.subject_text(),
-                });
+                return Err(ListFault::BadSignature { issuer: issuer.subject_text() });
             }
             self.signer.get_or_init(|| issuer.key_der().to_vec());
         }
@@ -155,10 +151,9 @@ impl Crl {
 
     fn check_not_listed(&self, link: &Link<'_>, now: i64) -> Result<(), Cause> {
         match self.revoked.get(&link.x509.serial.to_bytes_be()) {
-            Some(&since) if since <= now => Err(Cause::Revoked {
-                since,
-                place: self.place.clone(),
-            }),
+            Some(&since) if since <= now => {
+                Err(Cause::Revoked { since, place: self.place.clone() })
+            }
             _ => Ok(()),
         }
     }
@@ -272,10 +267,7 @@ impl Lists<'_> {
     fn check_link(&self, link: &Link<'_>, issuer: &Link<'_>) -> Result<(), Cause> {
         let check = |list: &Crl| {
             let checked = list.check(link, issuer, self.weak, self.now);
-            checked.map_err(|fault| Obstacle::List {
-                place: list.place.clone(),
-                fault,
-            })
+            checked.map_err(|fault| Obstacle::List { place: list.place.clone(), fault })
         };
         let (mut obstacles, mut is_covered) = (Vec::new(), false);
         for list in self.stored.iter().filter(|list| list.issuer == link.issuer) {
@@ -292,10 +284,7 @@ impl Lists<'_> {
         }
         if let (Some(list), true) = (self.stored.first(), obstacles.is_empty()) {
             let issuer = link.issuer_text();
-            obstacles.push(Obstacle::NoList {
-                place: list.place.clone(),
-                issuer,
-            });
+            obstacles.push(Obstacle::NoList { place: list.place.clone(), issuer });
         }
         if let Some(look_up) = self.points {
             let before = obstacles.len();

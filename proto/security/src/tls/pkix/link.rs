@@ -17,14 +17,10 @@ const OLD_SERVER_USAGES: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.1137
 /// The content of a link's extension of this variant of `ParsedExtension`.
 macro_rules! extension {
     ($link:expr, $variant:ident) => {
-        $link
-            .x509
-            .extensions()
-            .iter()
-            .find_map(|extension| match extension.parsed_extension() {
-                x509_parser::prelude::ParsedExtension::$variant(content) => Some(content),
-                _ => None,
-            })
+        $link.x509.extensions().iter().find_map(|extension| match extension.parsed_extension() {
+            x509_parser::prelude::ParsedExtension::$variant(content) => Some(content),
+            _ => None,
+        })
     };
 }
 pub(in crate::tls) use extension;

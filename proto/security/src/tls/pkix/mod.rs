@@ -78,10 +78,7 @@ impl WeakAlgorithms {
 
 impl Default for WeakAlgorithms {
     fn default() -> Self {
-        Self {
-            are_allowed: false,
-            key: Self::KAFKA_KEY,
-        }
+        Self { are_allowed: false, key: Self::KAFKA_KEY }
     }
 }
 
@@ -103,12 +100,7 @@ impl Trust {
                 by_subject.entry(subject).or_default().push(der);
             }
         }
-        Self {
-            place,
-            by_subject,
-            weak,
-            crls: Vec::new(),
-        }
+        Self { place, by_subject, weak, crls: Vec::new() }
     }
 
     /// Requires a list for each certificate below the anchor, unless `crls` is empty.
@@ -159,12 +151,7 @@ impl Trust {
         };
         let path = search.run()?;
         leaf.check_usage(usage).map_err(|c| reject(leaf, c))?;
-        let lists = Lists {
-            stored: &self.crls,
-            points,
-            weak: self.weak,
-            now,
-        };
+        let lists = Lists { stored: &self.crls, points, weak: self.weak, now };
         lists.check_path(&path)
     }
 
@@ -197,39 +184,26 @@ pub fn check_own_chain(
         leaf.check_key(weak).map_err(of_leaf)?;
         return leaf.check_validity(now).map_err(of_leaf);
     }
-    let in_order = all
-        .windows(2)
-        .take_while(|two| two[0].issuer == two[1].subject);
+    let in_order = all.windows(2).take_while(|two| two[0].issuer == two[1].subject);
     let mut links: Vec<_> = all[..=in_order.count()].iter().collect();
     let has_root = links.len() > 1 && links.last().is_some_and(|last| last.is_self_issued());
     let anchor = has_root.then(|| links.pop()).flatten();
     let place = "its chain";
-    let path = Path {
-        links,
-        anchor,
-        place,
-    };
+    let path = Path { links, anchor, place };
     path.check_signatures()?;
     leaf.check_usage(usage).map_err(of_leaf)?;
     path.check_rules(weak, now)
 }
 
 fn reject(leaf: &Link<'_>, cause: Cause) -> Rejection {
-    Rejection {
-        subject: leaf.subject_text(),
-        authority: None,
-        cause,
-    }
+    Rejection { subject: leaf.subject_text(), authority: None, cause }
 }
 
 /// Returns at least one link.
 fn read_chain<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<Link<'a>>, Rejection> {
     let leaf = chain.first().and_then(|der| Link::read(der));
-    let leaf = leaf.ok_or(Rejection {
-        subject: String::new(),
-        authority: None,
-        cause: Cause::Malformed,
-    })?;
+    let leaf =
+        leaf.ok_or(Rejection { subject: String::new(), authority: None, cause: Cause::Malformed })?;
     if chain.len() > MAX_LINKS {
         let (count, limit) = (chain.len(), MAX_LINKS);
         return Err(reject(&leaf, Cause::TooManyLinks { count, limit }));
@@ -323,11 +297,8 @@ impl<'a> Search<'a> {
             if !is_ordered {
                 self.paths_left = self.paths_left.checked_sub(1)?;
             }
-            let path = Path {
-                links: links.to_vec(),
-                anchor: Some(anchor),
-                place: &self.trust.place,
-            };
+            let path =
+                Path { links: links.to_vec(), anchor: Some(anchor), place: &self.trust.place };
             let checked = path.check_signatures().and_then(|()| {
                 if is_ordered && !last.identifies(anchor) {
                     let (issuer, place) = (last.issuer_text(), self.trust.place.clone());
@@ -363,11 +334,7 @@ impl<'a> Search<'a> {
 
     /// Names the issuer at which `links` end.
     fn unknown_issuer(&self, links: &[&'a Link<'a>]) -> Rejection {
-        let path = Path {
-            links: links.to_vec(),
-            anchor: None,
-            place: &self.trust.place,
-        };
+        let path = Path { links: links.to_vec(), anchor: None, place: &self.trust.place };
         let mut downwards = links.iter().rev();
         let top = downwards.find(|link| !link.is_self_issued());
         let top = top.unwrap_or(&links[0]);

@@ -85,10 +85,9 @@ pub(super) fn check_constraints(authority: &Link<'_>, link: &Link<'_>) -> Result
     let implied = implied.filter(|implied| !names.iter().any(|name| is_same_kind(name, implied)));
     let mut all = names.iter().chain(&implied);
     match all.find(|name| !is_allowed(constraints, name)) {
-        Some(name) => Err(Cause::NameNotAllowed {
-            name: describe(name),
-            authority: authority.subject_text(),
-        }),
+        Some(name) => {
+            Err(Cause::NameNotAllowed { name: describe(name), authority: authority.subject_text() })
+        }
         None => Ok(()),
     }
 }

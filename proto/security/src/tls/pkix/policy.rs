@@ -98,10 +98,7 @@ impl<'a> Policies<'a> {
         mut valid: BTreeSet<&'a [u8]>,
     ) -> Result<BTreeSet<&'a [u8]>, Cause> {
         let mut mapped: BTreeMap<&[u8], Vec<&[u8]>> = BTreeMap::new();
-        for mapping in extension!(link, PolicyMappings)
-            .into_iter()
-            .flat_map(|all| &all.mappings)
-        {
+        for mapping in extension!(link, PolicyMappings).into_iter().flat_map(|all| &all.mappings) {
             let from = mapping.issuer_domain_policy.as_bytes();
             let to = mapping.subject_domain_policy.as_bytes();
             if from == ANY_POLICY || to == ANY_POLICY {

@@ -140,14 +140,10 @@ impl Algorithm {
             "1.3.101.112" => Self::Ed25519,
             "1.3.101.113" => Self::Ed448,
             other if other.starts_with("2.16.840.1.101.3.4.3.") => {
-                return Err(Cause::Unsupported(Feature::NistSignature {
-                    oid: other.to_owned(),
-                }));
+                return Err(Cause::Unsupported(Feature::NistSignature { oid: other.to_owned() }));
             }
             other => {
-                return Err(Cause::Unsupported(Feature::OtherSignature {
-                    oid: other.to_owned(),
-                }));
+                return Err(Cause::Unsupported(Feature::OtherSignature { oid: other.to_owned() }));
             }
         })
     }
@@ -186,11 +182,7 @@ impl<'a> PublicKey<'a> {
         match format_oid(info.algorithm.algorithm.as_bytes()).as_str() {
             "1.2.840.113549.1.1.1" | "1.2.840.113549.1.1.10" => {
                 let (_, key) = RSAPublicKey::from_der(bits).map_err(|_| Cause::Malformed)?;
-                Ok(Self::Rsa {
-                    der: bits,
-                    modulus: key.modulus,
-                    exponent: key.exponent,
-                })
+                Ok(Self::Rsa { der: bits, modulus: key.modulus, exponent: key.exponent })
             }
             "1.2.840.10045.2.1" => {
                 let curve = info.algorithm.parameters.and_then(|any| any.oid().ok());
@@ -204,9 +196,7 @@ impl<'a> PublicKey<'a> {
             "1.3.101.112" => Ok(Self::Ed25519(bits)),
             "1.3.101.113" => Ok(Self::Ed448(bits)),
             "1.2.840.10040.4.1" => Err(Cause::Broken(Feature::DsaKey)),
-            other => unsupported(Feature::OtherKey {
-                oid: other.to_owned(),
-            }),
+            other => unsupported(Feature::OtherKey { oid: other.to_owned() }),
         }
     }
 
@@ -276,10 +266,7 @@ impl<'a> PublicKey<'a> {
     }
 
     fn verify_rsa(self, algorithm: Algorithm, message: &[u8], signature: &[u8]) -> Option<()> {
-        let Self::Rsa {
-            modulus, exponent, ..
-        } = self
-        else {
+        let Self::Rsa { modulus, exponent, .. } = self else {
             return None;
         };
         let [modulus, exponent] = [modulus, exponent].map(BigUint::from_bytes_be);
@@ -307,9 +294,7 @@ pub(in crate::tls) fn check_rsa_size(bits: usize, weak: WeakAlgorithms) -> Resul
 
 fn count_bits(number: &[u8]) -> usize {
     let first = number.iter().position(|byte| *byte != 0);
-    first.map_or(0, |at| {
-        (number.len() - at) * 8 - number[at].leading_zeros() as usize
-    })
+    first.map_or(0, |at| (number.len() - at) * 8 - number[at].leading_zeros() as usize)
 }
 
 fn verify_ecdsa(curve: Curve, point: &[u8], digest: &[u8], signature: &[u8]) -> Option<()> {

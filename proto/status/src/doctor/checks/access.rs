@@ -17,11 +17,7 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
                 true => set_clock_command(Some(machine)),
                 false => "replace it in that store, which the servers read again within 10 s",
             };
-            found.push(
-                Rule::Certificate
-                    .error(&fault.sentence, command)
-                    .on_machine(machine),
-            );
+            found.push(Rule::Certificate.error(&fault.sentence, command).on_machine(machine));
         }
         for one in &machine.certificates {
             let Some(level) = certificate_level(one.days_left) else {
@@ -65,19 +61,13 @@ pub(super) fn check_admin_commands(facts: &Facts) -> Vec<Finding> {
             "any client that reaches port {port} may copy or replace all znodes: / is open to all"
         );
         let command = "set admin.serverAddress=127.0.0.1";
-        Rule::OpenAdmin
-            .warning(sentence, command)
-            .at_key(machine, file, "admin.serverAddress")
+        Rule::OpenAdmin.warning(sentence, command).at_key(machine, file, "admin.serverAddress")
     })
     .collect()
 }
 
 pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
-    let script = if facts.is_kafka_missing {
-        SCRIPTS.zookeeper
-    } else {
-        SCRIPTS.kafka
-    };
+    let script = if facts.is_kafka_missing { SCRIPTS.zookeeper } else { SCRIPTS.kafka };
     let refused = facts.machines.iter().filter_map(|machine| {
         let why = machine.ensemble.refusal.as_ref()?;
         let sentence = format!("not checked: this client may not read ZooKeeper: {why}");

@@ -22,15 +22,11 @@ pub(super) fn set_clock_command(machine: Option<&Machine>) -> &'static str {
 /// Returns the machine whose clock most others agree with, and that clock. Of two, that of the doctor's machine decides.
 fn reference_clock(facts: &Facts) -> Option<(&Machine, i64)> {
     let machines = facts.machines.iter();
-    let mut clocks: Vec<_> = machines
-        .filter_map(|machine| Some((machine, machine.clock_ahead_ms?)))
-        .collect();
+    let mut clocks: Vec<_> =
+        machines.filter_map(|machine| Some((machine, machine.clock_ahead_ms?))).collect();
     clocks.sort_by_key(|(_, ahead)| *ahead);
     let middle = clocks.get(clocks.len().saturating_sub(1) / 2..=clocks.len() / 2)?;
-    middle
-        .iter()
-        .copied()
-        .min_by_key(|(_, ahead)| ahead.unsigned_abs())
+    middle.iter().copied().min_by_key(|(_, ahead)| ahead.unsigned_abs())
 }
 
 pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
@@ -44,9 +40,7 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
             let direction = if apart > 0 { "ahead of" } else { "behind" };
             let (seconds, name) = (apart.abs() / 1000, &reference.name);
             let sentence = format!("the clock is {seconds} s {direction} that of {name}");
-            Rule::Clock
-                .warning(sentence, set_clock_command(Some(machine)))
-                .on_machine(machine)
+            Rule::Clock.warning(sentence, set_clock_command(Some(machine))).on_machine(machine)
         })
     });
     differ.collect()
@@ -56,26 +50,13 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
 fn future_change(machine: &Machine) -> Option<(i64, String)> {
     let folders = machine.folders.iter();
     let folders = folders.filter_map(|folder| {
-        Some((
-            folder.changed_ahead_ms?,
-            format!("the last change in {}", folder.path),
-        ))
+        Some((folder.changed_ahead_ms?, format!("the last change in {}", folder.path)))
     });
-    let tree = machine
-        .ensemble
-        .tree
-        .as_ref()
-        .and_then(|tree| tree.changed_ahead_ms);
+    let tree = machine.ensemble.tree.as_ref().and_then(|tree| tree.changed_ahead_ms);
     let tree = tree.map(|ms| (ms, "the last change of a znode".to_owned()));
-    let program = (
-        machine.installed_ms_ago.saturating_neg(),
-        "the installation of this program".to_owned(),
-    );
-    folders
-        .chain(tree)
-        .chain([program])
-        .max()
-        .filter(|(ms, _)| *ms > MAX_AHEAD_MS)
+    let program =
+        (machine.installed_ms_ago.saturating_neg(), "the installation of this program".to_owned());
+    folders.chain(tree).chain([program]).max().filter(|(ms, _)| *ms > MAX_AHEAD_MS)
 }
 
 /// Finds that the clock of the doctor's own machine is behind. Times of records cannot be judged then.
@@ -86,10 +67,7 @@ pub fn check_own_clock(facts: &Facts) -> Vec<Finding> {
                 .then(|| (ms, format!("that of {}", other.name)));
             (None, change)
         }
-        None => (
-            facts.machines.first(),
-            facts.machines.first().and_then(future_change),
-        ),
+        None => (facts.machines.first(), facts.machines.first().and_then(future_change)),
     };
     let found = change.map(|(ms, what)| {
         let time = format_duration(ms.unsigned_abs());

@@ -48,11 +48,7 @@ pub(super) fn check_myid(facts: &Facts) -> Vec<Finding> {
                         "write the number of this machine: echo N > {}",
                         shell_word(&file.path)
                     );
-                    found.push(
-                        Rule::MyId
-                            .error(sentence, command)
-                            .at_key(machine, file, "myid"),
-                    );
+                    found.push(Rule::MyId.error(sentence, command).at_key(machine, file, "myid"));
                 }
             }
             if machine.is_myid_private {
@@ -128,20 +124,14 @@ pub fn find_duplicates<'a>(
 }
 
 fn has_wildcard(server: &QuorumServer) -> bool {
-    server
-        .addresses
-        .iter()
-        .any(|(host, ..)| is_every_interface(host))
+    server.addresses.iter().any(|(host, ..)| is_every_interface(host))
 }
 
 /// Whether two lines describe one server. `0.0.0.0` stands for any host.
 fn is_same_server(one: &QuorumServer, other: &QuorumServer) -> bool {
     let without_hosts = |server: &QuorumServer| {
         let mut server = server.clone();
-        server
-            .addresses
-            .iter_mut()
-            .for_each(|(host, ..)| host.clear());
+        server.addresses.iter_mut().for_each(|(host, ..)| host.clear());
         server
     };
     one == other
@@ -153,15 +143,11 @@ pub(super) fn check_wildcards(facts: &Facts) -> Vec<Finding> {
     let (mut found, mut owners) = (Vec::new(), BTreeSet::<i64>::new());
     for (machine, file) in facts.files(Kind::ZooKeeper) {
         let servers = file.ensemble().servers;
-        let ids: Vec<i64> = servers
-            .iter()
-            .filter(|server| has_wildcard(server))
-            .map(|server| server.id)
-            .collect();
+        let ids: Vec<i64> =
+            servers.iter().filter(|server| has_wildcard(server)).map(|server| server.id).collect();
         // Without a `myid`, such a line names the file's server, unless an earlier file has claimed that one.
-        let own = machine
-            .server_id(file)
-            .or_else(|| ids.iter().copied().find(|id| !owners.contains(id)));
+        let own =
+            machine.server_id(file).or_else(|| ids.iter().copied().find(|id| !owners.contains(id)));
         owners.extend(own);
         for id in ids.into_iter().filter(|id| Some(*id) != own) {
             let sentence = format!(
@@ -182,16 +168,12 @@ pub(super) fn check_wildcards(facts: &Facts) -> Vec<Finding> {
 /// All files list the same servers.
 pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
     let files = facts.files(Kind::ZooKeeper);
-    let lists: Vec<_> = files
-        .map(|(machine, file)| (machine, file, file.ensemble().servers))
-        .collect();
+    let lists: Vec<_> =
+        files.map(|(machine, file)| (machine, file, file.ensemble().servers)).collect();
     let difference = |has: &[QuorumServer], wanted: &[QuorumServer]| {
-        let missing = wanted
-            .iter()
-            .find(|server| !has.iter().any(|one| is_same_server(one, server)));
-        let more = has
-            .iter()
-            .find(|server| !wanted.iter().any(|one| is_same_server(one, server)));
+        let missing =
+            wanted.iter().find(|server| !has.iter().any(|one| is_same_server(one, server)));
+        let more = has.iter().find(|server| !wanted.iter().any(|one| is_same_server(one, server)));
         missing.or(more).map(|server| server.id)
     };
     let (mut found, mut agreeing) = (Vec::new(), Vec::<(&ConfigFile, &[QuorumServer])>::new());
@@ -229,11 +211,7 @@ pub(super) fn check_ticks(facts: &Facts) -> Vec<Finding> {
                 let [here, there] = [here, there].map(|value| value.unwrap_or("not set"));
                 let sentence = format!("{key} is {here}, and {there} in {}", first.path);
                 let command = format!("set the same {key} on all servers");
-                found.push(
-                    Rule::Ticks
-                        .warning(sentence, command)
-                        .at_key(machine, file, key),
-                );
+                found.push(Rule::Ticks.warning(sentence, command).at_key(machine, file, key));
             }
         }
     }
@@ -261,11 +239,7 @@ pub(super) fn check_even_voters(facts: &Facts) -> Vec<Finding> {
         count - 1
     );
     let command = "add a server, or let one observe: server.N=HOST:2888:3888:observer";
-    vec![
-        Rule::EvenVoters
-            .warning(sentence, command)
-            .at_key(machine, file, ""),
-    ]
+    vec![Rule::EvenVoters.warning(sentence, command).at_key(machine, file, "")]
 }
 
 pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
@@ -280,11 +254,7 @@ pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
     };
     let sentence = format!("most servers run on {host}: its loss ends all writes");
     let command = "put each server on a machine of its own: server.N=HOST:2888:3888";
-    vec![
-        Rule::OneHost
-            .warning(sentence, command)
-            .at_key(machine, file, ""),
-    ]
+    vec![Rule::OneHost.warning(sentence, command).at_key(machine, file, "")]
 }
 
 pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
@@ -293,9 +263,7 @@ pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
     off.map(|(machine, file)| {
         let sentence = "old snapshots and logs are never deleted";
         let command = "set autopurge.purgeInterval=24";
-        Rule::Purge
-            .warning(sentence, command)
-            .at_key(machine, file, "autopurge.purgeInterval")
+        Rule::Purge.warning(sentence, command).at_key(machine, file, "autopurge.purgeInterval")
     })
     .collect()
 }
@@ -303,10 +271,7 @@ pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
 /// Members that do not serve. Without a majority it is an error.
 pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
     let members = facts.members();
-    let away: Vec<_> = members
-        .iter()
-        .filter(|one| !facts.is_serving(one))
-        .collect();
+    let away: Vec<_> = members.iter().filter(|one| !facts.is_serving(one)).collect();
     let serving = members.len() - away.len();
     // A leader or a follower shows a quorum, also of members that cannot be asked.
     let is_in_quorum = |one: &Member| matches!(one.mode.as_deref(), Some("leader" | "follower"));
@@ -324,16 +289,10 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
         } else if views().any(Member::is_open) {
             let command =
                 "read its log: it may hang, or refuse this client's certificate or address";
-            (
-                "accepts connections, and does not answer",
-                command.to_owned(),
-            )
+            ("accepts connections, and does not answer", command.to_owned())
         } else if views().any(is_unasked) {
             let command = "if it has another port for clients, end its server.N line with ;PORT. Else open this port for this machine";
-            (
-                "runs, and takes no connection at this port",
-                command.to_owned(),
-            )
+            ("runs, and takes no connection at this port", command.to_owned())
         } else {
             ("does not answer", start_command(facts, Kind::ZooKeeper))
         };
@@ -342,11 +301,7 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
             (true, _) => (Level::Warning, format!("; {serving} others serve")),
             (false, _) => (Level::Error, "; there is no majority".to_owned()),
         };
-        Rule::ServerDown.finding(
-            level,
-            format!("ZooKeeper at {address} {state}{rest}"),
-            command,
-        )
+        Rule::ServerDown.finding(level, format!("ZooKeeper at {address} {state}{rest}"), command)
     };
     away.iter().map(finding).collect()
 }
@@ -397,8 +352,7 @@ pub(super) fn check_init_limit(facts: &Facts) -> Vec<Finding> {
 pub(super) fn check_znode_sizes(facts: &Facts) -> Vec<Finding> {
     let limits = facts.files(Kind::ZooKeeper).map(|(_, file)| {
         let set = file.value(MAX_BUFFER_OPTION).and_then(decode_long);
-        set.and_then(|bytes| u64::try_from(bytes).ok())
-            .unwrap_or(MAX_BUFFER_BYTES)
+        set.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(MAX_BUFFER_BYTES)
     });
     let limit = limits.min().unwrap_or(MAX_BUFFER_BYTES);
     let znodes = facts.tree().into_iter().flat_map(|tree| &tree.largest);

@@ -29,11 +29,8 @@ pub fn findings_per_item<'a, T: 'a>(
 fn find_host<'a>(machine: &'a Machine, host: &str) -> Option<(&'a ConfigFile, &'a str)> {
     let has_hosts =
         |key: &str| key.starts_with("server.") || ["listeners", "zookeeper.connect"].contains(&key);
-    let has_host = |value: &str| {
-        value
-            .split([':', ',', '/', ';', '|'])
-            .any(|part| part.trim() == host)
-    };
+    let has_host =
+        |value: &str| value.split([':', ',', '/', ';', '|']).any(|part| part.trim() == host);
     machine.files.iter().find_map(|file| {
         let mut entries = file.entries.iter();
         let (key, ..) = entries.find(|(key, value, _)| has_hosts(key) && has_host(value))?;
@@ -100,9 +97,8 @@ pub(super) fn check_volatile_folders(facts: &Facts) -> Vec<Finding> {
             "stop the server, copy the folder to a disk, and set dataDir or log.dirs to the copy",
         )
     };
-    let mut found = findings_per_folder(facts, |folder| {
-        folder.is_volatile.then(|| finding(&folder.path))
-    });
+    let mut found =
+        findings_per_folder(facts, |folder| folder.is_volatile.then(|| finding(&folder.path)));
     for kind in [Kind::ZooKeeper, Kind::Broker] {
         for (machine, file) in facts.files(kind) {
             for (key, path) in file.data_folders() {
@@ -136,19 +132,14 @@ fn findings_where(
     finding: impl Fn(&Machine) -> Finding,
 ) -> Vec<Finding> {
     let machines = facts.machines.iter().filter(|machine| is_set(machine));
-    machines
-        .map(|machine| finding(machine).on_machine(machine))
-        .collect()
+    machines.map(|machine| finding(machine).on_machine(machine)).collect()
 }
 
 pub(super) fn check_power(facts: &Facts) -> Vec<Finding> {
     let is_set = |machine: &Machine| machine.low_voltage;
     findings_where(facts, is_set, |_| {
         let sentence = "the power supply is too weak: the voltage was too low since the last start";
-        Rule::Power.warning(
-            sentence,
-            "vcgencmd get_throttled, with another power supply or cable",
-        )
+        Rule::Power.warning(sentence, "vcgencmd get_throttled, with another power supply or cable")
     })
 }
 
@@ -182,10 +173,7 @@ pub(super) fn check_swap(facts: &Facts) -> Vec<Finding> {
 pub(super) fn check_file_owners(facts: &Facts) -> Vec<Finding> {
     findings_per_folder(facts, |folder| {
         let (count, one) = folder.foreign.as_ref()?;
-        let sentence = format!(
-            "{count} files in {} belong to another user: {one}",
-            folder.path
-        );
+        let sentence = format!("{count} files in {} belong to another user: {one}", folder.path);
         let command = format!("chown -R --reference={0} {0}", shell_word(&folder.path));
         Some(Rule::Owner.error(sentence, command))
     })
@@ -193,20 +181,13 @@ pub(super) fn check_file_owners(facts: &Facts) -> Vec<Finding> {
 
 fn version_of(machine: &Machine) -> &str {
     // The first doctors send no version.
-    if machine.version.is_empty() {
-        "unknown"
-    } else {
-        &machine.version
-    }
+    if machine.version.is_empty() { "unknown" } else { &machine.version }
 }
 
 /// Machines with different versions, and servers that still run the previous program a day after an upgrade.
 pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
     // Two builds of one number have no order, so the last installation stands for the intended version.
-    let known = facts
-        .machines
-        .iter()
-        .filter(|machine| !machine.version.is_empty());
+    let known = facts.machines.iter().filter(|machine| !machine.version.is_empty());
     let mut found = Vec::new();
     if let Some(last) = known.min_by_key(|machine| machine.installed_ms_ago) {
         let differs = |machine: &Machine| machine.version != last.version;
@@ -219,11 +200,7 @@ pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
             Rule::Version.warning(sentence, command)
         });
     }
-    for machine in facts
-        .machines
-        .iter()
-        .filter(|machine| machine.installed_ms_ago > DAY_MS)
-    {
+    for machine in facts.machines.iter().filter(|machine| machine.installed_ms_ago > DAY_MS) {
         for server in machine.servers.iter().filter(|server| server.is_replaced) {
             let sentence = format!("{} runs an older program than is installed", server.name);
             let command = format!("one machine at a time: {}", restart_command(server));

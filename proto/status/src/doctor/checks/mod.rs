@@ -64,24 +64,14 @@ const CHECKS: &[Check] = &[
 
 /// Returns all findings, errors first.
 pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
-    let checks = CHECKS
-        .iter()
-        .chain(kafka.into_iter().flat_map(|kafka| kafka.checks()));
+    let checks = CHECKS.iter().chain(kafka.into_iter().flat_map(|kafka| kafka.checks()));
     let mut findings: Vec<Finding> = checks.flat_map(|check| check(facts)).collect();
     settings::drop_repeated_warnings(&mut findings);
     if let Some(file) = &facts.command_config {
         let servers = format!("--bootstrap-server {} ", facts.broker_address());
-        let with_file = format!(
-            "{servers}--command-config {} ",
-            proto::escape::shell_word(file)
-        );
-        for finding in findings
-            .iter_mut()
-            .filter(|one| one.command.contains(&servers))
-        {
-            let command = finding
-                .command
-                .replace("--command-config admin.properties ", "");
+        let with_file = format!("{servers}--command-config {} ", proto::escape::shell_word(file));
+        for finding in findings.iter_mut().filter(|one| one.command.contains(&servers)) {
+            let command = finding.command.replace("--command-config admin.properties ", "");
             finding.command = command.replace(&servers, &with_file);
         }
     }

@@ -17,11 +17,9 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
     let mut found = Vec::new();
     for file in &machine.files {
         let (hosts, key, command) = match file.kind {
-            Kind::ZooKeeper if !file.has_value("quorumListenOnAllIPs", "true") => (
-                file.voters(),
-                "quorumListenOnAllIPs",
-                "set quorumListenOnAllIPs=true",
-            ),
+            Kind::ZooKeeper if !file.has_value("quorumListenOnAllIPs", "true") => {
+                (file.voters(), "quorumListenOnAllIPs", "set quorumListenOnAllIPs=true")
+            }
             Kind::Broker => (
                 file.listener_hosts(),
                 "listeners",
@@ -34,11 +32,7 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
             if let Some(address) = first.filter(|address| address.is_loopback()) {
                 let sentence =
                     format!("{host} is {address} here: other machines cannot reach this server");
-                found.push(
-                    Rule::NameDiffers
-                        .error(sentence, command)
-                        .at_key(machine, file, key),
-                );
+                found.push(Rule::NameDiffers.error(sentence, command).at_key(machine, file, key));
             }
         }
     }
@@ -46,11 +40,7 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
 }
 
 pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
-    let mut found: Vec<Finding> = facts
-        .machines
-        .iter()
-        .flat_map(check_loopback_names)
-        .collect();
+    let mut found: Vec<Finding> = facts.machines.iter().flat_map(check_loopback_names).collect();
     let mut known: BTreeMap<&str, (&Machine, &Vec<IpAddr>)> = BTreeMap::new();
     for machine in &facts.machines {
         for (host, here) in &machine.addresses {
@@ -63,11 +53,7 @@ pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
                 let sentence = format!("{host} is {here} here, and {there} on {}", first.name);
                 let host = name_or(host, "HOST");
                 let command = format!("getent hosts {host} on both, then correct /etc/hosts");
-                found.push(
-                    Rule::NameDiffers
-                        .error(sentence, command)
-                        .on_machine(machine),
-                );
+                found.push(Rule::NameDiffers.error(sentence, command).on_machine(machine));
             }
         }
     }
@@ -86,16 +72,12 @@ pub(super) fn check_reachable_ports(facts: &Facts) -> Vec<Finding> {
     for machine in &facts.machines {
         let members = machine.ensemble.members.iter();
         let running = members.filter(|member| {
-            facts
-                .views_of(member)
-                .any(|one| one.mode.is_some() || one.is_waiting)
+            facts.views_of(member).any(|one| one.mode.is_some() || one.is_waiting)
         });
         for address in running.flat_map(|member| &member.closed) {
             let sentence = format!("{address} cannot be reached from here, and its server runs");
             found.push(
-                Rule::PortClosed
-                    .error(sentence, firewall_command(address))
-                    .on_machine(machine),
+                Rule::PortClosed.error(sentence, firewall_command(address)).on_machine(machine),
             );
         }
     }

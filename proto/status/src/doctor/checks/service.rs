@@ -26,9 +26,7 @@ impl Server {
 
 impl Machine {
     pub(super) fn is_container(&self) -> bool {
-        self.servers
-            .iter()
-            .any(|server| server.runner() == Runner::Container)
+        self.servers.iter().any(|server| server.runner() == Runner::Container)
     }
 
     /// Returns the advice to run a command that concerns the kernel.

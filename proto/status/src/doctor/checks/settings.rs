@@ -44,21 +44,10 @@ pub(super) fn check_refusals(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn check_warnings(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
-    for (machine, file) in facts
-        .files(Kind::ZooKeeper)
-        .chain(facts.files(Kind::Broker))
-    {
+    for (machine, file) in facts.files(Kind::ZooKeeper).chain(facts.files(Kind::Broker)) {
         for (rule, warnings, command) in [
-            (
-                Rule::Typo,
-                &file.typos,
-                "correct the key, and restart the server",
-            ),
-            (
-                Rule::Setting,
-                &file.warnings,
-                "correct the setting, and restart the server",
-            ),
+            (Rule::Typo, &file.typos, "correct the key, and restart the server"),
+            (Rule::Setting, &file.warnings, "correct the setting, and restart the server"),
         ] {
             found.extend(warnings.iter().map(|(line, sentence)| Finding {
                 line: *line,
@@ -71,11 +60,8 @@ pub(super) fn check_warnings(facts: &Facts) -> Vec<Finding> {
 
 /// Removes the warnings of `--check` that another finding repeats.
 pub(super) fn drop_repeated_warnings(findings: &mut Vec<Finding>) {
-    let others: Vec<Finding> = findings
-        .iter()
-        .filter(|one| one.rule != Rule::Setting)
-        .cloned()
-        .collect();
+    let others: Vec<Finding> =
+        findings.iter().filter(|one| one.rule != Rule::Setting).cloned().collect();
     let repeats = |other: &Finding, warning: &str| {
         let has_mark = |(mark, rule): &(&str, Rule)| other.rule == *rule && warning.contains(mark);
         OWN_CHECKS.iter().any(has_mark) || warning.contains(&other.sentence)
@@ -93,9 +79,7 @@ pub(super) fn check_force_sync(facts: &Facts) -> Vec<Finding> {
             "forceSync=no acknowledges writes before they are on disk: a power cut loses them";
         let command =
             "remove forceSync from zoo.cfg and from the Java options, and restart the server";
-        Rule::NoSync
-            .warning(sentence, command)
-            .at_key(machine, file, "forceSync")
+        Rule::NoSync.warning(sentence, command).at_key(machine, file, "forceSync")
     });
     findings.collect()
 }
@@ -103,11 +87,7 @@ pub(super) fn check_force_sync(facts: &Facts) -> Vec<Finding> {
 /// Returns the keys of a server that have a port of its line `server.N`, with that port.
 fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> {
     let of_keys = PORT_KEYS.iter().filter_map(|(key, host)| {
-        Some((
-            (*key).to_owned(),
-            file.value(host),
-            file.value(key)?.parse::<u16>().ok()?,
-        ))
+        Some(((*key).to_owned(), file.value(host), file.value(key)?.parse::<u16>().ok()?))
     });
     let of_line = server
         .client
@@ -121,22 +101,14 @@ fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> 
             [quorum, election].contains(&port) && (listens_on_all || host.is_none_or(is_same_host))
         })
     };
-    of_keys
-        .chain(of_line)
-        .filter(is_shared)
-        .map(|(key, _, port)| (key, port))
-        .collect()
+    of_keys.chain(of_line).filter(is_shared).map(|(key, _, port)| (key, port)).collect()
 }
 
 fn check_ports_of(machine: &Machine, file: &ConfigFile) -> Vec<Finding> {
     let (servers, own) = (file.ensemble().servers, machine.server_id(file));
     // A file without its `myid` may be that of any of its servers.
-    let candidates = servers
-        .iter()
-        .filter(|server| own.is_none_or(|id| id == server.id));
-    let shared: Vec<_> = candidates
-        .map(|server| shared_ports(file, server))
-        .collect();
+    let candidates = servers.iter().filter(|server| own.is_none_or(|id| id == server.id));
+    let shared: Vec<_> = candidates.map(|server| shared_ports(file, server)).collect();
     if servers.len() < 2 || shared.iter().any(Vec::is_empty) {
         return Vec::new();
     }
@@ -150,7 +122,5 @@ fn check_ports_of(machine: &Machine, file: &ConfigFile) -> Vec<Finding> {
 
 pub(super) fn check_shared_ports(facts: &Facts) -> Vec<Finding> {
     let files = facts.files(Kind::ZooKeeper);
-    files
-        .flat_map(|(machine, file)| check_ports_of(machine, file))
-        .collect()
+    files.flat_map(|(machine, file)| check_ports_of(machine, file)).collect()
 }

@@ -90,11 +90,7 @@ pub fn low_space_finding(
         };
         return Some(Rule::DiskFull.error(sentence, command));
     }
-    let sentence = format!(
-        "{} of {} are free for {name}",
-        format_size(free),
-        format_size(total)
-    );
+    let sentence = format!("{} of {} are free for {name}", format_size(free), format_size(total));
     is_disk_low(free, total).then(|| Rule::DiskLow.warning(sentence, command))
 }
 
@@ -104,9 +100,7 @@ pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
         |machine| machine.folders.iter().collect(),
         |machine, folder| {
             let has_folder = |file: &&ConfigFile| {
-                file.data_folders()
-                    .iter()
-                    .any(|(_, path)| *path == folder.path)
+                file.data_folders().iter().any(|(_, path)| *path == folder.path)
             };
             let file = machine.files.iter().find(has_folder);
             let kind = file.map_or(Kind::Broker, |file| file.kind);

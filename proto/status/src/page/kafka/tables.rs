@@ -45,14 +45,7 @@ impl Cluster {
         let folded: Vec<&Topic> = folded.into_iter().map(|(_, topic)| topic).collect();
         topics
             .sort_by_cached_key(|(name, topic)| (Reverse(topic.worst_health()), is_internal(name)));
-        let columns = &[
-            "Topic",
-            "State",
-            "Partitions",
-            "Replicas",
-            "Size",
-            "With replicas",
-        ];
+        let columns = &["Topic", "State", "Partitions", "Replicas", "Size", "With replicas"];
         let row = |at: usize| match topics.get(at) {
             Some((name, topic)) => topic_row(Cell::topic(name), &[topic]),
             None => {
@@ -72,15 +65,7 @@ pub(super) fn partition_table(
     rated: &[Rated<'_>],
     broker: Option<i32>,
 ) -> Table {
-    let columns = &[
-        "Topic",
-        "Partition",
-        "State",
-        "Leader",
-        "Replicas",
-        "Changed",
-        "Size",
-    ];
+    let columns = &["Topic", "Partition", "State", "Leader", "Replicas", "Changed", "Size"];
     let is_folded = |one: &&Rated<'_>| query.folds_internal_topics() && is_internal(one.0);
     let (folded, rated): (Vec<&Rated<'_>>, Vec<_>) = rated.iter().partition(is_folded);
     let size = |partition: &Partition| {
@@ -101,11 +86,7 @@ pub(super) fn partition_table(
             let health = folded.iter().map(|one| one.2).max();
             let sizes = folded.iter().filter_map(|one| size(one.1));
             vec![
-                unfold_cell(
-                    query,
-                    name.0,
-                    format_count(folded.len(), "internal partition"),
-                ),
+                unfold_cell(query, name.0, format_count(folded.len(), "internal partition")),
                 Cell::Unknown,
                 health.unwrap_or(Health::InSync).cell(),
                 Cell::Unknown,
@@ -115,11 +96,5 @@ pub(super) fn partition_table(
             ]
         }
     };
-    Table::new(
-        query,
-        name,
-        columns,
-        rated.len() + folded.len().min(1),
-        &row,
-    )
+    Table::new(query, name, columns, rated.len() + folded.len().min(1), &row)
 }

@@ -21,16 +21,9 @@ pub(super) struct Cut {
 }
 
 impl Cut {
-    pub(super) const IN_LIST: Self = Self {
-        value_bytes: 2 << 10,
-        field_bytes: 256,
-        headers: 10,
-    };
-    pub(super) const SINGLE: Self = Self {
-        value_bytes: 256 << 10,
-        field_bytes: 4 << 10,
-        headers: 100,
-    };
+    pub(super) const IN_LIST: Self = Self { value_bytes: 2 << 10, field_bytes: 256, headers: 10 };
+    pub(super) const SINGLE: Self =
+        Self { value_bytes: 256 << 10, field_bytes: 4 << 10, headers: 100 };
 }
 
 #[derive(Debug, Clone)]
@@ -60,10 +53,7 @@ impl Filter {
         let has_text = |text: &String| {
             let headers = record.headers.iter();
             let headers = headers.flat_map(|header| [Some(header.key), header.value]);
-            let mut fields = [record.key, record.value]
-                .into_iter()
-                .chain(headers)
-                .flatten();
+            let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
             let is_text = |part: &[u8]| part.eq_ignore_ascii_case(text.as_bytes());
             fields.any(|field| field.windows(text.len().max(1)).any(is_text))
         };
@@ -102,18 +92,13 @@ impl Filter {
 /// Decodes batches until the filter has its records, or more than `max_bytes` are decompressed.
 pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) -> Decoded {
     let bytes = data.records.bytes().map_or(&[][..], |bytes| &bytes[..]);
-    let mut decoded = Decoded {
-        bytes: bytes.len(),
-        ..Decoded::default()
-    };
+    let mut decoded = Decoded { bytes: bytes.len(), ..Decoded::default() };
     let mut aborts: Vec<_> = data.aborted_transactions.iter().flatten().collect();
     aborts.sort_by_key(|abort| std::cmp::Reverse(abort.first_offset));
     let (mut aborting, mut scratch) = (HashSet::new(), Vec::new());
     for batch in Batches::new(bytes).map_while(Result::ok) {
         let header = batch.header;
-        while let Some(abort) = aborts
-            .last()
-            .filter(|one| one.first_offset <= header.last_offset())
+        while let Some(abort) = aborts.last().filter(|one| one.first_offset <= header.last_offset())
         {
             aborting.insert(abort.producer_id);
             aborts.pop();
@@ -161,9 +146,7 @@ fn copy(
         timestamp: record.timestamp,
         key: record.key.map(field),
         value: record.value.map(|bytes| Field::new(bytes, cut.value_bytes)),
-        headers: headers
-            .map(|one| (field(one.key), one.value.map(field)))
-            .collect(),
+        headers: headers.map(|one| (field(one.key), one.value.map(field))).collect(),
         header_count: record.headers.len(),
         transaction,
     }
@@ -191,31 +174,17 @@ mod tests {
             batch.append(0, None, Some(b"x"), std::iter::empty());
             bytes.extend(batch.build().unwrap());
         }
-        let abort = AbortedTransaction {
-            producer_id: 7,
-            ..AbortedTransaction::default()
-        };
+        let abort = AbortedTransaction { producer_id: 7, ..AbortedTransaction::default() };
         let data = PartitionData {
             last_stable_offset: 4,
             aborted_transactions: Some(vec![abort]),
             records: bytes::Bytes::from(bytes).into(),
             ..PartitionData::default()
         };
-        let filter = Filter {
-            offsets: 0..5,
-            text: None,
-            count: 9,
-            keeps_last: false,
-            cut: Cut::IN_LIST,
-        };
+        let filter =
+            Filter { offsets: 0..5, text: None, count: 9, keeps_last: false, cut: Cut::IN_LIST };
         let records = decode(&data, &filter, MAX_BATCH_BYTES).records;
-        let states: Vec<_> = records
-            .iter()
-            .map(|one| (one.offset, one.transaction))
-            .collect();
-        assert_eq!(
-            states,
-            [(0, Some("aborted")), (2, None), (4, Some("undecided"))]
-        );
+        let states: Vec<_> = records.iter().map(|one| (one.offset, one.transaction)).collect();
+        assert_eq!(states, [(0, Some("aborted")), (2, None), (4, Some("undecided"))]);
     }
 }

@@ -54,10 +54,7 @@ impl Field {
                 head = &head[..error.valid_up_to()];
             }
         }
-        Self {
-            head: head.to_vec(),
-            size: bytes.len(),
-        }
+        Self { head: head.to_vec(), size: bytes.len() }
     }
 
     pub(super) fn cut_bytes(&self) -> usize {
@@ -71,10 +68,7 @@ impl Field {
         let is_json =
             |text| self.cut_bytes() == 0 && serde_json::from_str::<IgnoredAny>(text).is_ok();
         match (format, text.filter(|text| !text.contains(is_binary))) {
-            (Format::Text, _) => (
-                String::from_utf8_lossy(&self.head).into_owned(),
-                Format::Text,
-            ),
+            (Format::Text, _) => (String::from_utf8_lossy(&self.head).into_owned(), Format::Text),
             (Format::Hex, _) | (_, None) => (to_hex(&self.head), Format::Hex),
             (Format::Json, Some(text)) if is_json(text) => (indent_json(text), Format::Json),
             (_, Some(text)) => (text.to_owned(), Format::Text),
@@ -156,9 +150,6 @@ mod tests {
     #[test]
     fn text_is_cut_between_characters() {
         let field = Field::new("aé".as_bytes(), 2);
-        assert_eq!(
-            (field.format(Format::Auto).0, field.cut_bytes()),
-            ("a".to_owned(), 2)
-        );
+        assert_eq!((field.format(Format::Auto).0, field.cut_bytes()), ("a".to_owned(), 2));
     }
 }

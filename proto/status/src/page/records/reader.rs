@@ -64,13 +64,8 @@ impl Reader {
             ..FetchRequest::default()
         };
         let version = self.connection.version_of::<FetchRequest>();
-        let version = version
-            .map_err(|error| error.to_string())?
-            .min(FETCH_VERSION);
-        let call = timeout(
-            FETCH_TIMEOUT,
-            self.connection.call_with_version(version, &request),
-        );
+        let version = version.map_err(|error| error.to_string())?.min(FETCH_VERSION);
+        let call = timeout(FETCH_TIMEOUT, self.connection.call_with_version(version, &request));
         let response = call.await.map_err(|_| "its leader does not answer")?;
         let topics = response.map_err(|error| error.to_string())?.responses;
         match topics.into_iter().flat_map(|topic| topic.partitions).next() {
@@ -124,10 +119,7 @@ impl Reader {
         let (mut kept, mut searched) = (VecDeque::new(), filter.offsets.end..filter.offsets.end);
         let mut step: i64 = 1;
         while searched.start > filter.offsets.start && self.spent < self.budget {
-            let start = searched
-                .start
-                .saturating_sub(step)
-                .max(filter.offsets.start);
+            let start = searched.start.saturating_sub(step).max(filter.offsets.start);
             let part = Filter {
                 offsets: start..searched.start,
                 count: filter.count - kept.len(),

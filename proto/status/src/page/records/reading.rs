@@ -61,10 +61,7 @@ impl Records {
             name,
             topic,
             turn: Arc::new(self.turn.clone().lock_owned().await),
-            listing: Listing {
-                partitions: topic.partitions.len(),
-                ..Listing::default()
-            },
+            listing: Listing { partitions: topic.partitions.len(), ..Listing::default() },
             notes: Vec::new(),
         };
         match query.records.parse(now_ms()) {
@@ -110,8 +107,7 @@ impl<L: Leaders> Reading<'_, L> {
         all.retain(|one| wanted.partition.is_none_or(|index| index == one.index));
         if all.is_empty() {
             let count = format_count(self.topic.partitions.len(), "partition");
-            self.notes
-                .push(format!("This topic has only {count}, counted from 0."));
+            self.notes.push(format!("This topic has only {count}, counted from 0."));
         }
         let is_cut = all.len() > MAX_LOCATED_PARTITIONS;
         all.truncate(MAX_LOCATED_PARTITIONS);
@@ -136,13 +132,7 @@ impl<L: Leaders> Reading<'_, L> {
                     start => inside(start)..log.end,
                 },
             };
-            Some(Part {
-                index,
-                at,
-                leader,
-                log,
-                offsets,
-            })
+            Some(Part { index, at, leader, log, offsets })
         };
         let (mut parts, mut unanswered) = (Vec::new(), Vec::new());
         for known in all {
@@ -154,9 +144,7 @@ impl<L: Leaders> Reading<'_, L> {
         }
         if !unanswered.is_empty() {
             let names = format_first_names(unanswered.into_iter());
-            self.notes.push(format!(
-                "The records of {names} are missing: no leader has answered."
-            ));
+            self.notes.push(format!("The records of {names} are missing: no leader has answered."));
         }
         if self.is_one_partition(wanted) {
             return parts;
@@ -187,11 +175,7 @@ impl<L: Leaders> Reading<'_, L> {
             text,
             count: if wanted.is_single { 1 } else { PAGE_RECORDS },
             keeps_last: matches!(wanted.start, Start::Before(_)),
-            cut: if wanted.is_single {
-                Cut::SINGLE
-            } else {
-                Cut::IN_LIST
-            },
+            cut: if wanted.is_single { Cut::SINGLE } else { Cut::IN_LIST },
         };
         let (began, budget) = (Instant::now(), MAX_READ_BYTES / parts.len().max(1));
         let (mut failed, mut stopped) = (Vec::new(), Vec::new());
@@ -219,15 +203,12 @@ impl<L: Leaders> Reading<'_, L> {
             };
             if let Some((offset, error)) = reader.skipped {
                 let (offset, at) = (format_thousands(offset), &part.at);
-                self.notes.push(format!(
-                    "The batch up to offset {offset} of {at} is left out: {error}."
-                ));
+                self.notes
+                    .push(format!("The batch up to offset {offset} of {at} is left out: {error}."));
             }
             if records.len() < filter.count && searched != part.offsets {
-                let (first, last) = (
-                    format_thousands(searched.start),
-                    format_thousands(searched.end - 1),
-                );
+                let (first, last) =
+                    (format_thousands(searched.start), format_thousands(searched.end - 1));
                 stopped.push(format!("{} from offset {first} to {last}", part.at));
             }
             let is_one_partition = self.is_one_partition(wanted);
@@ -237,9 +218,7 @@ impl<L: Leaders> Reading<'_, L> {
                 listing.older = Some(searched.start).filter(|start| *start > part.log.start);
                 listing.newer = Some(searched.end).filter(|end| *end < part.log.end);
             } else {
-                listing
-                    .records
-                    .sort_by_key(|one| (one.timestamp, one.partition, one.offset));
+                listing.records.sort_by_key(|one| (one.timestamp, one.partition, one.offset));
             }
             let excess = listing.records.len().saturating_sub(filter.count);
             match filter.keeps_last {
@@ -252,14 +231,11 @@ impl<L: Leaders> Reading<'_, L> {
         }
         if let Some((_, why)) = failed.first() {
             let names = format_first_names(failed.iter().map(|(at, _)| at.clone()));
-            self.notes
-                .push(format!("The records of {names} are missing: {why}."));
+            self.notes.push(format!("The records of {names} are missing: {why}."));
         }
         if !stopped.is_empty() {
             let parts = format_first_names(stopped.into_iter());
-            self.notes.push(format!(
-                "One page reads a limited amount. This one has read {parts}."
-            ));
+            self.notes.push(format!("One page reads a limited amount. This one has read {parts}."));
         }
         if self.listing.records.is_empty() && self.notes.is_empty() {
             self.notes.push("No record was found.".to_owned());

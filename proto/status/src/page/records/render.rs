@@ -18,11 +18,7 @@ fn href(query: &Query, partition: i32, select: impl FnOnce(&mut Selection)) -> S
     };
     select(&mut records);
     let search = query.search.clone().filter(|_| !records.is_single);
-    let query = Query {
-        records,
-        search,
-        ..query.clone()
-    };
+    let query = Query { records, search, ..query.clone() };
     query.href()
 }
 
@@ -87,10 +83,7 @@ fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
         (next.offset, next.is_single) = (record.offset.to_string(), true);
     });
     let format = query.records.format;
-    let is_cut = record
-        .value
-        .as_ref()
-        .is_some_and(|value| value.cut_bytes() > 0);
+    let is_cut = record.value.as_ref().is_some_and(|value| value.cut_bytes() > 0);
     let more_headers = record.header_count - record.headers.len();
     html! {
         article {

@@ -64,18 +64,12 @@ impl Selection {
             ("single", if self.is_single { "1" } else { "" }),
         ];
         let given = all.into_iter().filter(|(_, value)| !value.is_empty());
-        given
-            .map(|(name, value)| (name, value.to_owned()))
-            .collect()
+        given.map(|(name, value)| (name, value.to_owned())).collect()
     }
 
     /// The error is a sentence for the user.
     pub fn parse(&self, now_ms: i64) -> Result<Wanted, String> {
-        let start = match (
-            self.offset.as_str(),
-            self.time.as_str(),
-            self.before.as_str(),
-        ) {
+        let start = match (self.offset.as_str(), self.time.as_str(), self.before.as_str()) {
             ("", "", "") => Start::Before(i64::MAX),
             (offset, "", "") => Start::Offset(parse_number(offset, "an offset")?),
             ("", "", offset) => Start::Before(parse_number(offset, "an offset")?),
@@ -90,11 +84,7 @@ impl Selection {
         };
         let partition = Some(self.partition.as_str()).filter(|text| !text.is_empty());
         let partition = partition.map(|text| parse_number(text, "the number of a partition"));
-        Ok(Wanted {
-            partition: partition.transpose()?,
-            start,
-            is_single: self.is_single,
-        })
+        Ok(Wanted { partition: partition.transpose()?, start, is_single: self.is_single })
     }
 }
 
@@ -109,10 +99,7 @@ fn parse_number<T: TryFrom<u64>>(text: &str, noun: &str) -> Result<T, String> {
 fn parse_time(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         // A smaller number is more likely a year, or seconds.
-        return text
-            .parse()
-            .ok()
-            .filter(|ms| *ms == 0 || *ms >= 100_000_000_000);
+        return text.parse().ok().filter(|ms| *ms == 0 || *ms >= 100_000_000_000);
     }
     if let Ok(moment) = text.parse::<Timestamp>() {
         return Some(moment.as_millisecond());
@@ -123,9 +110,7 @@ fn parse_time(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
     }
     let padding = if text.find(':')? == 1 { "0" } else { "" };
     let clock: civil::Time = format!("{padding}{text}").parse().ok()?;
-    let today = zone
-        .to_datetime(Timestamp::from_millisecond(now_ms).ok()?)
-        .date();
+    let today = zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date();
     let past = to_ms(today.to_datetime(clock)).filter(|ms| *ms <= now_ms);
     past.or_else(|| to_ms(today.yesterday().ok()?.to_datetime(clock)))
 }
@@ -140,12 +125,7 @@ mod tests {
         let now_ms = 1_700_000_000_000;
         let zone = TimeZone::fixed(jiff::tz::offset(1));
         let seconds_ago = |text| parse_time(text, now_ms, &zone).map(|ms| (now_ms - ms) / 1000);
-        for text in [
-            "23:13",
-            "2023-11-14 23:13",
-            "2023-11-14T22:13:00Z",
-            "1699999980000",
-        ] {
+        for text in ["23:13", "2023-11-14 23:13", "2023-11-14T22:13:00Z", "1699999980000"] {
             assert_eq!(seconds_ago(text), Some(20), "{text}");
         }
         assert_eq!(seconds_ago("23:14:20"), Some(86_400 - 60));

@@ -21,16 +21,10 @@ pub enum StoredError {
     #[error("{message} of version {version}: written by a later Kafka")]
     Version { message: &'static str, version: i16 },
     #[error("{message}: {error}")]
-    Read {
-        message: &'static str,
-        error: ReadError,
-    },
+    Read { message: &'static str, error: ReadError },
 }
 
-const PREFIX: Ver = Ver {
-    version: 0,
-    flexible: false,
-};
+const PREFIX: Ver = Ver { version: 0, flexible: false };
 
 /// The version in front of a stored record.
 pub fn version_of(bytes: &Bytes) -> Result<i16, ReadError> {
@@ -48,17 +42,13 @@ pub fn to_versioned<M: Message>(record: &M, version: i16) -> Result<Bytes, Encod
 
 /// Reads a record by the version in front of it, which must be one that the schema has.
 pub fn from_versioned<M: Message>(bytes: &Bytes) -> Result<M, StoredError> {
-    read(bytes, |version| {
-        M::VERSIONS.contains(version).then_some(version)
-    })
+    read(bytes, |version| M::VERSIONS.contains(version).then_some(version))
 }
 
 /// As [`from_versioned`], but reads a later version as the latest known: consumers only ever
 /// append fields to their protocol.
 pub fn from_versioned_or_later<M: Message>(bytes: &Bytes) -> Result<M, StoredError> {
-    read(bytes, |version| {
-        (version >= M::VERSIONS.min).then_some(version.min(M::VERSIONS.max))
-    })
+    read(bytes, |version| (version >= M::VERSIONS.min).then_some(version.min(M::VERSIONS.max)))
 }
 
 fn read<M: Message>(

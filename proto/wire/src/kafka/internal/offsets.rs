@@ -66,10 +66,8 @@ pub enum OffsetsKey {
 
 impl OffsetsKey {
     pub fn read(key: &Bytes) -> Result<Self, StoredError> {
-        let version = version_of(key).map_err(|error| StoredError::Read {
-            message: "key of __consumer_offsets",
-            error,
-        })?;
+        let version = version_of(key)
+            .map_err(|error| StoredError::Read { message: "key of __consumer_offsets", error })?;
         if OffsetCommitKey::VERSIONS.contains(version) {
             from_versioned(key).map(Self::Offset)
         } else if GroupMetadataKey::VERSIONS.contains(version) {

@@ -17,11 +17,8 @@ use crate::kafka::{ApiKey, FrameOut, RequestBody, ResponseBody, Segment, frame};
 use crate::kafka::{decode::Decoder, header::RequestHeader};
 
 fn fetched(records: Vec<Records>) -> FetchResponse {
-    let partition = |(index, records)| PartitionData {
-        partition_index: index,
-        records,
-        ..Default::default()
-    };
+    let partition =
+        |(index, records)| PartitionData { partition_index: index, records, ..Default::default() };
     FetchResponse {
         responses: vec![FetchableTopicResponse {
             topic: "t".into(),
@@ -45,12 +42,7 @@ fn flat(frame: &FrameOut, region: u8) -> Vec<u8> {
 
 #[test]
 fn file_regions_and_large_records_are_not_copied() {
-    let region = Region {
-        in_memory: false,
-        file: Arc::new("a file"),
-        position: 4711,
-        len: 5000,
-    };
+    let region = Region { in_memory: false, file: Arc::new("a file"), position: 4711, len: 5000 };
     let memory = Bytes::from(vec![8; 6000]);
     for version in [4, 11, 12] {
         let parts = vec![
@@ -112,19 +104,13 @@ fn a_request_is_read_back_and_its_records_are_slices_of_the_frame() {
         let frame = frame.slice(4..);
         let mut d = Decoder::new(&frame);
         let header = RequestHeader::read(&mut d).expect("just written");
-        assert_eq!(
-            (header.api_key, header.api_version),
-            (ApiKey::Produce, version)
-        );
+        assert_eq!((header.api_key, header.api_version), (ApiKey::Produce, version));
         let body = RequestBody::decode(header.api_key, header.api_version, &mut d);
         let Ok(RequestBody::Produce(back)) = body else {
             panic!("{body:?}");
         };
         assert_eq!(back, request);
-        let records = back.topic_data[0].partition_data[0]
-            .records
-            .bytes()
-            .expect("set");
+        let records = back.topic_data[0].partition_data[0].records.bytes().expect("set");
         let range = frame.as_ptr_range();
         assert!(range.contains(&records.as_ptr()));
     }
@@ -133,10 +119,7 @@ fn a_request_is_read_back_and_its_records_are_slices_of_the_frame() {
 #[test]
 fn field_outside_its_versions_must_be_default_or_ignorable() {
     // allow_auto_topic_creation came with version 4 and cannot be ignored.
-    let strict = MetadataRequest {
-        allow_auto_topic_creation: false,
-        ..Default::default()
-    };
+    let strict = MetadataRequest { allow_auto_topic_creation: false, ..Default::default() };
     assert_eq!(
         strict.to_bytes(3),
         Err(EncodeError::FieldNotInVersion {
@@ -155,34 +138,20 @@ fn field_outside_its_versions_must_be_default_or_ignorable() {
     };
     assert!(by_id.to_bytes(3).is_ok());
     // Null means "all" from version 1 on.
-    let all = MetadataRequest {
-        topics: None,
-        ..Default::default()
-    };
+    let all = MetadataRequest { topics: None, ..Default::default() };
     assert_eq!(
         all.to_bytes(0),
-        Err(EncodeError::NullNotInVersion {
-            field: "MetadataRequest.topics",
-            version: 0
-        })
+        Err(EncodeError::NullNotInVersion { field: "MetadataRequest.topics", version: 0 })
     );
     assert_eq!(all.to_bytes(1).as_deref(), Ok(&[0xff; 4][..]));
     assert!(MetadataRequest::from_bytes(&Bytes::from_static(&[0xff; 4]), 0).is_err());
     assert_eq!(
         all.to_bytes(13),
-        Err(EncodeError::Version {
-            message: "MetadataRequest",
-            version: 13
-        })
+        Err(EncodeError::Version { message: "MetadataRequest", version: 13 })
     );
     // Tagged fields need a flexible version.
     let mut tagged = MetadataRequest::default();
-    tagged
-        .unknown_tags
-        .insert(crate::kafka::types::TaggedField {
-            tag: 9,
-            data: Bytes::new(),
-        });
+    tagged.unknown_tags.insert(crate::kafka::types::TaggedField { tag: 9, data: Bytes::new() });
     assert_eq!(tagged.to_bytes(8), Err(EncodeError::TagsNotInVersion));
     assert!(tagged.to_bytes(9).is_ok());
 }
@@ -197,10 +166,7 @@ fn text_over_the_limit_is_refused_both_ways() {
         ..Default::default()
     };
     for version in [1, 9] {
-        assert_eq!(
-            long.to_bytes(version),
-            Err(EncodeError::TextTooLong(32_768))
-        );
+        assert_eq!(long.to_bytes(version), Err(EncodeError::TextTooLong(32_768)));
     }
     let mut frame = vec![2, 0x81, 0x80, 0x02];
     frame.resize(40_000, b'x');
@@ -221,8 +187,5 @@ fn throttle_time_is_sent_where_the_version_has_it() {
         assert_eq!(throttled, body.throttle_time_ms);
         throttled
     };
-    assert_eq!(
-        [0, 1, 4].map(told),
-        [ThrottleTime(0), ThrottleTime(250), ThrottleTime(250)]
-    );
+    assert_eq!([0, 1, 4].map(told), [ThrottleTime(0), ThrottleTime(250), ThrottleTime(250)]);
 }

@@ -29,9 +29,7 @@ fn bytes(hex: &str) -> Bytes {
 
 fn rewrite<M: Message>(version: i16, golden: &Bytes) {
     let message: M = read_whole(golden, version);
-    let again = message
-        .to_bytes(version)
-        .expect("was read from that version");
+    let again = message.to_bytes(version).expect("was read from that version");
     assert_eq!(again, *golden, "{} v{version}", M::NAME);
 }
 
@@ -52,10 +50,7 @@ fn check(lines: &str) -> HashSet<(String, i16)> {
             };
         }
         for_each_type!(try_one);
-        assert!(
-            seen.contains(&(name.to_owned(), version)),
-            "{name} is not ours"
-        );
+        assert!(seen.contains(&(name.to_owned(), version)), "{name} is not ours");
     }
     seen
 }
@@ -120,9 +115,6 @@ fn keys_of_consumer_offsets_are_distinguished() {
     assert!(matches!(&offset, OffsetsKey::Offset(k) if k.group == "g" && k.partition == 10));
     let group = OffsetsKey::read(&bytes("0002000167")).expect("v2");
     assert!(matches!(&group, OffsetsKey::Group(k) if k.group == "g"));
-    assert_eq!(
-        OffsetsKey::read(&bytes("0003000167")),
-        Ok(OffsetsKey::Unknown(3))
-    );
+    assert_eq!(OffsetsKey::read(&bytes("0003000167")), Ok(OffsetsKey::Unknown(3)));
     assert!(OffsetsKey::read(&bytes("00")).is_err());
 }

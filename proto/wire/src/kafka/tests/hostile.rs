@@ -52,9 +52,8 @@ fn bomb(bytes: &[u8], at: usize, s: &mut Sampler) -> Vec<u8> {
 fn attack<M: Message>(seed: u64) {
     for version in M::VERSIONS.min..=M::VERSIONS.max {
         let mut s = Sampler::new(seed);
-        let whole = M::sample(&mut s, M::ver(version))
-            .to_bytes(version)
-            .expect("a sample has a form");
+        let whole =
+            M::sample(&mut s, M::ver(version)).to_bytes(version).expect("a sample has a form");
         let end = whole.len();
         for _ in 0..8 {
             let at = s.below(end as u64 + 1) as usize;
@@ -129,11 +128,8 @@ fn arrays_of_the_smallest_elements_stay_in_proportion() {
                         let n = (frame.len() - start - 4) as u32;
                         frame[start..start + 4].copy_from_slice(&n.to_be_bytes());
                         decode::<$module::$name>(Bytes::copy_from_slice(&frame), version);
-                        let varint = [
-                            n as u8 | 0x80,
-                            (n >> 7) as u8 | 0x80,
-                            (n >> 14) as u8 & 0x7f,
-                        ];
+                        let varint =
+                            [n as u8 | 0x80, (n >> 7) as u8 | 0x80, (n >> 14) as u8 & 0x7f];
                         frame[start..start + 3].copy_from_slice(&varint);
                         decode::<$module::$name>(Bytes::copy_from_slice(&frame), version);
                         frame[start..start + 4].fill(byte);

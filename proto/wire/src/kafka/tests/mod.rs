@@ -1,9 +1,6 @@
 //! Tests over every message in every version.
 
-#[allow(
-    unreachable_pub,
-    reason = "named in a public trait, in test builds only"
-)]
+#[allow(unreachable_pub, reason = "named in a public trait, in test builds only")]
 pub mod sample;
 
 /// Calls `$with!(type)` for every message and every stored record.

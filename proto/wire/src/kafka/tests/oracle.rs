@@ -215,11 +215,7 @@ fn messages_start_with_the_oracle_s_defaults() {
 
 fn header_versions<O: oracle::HeaderVersion>(key: ApiKey, ours: impl Fn(ApiKey, i16) -> i16) {
     for version in key.versions().min..=key.versions().max {
-        assert_eq!(
-            ours(key, version),
-            O::header_version(version),
-            "{key} v{version}"
-        );
+        assert_eq!(ours(key, version), O::header_version(version), "{key} v{version}");
     }
 }
 
@@ -266,9 +262,7 @@ fn request_headers_agree_with_the_oracle() {
                 .with_request_api_version(version)
                 .with_correlation_id(77)
                 .with_client_id(
-                    ours.client_id
-                        .as_ref()
-                        .map(|s| oracle::StrBytes::from_string(s.to_string())),
+                    ours.client_id.as_ref().map(|s| oracle::StrBytes::from_string(s.to_string())),
                 );
             let mut expected = BytesMut::new();
             oracle::Encodable::encode(&theirs, &mut expected, header_version).expect("plain");

@@ -15,11 +15,7 @@ pub struct Sampler {
 
 impl Sampler {
     pub fn new(seed: u64) -> Self {
-        Self {
-            state: seed,
-            depth: 0,
-            unknown_tags: seed % 4 == 3,
-        }
+        Self { state: seed, depth: 0, unknown_tags: seed % 4 == 3 }
     }
 
     pub fn next(&mut self) -> u64 {
@@ -84,10 +80,7 @@ impl Sampler {
             for _ in 0..=self.below(2) {
                 // Above every tag of the schema.
                 let tag = 100 + self.below(400) as u32;
-                tags.insert(TaggedField {
-                    tag,
-                    data: self.bytes(),
-                });
+                tags.insert(TaggedField { tag, data: self.bytes() });
             }
         }
         tags

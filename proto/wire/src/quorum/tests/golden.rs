@@ -52,10 +52,7 @@ fn made_here() -> Vec<QuorumPacket> {
         op,
         body: Bytes::from_static(body),
     };
-    let touch = |session, timeout_ms| Touch {
-        session,
-        timeout_ms,
-    };
+    let touch = |session, timeout_ms| Touch { session, timeout_ms };
     let text = &b"transaction"[..];
     let config = &b"server.1=a:1:2:participant\nversion=0"[..];
     let (session, timeout_ms, valid) = (0x1234, 30_000, true);
@@ -67,11 +64,7 @@ fn made_here() -> Vec<QuorumPacket> {
         QuorumPacket::ack_epoch(0x5_0000_0007, None),
         Request::packet(request(1, text).encode_data(), auth),
         Request::packet(request(-11, b"").encode_data(), Identities::default()),
-        Revalidate {
-            session,
-            timeout_ms,
-        }
-        .packet(),
+        Revalidate { session, timeout_ms }.packet(),
         Revalidated { session, valid }.packet(),
         QuorumPacket::new(Ping, 0x6_0000_0001),
         Touch::ping_reply(0x6_0000_0001, [touch(7, 4000), touch(8, 6000)]),

@@ -33,10 +33,7 @@ pub const CONFIG_NODE: &str = "/zookeeper/config";
 pub enum Error {
     /// The server's answer, or what became of the connection (Java: `KeeperException`).
     #[error("KeeperErrorCode = {}{}", .code.message(), for_path(.path))]
-    Keeper {
-        code: ErrorCode,
-        path: Option<String>,
-    },
+    Keeper { code: ErrorCode, path: Option<String> },
     /// A multi failed as a whole because of its operation number `index`.
     #[error("KeeperErrorCode = {}", .code.message())]
     Multi { code: ErrorCode, index: usize },
@@ -51,10 +48,7 @@ pub enum Error {
 }
 
 /// An empty list of ACLs is refused without asking the server.
-const NO_ACL: Error = Error::Keeper {
-    code: ErrorCode::InvalidAcl,
-    path: None,
-};
+const NO_ACL: Error = Error::Keeper { code: ErrorCode::InvalidAcl, path: None };
 
 fn for_path(path: &Option<String>) -> String {
     match path {
@@ -96,26 +90,12 @@ impl OwnedAcl {
     };
 
     pub fn new(perms: i32, scheme: &str, id: &str) -> Self {
-        Self {
-            perms,
-            scheme: Cow::Owned(scheme.to_owned()),
-            id: Cow::Owned(id.to_owned()),
-        }
+        Self { perms, scheme: Cow::Owned(scheme.to_owned()), id: Cow::Owned(id.to_owned()) }
     }
 }
 
 pub(super) fn borrow_acl(acl: &[OwnedAcl]) -> Vec<Acl<'_>> {
-    acl.iter()
-        .map(|a| {
-            Acl::new(
-                a.perms,
-                Id {
-                    scheme: &a.scheme,
-                    id: &a.id,
-                },
-            )
-        })
-        .collect()
+    acl.iter().map(|a| Acl::new(a.perms, Id { scheme: &a.scheme, id: &a.id })).collect()
 }
 
 /// The part of `frame` that `part`, read from it, lies in: shared, not copied.
@@ -171,14 +151,9 @@ impl<T> ReplyReader<T> {
     /// Makes the typed result of a reply's body or error.
     pub fn read(self, chroot: &Chroot, reply: Result<Bytes, ErrorCode>) -> Result<T, Error> {
         match reply {
-            Ok(body) => (self.decode)(chroot, &body).map_err(|source| Error::Reply {
-                op: self.op.java_name(),
-                source,
-            }),
-            Err(code) => Err(Error::Keeper {
-                code,
-                path: self.path,
-            }),
+            Ok(body) => (self.decode)(chroot, &body)
+                .map_err(|source| Error::Reply { op: self.op.java_name(), source }),
+            Err(code) => Err(Error::Keeper { code, path: self.path }),
         }
     }
 }
@@ -210,16 +185,8 @@ fn new_call<T>(
     decode: Decode<T>,
 ) -> Call<T> {
     Call {
-        request: Request {
-            op,
-            body,
-            registration,
-        },
-        reader: ReplyReader {
-            op,
-            path: path.map(str::to_owned),
-            decode,
-        },
+        request: Request { op, body, registration },
+        reader: ReplyReader { op, path: path.map(str::to_owned), decode },
     }
 }
 
@@ -257,11 +224,7 @@ impl Calls {
     ) -> Result<Call<T>, Error> {
         let server_path = self.server_path(path)?;
         let watch = registration.is_some();
-        let body = PathWatchRequest {
-            path: &server_path,
-            watch,
-        }
-        .to_vec();
+        let body = PathWatchRequest { path: &server_path, watch }.to_vec();
         let registration = registration.map(|register| register(server_path.into_owned()));
         Ok(new_call(op, Some(path), body, registration, decode))
     }
@@ -293,22 +256,9 @@ impl Calls {
         let acl = self.effective_acl(path, acl);
         let (path, acl, flags): (&str, _, _) = (&server_path, borrow_acl(&acl), mode.flag());
         Ok(if mode.is_ttl() {
-            CreateTtlRequest {
-                path,
-                data,
-                acl,
-                flags,
-                ttl,
-            }
-            .to_vec()
+            CreateTtlRequest { path, data, acl, flags, ttl }.to_vec()
         } else {
-            CreateRequest {
-                path,
-                data,
-                acl,
-                flags,
-            }
-            .to_vec()
+            CreateRequest { path, data, acl, flags }.to_vec()
         })
     }
 
@@ -323,18 +273,9 @@ impl Calls {
     ) -> Result<Call<String>, Error> {
         let body = self.create_body(path, data, acl, mode, ttl)?;
         // The replies of all create operations begin with the path.
-        let decode: Decode<String> = |chroot, body| {
-            Ok(chroot
-                .to_client(PathResponse::from_bytes(body)?.path)
-                .to_owned())
-        };
-        Ok(new_call(
-            create_op(mode, false),
-            Some(path),
-            body,
-            None,
-            decode,
-        ))
+        let decode: Decode<String> =
+            |chroot, body| Ok(chroot.to_client(PathResponse::from_bytes(body)?.path).to_owned());
+        Ok(new_call(create_op(mode, false), Some(path), body, None, decode))
     }
 
     /// As [`Self::create`], with the Stat of the new znode (servers from 3.5 on).
@@ -351,13 +292,7 @@ impl Calls {
             let reply = Create2Response::from_bytes(body)?;
             Ok((chroot.to_client(reply.path).to_owned(), reply.stat))
         };
-        Ok(new_call(
-            create_op(mode, true),
-            Some(path),
-            body,
-            None,
-            decode,
-        ))
+        Ok(new_call(create_op(mode, true), Some(path), body, None, decode))
     }
 
     /// `version` -1 stands for any, here and below.
@@ -367,18 +302,8 @@ impl Calls {
             "/" => Cow::Borrowed(path),
             _ => self.server_path(path)?,
         };
-        let body = DeleteRequest {
-            path: &server_path,
-            version,
-        }
-        .to_vec();
-        Ok(new_call(
-            OpCode::Delete,
-            Some(path),
-            body,
-            None,
-            decode_nothing,
-        ))
+        let body = DeleteRequest { path: &server_path, version }.to_vec();
+        Ok(new_call(OpCode::Delete, Some(path), body, None, decode_nothing))
     }
 
     /// The Stat, or the error `NoNode` if the znode does not exist.
@@ -394,19 +319,9 @@ impl Calls {
 
     /// The data of [`CONFIG_NODE`].
     pub fn get_config(&self, watch: bool) -> Call<(Option<Bytes>, Stat)> {
-        let body = PathWatchRequest {
-            path: CONFIG_NODE,
-            watch,
-        }
-        .to_vec();
+        let body = PathWatchRequest { path: CONFIG_NODE, watch }.to_vec();
         let registration = watch.then(|| Registration::Data(CONFIG_NODE.to_owned()));
-        new_call(
-            OpCode::GetData,
-            Some(CONFIG_NODE),
-            body,
-            registration,
-            decode_data,
-        )
+        new_call(OpCode::GetData, Some(CONFIG_NODE), body, registration, decode_data)
     }
 
     pub fn set_data(
@@ -416,19 +331,8 @@ impl Calls {
         version: i32,
     ) -> Result<Call<Stat>, Error> {
         let server_path = self.server_path(path)?;
-        let body = SetDataRequest {
-            path: &server_path,
-            data,
-            version,
-        }
-        .to_vec();
-        Ok(new_call(
-            OpCode::SetData,
-            Some(path),
-            body,
-            None,
-            decode_stat,
-        ))
+        let body = SetDataRequest { path: &server_path, data, version }.to_vec();
+        Ok(new_call(OpCode::SetData, Some(path), body, None, decode_stat))
     }
 
     pub fn get_acl(&self, path: &str) -> Result<Call<(Vec<OwnedAcl>, Stat)>, Error> {
@@ -444,19 +348,8 @@ impl Calls {
         if acl.is_empty() {
             return Err(NO_ACL);
         }
-        let body = SetAclRequest {
-            path: &server_path,
-            acl: borrow_acl(acl),
-            version,
-        }
-        .to_vec();
-        Ok(new_call(
-            OpCode::SetAcl,
-            Some(path),
-            body,
-            None,
-            decode_stat,
-        ))
+        let body = SetAclRequest { path: &server_path, acl: borrow_acl(acl), version }.to_vec();
+        Ok(new_call(OpCode::SetAcl, Some(path), body, None, decode_stat))
     }
 
     /// The names of the children, in no order, and the Stat.
@@ -483,17 +376,9 @@ impl Calls {
     pub fn get_ephemerals(&self, prefix: &str) -> Result<Call<Vec<String>>, Error> {
         path::validate(prefix)?;
         let body = PathRequest { path: prefix }.to_vec();
-        Ok(new_call(
-            OpCode::GetEphemerals,
-            None,
-            body,
-            None,
-            |_, body| {
-                Ok(to_strings(
-                    GetEphemeralsResponse::from_bytes(body)?.ephemerals,
-                ))
-            },
-        ))
+        Ok(new_call(OpCode::GetEphemerals, None, body, None, |_, body| {
+            Ok(to_strings(GetEphemeralsResponse::from_bytes(body)?.ephemerals))
+        }))
     }
 
     /// Waits until the server has seen what the leader has.
@@ -505,24 +390,14 @@ impl Calls {
     pub fn add_watch(&self, path: &str, recursive: bool) -> Result<Call<()>, Error> {
         let server_path = self.server_path(path)?;
         let mode = i32::from(recursive);
-        let body = AddWatchRequest {
-            path: &server_path,
-            mode,
-        }
-        .to_vec();
+        let body = AddWatchRequest { path: &server_path, mode }.to_vec();
         let owned = server_path.into_owned();
         let registration = if recursive {
             Registration::PersistentRecursive(owned)
         } else {
             Registration::Persistent(owned)
         };
-        Ok(new_call(
-            OpCode::AddWatch,
-            Some(path),
-            body,
-            Some(registration),
-            decode_nothing,
-        ))
+        Ok(new_call(OpCode::AddWatch, Some(path), body, Some(registration), decode_nothing))
     }
 
     /// Ends watches of this client; `local`: here at least, when the server cannot be reached.
@@ -534,24 +409,10 @@ impl Calls {
     ) -> Result<Call<()>, Error> {
         let server_path = self.server_path(path)?;
         let watcher_type = kind as i32;
-        let body = WatchesRequest {
-            path: &server_path,
-            watcher_type,
-        }
-        .to_vec();
-        let registration = Registration::Remove {
-            path: server_path.into_owned(),
-            kind,
-            local,
-        };
+        let body = WatchesRequest { path: &server_path, watcher_type }.to_vec();
+        let registration = Registration::Remove { path: server_path.into_owned(), kind, local };
         let op = OpCode::RemoveWatches;
-        Ok(new_call(
-            op,
-            Some(path),
-            body,
-            Some(registration),
-            decode_nothing,
-        ))
+        Ok(new_call(op, Some(path), body, Some(registration), decode_nothing))
     }
 
     /// The schemes and users that the server knows this connection by: (scheme, user).

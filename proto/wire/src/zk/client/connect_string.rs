@@ -48,11 +48,9 @@ impl ConnectString {
         let (hosts, chroot) = match text.find('/') {
             None => (text, Chroot::default()),
             Some(at) => {
-                let chroot =
-                    Chroot::new(&text[at..]).map_err(|source| ConnectStringError::BadChroot {
-                        text: text.to_owned(),
-                        source,
-                    })?;
+                let chroot = Chroot::new(&text[at..]).map_err(|source| {
+                    ConnectStringError::BadChroot { text: text.to_owned(), source }
+                })?;
                 (&text[..at], chroot)
             }
         };
@@ -83,10 +81,7 @@ fn parse_server(text: &str) -> Result<Server, ConnectStringError> {
     };
     // to Java no name is the name of the loopback address
     let host = if host.is_empty() { "localhost" } else { host };
-    Ok(Server {
-        host: host.to_owned(),
-        port,
-    })
+    Ok(Server { host: host.to_owned(), port })
 }
 
 /// The znode below which a client sees its whole world; by default the root.
@@ -141,10 +136,7 @@ mod tests {
     fn hosts_ports_and_chroot() {
         assert_eq!(servers("localhost"), ["localhost:2181"]);
         assert_eq!(servers("a:1, b:2 ,c"), ["a:1", "b:2", "c:2181"]);
-        assert_eq!(
-            servers("[::1]:2182,[fe80::1]"),
-            ["[::1]:2182", "[fe80::1]:2181"]
-        );
+        assert_eq!(servers("[::1]:2182,[fe80::1]"), ["[::1]:2182", "[fe80::1]:2181"]);
         let parsed = ConnectString::parse("a:1,b:2/kafka/x").unwrap();
         assert_eq!(parsed.chroot.as_str(), "/kafka/x");
         assert_eq!(ConnectString::parse("a/").unwrap().chroot.as_str(), "/");
@@ -153,10 +145,7 @@ mod tests {
     #[test]
     fn refusals_name_the_part() {
         let message = |text| ConnectString::parse(text).unwrap_err().to_string();
-        assert_eq!(
-            message("a:b"),
-            "\"b\" is not a port number, in \"a:b\" of the connect string"
-        );
+        assert_eq!(message("a:b"), "\"b\" is not a port number, in \"a:b\" of the connect string");
         assert_eq!(message("/x"), "connect string \"/x\" names no server");
         assert!(message("a/x/").contains("must not end with /"));
     }

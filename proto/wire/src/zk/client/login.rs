@@ -44,10 +44,9 @@ impl Login {
     /// Reads a login module.
     pub fn from_module(module: &LoginModule) -> Result<Self, ModuleError> {
         match (module.option("username"), module.option("password")) {
-            (Some(user), Some(password)) => Ok(Self {
-                user: user.to_owned(),
-                password: password.to_owned(),
-            }),
+            (Some(user), Some(password)) => {
+                Ok(Self { user: user.to_owned(), password: password.to_owned() })
+            }
             _ => Err(ModuleError::Password),
         }
     }

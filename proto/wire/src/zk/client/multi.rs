@@ -106,55 +106,23 @@ impl Op {
         let server_path = calls.chroot.to_server(self.path());
         let path: &str = &server_path;
         match self {
-            Self::Create {
-                data,
-                acl,
-                mode,
-                ttl,
-                ..
-            } => {
+            Self::Create { data, acl, mode, ttl, .. } => {
                 let acl = calls.effective_acl(self.path(), acl);
                 let (data, acl, flags) = (data.as_deref(), borrow_acl(&acl), mode.flag());
                 if mode.is_ttl() {
                     let ttl = *ttl;
-                    CreateTtlRequest {
-                        path,
-                        data,
-                        acl,
-                        flags,
-                        ttl,
-                    }
-                    .write(out);
+                    CreateTtlRequest { path, data, acl, flags, ttl }.write(out);
                 } else {
-                    CreateRequest {
-                        path,
-                        data,
-                        acl,
-                        flags,
-                    }
-                    .write(out);
+                    CreateRequest { path, data, acl, flags }.write(out);
                 }
             }
-            Self::Delete { version, .. } => DeleteRequest {
-                path,
-                version: *version,
-            }
-            .write(out),
+            Self::Delete { version, .. } => DeleteRequest { path, version: *version }.write(out),
             Self::SetData { data, version, .. } => {
                 let (data, version) = (data.as_deref(), *version);
-                SetDataRequest {
-                    path,
-                    data,
-                    version,
-                }
-                .write(out);
+                SetDataRequest { path, data, version }.write(out);
             }
             Self::Check { version, .. } => {
-                CheckVersionRequest {
-                    path,
-                    version: *version,
-                }
-                .write(out);
+                CheckVersionRequest { path, version: *version }.write(out);
             }
             Self::GetData { .. } | Self::GetChildren { .. } => {
                 PathWatchRequest { path, watch: false }.write(out);
@@ -167,27 +135,17 @@ impl Op {
 pub(super) fn encode(calls: &Calls, ops: &[Op]) -> Result<(OpCode, Vec<u8>), Error> {
     let reads = ops.iter().filter(|op| op.is_read()).count();
     if reads != 0 && reads != ops.len() {
-        return Err(Error::Argument(
-            "a multi either reads or writes, it cannot do both",
-        ));
+        return Err(Error::Argument("a multi either reads or writes, it cannot do both"));
     }
     let mut body = Vec::new();
     for op in ops {
         op.validate()?;
-        let header = MultiHeader {
-            op: op.op().code(),
-            done: false,
-            err: -1,
-        };
+        let header = MultiHeader { op: op.op().code(), done: false, err: -1 };
         header.write(&mut body);
         op.write_body(calls, &mut body);
     }
     MultiHeader::END.write(&mut body);
-    let op = if reads == 0 {
-        OpCode::Multi
-    } else {
-        OpCode::MultiRead
-    };
+    let op = if reads == 0 { OpCode::Multi } else { OpCode::MultiRead };
     Ok((op, body))
 }
 
@@ -225,10 +183,7 @@ fn decode_result(
         OpCode::Check => OpResult::Checked,
         OpCode::GetData => {
             let reply = GetDataResponse::read(r)?;
-            OpResult::Data {
-                data: reply.data.map(|data| slice_of(frame, data)),
-                stat: reply.stat,
-            }
+            OpResult::Data { data: reply.data.map(|data| slice_of(frame, data)), stat: reply.stat }
         }
         OpCode::GetChildren => {
             let reply = GetChildrenResponse::read(r)?;
@@ -244,11 +199,8 @@ fn decode_result(
 
 /// The operation that made a multi fail: the first that carries an error of its own.
 pub fn first_error(results: &[OpResult]) -> Option<(usize, ErrorCode)> {
-    results
-        .iter()
-        .enumerate()
-        .find_map(|(index, result)| match result {
-            OpResult::Error(code) if *code != ErrorCode::Ok => Some((index, *code)),
-            _ => None,
-        })
+    results.iter().enumerate().find_map(|(index, result)| match result {
+        OpResult::Error(code) if *code != ErrorCode::Ok => Some((index, *code)),
+        _ => None,
+    })
 }

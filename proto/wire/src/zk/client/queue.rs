@@ -15,10 +15,7 @@ use super::watches::Registration;
 #[derive(Debug)]
 pub(super) enum Then {
     /// pass it to the caller, by the request's number
-    Reply {
-        id: u64,
-        registration: Option<Registration>,
-    },
+    Reply { id: u64, registration: Option<Registration> },
     /// nothing: the session's own `setWatches`
     Ignore,
     /// continue the login
@@ -79,10 +76,7 @@ impl Queue {
     /// Sets watches again.
     pub(super) fn send_set_watches(&mut self, op: OpCode, body: &[u8]) {
         self.send_special(xid::SET_WATCHES, op, body);
-        self.pending.push_back(Pending {
-            xid: xid::SET_WATCHES,
-            then: Then::Ignore,
-        });
+        self.pending.push_back(Pending { xid: xid::SET_WATCHES, then: Then::Ignore });
     }
 
     pub(super) fn send(&mut self, op: OpCode, body: &[u8], then: Then) {
@@ -139,9 +133,6 @@ impl Queue {
 
 impl From<(u64, &mut Request)> for Then {
     fn from((id, request): (u64, &mut Request)) -> Self {
-        Self::Reply {
-            id,
-            registration: request.registration.take(),
-        }
+        Self::Reply { id, registration: request.registration.take() }
     }
 }

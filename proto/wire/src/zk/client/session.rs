@@ -96,10 +96,8 @@ pub struct Session {
 impl Session {
     /// A session that dials at once. `config.servers` has at least one.
     pub fn new(config: Config, now: u64) -> Self {
-        let credentials = config.session.clone().unwrap_or_else(|| Credentials {
-            id: 0,
-            password: vec![0; 16],
-        });
+        let credentials =
+            config.session.clone().unwrap_or_else(|| Credentials { id: 0, password: vec![0; 16] });
         Self {
             states: States::Connecting,
             phase: Phase::Waiting { until: now },
@@ -175,8 +173,7 @@ impl Session {
         if !self.states.is_alive() {
             return;
         }
-        self.auth
-            .push((scheme.to_owned(), auth.map(<[u8]>::to_vec)));
+        self.auth.push((scheme.to_owned(), auth.map(<[u8]>::to_vec)));
         if self.phase == Phase::Established {
             self.last_sent = now;
             self.send_auth(self.auth.len() - 1);
@@ -198,8 +195,7 @@ impl Session {
             Phase::Dialing { .. } | Phase::Handshake { .. } | Phase::LoggingIn { .. } => {
                 // A look-up has no end that the session knows.
                 self.on_lookup_done(now);
-                self.queue
-                    .wait(OpCode::CloseSession, Vec::new(), Then::Closed);
+                self.queue.wait(OpCode::CloseSession, Vec::new(), Then::Closed);
             }
             Phase::Waiting { .. } | Phase::Dead => {
                 self.finish(States::Closed, SessionState::Closed)
@@ -239,11 +235,7 @@ impl Session {
         self.phase = Phase::Handshake { since: now };
         self.last_received = now;
         self.last_sent = now;
-        let session_id = if self.seen_read_write {
-            self.credentials.id
-        } else {
-            0
-        };
+        let session_id = if self.seen_read_write { self.credentials.id } else { 0 };
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: self.last_zxid,
@@ -322,9 +314,7 @@ impl Session {
                 } else {
                     u64::MAX
                 };
-                (self.last_received + self.read_timeout())
-                    .min(self.next_ping())
-                    .min(probe)
+                (self.last_received + self.read_timeout()).min(self.next_ping()).min(probe)
             }
         };
         Some(self.expiry_deadline().map_or(own, |expiry| own.min(expiry)))
@@ -399,8 +389,7 @@ impl Session {
         }
         let index = self.next_server_index();
         self.probe = Some(index);
-        self.events
-            .push_back(Event::Probe(self.config.servers[index].clone()));
+        self.events.push_back(Event::Probe(self.config.servers[index].clone()));
         self.probe_interval = (2 * self.probe_interval).min(MAX_PROBE_MS);
         self.next_probe = now + self.probe_interval;
     }
@@ -438,8 +427,7 @@ impl Session {
             None => self.next_server_index(),
         };
         self.phase = Phase::Dialing { since: Some(now) };
-        self.events
-            .push_back(Event::Dial(self.config.servers[index].clone()));
+        self.events.push_back(Event::Dial(self.config.servers[index].clone()));
     }
 
     /// Spreads the clients of a server that died.
@@ -479,11 +467,7 @@ impl Session {
         }
         self.notify_state(SessionState::Disconnected);
         let most = (MIN_BACKOFF_MS << self.failed_rounds().min(8)).min(MAX_BACKOFF_MS);
-        let wait = if self.found.is_some() {
-            0
-        } else {
-            most / 2 + self.jitter(most / 2)
-        };
+        let wait = if self.found.is_some() { 0 } else { most / 2 + self.jitter(most / 2) };
         self.failures = self.failures.saturating_add(1);
         self.phase = Phase::Waiting { until: now + wait };
     }
@@ -513,11 +497,7 @@ impl Session {
 
     fn send_auth(&mut self, index: usize) {
         let (scheme, auth) = &self.auth[index];
-        let packet = AuthPacket {
-            auth_type: 0,
-            scheme,
-            auth: auth.as_deref(),
-        };
+        let packet = AuthPacket { auth_type: 0, scheme, auth: auth.as_deref() };
         let body = packet.to_vec();
         self.queue.send_special(xid::AUTH, OpCode::Auth, &body);
     }
@@ -660,12 +640,7 @@ impl Session {
         } else {
             SessionState::Disconnected
         };
-        let event = WatchedEvent {
-            event,
-            path,
-            state,
-            zxid,
-        };
+        let event = WatchedEvent { event, path, state, zxid };
         self.events.push_back(Event::Watch(event));
     }
 

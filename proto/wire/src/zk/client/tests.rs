@@ -35,10 +35,7 @@ fn config() -> Config {
 
 impl Story {
     fn new(config: Config) -> Self {
-        Self {
-            session: Session::new(config, 0),
-            now: 0,
-        }
+        Self { session: Session::new(config, 0), now: 0 }
     }
 
     fn events(&mut self) -> Vec<Event> {
@@ -77,12 +74,7 @@ impl Story {
     }
 
     fn answer(&mut self, xid: i32, zxid: i64, err: ErrorCode, body: &[u8]) {
-        let mut frame = ReplyHeader {
-            xid,
-            zxid,
-            err: err.code(),
-        }
-        .to_vec();
+        let mut frame = ReplyHeader { xid, zxid, err: err.code() }.to_vec();
         frame.extend_from_slice(body);
         self.receive(&frame);
     }
@@ -111,11 +103,7 @@ impl Story {
     }
 
     fn submit(&mut self, id: u64, op: OpCode, registration: Option<Registration>) {
-        let request = call::Request {
-            op,
-            body: Vec::new(),
-            registration,
-        };
+        let request = call::Request { op, body: Vec::new(), registration };
         self.session.submit(self.now, id, request);
     }
 }
@@ -131,36 +119,13 @@ fn a_session_begins_and_ends() {
     s.submit(1, OpCode::GetData, None);
     s.session.close(s.now);
     s.submit(2, OpCode::GetData, None);
-    assert_eq!(
-        s.headers(),
-        [
-            (1, OpCode::GetData.code()),
-            (2, OpCode::CloseSession.code())
-        ]
-    );
+    assert_eq!(s.headers(), [(1, OpCode::GetData.code()), (2, OpCode::CloseSession.code())]);
     s.answer(1, 5, ErrorCode::Ok, b"body");
     s.answer(2, 6, ErrorCode::Ok, b"");
     let events = s.events();
-    assert_eq!(
-        events[0],
-        Event::Reply {
-            id: 2,
-            zxid: 0,
-            result: Err(ErrorCode::ConnectionLoss)
-        }
-    );
-    assert_eq!(
-        events[1],
-        Event::Reply {
-            id: 1,
-            zxid: 5,
-            result: Ok("body".into())
-        }
-    );
-    assert_eq!(
-        events[2..],
-        [Event::HangUp, Event::State(SessionState::Closed)]
-    );
+    assert_eq!(events[0], Event::Reply { id: 2, zxid: 0, result: Err(ErrorCode::ConnectionLoss) });
+    assert_eq!(events[1], Event::Reply { id: 1, zxid: 5, result: Ok("body".into()) });
+    assert_eq!(events[2..], [Event::HangUp, Event::State(SessionState::Closed)]);
     assert!(s.session.is_dead() && s.session.poll_timeout().is_none());
 }
 
@@ -168,16 +133,8 @@ fn a_session_begins_and_ends() {
 fn a_lost_connection_fails_requests_and_sets_watches_again() {
     let mut s = Story::new(config());
     s.establish();
-    s.submit(
-        1,
-        OpCode::Exists,
-        Some(Registration::Exists("/app/x".into())),
-    );
-    s.submit(
-        2,
-        OpCode::GetData,
-        Some(Registration::Data("/app/y".into())),
-    );
+    s.submit(1, OpCode::Exists, Some(Registration::Exists("/app/x".into())));
+    s.submit(2, OpCode::GetData, Some(Registration::Data("/app/y".into())));
     assert_eq!(s.sent().len(), 2);
     s.answer(1, 77, ErrorCode::NoNode, b"");
     s.session.add_auth(s.now, "digest", Some(b"a:b"));
@@ -186,43 +143,26 @@ fn a_lost_connection_fails_requests_and_sets_watches_again() {
     assert_eq!(
         events[1..],
         [
-            Event::Reply {
-                id: 2,
-                zxid: 0,
-                result: Err(ErrorCode::ConnectionLoss)
-            },
+            Event::Reply { id: 2, zxid: 0, result: Err(ErrorCode::ConnectionLoss) },
             Event::State(SessionState::Disconnected)
         ]
     );
     s.submit(3, OpCode::Sync, None);
     s.wait();
-    assert_eq!(
-        s.events(),
-        [Event::Dial(Server {
-            host: "b".into(),
-            port: 2
-        })]
-    );
+    assert_eq!(s.events(), [Event::Dial(Server { host: "b".into(), port: 2 })]);
     s.session.on_connected(s.now);
     let connect = s.sent().remove(0);
     let request = ConnectRequest::from_bytes(&connect).unwrap();
     assert_eq!((request.session_id, request.last_zxid_seen), (0x42, 77));
     s.accept_session(6000, 0x42, false);
     let sent = s.sent();
-    let ops: Vec<_> = sent
-        .iter()
-        .map(|f| RequestHeader::from_bytes(f).unwrap())
-        .collect();
+    let ops: Vec<_> = sent.iter().map(|f| RequestHeader::from_bytes(f).unwrap()).collect();
     assert_eq!((ops[0].xid, ops[1].xid, ops[2].xid), (-4, -8, 3));
     let set = SetWatches::from_bytes(&sent[1][8..]).unwrap();
     assert_eq!((set.relative_zxid, set.exist_watches), (77, vec!["/app/x"]));
     s.events();
     // The watch fires once, with the client's path, and is no longer known afterwards.
-    let event = WatcherEvent {
-        event_type: 1,
-        state: 3,
-        path: "/app/x",
-    };
+    let event = WatcherEvent { event_type: 1, state: 3, path: "/app/x" };
     for _ in 0..2 {
         s.answer(xid::NOTIFICATION, -1, ErrorCode::Ok, &event.to_vec());
     }
@@ -231,14 +171,7 @@ fn a_lost_connection_fails_requests_and_sets_watches_again() {
     assert!(matches!(&events[0], Event::Watch(e) if e.path == "/x"));
     s.answer(xid::SET_WATCHES, 78, ErrorCode::Ok, b"");
     s.answer(3, 78, ErrorCode::Ok, b"");
-    assert!(matches!(
-        s.events()[..],
-        [Event::Reply {
-            id: 3,
-            result: Ok(_),
-            ..
-        }]
-    ));
+    assert!(matches!(s.events()[..], [Event::Reply { id: 3, result: Ok(_), .. }]));
 }
 
 #[test]
@@ -254,10 +187,7 @@ fn a_silent_server_is_pinged_and_left() {
     s.wait();
     assert_eq!((s.now, s.headers().len()), (6000, 0));
     // 2/3 of 6000 after its last message.
-    assert_eq!(
-        s.events(),
-        [Event::HangUp, Event::State(SessionState::Disconnected)]
-    );
+    assert_eq!(s.events(), [Event::HangUp, Event::State(SessionState::Disconnected)]);
     s.wait();
     assert!(matches!(s.events()[..], [Event::Dial(_)]));
     // No answer to the dial: a second, twice as long when both have been tried, and half of the timeout at most.
@@ -301,33 +231,20 @@ fn a_request_waits_until_every_server_has_been_tried() {
         s.events()
     };
     assert_eq!(tried(&mut s), []);
-    let lost = Event::Reply {
-        id: 1,
-        zxid: 0,
-        result: Err(ErrorCode::ConnectionLoss),
-    };
+    let lost = Event::Reply { id: 1, zxid: 0, result: Err(ErrorCode::ConnectionLoss) };
     assert_eq!(tried(&mut s), [lost]);
     s.submit(2, OpCode::Exists, None);
     s.wait();
     s.session.on_connected(s.now);
     s.accept_session(6000, 0x42, false);
     let frames = s.sent().len();
-    assert_eq!(
-        frames, 2,
-        "the connect request that counts, and the request that waited"
-    );
+    assert_eq!(frames, 2, "the connect request that counts, and the request that waited");
 }
 
 #[test]
 fn an_expired_session_is_reported_once() {
-    let credentials = Credentials {
-        id: 9,
-        password: vec![1; 16],
-    };
-    let mut s = Story::new(Config {
-        session: Some(credentials),
-        ..config()
-    });
+    let credentials = Credentials { id: 9, password: vec![1; 16] };
+    let mut s = Story::new(Config { session: Some(credentials), ..config() });
     s.submit(1, OpCode::Exists, None);
     s.wait();
     s.events();
@@ -339,30 +256,20 @@ fn an_expired_session_is_reported_once() {
         s.events(),
         [
             Event::HangUp,
-            Event::Reply {
-                id: 1,
-                zxid: 0,
-                result: Err(ErrorCode::SessionExpired)
-            },
+            Event::Reply { id: 1, zxid: 0, result: Err(ErrorCode::SessionExpired) },
             Event::State(SessionState::Expired)
         ]
     );
     s.submit(2, OpCode::Exists, None);
     assert!(matches!(
         s.events()[..],
-        [Event::Reply {
-            result: Err(ErrorCode::SessionExpired),
-            ..
-        }]
+        [Event::Reply { result: Err(ErrorCode::SessionExpired), .. }]
     ));
 }
 
 #[test]
 fn silent_sessions_expire_here_when_asked_to() {
-    let mut s = Story::new(Config {
-        expire_when_silent: true,
-        ..config()
-    });
+    let mut s = Story::new(Config { expire_when_silent: true, ..config() });
     s.establish();
     s.session.on_disconnected(s.now);
     s.events();
@@ -371,10 +278,7 @@ fn silent_sessions_expire_here_when_asked_to() {
         s.session.on_disconnected(s.now);
     }
     assert_eq!(s.now, 8000);
-    assert_eq!(
-        s.events().last(),
-        Some(&Event::State(SessionState::Expired))
-    );
+    assert_eq!(s.events().last(), Some(&Event::State(SessionState::Expired)));
 }
 
 #[test]
@@ -388,11 +292,7 @@ fn refused_authentication_ends_the_session() {
         s.events(),
         [
             Event::HangUp,
-            Event::Reply {
-                id: 1,
-                zxid: 0,
-                result: Err(ErrorCode::AuthFailed)
-            },
+            Event::Reply { id: 1, zxid: 0, result: Err(ErrorCode::AuthFailed) },
             Event::State(SessionState::AuthFailed)
         ]
     );
@@ -407,15 +307,7 @@ fn replies_out_of_order_and_oversize_frames_drop_the_connection() {
     s.answer(2, 1, ErrorCode::Ok, b"");
     assert!(matches!(
         s.events()[..],
-        [
-            Event::HangUp,
-            Event::Reply {
-                id: 1,
-                result: Err(ErrorCode::ConnectionLoss),
-                ..
-            },
-            _
-        ]
+        [Event::HangUp, Event::Reply { id: 1, result: Err(ErrorCode::ConnectionLoss), .. }, _]
     ));
     let mut s = Story::new(config());
     s.establish();
@@ -426,10 +318,7 @@ fn replies_out_of_order_and_oversize_frames_drop_the_connection() {
 
 #[test]
 fn a_read_only_session_moves_to_a_read_write_server() {
-    let mut s = Story::new(Config {
-        read_only: true,
-        ..config()
-    });
+    let mut s = Story::new(Config { read_only: true, ..config() });
     s.wait();
     s.events();
     s.session.on_connected(s.now);
@@ -438,23 +327,11 @@ fn a_read_only_session_moves_to_a_read_write_server() {
     assert_eq!(s.events(), [Event::State(SessionState::ConnectedReadOnly)]);
     s.wait();
     assert_eq!(s.now, 100);
-    assert_eq!(
-        s.events(),
-        [Event::Probe(Server {
-            host: "b".into(),
-            port: 2
-        })]
-    );
+    assert_eq!(s.events(), [Event::Probe(Server { host: "b".into(), port: 2 })]);
     s.session.on_probe_result(s.now, true);
     s.events();
     s.wait();
-    assert_eq!(
-        s.events(),
-        [Event::Dial(Server {
-            host: "b".into(),
-            port: 2
-        })]
-    );
+    assert_eq!(s.events(), [Event::Dial(Server { host: "b".into(), port: 2 })]);
     s.session.on_connected(s.now);
     // The read-only server's session is not known to the others.
     let connect = s.sent().remove(0);
@@ -465,25 +342,12 @@ fn a_read_only_session_moves_to_a_read_write_server() {
 fn removing_watches_tells_which() {
     let mut s = Story::new(config());
     s.establish();
-    let remove = |local| Registration::Remove {
-        path: "/app/x".into(),
-        kind: WatcherType::Any,
-        local,
-    };
+    let remove =
+        |local| Registration::Remove { path: "/app/x".into(), kind: WatcherType::Any, local };
     s.submit(1, OpCode::RemoveWatches, Some(remove(false)));
     s.answer(1, 1, ErrorCode::Ok, b"");
-    assert!(matches!(
-        s.events()[..],
-        [Event::Reply {
-            result: Err(ErrorCode::NoWatcher),
-            ..
-        }]
-    ));
-    s.submit(
-        2,
-        OpCode::GetChildren2,
-        Some(Registration::Child("/app/x".into())),
-    );
+    assert!(matches!(s.events()[..], [Event::Reply { result: Err(ErrorCode::NoWatcher), .. }]));
+    s.submit(2, OpCode::GetChildren2, Some(Registration::Child("/app/x".into())));
     s.answer(2, 1, ErrorCode::Ok, b"");
     s.submit(3, OpCode::RemoveWatches, Some(remove(true)));
     s.events();
@@ -491,14 +355,7 @@ fn removing_watches_tells_which() {
     let events = s.events();
     assert!(matches!(&events[0], Event::Watch(e)
         if e.path == "/x" && e.state == SessionState::Disconnected && e.zxid == -1));
-    assert!(matches!(
-        events[1],
-        Event::Reply {
-            id: 3,
-            result: Ok(_),
-            ..
-        }
-    ));
+    assert!(matches!(events[1], Event::Reply { id: 3, result: Ok(_), .. }));
 }
 
 proptest::proptest! {

@@ -140,13 +140,7 @@ impl Watches {
     /// Requests that set every watch again on a server that has seen `relative_zxid`. Those
     /// without persistent watches are of the kind that servers before 3.6 know.
     pub fn set_watches_requests(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
-        let kinds = [
-            &self.data,
-            &self.exist,
-            &self.child,
-            &self.persistent,
-            &self.recursive,
-        ];
+        let kinds = [&self.data, &self.exist, &self.child, &self.persistent, &self.recursive];
         let mut requests = Vec::new();
         let mut page: [Vec<&str>; 5] = Default::default();
         let mut length = 0;
@@ -213,10 +207,7 @@ mod tests {
     fn persistent_watches_stay() {
         let mut w = Watches::default();
         w.register(Registration::Persistent("/p".into()), ErrorCode::Ok);
-        w.register(
-            Registration::PersistentRecursive("/r".into()),
-            ErrorCode::NoNode,
-        );
+        w.register(Registration::PersistentRecursive("/r".into()), ErrorCode::NoNode);
         for _ in 0..2 {
             assert!(w.fire(EventType::NodeChildrenChanged, "/p"));
             assert!(!w.fire(EventType::NodeCreated, "/p/x"));
@@ -225,10 +216,7 @@ mod tests {
         }
         w.register(Registration::PersistentRecursive("/".into()), ErrorCode::Ok);
         assert!(w.fire(EventType::NodeDeleted, "/anything"));
-        assert_eq!(
-            w.remove("/p", WatcherType::Any),
-            [EventType::PersistentWatchRemoved]
-        );
+        assert_eq!(w.remove("/p", WatcherType::Any), [EventType::PersistentWatchRemoved]);
         assert!(w.remove("/p", WatcherType::Any).is_empty());
     }
 
@@ -242,11 +230,7 @@ mod tests {
         let requests = w.set_watches_requests(7);
         assert_eq!(requests.len(), 4);
         assert!(requests.iter().all(|(_, body)| body.len() < 160 * 1024));
-        assert!(
-            requests[..3]
-                .iter()
-                .all(|(op, _)| *op == OpCode::SetWatches)
-        );
+        assert!(requests[..3].iter().all(|(op, _)| *op == OpCode::SetWatches));
         assert_eq!(requests[3].0, OpCode::SetWatches2);
         let total: usize = requests[..3]
             .iter()
@@ -254,9 +238,6 @@ mod tests {
             .sum();
         let last = SetWatches2::from_bytes(&requests[3].1).unwrap();
         assert_eq!(total + last.data_watches.len(), 5000);
-        assert_eq!(
-            (last.relative_zxid, last.persistent_watches),
-            (7, vec!["/p"])
-        );
+        assert_eq!((last.relative_zxid, last.persistent_watches), (7, vec!["/p"]));
     }
 }

@@ -34,18 +34,13 @@ fn closed_branch(tree: &PublicTree, id: NodeId) -> Branch {
 fn open_branch(tree: &PublicTree, id: NodeId, way: Option<(NodeId, Branch)>) -> Branch {
     let (on_way, way) = way.unzip();
     let mut first = BinaryHeap::new();
-    for child in tree
-        .children(id)
-        .filter(|(_, child)| Some(*child) != on_way)
-    {
+    for child in tree.children(id).filter(|(_, child)| Some(*child) != on_way) {
         first.push(child);
         if first.len() > MAX_BRANCHES {
             first.pop();
         }
     }
-    let closed = first
-        .into_iter()
-        .map(|(_, child)| closed_branch(tree, child));
+    let closed = first.into_iter().map(|(_, child)| closed_branch(tree, child));
     let mut branch = closed_branch(tree, id);
     branch.children = closed.chain(way).collect();
     branch.children.sort_by(|a, b| a.name.cmp(&b.name));
@@ -84,8 +79,7 @@ pub(super) fn add_matches(
             };
             if found.len() == MAX_MATCHES || bytes > MAX_MATCHED_BYTES {
                 let count = found.len();
-                page.notes
-                    .push(format!("The search ends after {count} znodes."));
+                page.notes.push(format!("The search ends after {count} znodes."));
                 break 'walk;
             }
             bytes += path.len();
@@ -95,11 +89,5 @@ pub(super) fn add_matches(
     found.sort_unstable();
     let row = |at: usize| znode_row(tree, &found[at].0, found[at].1);
     let columns = &["Path", "Access", "Size", "Children", "Changed"];
-    page.add(Table::new(
-        query,
-        ("matches", "Znodes"),
-        columns,
-        found.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("matches", "Znodes"), columns, found.len(), &row));
 }

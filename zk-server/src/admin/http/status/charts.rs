@@ -15,26 +15,11 @@ const CHARTS: [Layout; 4] = [
     (
         "Latency",
         Unit::Milliseconds,
-        &[
-            ("reads", Measure::ReadLatency),
-            ("writes", Measure::WriteLatency),
-        ],
+        &[("reads", Measure::ReadLatency), ("writes", Measure::WriteLatency)],
     ),
-    (
-        "Requests per second",
-        Unit::Count,
-        &[("reads", Measure::Reads), ("writes", Measure::Writes)],
-    ),
-    (
-        "Bytes per second",
-        Unit::Bytes,
-        &[("in", Measure::BytesIn), ("out", Measure::BytesOut)],
-    ),
-    (
-        "Free disk",
-        Unit::Bytes,
-        &[("this server", Measure::FreeDisk)],
-    ),
+    ("Requests per second", Unit::Count, &[("reads", Measure::Reads), ("writes", Measure::Writes)]),
+    ("Bytes per second", Unit::Bytes, &[("in", Measure::BytesIn), ("out", Measure::BytesOut)]),
+    ("Free disk", Unit::Bytes, &[("this server", Measure::FreeDisk)]),
 ];
 
 fn uptime_ms(net: &Net) -> u64 {
@@ -69,10 +54,7 @@ pub(super) async fn record(curves: &Curves, net: &Net) {
             curves.record(step, measure, value.map(|value| ("", value)));
         };
         let (free, shortage) = net.log.disk_space();
-        record(
-            Measure::FreeDisk,
-            (free > 0 || shortage.is_some()).then_some(free as f32),
-        );
+        record(Measure::FreeDisk, (free > 0 || shortage.is_some()).then_some(free as f32));
         let counters = counters(net).map(|counters| (Box::from(""), counters));
         for (_, grown) in growth.advance(counters.into_iter().collect()) {
             let [reads, writes, received, sent, read_us, write_us] = grown;

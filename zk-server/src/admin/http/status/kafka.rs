@@ -31,11 +31,7 @@ impl Kafka {
         tops.find_map(|top| {
             let cluster = read_cluster(tree, top)?;
             let ids = tree.node(tree.find_below(top, "brokers/ids")?)?;
-            Some(Self {
-                chroot: tree.path_of(top),
-                cluster,
-                brokers_zxid: ids.stat().pzxid,
-            })
+            Some(Self { chroot: tree.path_of(top), cluster, brokers_zxid: ids.stat().pzxid })
         })
     }
 
@@ -61,9 +57,7 @@ fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
         let parent = tree.find_below(top, path).into_iter();
         parent.flat_map(|parent| tree.children(parent))
     };
-    let controller = tree
-        .find_below(top, "controller")
-        .and_then(|id| read_json(tree, id));
+    let controller = tree.find_below(top, "controller").and_then(|id| read_json(tree, id));
     let mut cluster = Cluster {
         controller: controller.and_then(|(value, _)| int(&value["brokerid"])),
         ..Cluster::default()
@@ -73,26 +67,14 @@ fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
             cluster.brokers.insert(number, read_broker(tree, id));
         }
     }
-    let deleted: BTreeSet<&str> = children("admin/delete_topics")
-        .map(|(name, _)| name)
-        .collect();
+    let deleted: BTreeSet<&str> = children("admin/delete_topics").map(|(name, _)| name).collect();
     let configs: BTreeMap<&str, NodeId> = children("config/topics").collect();
     for (name, id) in children("brokers/topics").filter(|(name, _)| !deleted.contains(name)) {
         let config = configs.get(name).and_then(|id| read_json(tree, *id));
-        let min_in_sync = config.and_then(|(value, _)| {
-            value["config"]["min.insync.replicas"]
-                .as_str()?
-                .parse()
-                .ok()
-        });
+        let min_in_sync = config
+            .and_then(|(value, _)| value["config"]["min.insync.replicas"].as_str()?.parse().ok());
         if let Some(partitions) = read_partitions(tree, id) {
-            cluster.topics.insert(
-                name.to_owned(),
-                Topic {
-                    min_in_sync,
-                    partitions,
-                },
-            );
+            cluster.topics.insert(name.to_owned(), Topic { min_in_sync, partitions });
         }
     }
     cluster.add_missing_brokers();
@@ -129,9 +111,8 @@ fn read_partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
             ..Partition::default()
         };
         // A partition has no state until it gets its first leader.
-        if let Some(state) = folders
-            .get(index.as_str())
-            .and_then(|id| tree.find_below(*id, "state"))
+        if let Some(state) =
+            folders.get(index.as_str()).and_then(|id| tree.find_below(*id, "state"))
         {
             let (state, changed_ms) = read_json(tree, state)?;
             partition.leader = int(&state["leader"])?;
@@ -158,10 +139,5 @@ fn int(value: &Value) -> Option<i32> {
 }
 
 fn ints(value: &Value) -> Vec<i32> {
-    value
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(int)
-        .collect()
+    value.as_array().into_iter().flatten().filter_map(int).collect()
 }

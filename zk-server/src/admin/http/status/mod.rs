@@ -108,10 +108,7 @@ impl StatusPage {
                 page
             }
             Subject::Largest => {
-                let largest = self
-                    .largest
-                    .get(PublicTree::read(net, znodes::Largest::find))
-                    .await;
+                let largest = self.largest.get(PublicTree::read(net, znodes::Largest::find)).await;
                 znodes::largest_page(query, net, (*largest).as_ref())
             }
             Subject::Broker(id) => match &*self.cached_kafka(net).await {
@@ -142,10 +139,9 @@ impl StatusPage {
                 format!("Topic {name}"),
                 "Records and settings are on the status page of a broker.",
             ),
-            Subject::Group(name) => Page::missing(
-                format!("Group {name}"),
-                "Groups are on the status page of a broker.",
-            ),
+            Subject::Group(name) => {
+                Page::missing(format!("Group {name}"), "Groups are on the status page of a broker.")
+            }
             Subject::Session(id) => {
                 let mut page = Page::titled(format!("Session {id}"));
                 reasons::add_history(query, &mut page, net, &self.answers, ("session", id)).await;
@@ -180,11 +176,7 @@ impl StatusPage {
         let mut summary = servers.summary();
         page.findings = servers.findings(self.site.runner(Service::ZooKeeper));
         let recent = events::recent();
-        for finding in page
-            .findings
-            .iter_mut()
-            .filter(|finding| finding.rule == Rule::ServerDown)
-        {
+        for finding in page.findings.iter_mut().filter(|finding| finding.rule == Rule::ServerDown) {
             reasons::explain_server(finding, &recent, &servers.all);
         }
         page.add(ensemble::server_table(query, &servers.all));
@@ -193,17 +185,14 @@ impl StatusPage {
             charts::add_charts(&self.curves, net, &mut page);
         }
         if let Some(kafka) = &*kafka {
-            let Kafka {
-                chroot, cluster, ..
-            } = kafka;
+            let Kafka { chroot, cluster, .. } = kafka;
             summary = format!("{summary} {}", cluster.summary());
             cluster.add_brokers(query, &servers.all, &mut page);
             self.explain_brokers(&mut page, net, kafka).await;
             page.add(cluster.unhealthy_table(query));
             page.add(cluster.topic_table(query));
             if !chroot.is_empty() {
-                page.facts
-                    .push(("Kafka in", znodes::link_cell(chroot, chroot)));
+                page.facts.push(("Kafka in", znodes::link_cell(chroot, chroot)));
             }
         }
         events::add_recent(query, &mut page, &recent);
@@ -218,15 +207,11 @@ fn add_own_state(net: &Net, page: &mut Page) {
         let znodes = server.database().tree().node_count();
         [znodes, server.session_count(), server.watch_count()].map(Cell::count)
     });
-    page.facts.extend(
-        ["Znodes", "Sessions", "Watches"]
-            .into_iter()
-            .zip(counts.into_iter().flatten()),
-    );
+    page.facts
+        .extend(["Znodes", "Sessions", "Watches"].into_iter().zip(counts.into_iter().flatten()));
     let syncs = net.log.metrics().fsync_ms.clone();
     if syncs.count() > 0 {
-        page.facts
-            .push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
+        page.facts.push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
     }
     let (free, shortage) = net.log.disk_space();
     if free > 0 || shortage.is_some() {
@@ -242,10 +227,7 @@ fn add_own_state(net: &Net, page: &mut Page) {
     if let Some((days, level)) = days.zip(days.and_then(rules::certificate_level)) {
         let sentence = match level {
             Level::Error => "The certificate of this server has expired.".to_owned(),
-            _ => format!(
-                "The certificate of this server expires within {} days.",
-                days + 1
-            ),
+            _ => format!("The certificate of this server expires within {} days.", days + 1),
         };
         let finding = Rule::Certificate.finding(level, sentence, "zkServer.sh --check");
         page.findings.push(finding);

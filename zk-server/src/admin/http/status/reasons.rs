@@ -29,11 +29,7 @@ fn is_public(net: &Net, path: &str) -> bool {
         let parents = path.rmatch_indices('/').map(|(at, _)| &path[..at]);
         let mut paths = std::iter::once(path).chain(parents);
         let nearest = paths.find_map(|path| server.database().tree().find(path))?;
-        Some(
-            PublicTree::from_server(net, server)?
-                .node(nearest)
-                .is_some(),
-        )
+        Some(PublicTree::from_server(net, server)?.node(nearest).is_some())
     });
     is_readable.flatten() == Some(true)
 }
@@ -61,26 +57,19 @@ pub(super) async fn add_history(
         }
         _ => 0,
     };
-    let answer = answers
-        .get(&question, version, why::answer(net, &question))
-        .await;
+    let answer = answers.get(&question, version, why::answer(net, &question)).await;
     events::add_answer(query, page, &answer);
 }
 
 /// Adds to the finding about a server that is down the event in which this server lost it.
 pub(super) fn explain_server(finding: &mut Finding, recent: &[Entry], servers: &[Server]) {
     let id = &finding.about;
-    let losses = [
-        format!("lost its learner, server {id} "),
-        format!("lost its leader, server {id}:"),
-    ];
+    let losses =
+        [format!("lost its learner, server {id} "), format!("lost its leader, server {id}:")];
     let is_loss = |entry: &&Entry| {
         entry.kind == Kind::Ensemble && losses.iter().any(|loss| entry.sentence.contains(loss))
     };
-    let mut since_start = recent
-        .iter()
-        .rev()
-        .take_while(|entry| entry.kind != Kind::Start);
+    let mut since_start = recent.iter().rev().take_while(|entry| entry.kind != Kind::Start);
     // A server that has voted since the event was back in between.
     let server = servers.iter().find(|server| server.id == id.parse().ok());
     let heard_ms = server.and_then(|server| server.heard_ms);
@@ -99,9 +88,7 @@ pub(super) async fn explain_broker(
     kafka: &Kafka,
 ) {
     let question = Question::Znode(format!("{}/brokers/ids/{}", kafka.chroot, finding.about));
-    let answer = answers
-        .get(&question, kafka.brokers_zxid, why::answer(net, &question))
-        .await;
+    let answer = answers.get(&question, kafka.brokers_zxid, why::answer(net, &question)).await;
     let newest = |kind| answer.events.iter().rfind(|entry| entry.kind == kind);
     if let Some(deletion) = newest(Kind::Znode) {
         finding.since_ms = Some(deletion.at_ms);

@@ -29,20 +29,13 @@ impl Servers {
     pub(super) async fn query_all(net: &Net) -> Self {
         let own = own_state(net);
         let Some(view) = net.core.peer_status().map(|peer| peer.active) else {
-            return Self {
-                all: vec![own],
-                view: None,
-            };
+            return Self { all: vec![own], view: None };
         };
         let listed = &view.config().servers;
         let server = |line: &QuorumServer| {
             let (id, host) = (Some(line.id), host_of(line).to_owned());
             match id == net.config.server_id {
-                true => Server {
-                    id,
-                    host,
-                    ..own.clone()
-                },
+                true => Server { id, host, ..own.clone() },
                 false => Server {
                     id,
                     host,
@@ -56,10 +49,7 @@ impl Servers {
         ensemble::query_servers(&mut all).await;
         fill_from_own_view(net, &mut all);
         check_missing(net, &mut all).await;
-        Self {
-            all,
-            view: Some(view),
-        }
+        Self { all, view: Some(view) }
     }
 
     fn leader(&self) -> Option<&Server> {
@@ -88,19 +78,13 @@ impl Servers {
             .all
             .iter()
             .filter(|server| is_voter(server) && !is_down(server) && !is_refused(server));
-        let running: Vec<_> = running
-            .filter_map(|server| server.id.map(ServerId))
-            .collect();
+        let running: Vec<_> = running.filter_map(|server| server.id.map(ServerId)).collect();
         let mut findings = Vec::new();
         let has_leader = self.leader().is_some();
         if !has_leader {
             let down: Vec<String> = self.all.iter().filter(is_down).map(Server::name).collect();
-            let refused: Vec<String> = self
-                .all
-                .iter()
-                .filter(is_refused)
-                .map(Server::name)
-                .collect();
+            let refused: Vec<String> =
+                self.all.iter().filter(is_refused).map(Server::name).collect();
             let cause = match down.as_slice() {
                 _ if view.is_quorum(&running) => "an election is under way".to_owned(),
                 _ if !refused.is_empty() => format!(
@@ -117,10 +101,8 @@ impl Servers {
         let is_needed = |lost: &ServerId| !view.is_quorum(running.iter().filter(|id| *id != lost));
         let is_at_limit = has_leader && running.iter().any(is_needed);
         // Without a leader no server serves.
-        for server in self
-            .all
-            .iter()
-            .filter(|server| has_leader || is_down(server) || is_refused(server))
+        for server in
+            self.all.iter().filter(|server| has_leader || is_down(server) || is_refused(server))
         {
             let effect = match is_at_limit && is_voter(server) {
                 true => ": one more loss stops all writes",
@@ -135,11 +117,7 @@ impl Servers {
 fn own_state(net: &Net) -> Server {
     let host = proto_runtime::net::names::host_name();
     if net.core.with_server(|_| ()).is_none() {
-        return Server {
-            host,
-            state: State::NotServing,
-            ..Server::default()
-        };
+        return Server { host, state: State::NotServing, ..Server::default() };
     }
     let stats = ServerStats::collect(net);
     Server {
@@ -153,10 +131,7 @@ fn own_state(net: &Net) -> Server {
 }
 
 fn host_of(server: &QuorumServer) -> &str {
-    server
-        .addresses
-        .first()
-        .map_or("", |(host, ..)| host.as_str())
+    server.addresses.first().map_or("", |(host, ..)| host.as_str())
 }
 
 /// The client address in a server's line. Without one, servers on machines of their own have this server's port.
@@ -174,12 +149,9 @@ fn client_address(net: &Net, server: &QuorumServer, all: &[QuorumServer]) -> Opt
 
 /// Replaces the states that `srvr` has not shown.
 fn fill_from_own_view(net: &Net, all: &mut [Server]) {
-    let known = net.core.with_peer(|peer| {
-        (
-            peer.status(),
-            peer.leader().map(|leader| leader.status().learners),
-        )
-    });
+    let known = net
+        .core
+        .with_peer(|peer| (peer.status(), peer.leader().map(|leader| leader.status().learners)));
     let (Some((peer, learners)), Some(ensemble)) = (known, net.core.ensemble()) else {
         return;
     };
@@ -200,9 +172,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
         now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
     };
     for server in all.iter_mut().filter(|server| server.id != Some(peer.id.0)) {
-        let contact = contacts
-            .iter()
-            .find(|contact| Some(contact.server.0) == server.id);
+        let contact = contacts.iter().find(|contact| Some(contact.server.0) == server.id);
         server.state = connections.state_of(server, contact);
         server.is_silent &= server.state == State::Down || connections.reaches_client_ports;
         server.since_ms = contact.and_then(|one| Some(wall_ms(one.failing.as_ref()?.0)));
@@ -217,9 +187,8 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
     };
     let contacts = ensemble.election.contacts();
     let has_leader = all.iter().any(|server| server.state == State::Leader);
-    let is_led_here = all
-        .iter()
-        .any(|one| one.state == State::Leader && one.id == net.config.server_id);
+    let is_led_here =
+        all.iter().any(|one| one.state == State::Leader && one.id == net.config.server_id);
     let mut checks = Vec::new();
     for server in all.iter_mut() {
         let contact = contacts.iter().find(|one| Some(one.server.0) == server.id);
@@ -248,11 +217,7 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
             server.is_silent = false;
             if server.state == State::Down {
                 let is_outside = is_led_here || server.refusal.is_some();
-                server.state = if is_outside {
-                    State::NotServing
-                } else {
-                    State::Running
-                };
+                server.state = if is_outside { State::NotServing } else { State::Running };
             }
         });
     }

@@ -36,10 +36,7 @@ impl PublicTree {
 
     /// Runs `work` on a thread that serves no clients. Returns `None` if no znode is public, or no server runs.
     pub(super) async fn read<T: Send + 'static>(net: &Net, work: fn(&Self) -> T) -> Option<T> {
-        let tree = net
-            .core
-            .with_server(|server| Self::from_server(net, server))
-            .flatten()?;
+        let tree = net.core.with_server(|server| Self::from_server(net, server)).flatten()?;
         tokio::task::spawn_blocking(move || work(&tree)).await.ok()
     }
 
@@ -56,10 +53,7 @@ impl PublicTree {
     /// Returns the names and ids of the children, or none if `world` may not read the parent.
     pub(super) fn children(&self, parent: NodeId) -> impl Iterator<Item = (&str, NodeId)> {
         let children = self.node(parent).map(|_| self.arena.children(parent));
-        children
-            .into_iter()
-            .flatten()
-            .map(|id| (self.name_of(id), id))
+        children.into_iter().flatten().map(|id| (self.name_of(id), id))
     }
 
     /// The name of a znode that the viewer has named, or whose parent is public.

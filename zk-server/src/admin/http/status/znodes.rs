@@ -82,10 +82,7 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
         }
     };
     let ends = path.match_indices('/').map(|(at, _)| at.max(1));
-    for parent in ends
-        .filter(|_| path != "/")
-        .filter_map(|end| path.get(..end))
-    {
+    for parent in ends.filter(|_| path != "/").filter_map(|end| path.get(..end)) {
         let name = parent.rsplit('/').next().filter(|name| !name.is_empty());
         let href = Subject::Znode(parent.to_owned()).href();
         page.parents.push((name.unwrap_or("root").to_owned(), href));
@@ -96,8 +93,7 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
 fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page {
     let mut page = Page::titled(path.to_owned());
     let Some(node) = tree.node(found.id) else {
-        page.notes
-            .push("The ACL of this znode does not let everyone read it.".to_owned());
+        page.notes.push("The ACL of this znode does not let everyone read it.".to_owned());
         return page;
     };
     let stat = &found.stat;
@@ -142,13 +138,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         znode_row(tree, name, id)
     };
     let columns = &["Name", "Access", "Size", "Children", "Changed"];
-    page.add(Table::new(
-        query,
-        ("children", "Children"),
-        columns,
-        children.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("children", "Children"), columns, children.len(), &row));
     let entries: Vec<Acl<'_>> = found.acl.iter().take(MAX_ACL_ENTRIES).collect();
     let row = |at: usize| {
         let Acl { perms, id } = &entries[at];
@@ -157,11 +147,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
             "digest" => id.id.split(':').next().unwrap_or_default(),
             _ => id.id,
         };
-        vec![
-            Cell::text(id.scheme),
-            Cell::text(name),
-            Cell::Code(format_permissions(*perms)),
-        ]
+        vec![Cell::text(id.scheme), Cell::text(name), Cell::Code(format_permissions(*perms))]
     };
     page.add(Table::new(
         query,
@@ -200,22 +186,13 @@ fn preview_data(data: &[u8]) -> String {
         }
         Err(_) => {
             let bytes = &data[..data.len().min(MAX_DUMPED_BYTES)];
-            let hex = |line: &[u8]| {
-                line.iter()
-                    .map(|byte| format!("{byte:02x} "))
-                    .collect::<String>()
-            };
-            (
-                bytes.chunks(32).map(hex).collect::<Vec<_>>().join("\n"),
-                bytes.len(),
-            )
+            let hex =
+                |line: &[u8]| line.iter().map(|byte| format!("{byte:02x} ")).collect::<String>();
+            (bytes.chunks(32).map(hex).collect::<Vec<_>>().join("\n"), bytes.len())
         }
     };
     if count < data.len() {
-        text.push_str(&format!(
-            "\n… and {} more",
-            format_size((data.len() - count) as u64)
-        ));
+        text.push_str(&format!("\n… and {} more", format_size((data.len() - count) as u64)));
     }
     text
 }
@@ -230,10 +207,7 @@ impl Largest {
         let mut unvisited = vec![ROOT];
         while let Some(id) = unvisited.pop() {
             let Some(node) = tree.node(id) else { continue };
-            for (heap, value) in heaps
-                .iter_mut()
-                .zip([node.data_len(), node.children() as usize])
-            {
+            for (heap, value) in heaps.iter_mut().zip([node.data_len(), node.children() as usize]) {
                 let least = heap.peek().filter(|_| heap.len() == LISTED_ZNODES);
                 if value > least.map_or(0, |Reverse((least, _))| *least) {
                     heap.push(Reverse((value, id)));
@@ -246,16 +220,10 @@ impl Largest {
         }
         Self(heaps.map(|heap: BinaryHeap<Reverse<(usize, NodeId)>>| {
             let path = |id| {
-                if id == ROOT {
-                    "/".to_owned()
-                } else {
-                    tree.path_of(id)
-                }
+                if id == ROOT { "/".to_owned() } else { tree.path_of(id) }
             };
             let sorted = heap.into_sorted_vec().into_iter();
-            sorted
-                .map(|Reverse((value, id))| (path(id), value))
-                .collect()
+            sorted.map(|Reverse((value, id))| (path(id), value)).collect()
         }))
     }
 }
@@ -270,24 +238,12 @@ pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) 
         let (path, bytes) = &by_size[at];
         vec![link_cell(path, path), Cell::Bytes(*bytes as u64)]
     };
-    page.add(Table::new(
-        query,
-        ("by_size", "Most bytes"),
-        &["Path", "Size"],
-        by_size.len(),
-        &row,
-    ));
+    page.add(Table::new(query, ("by_size", "Most bytes"), &["Path", "Size"], by_size.len(), &row));
     let row = |at: usize| {
         let (path, count) = &by_children[at];
         vec![link_cell(path, path), Cell::count(*count)]
     };
     let name = ("by_children", "Most children");
-    page.add(Table::new(
-        query,
-        name,
-        &["Path", "Children"],
-        by_children.len(),
-        &row,
-    ));
+    page.add(Table::new(query, name, &["Path", "Children"], by_children.len(), &row));
     page
 }

@@ -28,10 +28,7 @@ use crate::tree::txn::{Body, Create, Kind, Record};
 use crate::tree::{Database, EphemeralTypes};
 
 const WRITERS: [&str; 2] = ["zk-3.6.2", "zk-3.9.5"];
-const TYPES: EphemeralTypes = EphemeralTypes {
-    extended: true,
-    emulate_353: false,
-};
+const TYPES: EphemeralTypes = EphemeralTypes { extended: true, emulate_353: false };
 
 fn folder(writer: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -45,13 +42,7 @@ fn records(writer: &str) -> BTreeMap<i64, Vec<u8>> {
     let mut records = BTreeMap::new();
     for entry in std::fs::read_dir(folder(writer)).unwrap() {
         let path = entry.unwrap().path();
-        if !path
-            .file_name()
-            .unwrap()
-            .to_str()
-            .unwrap()
-            .starts_with("log.")
-        {
+        if !path.file_name().unwrap().to_str().unwrap().starts_with("log.") {
             continue;
         }
         let bytes = std::fs::read(path).unwrap();
@@ -80,42 +71,25 @@ fn acls(bytes: Option<&[u8]>) -> Vec<Acl<'_>> {
 fn request<'a>(op: i32, body: &'a Body<'a>) -> Option<Write<'a>> {
     let op = OpCode::from_code(op).unwrap();
     Some(match body {
-        Body::Create(Create {
-            path,
-            data,
-            acl,
-            kind,
-            ..
-        }) => {
+        Body::Create(Create { path, data, acl, kind, .. }) => {
             let (flags, ttl) = match kind {
                 Kind::Plain => (0, -1),
                 Kind::Ephemeral => (1, -1),
                 Kind::Container => (4, -1),
                 Kind::Ttl(ttl) => (5, *ttl),
             };
-            Write::Create(CreateOp {
-                op,
-                path,
-                data: *data,
-                acl: acls(*acl),
-                flags,
-                ttl,
-            })
+            Write::Create(CreateOp { op, path, data: *data, acl: acls(*acl), flags, ttl })
         }
         Body::Delete { path } if op == OpCode::DeleteContainer => {
             Write::DeleteContainer(PathRequest { path })
         }
         Body::Delete { path } => Write::Delete(DeleteRequest { path, version: -1 }),
-        Body::SetData { path, data, .. } => Write::SetData(SetDataRequest {
-            path,
-            data: *data,
-            version: -1,
-        }),
-        Body::SetAcl { path, acl, .. } => Write::SetAcl(SetAclRequest {
-            path,
-            acl: acls(*acl),
-            version: -1,
-        }),
+        Body::SetData { path, data, .. } => {
+            Write::SetData(SetDataRequest { path, data: *data, version: -1 })
+        }
+        Body::SetAcl { path, acl, .. } => {
+            Write::SetAcl(SetAclRequest { path, acl: acls(*acl), version: -1 })
+        }
         Body::Check { path } => Write::Check(CheckVersionRequest { path, version: -1 }),
         Body::CreateSession { timeout } => Write::CreateSession { timeout: *timeout },
         Body::CloseSession(_) => Write::CloseSession,
@@ -141,10 +115,7 @@ fn prepare(db: &Database, java: &[u8]) -> Option<Vec<u8>> {
     };
     let settings = Settings {
         types: TYPES,
-        providers: Providers {
-            skip_acl: true,
-            ..Providers::default()
-        },
+        providers: Providers { skip_acl: true, ..Providers::default() },
         ..Settings::default()
     };
     let mut record = Vec::new();
@@ -159,11 +130,7 @@ fn prepare(db: &Database, java: &[u8]) -> Option<Vec<u8>> {
         settings: &settings,
         growth: &mut Growth::default(),
         ids: &[],
-        at: TxnStamp {
-            session: SessionId(header.client_id),
-            zxid: header.zxid,
-            time: header.time,
-        },
+        at: TxnStamp { session: SessionId(header.client_id), zxid: header.zxid, time: header.time },
         quota_events: &mut Vec::new(),
     }
     .record(header.cxid, &write, &mut record);
@@ -172,11 +139,7 @@ fn prepare(db: &Database, java: &[u8]) -> Option<Vec<u8>> {
 
 /// The record with the paths of a closed session in order: Java's come from a hash set.
 fn sorted(record: &[u8]) -> Vec<u8> {
-    let Record {
-        header,
-        body,
-        digest,
-    } = Record::read(record).unwrap();
+    let Record { header, body, digest } = Record::read(record).unwrap();
     let Body::CloseSession(Some(mut paths)) = body else {
         return record.to_vec();
     };
@@ -210,11 +173,7 @@ fn digest_of_snapshot(bytes: &[u8]) -> impl Iterator<Item = ZxidDigest> + '_ {
     bytes.windows(20).filter_map(|w| {
         let mut r = Reader::new(w);
         let (zxid, version, digest) = (r.i64().ok()?, r.i32().ok()?, r.i64().ok()?);
-        (version == 2 && digest > 0).then_some(ZxidDigest {
-            zxid,
-            version,
-            digest,
-        })
+        (version == 2 && digest > 0).then_some(ZxidDigest { zxid, version, digest })
     })
 }
 
@@ -239,10 +198,7 @@ fn the_digest_in_javas_snapshots_is_the_trees_at_their_zxid() {
             // A fuzzy snapshot holds the digest of a later zxid than its name.
             let mut found = digest_of_snapshot(&bytes).filter(|d| d.zxid >= zxid);
             if zxid > 0 {
-                assert!(
-                    found.any(|d| digests.get(&d.zxid) == Some(&d.digest)),
-                    "{writer} {name}"
-                );
+                assert!(found.any(|d| digests.get(&d.zxid) == Some(&d.digest)), "{writer} {name}");
                 compared += 1;
             }
         }

@@ -133,9 +133,8 @@ pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copi
 
     copy_epoch(source, &backup, &mut manifest, copied.end)?;
     // A snapshot that the log does not lead to is the base of the transactions after it. The others need their log.
-    let (later, bases): (Vec<_>, Vec<_>) = staged
-        .into_iter()
-        .partition(|(zxid, _)| logged.contains(zxid));
+    let (later, bases): (Vec<_>, Vec<_>) =
+        staged.into_iter().partition(|(zxid, _)| logged.contains(zxid));
     let bases = bases.into_iter().rev().map(|(_, path)| path);
     let later = later.into_iter().map(|(_, path)| path);
     for path in bases.chain(logs).chain(later) {
@@ -347,13 +346,7 @@ struct LogWriter<'a> {
 
 impl<'a> LogWriter<'a> {
     fn new(dir: &'a Path) -> Self {
-        Self {
-            dir,
-            paths: Vec::new(),
-            file: None,
-            file_bytes: 0,
-            buffer: Vec::new(),
-        }
+        Self { dir, paths: Vec::new(), file: None, file_bytes: 0, buffer: Vec::new() }
     }
 
     fn append(&mut self, entry: &Entry<'_>) -> Result<(), StoreError> {

@@ -41,12 +41,7 @@ impl<'a> DataDirRestore<'a> {
             snapshot_dir: config.data_dir.join(VERSION_DIR),
             log_dir: config.log_dir.join(VERSION_DIR),
         };
-        Self {
-            backup,
-            verified,
-            config,
-            target,
-        }
+        Self { backup, verified, config, target }
     }
 
     /// Returns the paths to write, in the order of their renames. Fails if the folders have other files than those of an
@@ -129,10 +124,7 @@ fn create_folders(dir: &Path, owner: Option<Owner>) -> io::Result<()> {
     let inner = dir.join(VERSION_DIR);
     for (folder, mode) in [(dir, 0o755), (&inner, 0o700)] {
         if !folder.exists() {
-            DirBuilder::new()
-                .recursive(true)
-                .mode(mode)
-                .create(folder)?;
+            DirBuilder::new().recursive(true).mode(mode).create(folder)?;
             chown(folder, owner.map(|it| it.0), owner.map(|it| it.1))?;
         }
     }
@@ -142,11 +134,7 @@ fn create_folders(dir: &Path, owner: Option<Owner>) -> io::Result<()> {
 fn copy_file(source: &Path, target: &Path, owner: Option<Owner>) -> io::Result<()> {
     let mut from = File::open(source)?;
     let mut options = OpenOptions::new();
-    let mut to = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(target)?;
+    let mut to = options.write(true).create_new(true).mode(0o600).open(target)?;
     fchown(&to, owner.map(|it| it.0), owner.map(|it| it.1))?;
     copy_content(&mut from, &mut to)?;
     if is_log(source) {

@@ -28,11 +28,7 @@ pub enum BackupError {
         "{} is damaged at offset {}: {}. The last good transaction is {:#x}. Use the files of another member",
         .path.display(), .damage.offset, .damage.why, .last_good.0
     )]
-    DamagedLog {
-        path: PathBuf,
-        damage: Damage,
-        last_good: Zxid,
-    },
+    DamagedLog { path: PathBuf, damage: Damage, last_good: Zxid },
     #[error("The transaction {:#x} cannot be read: {error}", .zxid.0)]
     UnreadableTransaction { zxid: Zxid, error: TxnError },
 
@@ -41,11 +37,7 @@ pub enum BackupError {
         "The transactions between {:#x} and {:#x} are missing in {}. Back up another member",
         .last.0, .next.0, .dir.display()
     )]
-    GapInSource {
-        dir: PathBuf,
-        last: Zxid,
-        next: Zxid,
-    },
+    GapInSource { dir: PathBuf, last: Zxid, next: Zxid },
     #[error(
         "{} has a {KAFKA_MANIFEST}, as a backup of kafka-backup.sh does. Name another folder for the znodes",
         .0.display()
@@ -61,11 +53,7 @@ pub enum BackupError {
          folder",
         .backup.display(), .end.0, .server.display()
     )]
-    OtherHistory {
-        backup: PathBuf,
-        server: PathBuf,
-        end: Zxid,
-    },
+    OtherHistory { backup: PathBuf, server: PathBuf, end: Zxid },
 
     // An existing backup.
     #[error(
@@ -96,10 +84,7 @@ pub enum BackupError {
         "No snapshot leads to {}{}",
         .point.describe(), .errors.iter().map(|error| format!(". {error}")).collect::<String>()
     )]
-    NoSnapshotBefore {
-        point: Point,
-        errors: Vec<SnapshotError>,
-    },
+    NoSnapshotBefore { point: Point, errors: Vec<SnapshotError> },
     #[error("The transactions after {:#x} are missing in {}", .last.0, .dir.display())]
     MissingTransactions { dir: PathBuf, last: Zxid },
 
@@ -129,17 +114,9 @@ pub enum BackupDamage {
     #[error("{0} is missing")]
     MissingFile(String),
     #[error("{name} is truncated to {found} of {listed} bytes")]
-    Truncated {
-        name: String,
-        found: u64,
-        listed: u64,
-    },
+    Truncated { name: String, found: u64, listed: u64 },
     #[error("{name} has {found} bytes instead of {listed}")]
-    Extended {
-        name: String,
-        found: u64,
-        listed: u64,
-    },
+    Extended { name: String, found: u64, listed: u64 },
     #[error("{0} has a wrong checksum")]
     WrongChecksum(String),
     #[error("{MANIFEST} cannot be parsed ({0})")]

@@ -72,16 +72,10 @@ impl Manifest {
         let manifest: Self = serde_json::from_slice(&bytes)
             .map_err(|error| damaged_error(dir, BackupDamage::UnparsableManifest(error)))?;
         if manifest.version != VERSION {
-            return Err(BackupError::UnknownVersion {
-                path,
-                version: manifest.version,
-            });
+            return Err(BackupError::UnknownVersion { path, version: manifest.version });
         }
         if manifest.crc32 != manifest.compute_crc32() {
-            return Err(damaged_error(
-                dir,
-                BackupDamage::WrongChecksum(MANIFEST.to_owned()),
-            ));
+            return Err(damaged_error(dir, BackupDamage::WrongChecksum(MANIFEST.to_owned())));
         }
         Ok(Some(manifest))
     }

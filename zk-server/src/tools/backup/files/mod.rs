@@ -54,16 +54,9 @@ impl Folders {
     pub fn new(data_dir: &Path, log_dir: &Path) -> Self {
         let inner = |dir: &Path| {
             let below = dir.join(VERSION_DIR);
-            if below.is_dir() {
-                below
-            } else {
-                dir.to_owned()
-            }
+            if below.is_dir() { below } else { dir.to_owned() }
         };
-        Self {
-            snapshot_dir: inner(data_dir),
-            log_dir: inner(log_dir),
-        }
+        Self { snapshot_dir: inner(data_dir), log_dir: inner(log_dir) }
     }
 
     /// Lists the snapshots, oldest first.
@@ -83,10 +76,7 @@ fn list(dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
 }
 
 fn damaged_error(dir: &Path, damage: BackupDamage) -> BackupError {
-    BackupError::Damaged {
-        dir: dir.to_owned(),
-        damage,
-    }
+    BackupError::Damaged { dir: dir.to_owned(), damage }
 }
 
 fn file_name(path: &Path) -> String {

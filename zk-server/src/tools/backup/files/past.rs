@@ -23,10 +23,7 @@ use crate::tree::txn::Body;
 use crate::tree::{Database, EphemeralTypes};
 
 /// Files of any server are read, so the marks of TTL znodes are understood.
-const TYPES: EphemeralTypes = EphemeralTypes {
-    extended: true,
-    emulate_353: false,
-};
+const TYPES: EphemeralTypes = EphemeralTypes { extended: true, emulate_353: false };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
@@ -114,17 +111,11 @@ pub struct Point {
 
 impl Point {
     fn from_header(header: TxnHeader) -> Self {
-        Self {
-            zxid: Zxid(header.zxid),
-            time_ms: header.time,
-        }
+        Self { zxid: Zxid(header.zxid), time_ms: header.time }
     }
 
     fn from_snapshot(file: &Named) -> Self {
-        Self {
-            zxid: file.zxid,
-            time_ms: file.modified_ms,
-        }
+        Self { zxid: file.zxid, time_ms: file.modified_ms }
     }
 
     pub(super) fn describe(self) -> String {
@@ -159,11 +150,7 @@ impl Past {
                 Ok(mut database) => {
                     replay(folders, &snapshots, &mut database, point.zxid, scope)?;
                     let base = file.zxid;
-                    return Ok(Self {
-                        point,
-                        base,
-                        database,
-                    });
+                    return Ok(Self { point, base, database });
                 }
                 Err(error) => errors.push(error),
             }
@@ -201,10 +188,8 @@ impl Past {
         let tree = self.database.tree();
         let parent = tree.find(path).into_iter();
         let name = |id: NodeId| String::from_utf8_lossy(tree.node(id).name()).into_owned();
-        let mut names: Vec<String> = parent
-            .flat_map(|id| tree.arena().children(id))
-            .map(name)
-            .collect();
+        let mut names: Vec<String> =
+            parent.flat_map(|id| tree.arena().children(id)).map(name).collect();
         names.sort_unstable();
         names
     }
@@ -293,21 +278,14 @@ impl ImageSink for ScopedSink<'_> {
 
 /// Loads a snapshot, unless it has changes after `until`: those of Apache's servers are fuzzy.
 fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database, SnapshotError> {
-    let mut sink = ScopedSink {
-        database: Database::for_snapshot(TYPES, false),
-        scope,
-        newest: 0,
-    };
+    let mut sink = ScopedSink { database: Database::for_snapshot(TYPES, false), scope, newest: 0 };
     let _step = progress::begin("Reading a snapshot", None, Unit::Items("znodes"));
     let path = file.path.clone();
     if let Err(why) = snapshot::load(&RealDisk, &path, &mut sink) {
         return Err(SnapshotError::Unreadable { path, why });
     }
     if sink.newest > until.0 {
-        return Err(SnapshotError::TooNew {
-            path,
-            newest: Zxid(sink.newest),
-        });
+        return Err(SnapshotError::TooNew { path, newest: Zxid(sink.newest) });
     }
     sink.database.finish_load(file.zxid);
     Ok(sink.database)
@@ -325,10 +303,7 @@ fn replay(
     let _step = progress::begin("Reading logs", None, Unit::Items("transactions"));
     while last < until {
         progress::advance(1);
-        let missing = || BackupError::MissingTransactions {
-            dir: folders.log_dir.clone(),
-            last,
-        };
+        let missing = || BackupError::MissingTransactions { dir: folders.log_dir.clone(), last };
         let entry = transactions.next_record()?.ok_or_else(missing)?;
         let zxid = entry.zxid();
         let later = &snapshots[snapshots.partition_point(|file| file.zxid <= last)..];

@@ -28,15 +28,12 @@ impl Transactions {
         match self.0.advance()? {
             ScanStep::Entry => Ok(self.0.entry().map(|(_, entry)| entry)),
             ScanStep::End => Ok(None),
-            ScanStep::Damaged(DamagedFile {
-                file,
-                damage,
-                last_good,
-                newest,
-            }) => match newest && is_unfinished(&file.path, damage, last_good)? {
-                true => Ok(None),
-                false => Err(damaged_log_error(&file, damage, last_good)),
-            },
+            ScanStep::Damaged(DamagedFile { file, damage, last_good, newest }) => {
+                match newest && is_unfinished(&file.path, damage, last_good)? {
+                    true => Ok(None),
+                    false => Err(damaged_log_error(&file, damage, last_good)),
+                }
+            }
         }
     }
 
@@ -47,11 +44,7 @@ impl Transactions {
 }
 
 fn damaged_log_error(file: &Named, damage: Damage, last_good: Zxid) -> BackupError {
-    BackupError::DamagedLog {
-        path: file.path.clone(),
-        damage,
-        last_good,
-    }
+    BackupError::DamagedLog { path: file.path.clone(), damage, last_good }
 }
 
 /// Whether the damaged record was being written when it was read, or when the server ended.
@@ -153,8 +146,5 @@ pub fn operations<'a>(entry: &Entry<'a>) -> Result<Vec<Body<'a>>, BackupError> {
 }
 
 pub(super) fn unreadable_error(entry: &Entry<'_>, why: &TxnError) -> BackupError {
-    BackupError::UnreadableTransaction {
-        zxid: entry.zxid(),
-        error: why.clone(),
-    }
+    BackupError::UnreadableTransaction { zxid: entry.zxid(), error: why.clone() }
 }

@@ -181,13 +181,7 @@ pub(super) fn check(
     let _step = progress::begin("Verifying the content", Some(total), Unit::Bytes);
     for file in snapshots.iter().filter(is_parsed) {
         snapshot::verify(&RealDisk, &file.path).map_err(|why| {
-            damaged_error(
-                dir,
-                BackupDamage::Snapshot {
-                    name: file_name(&file.path),
-                    why,
-                },
-            )
+            damaged_error(dir, BackupDamage::Snapshot { name: file_name(&file.path), why })
         })?;
         progress::advance(file.len);
     }
@@ -237,16 +231,8 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
         let is_same = found == *listed;
         let (name, found, listed) = (name.clone(), found.bytes, listed.bytes);
         let why = match found.cmp(&listed) {
-            std::cmp::Ordering::Less => BackupDamage::Truncated {
-                name,
-                found,
-                listed,
-            },
-            std::cmp::Ordering::Greater => BackupDamage::Extended {
-                name,
-                found,
-                listed,
-            },
+            std::cmp::Ordering::Less => BackupDamage::Truncated { name, found, listed },
+            std::cmp::Ordering::Greater => BackupDamage::Extended { name, found, listed },
             _ if !is_same => BackupDamage::WrongChecksum(name),
             _ => continue,
         };

@@ -24,19 +24,11 @@ fn partition_moves_only_after_its_owner_has_given_it_up() {
 fn previous_epoch_is_accepted_after_a_lost_reply() {
     let mut w = World::with_two_members();
     assert_eq!(w.ask(&owning("a", 2, &[0, 1])), assigned(3, &[0, 1]));
-    for fenced in [
-        beat("a", 2),
-        owning("a", 2, &[0, 2]),
-        owning("a", 1, &[]),
-        beat("a", 4),
-    ] {
+    for fenced in [beat("a", 2), owning("a", 2, &[0, 2]), owning("a", 1, &[]), beat("a", 4)] {
         assert_eq!(w.ask(&fenced), Err(ErrorCode::FENCED_MEMBER_EPOCH));
     }
     assert_eq!(w.ask(&beat("c", 3)), Err(ErrorCode::UNKNOWN_MEMBER_ID));
-    let of_missing_group = HeartbeatRequest {
-        group_id: "other".into(),
-        ..beat("a", 3)
-    };
+    let of_missing_group = HeartbeatRequest { group_id: "other".into(), ..beat("a", 3) };
     assert_eq!(w.ask(&of_missing_group), Err(ErrorCode::UNKNOWN_MEMBER_ID));
 }
 
@@ -64,27 +56,15 @@ fn revocation_that_outlasts_the_rebalance_timeout_removes_the_member() {
 
 #[test]
 fn static_member_returns_to_its_partitions_without_a_rebalance() {
-    let as_static = |request| HeartbeatRequest {
-        instance_id: Some("i".into()),
-        ..request
-    };
+    let as_static = |request| HeartbeatRequest { instance_id: Some("i".into()), ..request };
     let mut w = World::new(Config::default());
     w.ask(&as_static(join("a"))).unwrap();
     assert_eq!(w.ask(&as_static(join("a"))), assigned(2, &[0, 1, 2, 3]));
-    assert_eq!(
-        w.ask(&as_static(join("b"))),
-        Err(ErrorCode::UNRELEASED_INSTANCE_ID)
-    );
-    assert_eq!(
-        w.ask(&as_static(beat("a", AWAY_EPOCH))),
-        Ok((AWAY_EPOCH, None))
-    );
+    assert_eq!(w.ask(&as_static(join("b"))), Err(ErrorCode::UNRELEASED_INSTANCE_ID));
+    assert_eq!(w.ask(&as_static(beat("a", AWAY_EPOCH))), Ok((AWAY_EPOCH, None)));
     w.move_coordinator();
     assert_eq!(w.ask(&as_static(join("b"))), assigned(2, &[0, 1, 2, 3]));
-    assert_eq!(
-        w.ask(&as_static(beat("a", 2))),
-        Err(ErrorCode::FENCED_INSTANCE_ID)
-    );
+    assert_eq!(w.ask(&as_static(beat("a", 2))), Err(ErrorCode::FENCED_INSTANCE_ID));
     w.ask(&as_static(beat("b", AWAY_EPOCH))).unwrap();
     assert_eq!(w.ask(&join("c")), assigned(3, &[2, 3]));
     w.wait(40_000);
@@ -102,20 +82,11 @@ fn older_epoch_commits_only_partitions_that_were_held_since_then() {
     assert_eq!(w.commit("b", 2, 2), ErrorCode::STALE_MEMBER_EPOCH);
     assert_eq!(w.commit("a", 4, 0), ErrorCode::STALE_MEMBER_EPOCH);
     assert_eq!(w.commit("", -1, 0), ErrorCode::UNKNOWN_MEMBER_ID);
-    let producer = Some(Committer {
-        producer: Producer { id: 1, epoch: 0 },
-        open_at: None,
-    });
+    let producer = Some(Committer { producer: Producer { id: 1, epoch: 0 }, open_at: None });
     assert_eq!(w.commit_as("a", 2, 0, producer), ErrorCode::NONE);
-    assert_eq!(
-        w.commit_as("a", 2, 2, producer),
-        ErrorCode::ILLEGAL_GENERATION
-    );
+    assert_eq!(w.commit_as("a", 2, 2, producer), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(w.commit_as("", -1, 2, producer), ErrorCode::NONE);
-    assert_eq!(
-        w.coordinator.check_offset_reader("g", "a", 2),
-        Err(ErrorCode::STALE_MEMBER_EPOCH)
-    );
+    assert_eq!(w.coordinator.check_offset_reader("g", "a", 2), Err(ErrorCode::STALE_MEMBER_EPOCH));
 }
 
 #[test]
@@ -151,19 +122,11 @@ fn revoked_partition_is_described_with_its_owner_until_it_is_given_up() {
 #[test]
 fn most_members_choose_the_assignor() {
     let mut w = World::new(Config::default());
-    let assignor = |w: &World| {
-        w.coordinator
-            .describe_modern("g", GroupKind::Consumer)
-            .unwrap()
-            .assignor
-    };
+    let assignor =
+        |w: &World| w.coordinator.describe_modern("g", GroupKind::Consumer).unwrap().assignor;
     w.ask(&join("a")).unwrap();
     assert_eq!(assignor(&w), "uniform");
-    w.ask(&HeartbeatRequest {
-        assignor: Some(Assignor::Range),
-        ..join("b")
-    })
-    .unwrap();
+    w.ask(&HeartbeatRequest { assignor: Some(Assignor::Range), ..join("b") }).unwrap();
     assert_eq!(assignor(&w), "range");
 }
 
@@ -179,11 +142,7 @@ fn pattern_is_resolved_again_and_protects_its_offsets() {
         topics: ["t".into()].into(),
         generation: w.metadata.generation,
     };
-    let request = HeartbeatRequest {
-        topics: None,
-        pattern: Some(pattern),
-        ..join("a")
-    };
+    let request = HeartbeatRequest { topics: None, pattern: Some(pattern), ..join("a") };
     assert_eq!(w.ask(&request), assigned(2, &[0, 1, 2, 3]));
     assert_eq!(w.commit("a", 2, 0), ErrorCode::NONE);
     let stale = |w: &World| w.coordinator.stale_pattern(w.now, "g", "a");
@@ -192,25 +151,17 @@ fn pattern_is_resolved_again_and_protects_its_offsets() {
     assert_eq!(stale(&w), Some("t.*".into()));
     let at = [TopicPartition::new("t", 0)];
     let refused = w.coordinator.delete_offsets(w.now, Token(0), "g", &at);
-    assert_eq!(
-        (refused, w.offset_count()),
-        (vec![ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC], 1)
-    );
+    assert_eq!((refused, w.offset_count()), (vec![ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC], 1));
     w.ask(&beat("a", LEAVE_EPOCH)).unwrap();
     w.wait(1000);
     assert_eq!(w.coordinator.list(&[]).1, []);
-    assert!(matches!(
-        w.records().last(),
-        Some(Record::Group { value: None, .. })
-    ));
+    assert!(matches!(w.records().last(), Some(Record::Group { value: None, .. })));
 }
 
 #[test]
 fn cluster_refuses_only_the_first_member() {
-    let refused = |member| HeartbeatRequest {
-        cluster_refusal: Some("broker 2".into()),
-        ..join(member)
-    };
+    let refused =
+        |member| HeartbeatRequest { cluster_refusal: Some("broker 2".into()), ..join(member) };
     let mut w = World::new(Config::default());
     assert_eq!(w.ask(&refused("a")), Err(ErrorCode::UNSUPPORTED_VERSION));
     assert_eq!(w.coordinator.list(&[]).1, []);
@@ -220,16 +171,10 @@ fn cluster_refuses_only_the_first_member() {
 
 #[test]
 fn group_refuses_members_past_its_limits() {
-    let mut w = World::new(Config {
-        group_consumer_max_size: 2,
-        ..Config::default()
-    });
+    let mut w = World::new(Config { group_consumer_max_size: 2, ..Config::default() });
     w.ask(&join("a")).unwrap();
     let topics = (0..40_000).map(|n| format!("{n:0240}").into()).collect();
-    let oversized = HeartbeatRequest {
-        topics: Some(topics),
-        ..join("b")
-    };
+    let oversized = HeartbeatRequest { topics: Some(topics), ..join("b") };
     assert_eq!(w.ask(&oversized), Err(ErrorCode::GROUP_MAX_SIZE_REACHED));
     w.ask(&join("b")).unwrap();
     assert_eq!(w.ask(&join("c")), Err(ErrorCode::GROUP_MAX_SIZE_REACHED));
@@ -246,25 +191,15 @@ fn racks_of_later_heartbeats_count_for_the_limits() {
     }
     let rack: proto::kafka::Str = "r".repeat(32_000).into();
     let mut refused = members.iter().zip(2..).map(|(member, epoch)| {
-        let token = w.send(&HeartbeatRequest {
-            rack: Some(rack.clone()),
-            ..beat(member, epoch)
-        });
+        let token = w.send(&HeartbeatRequest { rack: Some(rack.clone()), ..beat(member, epoch) });
         w.reply(token)
     });
-    assert_eq!(
-        refused.find_map(|reply| reply),
-        Some(Err(ErrorCode::GROUP_MAX_SIZE_REACHED))
-    );
+    assert_eq!(refused.find_map(|reply| reply), Some(Err(ErrorCode::GROUP_MAX_SIZE_REACHED)));
 }
 
 #[test]
 fn share_group_gives_a_partition_to_several_members() {
-    let share = |request| HeartbeatRequest {
-        kind: GroupKind::Share,
-        owned: None,
-        ..request
-    };
+    let share = |request| HeartbeatRequest { kind: GroupKind::Share, owned: None, ..request };
     let mut w = World::new(Config::default());
     for member in ["a", "b", "c", "d"] {
         w.ask(&share(join(member))).unwrap();

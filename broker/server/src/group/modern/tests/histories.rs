@@ -67,11 +67,7 @@ impl Client {
         self.waits_for = match (&self.next, self.protocol) {
             (_, Protocol::Consumer) => {
                 let owned = owning("", 0, &self.owned).owned;
-                Some(w.send(&HeartbeatRequest {
-                    epoch: self.epoch,
-                    owned,
-                    ..join(&self.id)
-                }))
+                Some(w.send(&HeartbeatRequest { epoch: self.epoch, owned, ..join(&self.id) }))
             }
             (Next::Join, protocol) => {
                 if protocol == Protocol::Eager {
@@ -99,37 +95,22 @@ impl Client {
         match reply {
             Reply::Heartbeat(Ok(reply)) => {
                 self.epoch = reply.epoch;
-                self.assigned = reply
-                    .assignment
-                    .unwrap()
-                    .iter()
-                    .map(|one| one.index)
-                    .collect();
-                let added: Vec<i32> = self
-                    .assigned
-                    .iter()
-                    .copied()
-                    .filter(|one| !self.owned.contains(one))
-                    .collect();
+                self.assigned = reply.assignment.unwrap().iter().map(|one| one.index).collect();
+                let added: Vec<i32> =
+                    self.assigned.iter().copied().filter(|one| !self.owned.contains(one)).collect();
                 self.owned.extend(added);
             }
             Reply::Join(reply) if reply.error == ErrorCode::MEMBER_ID_REQUIRED => {
                 self.id = reply.member_id.to_string()
             }
             Reply::Join(reply) if reply.error.is_none() => {
-                (self.epoch, self.next) = (
-                    reply.generation,
-                    Next::Sync(assign_cooperatively(&reply.members)),
-                );
+                (self.epoch, self.next) =
+                    (reply.generation, Next::Sync(assign_cooperatively(&reply.members)));
             }
             Reply::Sync(reply) if reply.error.is_none() => {
                 let assigned = assigned_indexes(&reply.assignment);
                 let has_revoked = self.owned.iter().any(|one| !assigned.contains(one));
-                self.next = if has_revoked {
-                    Next::Join
-                } else {
-                    Next::Heartbeat
-                };
+                self.next = if has_revoked { Next::Join } else { Next::Heartbeat };
                 self.owned = assigned;
             }
             Reply::Heartbeat(Err(Refusal { error, .. }))
@@ -163,10 +144,7 @@ impl Client {
     fn leave(&self, w: &mut World) {
         match self.protocol {
             Protocol::Consumer => drop(w.send(&beat(&self.id, LEAVE_EPOCH))),
-            _ => drop(
-                w.coordinator
-                    .leave(w.now, "g", &[(identity(&self.id), None)]),
-            ),
+            _ => drop(w.coordinator.leave(w.now, "g", &[(identity(&self.id), None)])),
         }
     }
 }
@@ -175,35 +153,23 @@ impl Client {
 fn assign_cooperatively(members: &[JoinedMember]) -> Vec<(String, Bytes)> {
     let owned = |member: &JoinedMember| -> Vec<i32> {
         let subscription: ConsumerProtocolSubscription = from_versioned(&member.metadata).unwrap();
-        subscription
-            .owned_partitions
-            .into_iter()
-            .flat_map(|topic| topic.partitions)
-            .collect()
+        subscription.owned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
     };
     let mut members: Vec<&JoinedMember> = members.iter().collect();
     members.sort_by_key(|member| &member.member_id);
     let assignment = |(rank, member): (usize, &&JoinedMember)| {
         let is_free = |index: &i32| {
-            members
-                .iter()
-                .all(|other| other == member || !owned(other).contains(index))
+            members.iter().all(|other| other == member || !owned(other).contains(index))
         };
-        let indexes: Vec<i32> = (0..PARTITIONS)
-            .skip(rank)
-            .step_by(members.len())
-            .filter(is_free)
-            .collect();
+        let indexes: Vec<i32> =
+            (0..PARTITIONS).skip(rank).step_by(members.len()).filter(is_free).collect();
         (member.member_id.to_string(), assignment_bytes(&indexes))
     };
     members.iter().enumerate().map(assignment).collect()
 }
 
 fn owned_partitions(clients: &[Client]) -> Vec<i32> {
-    let mut all: Vec<i32> = clients
-        .iter()
-        .flat_map(|client| client.owned.clone())
-        .collect();
+    let mut all: Vec<i32> = clients.iter().flat_map(|client| client.owned.clone()).collect();
     all.sort_unstable();
     all
 }
@@ -259,10 +225,6 @@ fn run(seed: u64) {
 #[test]
 fn no_partition_has_two_owners() {
     let base: u64 = std::env::var("TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
-    let count = if std::env::var("ENSEMBLES").is_ok() {
-        2000
-    } else {
-        30
-    };
+    let count = if std::env::var("ENSEMBLES").is_ok() { 2000 } else { 30 };
     (base..base + count).for_each(run);
 }

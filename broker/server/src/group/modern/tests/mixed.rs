@@ -26,12 +26,8 @@ impl World {
 
     /// A stable classic group of generation 1. Returns the id of its only member.
     fn start_classic(&mut self, owned: &[i32], assignment: Bytes) -> String {
-        let id = self
-            .join_classic(classic_join("", owned))
-            .member_id
-            .to_string();
-        self.sync_classic(classic_sync(&id, 1, vec![(id.clone(), assignment)]))
-            .unwrap();
+        let id = self.join_classic(classic_join("", owned)).member_id.to_string();
+        self.sync_classic(classic_sync(&id, 1, vec![(id.clone(), assignment)])).unwrap();
         id
     }
 }
@@ -42,57 +38,34 @@ fn running_group_changes_its_protocol_in_both_directions() {
     let old = w.start_classic(&[], assignment_bytes(&[0, 1, 2, 3]));
     assert_eq!(w.commit(&old, 1, 0), ErrorCode::NONE);
     assert_eq!(w.ask(&join("new")), assigned(2, &[]));
-    assert_eq!(
-        w.classic_heartbeat(&old, 1),
-        ErrorCode::REBALANCE_IN_PROGRESS
-    );
-    assert_eq!(
-        w.join_classic(classic_join(&old, &[0, 1, 2, 3])).generation,
-        1
-    );
-    assert_eq!(
-        w.sync_classic(classic_sync(&old, 1, Vec::new())),
-        Ok(vec![0, 1])
-    );
+    assert_eq!(w.classic_heartbeat(&old, 1), ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(w.join_classic(classic_join(&old, &[0, 1, 2, 3])).generation, 1);
+    assert_eq!(w.sync_classic(classic_sync(&old, 1, Vec::new())), Ok(vec![0, 1]));
     assert_eq!(w.ask(&beat("new", 2)), assigned(2, &[]));
     assert_eq!(w.commit(&old, 1, 3), ErrorCode::NONE);
     w.move_coordinator();
     let joined = w.join_classic(classic_join(&old, &[0, 1]));
     assert_eq!((joined.generation, joined.leader), (2, None));
-    assert_eq!(
-        w.sync_classic(classic_sync(&old, 2, Vec::new())),
-        Ok(vec![0, 1])
-    );
+    assert_eq!(w.sync_classic(classic_sync(&old, 2, Vec::new())), Ok(vec![0, 1]));
     assert_eq!(w.ask(&beat("new", 2)), assigned(2, &[2, 3]));
     assert_eq!(w.classic_heartbeat(&old, 2), ErrorCode::NONE);
 
     w.ask(&beat("new", LEAVE_EPOCH)).unwrap();
-    assert_eq!(
-        w.classic_heartbeat(&old, 2),
-        ErrorCode::REBALANCE_IN_PROGRESS
-    );
+    assert_eq!(w.classic_heartbeat(&old, 2), ErrorCode::REBALANCE_IN_PROGRESS);
     assert_eq!(w.listed(), (GroupKind::Classic, "PreparingRebalance"));
     assert_eq!(w.commit(&old, 2, 1), ErrorCode::NONE);
     let joined = w.join_classic(classic_join(&old, &[0, 1]));
-    assert_eq!(
-        (joined.generation, joined.leader.as_deref()),
-        (3, Some(&*old))
-    );
+    assert_eq!((joined.generation, joined.leader.as_deref()), (3, Some(&*old)));
     assert_eq!(w.offset_count(), 3);
 }
 
 #[test]
 fn empty_group_takes_the_kind_of_its_next_member() {
-    let mut w = World::new(Config {
-        migration_policy: MigrationPolicy::Disabled,
-        ..Config::default()
-    });
+    let mut w =
+        World::new(Config { migration_policy: MigrationPolicy::Disabled, ..Config::default() });
     assert_eq!(w.commit("", -1, 0), ErrorCode::NONE);
     w.ask(&join("a")).unwrap();
-    assert_eq!(
-        w.join_classic(classic_join("", &[])).error,
-        ErrorCode::INCONSISTENT_GROUP_PROTOCOL
-    );
+    assert_eq!(w.join_classic(classic_join("", &[])).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     w.ask(&beat("a", LEAVE_EPOCH)).unwrap();
     w.move_coordinator();
     assert_eq!(w.listed(), (GroupKind::Consumer, "Empty"));
@@ -114,20 +87,15 @@ fn upgrade_waits_for_partitions_that_a_cooperative_member_still_reads() {
 fn upgrade_waits_for_the_end_of_a_rebalance() {
     let mut w = World::new(Config::default());
     w.join_classic(classic_join("", &[]));
-    assert_eq!(
-        w.ask(&join("new")),
-        Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
-    );
+    assert_eq!(w.ask(&join("new")), Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
     assert_eq!(w.listed(), (GroupKind::Classic, "CompletingRebalance"));
 }
 
 #[test]
 fn group_with_user_data_in_its_assignments_stays_classic() {
     let mut w = World::new(Config::default());
-    let assignment = ConsumerProtocolAssignment {
-        user_data: Some("tasks".into()),
-        ..Default::default()
-    };
+    let assignment =
+        ConsumerProtocolAssignment { user_data: Some("tasks".into()), ..Default::default() };
     let old = w.start_classic(&[], to_versioned(&assignment, 0).unwrap());
     assert_eq!(w.ask(&join("new")), Err(ErrorCode::GROUP_ID_NOT_FOUND));
     assert_eq!(w.classic_heartbeat(&old, 1), ErrorCode::NONE);
@@ -140,10 +108,7 @@ fn classic_member_that_does_not_join_again_is_removed() {
     w.ask(&join("new")).unwrap();
     w.classic_heartbeat(&old, 1);
     w.wait(19_999);
-    assert_eq!(
-        w.classic_heartbeat(&old, 1),
-        ErrorCode::REBALANCE_IN_PROGRESS
-    );
+    assert_eq!(w.classic_heartbeat(&old, 1), ErrorCode::REBALANCE_IN_PROGRESS);
     w.wait(1);
     assert_eq!(w.ask(&beat("new", 2)), assigned(3, &[0, 1, 2, 3]));
 }
@@ -151,18 +116,12 @@ fn classic_member_that_does_not_join_again_is_removed() {
 #[test]
 fn classic_member_that_cannot_be_stored_is_refused() {
     let mut w = World::with_two_members();
-    let long_id = JoinRequest {
-        client_id: "c".repeat(32_767),
-        ..classic_join("", &[])
-    };
+    let long_id = JoinRequest { client_id: "c".repeat(32_767), ..classic_join("", &[]) };
     assert_eq!(w.join_classic(long_id).error, ErrorCode::INVALID_REQUEST);
     let mut many_names = classic_join("", &[]);
     let names = (0..300).map(|n| (format!("{n:030000}").into(), Bytes::new()));
     many_names.protocols.extend(names);
-    assert_eq!(
-        w.join_classic(many_names).error,
-        ErrorCode::GROUP_MAX_SIZE_REACHED
-    );
+    assert_eq!(w.join_classic(many_names).error, ErrorCode::GROUP_MAX_SIZE_REACHED);
     assert_eq!(w.ask(&beat("a", 3)), Ok((3, None)));
 }
 
@@ -170,13 +129,8 @@ fn classic_member_that_cannot_be_stored_is_refused() {
 fn join_refuses_the_protocols_that_mark_a_record() {
     let mut w = World::new(Config::default());
     for name in ["kip848-range", "kip932-simple"] {
-        let request = JoinRequest {
-            protocols: vec![(name.into(), Bytes::new())],
-            ..classic_join("", &[])
-        };
-        assert_eq!(
-            w.join_classic(request).error,
-            ErrorCode::INCONSISTENT_GROUP_PROTOCOL
-        );
+        let request =
+            JoinRequest { protocols: vec![(name.into(), Bytes::new())], ..classic_join("", &[]) };
+        assert_eq!(w.join_classic(request).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
 }

@@ -45,14 +45,8 @@ struct World {
 impl World {
     /// A coordinator that knows the topic `t` with four partitions.
     fn new(config: Config) -> Self {
-        let now = Now {
-            mono_ms: 10_000,
-            wall_ms: 1_000_000,
-        };
-        let config = Config {
-            group_initial_rebalance_delay_ms: 0,
-            ..config
-        };
+        let now = Now { mono_ms: 10_000, wall_ms: 1_000_000 };
+        let config = Config { group_initial_rebalance_delay_ms: 0, ..config };
         let mut world = Self {
             coordinator: GroupCoordinator::new(config.clone(), now, Box::new(String::new)),
             config,
@@ -80,10 +74,7 @@ impl World {
             partition_states: (0..partitions).map(state).collect(),
             ..Default::default()
         };
-        let update = UpdateMetadataRequest {
-            topic_states: vec![topic],
-            ..Default::default()
-        };
+        let update = UpdateMetadataRequest { topic_states: vec![topic], ..Default::default() };
         self.metadata = Arc::new(self.metadata.with_update(&update).0);
         self.coordinator.set_topics(&self.metadata);
     }
@@ -101,9 +92,8 @@ impl World {
         let mut next = GroupCoordinator::new(self.config.clone(), self.now, random_id);
         next.set_partition_count(1);
         next.begin_load(0, LeaderEpoch(0));
-        let stored = (0..)
-            .zip(self.records())
-            .map(|(offset, record)| Stored::Record(record, offset, None));
+        let stored =
+            (0..).zip(self.records()).map(|(offset, record)| Stored::Record(record, offset, None));
         next.load(0, LeaderEpoch(0), stored.collect());
         next.finish_load(self.now, 0, LeaderEpoch(0));
         next.set_topics(&self.metadata);
@@ -112,9 +102,7 @@ impl World {
 
     fn records(&self) -> Vec<Record> {
         let decode = |(key, value): &KeyValue| {
-            GroupCoordinator::decode(key, value.as_ref())
-                .unwrap()
-                .unwrap()
+            GroupCoordinator::decode(key, value.as_ref()).unwrap().unwrap()
         };
         self.log.iter().map(decode).collect()
     }
@@ -130,9 +118,8 @@ impl World {
                     content: Content::Records(all) | Content::InTransaction(_, all),
                     ..
                 } => {
-                    let encoded = all
-                        .iter()
-                        .map(|record| GroupCoordinator::encode(record).unwrap());
+                    let encoded =
+                        all.iter().map(|record| GroupCoordinator::encode(record).unwrap());
                     self.in_flight.push_back((id, encoded.collect()));
                 }
                 Effect::Append { .. } | Effect::Other(_) => {}
@@ -147,8 +134,7 @@ impl World {
             if matches!(result, Ok(()) | Err(ErrorCode::REQUEST_TIMED_OUT)) {
                 self.log.extend(records);
             }
-            self.coordinator
-                .appended(self.now, id, result.map(|()| offset));
+            self.coordinator.appended(self.now, id, result.map(|()| offset));
             self.collect();
         }
     }
@@ -237,10 +223,7 @@ impl World {
     }
 
     fn offset_count(&self) -> usize {
-        self.coordinator
-            .fetch_offsets("g", None, false)
-            .unwrap()
-            .len()
+        self.coordinator.fetch_offsets("g", None, false).unwrap().len()
     }
 
     fn listed(&self) -> (GroupKind, &'static str) {
@@ -249,9 +232,7 @@ impl World {
     }
 
     fn classic_heartbeat(&mut self, member: &str, generation: i32) -> ErrorCode {
-        let error = self
-            .coordinator
-            .heartbeat(self.now, "g", &identity(member), generation);
+        let error = self.coordinator.heartbeat(self.now, "g", &identity(member), generation);
         self.settle();
         error
     }
@@ -264,10 +245,7 @@ fn assigned(epoch: i32, indexes: &[i32]) -> Outcome {
 }
 
 fn identity(member: &str) -> Identity {
-    Identity {
-        member_id: member.into(),
-        group_instance_id: None,
-    }
+    Identity { member_id: member.into(), group_instance_id: None }
 }
 
 fn beat(member: &str, epoch: i32) -> HeartbeatRequest {
@@ -275,14 +253,8 @@ fn beat(member: &str, epoch: i32) -> HeartbeatRequest {
 }
 
 fn owning(member: &str, epoch: i32, indexes: &[i32]) -> HeartbeatRequest {
-    let owned = indexes.iter().map(|&index| Partition {
-        topic: TOPIC,
-        index,
-    });
-    HeartbeatRequest {
-        owned: Some(owned.collect()),
-        ..beat(member, epoch)
-    }
+    let owned = indexes.iter().map(|&index| Partition { topic: TOPIC, index });
+    HeartbeatRequest { owned: Some(owned.collect()), ..beat(member, epoch) }
 }
 
 fn join(member: &str) -> HeartbeatRequest {
@@ -346,9 +318,5 @@ fn assignment_bytes(indexes: &[i32]) -> Bytes {
 
 fn assigned_indexes(bytes: &Bytes) -> Vec<i32> {
     let assignment: ConsumerProtocolAssignment = from_versioned(bytes).unwrap();
-    assignment
-        .assigned_partitions
-        .into_iter()
-        .flat_map(|topic| topic.partitions)
-        .collect()
+    assignment.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
 }

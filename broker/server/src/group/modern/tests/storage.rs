@@ -7,11 +7,7 @@ fn heartbeat_without_changes_writes_nothing() {
     let mut w = World::with_two_members();
     let written = w.log.len();
     assert_eq!(w.ask(&beat("a", 3)), Ok((3, None)));
-    let full = HeartbeatRequest {
-        epoch: 3,
-        owned: owning("a", 3, &[0, 1]).owned,
-        ..join("a")
-    };
+    let full = HeartbeatRequest { epoch: 3, owned: owning("a", 3, &[0, 1]).owned, ..join("a") };
     assert_eq!(w.ask(&full), assigned(3, &[0, 1]));
     assert_eq!(w.log.len(), written);
 }
@@ -27,10 +23,7 @@ fn changes_share_a_write_and_unchanged_members_do_not_wait() {
     assert_eq!((w.in_flight.len(), w.replies.len()), (1, 0));
     assert_eq!(w.ask(&beat("a", 2)), Ok((2, None)));
     w.finish_append(Ok(()));
-    assert_eq!(
-        tokens.map(|token| w.reply(token).is_some()),
-        [true, false, false]
-    );
+    assert_eq!(tokens.map(|token| w.reply(token).is_some()), [true, false, false]);
     w.finish_append(Ok(()));
     assert_eq!((w.in_flight.len(), w.replies.len()), (0, 2));
 }
@@ -42,10 +35,7 @@ fn failed_write_is_repeated_before_its_state_is_sent() {
     w.holds_appends = true;
     let first = w.send(&beat("a", 3));
     w.finish_append(Err(ErrorCode::NOT_ENOUGH_REPLICAS));
-    assert_eq!(
-        w.reply(first),
-        Some(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))
-    );
+    assert_eq!(w.reply(first), Some(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
     w.holds_appends = false;
     let second = w.send(&owning("a", 3, &[0, 1]));
     assert_eq!(w.reply(second), None);
@@ -63,10 +53,7 @@ fn new_coordinator_writes_the_group_before_it_answers() {
     assert_eq!(w.reply(token), None);
     w.finish_append(Ok(()));
     assert_eq!(w.reply(token), Some(assigned(3, &[0, 1])));
-    assert_eq!(
-        w.coordinator.describe_modern("g", GroupKind::Consumer),
-        before
-    );
+    assert_eq!(w.coordinator.describe_modern("g", GroupKind::Consumer), before);
     w.holds_appends = false;
     assert_eq!(w.commit("a", 2, 0), ErrorCode::NONE);
 }
@@ -76,9 +63,7 @@ fn removed_member_does_not_get_its_waiting_assignment() {
     let mut w = World::new(Config::default());
     w.holds_appends = true;
     let token = w.send(&join("a"));
-    w.coordinator
-        .leave(w.now, "g", &[(identity("a"), None)])
-        .unwrap();
+    w.coordinator.leave(w.now, "g", &[(identity("a"), None)]).unwrap();
     w.finish_append(Ok(()));
     assert_eq!(w.reply(token), Some(Err(ErrorCode::UNKNOWN_MEMBER_ID)));
 }
@@ -93,46 +78,28 @@ fn large_group_pauses_between_writes() {
         w.send(&join("a"));
         w.wait(50);
     }
-    let bytes: usize = w
-        .log
-        .iter()
-        .filter_map(|(_, value)| value.as_ref())
-        .map(Bytes::len)
-        .sum();
+    let bytes: usize = w.log.iter().filter_map(|(_, value)| value.as_ref()).map(Bytes::len).sum();
     assert!((1_000_000..2_500_000).contains(&bytes), "{bytes}");
 }
 
 #[test]
 fn record_reads_as_a_classic_group() {
     let w = World::with_two_members();
-    let Some(Record::Group {
-        value: Some(stored),
-        ..
-    }) = w.records().pop()
-    else {
+    let Some(Record::Group { value: Some(stored), .. }) = w.records().pop() else {
         panic!("no group record");
     };
     assert_eq!(
         (&*stored.protocol_type, stored.protocol.as_deref()),
         ("consumer", Some("kip848-uniform"))
     );
-    assert_eq!(
-        (stored.generation, stored.leader.as_deref()),
-        (3, Some("a"))
-    );
+    assert_eq!((stored.generation, stored.leader.as_deref()), (3, Some("a")));
     let member = &stored.members[1];
     let subscription: ConsumerProtocolSubscription = from_versioned(&member.subscription).unwrap();
     assert_eq!(subscription.topics, ["t"]);
     assert_eq!(
-        (
-            member.session_timeout_ms,
-            assigned_indexes(&member.assignment)
-        ),
+        (member.session_timeout_ms, assigned_indexes(&member.assignment)),
         (1000, vec![2, 3])
     );
     let described = w.coordinator.describe("g");
-    assert_eq!(
-        (described.state, &described.members[1].assignment),
-        ("Stable", &member.assignment)
-    );
+    assert_eq!((described.state, &described.members[1].assignment), ("Stable", &member.assignment));
 }

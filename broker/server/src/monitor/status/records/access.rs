@@ -69,20 +69,10 @@ mod tests {
     #[test]
     fn names_of_other_sites_are_not_own() {
         let own = ["Kafka.example.org".to_owned()];
-        for host in [
-            "192.0.2.1",
-            "[::1]",
-            "pi-node13",
-            "pi-node13.local",
-            "kafka.example.org",
-        ] {
+        for host in ["192.0.2.1", "[::1]", "pi-node13", "pi-node13.local", "kafka.example.org"] {
             assert!(is_own_name(host, &own), "{host}");
         }
-        for host in [
-            "example.org",
-            "192.0.2.1.example.org",
-            "kafka.example.org.example.net",
-        ] {
+        for host in ["example.org", "192.0.2.1.example.org", "kafka.example.org.example.net"] {
             assert!(!is_own_name(host, &own), "{host}");
         }
     }

@@ -24,19 +24,12 @@ pub(super) async fn page(
     (asker, cluster): (&Asker, &Cluster),
     (name, topic): (&str, &Topic),
 ) -> Page {
-    let allowed = access::check(
-        &asker.broker.config(),
-        &query.viewer,
-        site.tunnel_command().as_deref(),
-    );
+    let allowed =
+        access::check(&asker.broker.config(), &query.viewer, site.tunnel_command().as_deref());
     if let Err(refusal) = allowed {
         return Page::forbidden(format!("Topic {name}"), refusal);
     }
-    let leaders = OpenLeaders {
-        asker,
-        cluster,
-        name,
-    };
+    let leaders = OpenLeaders { asker, cluster, name };
     records.page(query, &leaders, (name, topic)).await
 }
 
@@ -51,14 +44,8 @@ impl Leaders for OpenLeaders<'_> {
     async fn fetch_offsets(&self, partitions: &[i32], timestamp: i64) -> HashMap<i32, i64> {
         let named = |index: &i32| TopicPartition::new(self.name, *index);
         let names: Vec<TopicPartition> = partitions.iter().map(named).collect();
-        let found = self
-            .asker
-            .fetch_offsets(self.cluster, &names, timestamp)
-            .await;
-        found
-            .into_iter()
-            .map(|(at, (offset, _))| (at.partition, offset))
-            .collect()
+        let found = self.asker.fetch_offsets(self.cluster, &names, timestamp).await;
+        found.into_iter().map(|(at, (offset, _))| (at.partition, offset)).collect()
     }
 
     /// A leader may have an authorizer before this broker: a cluster is secured one broker at a time.

@@ -37,46 +37,19 @@ pub(super) fn bad_bodies() -> Vec<Step> {
         let body = &request.body;
         for cut in [0, 2, 5, body.len() - 1] {
             let body = body[..cut.min(body.len())].to_vec();
-            steps.push(one(
-                GUEST,
-                R {
-                    body,
-                    ..request.clone()
-                },
-            ));
+            steps.push(one(GUEST, R { body, ..request.clone() }));
         }
         let mut long = body.clone();
         long.extend(b"trailing");
-        steps.push(one(
-            GUEST,
-            R {
-                body: long,
-                ..request.clone()
-            },
-        ));
+        steps.push(one(GUEST, R { body: long, ..request.clone() }));
         let mut lying = body.clone();
         lying[..4].copy_from_slice(&0x7fff_fff0i32.to_be_bytes());
-        steps.push(one(
-            GUEST,
-            R {
-                body: lying.clone(),
-                ..request.clone()
-            },
-        ));
+        steps.push(one(GUEST, R { body: lying.clone(), ..request.clone() }));
         lying[..4].copy_from_slice(&(-7i32).to_be_bytes());
-        steps.push(one(
-            GUEST,
-            R {
-                body: lying,
-                ..request.clone()
-            },
-        ));
+        steps.push(one(GUEST, R { body: lying, ..request.clone() }));
     }
     steps.extend(odd_values());
-    let resume = || Step::Connect {
-        slot: GUEST,
-        how: Connect::Resume { timeout: 1_300_000 },
-    };
+    let resume = || Step::Connect { slot: GUEST, how: Connect::Resume { timeout: 1_300_000 } };
     // Operations that are none: answered, and the connection closed.
     for op in [0, 10, 13, 20, 23, 99, 108, 1000, -2, i32::MAX] {
         steps.push(one(GUEST, R::raw(op, vec![0; 8])));
@@ -101,15 +74,11 @@ pub(super) fn bad_bodies() -> Vec<Step> {
         steps.push(one(GUEST, R::who_am_i()));
         steps.push(resume());
     }
-    for bytes in [
-        (-1i32).to_be_bytes().to_vec(),
-        0x7fff_ffffi32.to_be_bytes().to_vec(),
-        {
-            let mut header_cut_short = 3i32.to_be_bytes().to_vec();
-            header_cut_short.extend([1, 2, 3]);
-            header_cut_short
-        },
-    ] {
+    for bytes in [(-1i32).to_be_bytes().to_vec(), 0x7fff_ffffi32.to_be_bytes().to_vec(), {
+        let mut header_cut_short = 3i32.to_be_bytes().to_vec();
+        header_cut_short.extend([1, 2, 3]);
+        header_cut_short
+    }] {
         steps.push(Step::Garbage { slot: GUEST, bytes });
         steps.push(resume());
     }
@@ -120,36 +89,20 @@ pub(super) fn bad_bodies() -> Vec<Step> {
 pub(super) fn ends() -> Vec<Step> {
     let mut steps = Vec::new();
     let ephemeral = |path: &str| R::create(Create, path, None, Acls::Open, EPHEMERAL);
-    steps.extend(each(
-        GUEST,
-        vec![make("/end"), ephemeral("/end/a"), ephemeral("/end/b")],
-    ));
+    steps.extend(each(GUEST, vec![make("/end"), ephemeral("/end/a"), ephemeral("/end/b")]));
     steps.push(one(WATCHER, R::read(GetChildren, "/end", true)));
     steps.push(one(WATCHER, R::read(Exists, "/end/a", true)));
     steps.push(one(WATCHER, R::add_watch("/end", 1)));
     steps.push(one(GUEST, R::close_session()));
     steps.push(one(MAIN, R::read(GetChildren2, "/end", false)));
-    steps.push(Step::Connect {
-        slot: GUEST,
-        how: Connect::New { timeout: 1 },
-    });
+    steps.push(Step::Connect { slot: GUEST, how: Connect::New { timeout: 1 } });
     steps.extend(each(GUEST, vec![ephemeral("/end/c"), ephemeral("/end/d")]));
     steps.push(one(WATCHER, R::read(GetData, "/end/c", true)));
     steps.push(Step::Drop { slot: GUEST });
-    steps.push(Step::AwaitGone {
-        slot: MAIN,
-        burst: Vec::new(),
-        path: "/end/d".to_owned(),
-    });
-    steps.push(Step::Connect {
-        slot: GUEST,
-        how: Connect::Resume { timeout: 1_100_000 },
-    });
+    steps.push(Step::AwaitGone { slot: MAIN, burst: Vec::new(), path: "/end/d".to_owned() });
+    steps.push(Step::Connect { slot: GUEST, how: Connect::Resume { timeout: 1_100_000 } });
     steps.push(one(MAIN, R::read(GetChildren2, "/end", false)));
-    steps.push(Step::Connect {
-        slot: GUEST,
-        how: Connect::New { timeout: 1_400_000 },
-    });
+    steps.push(Step::Connect { slot: GUEST, how: Connect::New { timeout: 1_400_000 } });
     steps
 }
 

@@ -122,15 +122,7 @@ fn sequences() -> Vec<Step> {
             R::create(CreateContainer, "/seq/c", None, Acls::Open, CONTAINER),
             seq("/seq/c/k-"),
             eph("/seq/c/k-"),
-            R::multi(
-                Multi,
-                &[
-                    seq("/seq/m-"),
-                    seq("/seq/m-"),
-                    eph("/seq/m-"),
-                    ttl("/seq/m-"),
-                ],
-            ),
+            R::multi(Multi, &[seq("/seq/m-"), seq("/seq/m-"), eph("/seq/m-"), ttl("/seq/m-")]),
             R::multi(Multi, &[seq("/seq/r-"), R::check("/nowhere", 0)]),
             seq("/seq/after-"),
             R::read(GetChildren2, "/seq", false),
@@ -249,10 +241,7 @@ fn quota_shapes() -> Vec<Step> {
         SUPER,
         vec![
             make("/zookeeper/quota/later"),
-            put(
-                "/zookeeper/quota/later/zookeeper_limits",
-                b"count=1,bytes=-1=;countHardLimit=1",
-            ),
+            put("/zookeeper/quota/later/zookeeper_limits", b"count=1,bytes=-1=;countHardLimit=1"),
             put("/zookeeper/quota/later/zookeeper_stats", b""),
             R::read(GetData, "/zookeeper/quota/later/zookeeper_stats", false),
             make("/later"),
@@ -347,19 +336,10 @@ fn nearly_right_acls() -> Vec<Step> {
             R::set("/zookeeper/config", Some(b"x"), -1),
         ],
     ));
-    for perm in [
-        perms::READ,
-        perms::WRITE,
-        perms::CREATE,
-        perms::DELETE,
-        perms::ADMIN,
-    ] {
+    for perm in [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN] {
         let path = format!("/near/only{perm}");
         let kid = format!("{path}/kid");
-        steps.push(one(
-            SUPER,
-            R::create_acl(&path, vec![Acl::new(perm, Id::ANYONE)]),
-        ));
+        steps.push(one(SUPER, R::create_acl(&path, vec![Acl::new(perm, Id::ANYONE)])));
         steps.push(one(SUPER, make(&kid)));
         steps.extend(each(
             MAIN,
@@ -393,22 +373,11 @@ fn mixed_multis() -> Vec<Step> {
             R::create_acl("/mix/closed", vec![Acl::new(perms::READ, Id::ANYONE)]),
             // The first that fails decides; those before and behind it have codes of their own.
             multi(&[make("/mix/a"), R::delete("/mix/full", -1), make("/mix/a")]),
-            multi(&[
-                R::set("/mix", None, 9),
-                make("/mix/closed/x"),
-                R::delete("/no", -1),
-            ]),
+            multi(&[R::set("/mix", None, 9), make("/mix/closed/x"), R::delete("/no", -1)]),
             multi(&[make("/mix/closed/x"), R::set("/mix", None, 9)]),
-            multi(&[
-                R::create(Create, "/mix/b", None, Acls::BadIp, 0),
-                R::check("/mix", 9),
-            ]),
+            multi(&[R::create(Create, "/mix/b", None, Acls::BadIp, 0), R::check("/mix", 9)]),
             multi(&[with(Create, "/mix/e", EPHEMERAL), make("/mix/e/kid")]),
-            multi(&[
-                R::delete("/mix/full/kid", -1),
-                R::delete("/mix/full", -1),
-                make("/mix/full"),
-            ]),
+            multi(&[R::delete("/mix/full/kid", -1), R::delete("/mix/full", -1), make("/mix/full")]),
             multi(&[R::delete("/mix/full", 0), R::delete("/mix/full", 0)]),
             multi(&[
                 make("/mix/v"),
@@ -440,14 +409,8 @@ fn mixed_multis() -> Vec<Step> {
             multi(&[make("/mix/y"), R::multi(Multi, &[])]),
             multi(&[make("/mix/y"), R::path(Sync, "/mix")]),
             multi(&[make("/mix/y"), R::close_session()]),
-            multi(&[
-                make("/mix/y"),
-                R::create_ttl("/mix/t", None, Acls::Open, 9, 5),
-            ]),
-            multi(&[
-                make("/mix/y"),
-                R::create_ttl("/mix/t", None, Acls::Open, TTL, 0),
-            ]),
+            multi(&[make("/mix/y"), R::create_ttl("/mix/t", None, Acls::Open, 9, 5)]),
+            multi(&[make("/mix/y"), R::create_ttl("/mix/t", None, Acls::Open, TTL, 0)]),
             multi(&[R::check("/mix", -1), R::check("/mix", -2)]),
             multi(&[R::check("/mix", 0), R::check("/mix//x", 0)]),
             R::read(GetChildren2, "/mix", false),

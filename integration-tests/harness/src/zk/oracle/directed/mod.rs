@@ -32,10 +32,7 @@ const TTL: i32 = 5;
 const TTL_SEQUENTIAL: i32 = 6;
 
 fn one(slot: usize, request: R) -> Step {
-    Step::Requests {
-        slot,
-        burst: vec![request],
-    }
+    Step::Requests { slot, burst: vec![request] }
 }
 
 fn each(slot: usize, requests: Vec<R>) -> impl Iterator<Item = Step> {
@@ -72,10 +69,7 @@ pub fn well_formed() -> Vec<Step> {
 
 /// Connects every slot and gives Alice and super their names.
 pub fn sessions() -> Vec<Step> {
-    let new = |slot, timeout| Step::Connect {
-        slot,
-        how: Connect::New { timeout },
-    };
+    let new = |slot, timeout| Step::Connect { slot, how: Connect::New { timeout } };
     let mut steps = vec![
         new(MAIN, 1_400_000),
         new(ALICE, 1_600_000),
@@ -84,22 +78,11 @@ pub fn sessions() -> Vec<Step> {
         new(GUEST, 1_200_000),
         new(5, i32::MAX),
     ];
-    steps.extend(each(
-        ALICE,
-        vec![R::auth("digest", Some(b"alice:secret")), R::who_am_i()],
-    ));
-    steps.extend(each(
-        SUPER,
-        vec![R::auth("digest", Some(b"super:admin")), R::who_am_i()],
-    ));
+    steps.extend(each(ALICE, vec![R::auth("digest", Some(b"alice:secret")), R::who_am_i()]));
+    steps.extend(each(SUPER, vec![R::auth("digest", Some(b"super:admin")), R::who_am_i()]));
     steps.extend(each(
         MAIN,
-        vec![
-            R::who_am_i(),
-            R::ping(),
-            R::auth("ip", Some(b"")),
-            R::who_am_i(),
-        ],
+        vec![R::who_am_i(), R::ping(), R::auth("ip", Some(b"")), R::who_am_i()],
     ));
     steps
 }
@@ -163,10 +146,7 @@ pub fn defaults() -> Vec<Step> {
             R::reconfig("server.9=127.0.0.1:1:2;3", -1),
         ],
     ));
-    steps.extend(each(
-        SUPER,
-        vec![R::reconfig("server.9=127.0.0.1:1:2;3", 7)],
-    ));
+    steps.extend(each(SUPER, vec![R::reconfig("server.9=127.0.0.1:1:2;3", 7)]));
     steps.extend(rights::quotas());
     steps
 }

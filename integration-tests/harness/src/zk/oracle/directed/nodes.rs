@@ -210,11 +210,7 @@ pub(super) fn multis() -> Vec<Step> {
             multi(&[R::create_ttl("/m/i", None, Acls::Open, TTL, 0)]),
             multi(&[make("/m/tmp"), R::delete("/m/tmp", -1), make("/m/tmp")]),
             multi(&[R::delete("/m/tmp", 0), R::check("/m/tmp", 0)]),
-            multi(&[
-                R::set("/m", None, -1),
-                R::set("/m", None, -1),
-                R::check("/m", 3),
-            ]),
+            multi(&[R::set("/m", None, -1), R::set("/m", None, -1), R::check("/m", 3)]),
             R::read(GetChildren2, "/m", false),
             multi(&[R::read(GetData, "/m", false)]),
             multi(&[R::path(DeleteContainer, "/m/c")]),

@@ -10,22 +10,11 @@ pub(super) fn acls() -> Vec<Step> {
     for (i, &acl) in Acls::VALID.iter().chain(Acls::INVALID).enumerate() {
         let path = format!("/acl/n{i}");
         let kid = format!("{path}/kid");
-        steps.push(one(
-            ALICE,
-            R::create(Create, &path, Some(b"x"), acl, PERSISTENT),
-        ));
-        steps.push(one(
-            MAIN,
-            R::create(Create2, &format!("{path}m"), None, acl, PERSISTENT),
-        ));
-        steps.push(one(
-            MAIN,
-            R::create(CreateContainer, &format!("{path}c"), None, acl, CONTAINER),
-        ));
-        steps.push(one(
-            MAIN,
-            R::create_ttl(&format!("{path}t"), None, acl, TTL, 3_600_000),
-        ));
+        steps.push(one(ALICE, R::create(Create, &path, Some(b"x"), acl, PERSISTENT)));
+        steps.push(one(MAIN, R::create(Create2, &format!("{path}m"), None, acl, PERSISTENT)));
+        steps
+            .push(one(MAIN, R::create(CreateContainer, &format!("{path}c"), None, acl, CONTAINER)));
+        steps.push(one(MAIN, R::create_ttl(&format!("{path}t"), None, acl, TTL, 3_600_000)));
         for slot in [MAIN, ALICE, SUPER] {
             steps.extend(each(
                 slot,
@@ -44,10 +33,7 @@ pub(super) fn acls() -> Vec<Step> {
                     R::multi(Multi, &[R::check(&path, -1)]),
                     R::multi(
                         MultiRead,
-                        &[
-                            R::read(GetData, &path, false),
-                            R::read(GetChildren, &path, false),
-                        ],
+                        &[R::read(GetData, &path, false), R::read(GetChildren, &path, false)],
                     ),
                     R::delete(&kid, -1),
                     R::set_acl(&path, acl, -1),
@@ -66,14 +52,8 @@ pub(super) fn acls() -> Vec<Step> {
             R::create(Create, "/acl/mine/kid", None, Acls::Open, PERSISTENT),
         ],
     ));
-    steps.extend(each(
-        MAIN,
-        vec![R::delete("/acl/mine/kid", -1), R::delete("/acl/mine", -1)],
-    ));
-    steps.extend(each(
-        SUPER,
-        vec![R::delete("/acl/mine/kid", -1), R::delete("/acl/mine", -1)],
-    ));
+    steps.extend(each(MAIN, vec![R::delete("/acl/mine/kid", -1), R::delete("/acl/mine", -1)]));
+    steps.extend(each(SUPER, vec![R::delete("/acl/mine/kid", -1), R::delete("/acl/mine", -1)]));
     steps
 }
 
@@ -122,11 +102,7 @@ pub(super) fn quotas() -> Vec<Step> {
             R::delete("/q/d", -1),
             R::set("/q/a", None, -1),
             stats(),
-            R::set(
-                "/zookeeper/quota/q/zookeeper_limits",
-                Some(b"count=-1,bytes=-1"),
-                -1,
-            ),
+            R::set("/zookeeper/quota/q/zookeeper_limits", Some(b"count=-1,bytes=-1"), -1),
             make("/q/e"),
             stats(),
             R::read(GetChildren2, "/zookeeper/quota/q", false),

@@ -10,13 +10,8 @@ use crate::zk::oracle::step::{Acls, Connect, Request as R, Step};
 const HERE: &str = "???";
 
 /// An invalid byte; a sequence without its second byte; an overlong form; half of a surrogate pair; three bytes of four.
-const WRONG: [&[u8; 3]; 5] = [
-    b"a\xffb",
-    b"\xc3(\xe9",
-    b"\xe0\x80\xaf",
-    b"\xed\xa0\xbd",
-    b"\xf0\x9f\x98",
-];
+const WRONG: [&[u8; 3]; 5] =
+    [b"a\xffb", b"\xc3(\xe9", b"\xe0\x80\xaf", b"\xed\xa0\xbd", b"\xf0\x9f\x98"];
 
 fn wrong(mut request: R, bytes: &[u8; 3]) -> R {
     let mut at = 0;
@@ -55,13 +50,7 @@ pub(super) fn not_utf8() -> Vec<Step> {
         R::set_watches2(0, [vec![path], vec![path], vec![], vec![path], vec![path]]),
         R::multi(Multi, &[make("/text/m"), R::check(path, -1)]),
         R::multi(Multi, &[R::create(Create, path, None, open, PERSISTENT)]),
-        R::multi(
-            MultiRead,
-            &[
-                R::read(GetData, path, false),
-                R::read(GetData, "/text", false),
-            ],
-        ),
+        R::multi(MultiRead, &[R::read(GetData, path, false), R::read(GetData, "/text", false)]),
         R::set_acl_list("/text", of("???", "x")),
         R::set_acl_list("/text", of("ip", "???")),
         R::set_acl_list("/text", of("digest", "j???rg:x???")),
@@ -72,16 +61,10 @@ pub(super) fn not_utf8() -> Vec<Step> {
     for bytes in WRONG {
         steps.extend(each(
             WATCHER,
-            requests
-                .iter()
-                .map(|request| wrong(request.clone(), bytes))
-                .collect(),
+            requests.iter().map(|request| wrong(request.clone(), bytes)).collect(),
         ));
         steps.push(one(GUEST, wrong(R::auth(HERE, Some(b"")), bytes)));
-        steps.push(Step::Connect {
-            slot: GUEST,
-            how: Connect::Resume { timeout: 1_300_000 },
-        });
+        steps.push(Step::Connect { slot: GUEST, how: Connect::Resume { timeout: 1_300_000 } });
     }
     steps
 }

@@ -24,14 +24,7 @@ pub(super) fn watches() -> Vec<Step> {
             make("/w/a/b"),
             R::set_acl("/w/a", Acls::Open, -1),
             R::set("/w/a/b", Some(b"1"), -1),
-            R::multi(
-                Multi,
-                &[
-                    make("/w/a/c"),
-                    R::set("/w/a/b", None, -1),
-                    R::delete("/w/a/c", -1),
-                ],
-            ),
+            R::multi(Multi, &[make("/w/a/c"), R::set("/w/a/b", None, -1), R::delete("/w/a/c", -1)]),
             R::delete("/w/a/b", -1),
             R::delete("/w/a", -1),
         ]
@@ -54,12 +47,7 @@ pub(super) fn watches() -> Vec<Step> {
     steps.extend(each(SUPER, change()));
     for kind in [1, 2, 3, 4, 5, 6, 0, -1] {
         for op in [CheckWatches, RemoveWatches, CheckWatches, RemoveWatches] {
-            for (slot, path) in [
-                (WATCHER, "/w"),
-                (GUEST, "/w/a/b"),
-                (MAIN, "/w"),
-                (ALICE, "/w"),
-            ] {
+            for (slot, path) in [(WATCHER, "/w"), (GUEST, "/w/a/b"), (MAIN, "/w"), (ALICE, "/w")] {
                 steps.push(one(slot, R::watches(op, path, kind)));
             }
         }
@@ -85,31 +73,14 @@ pub(super) fn watches() -> Vec<Step> {
 }
 
 pub(super) fn reconnects() -> Vec<Step> {
-    let resume = |slot| Step::Connect {
-        slot,
-        how: Connect::Resume { timeout: 1_400_000 },
-    };
+    let resume = |slot| Step::Connect { slot, how: Connect::Resume { timeout: 1_400_000 } };
     let mut steps: Vec<Step> = each(
         MAIN,
-        vec![
-            make("/r"),
-            make("/r/data"),
-            make("/r/gone"),
-            make("/r/kids"),
-            make("/r/same"),
-        ],
+        vec![make("/r"), make("/r/data"), make("/r/gone"), make("/r/kids"), make("/r/same")],
     )
     .collect();
-    steps.push(one(
-        WATCHER,
-        R::create(Create, "/r/mine", None, Acls::Open, EPHEMERAL),
-    ));
-    let lists = || {
-        [
-            "/r/data", "/r/gone", "/r/kids", "/r/same", "/r/new", "/nowhere",
-        ]
-        .to_vec()
-    };
+    steps.push(one(WATCHER, R::create(Create, "/r/mine", None, Acls::Open, EPHEMERAL)));
+    let lists = || ["/r/data", "/r/gone", "/r/kids", "/r/same", "/r/new", "/nowhere"].to_vec();
     for relative in [0, 1, i64::MAX] {
         for five in [false, true] {
             steps.push(Step::Drop { slot: WATCHER });
@@ -152,10 +123,7 @@ pub(super) fn reconnects() -> Vec<Step> {
     }
     // Java would close the session's own connection before it looks at the password.
     steps.push(Step::Drop { slot: GUEST });
-    steps.push(Step::Connect {
-        slot: GUEST,
-        how: Connect::WrongPassword,
-    });
+    steps.push(Step::Connect { slot: GUEST, how: Connect::WrongPassword });
     steps.push(resume(GUEST));
     steps.push(one(GUEST, R::read(Exists, "/r", false)));
     for how in [
@@ -163,21 +131,13 @@ pub(super) fn reconnects() -> Vec<Step> {
         Connect::NewReadOnly { timeout: 1_050_000 },
         Connect::NewVersion { version: 1 },
         // Kafka's requests begin with such a number.
-        Connect::NewVersion {
-            version: 18 << 16 | 3,
-        },
+        Connect::NewVersion { version: 18 << 16 | 3 },
         Connect::NewVersion { version: -5 },
     ] {
         steps.push(Step::Connect { slot: 5, how });
-        steps.push(one(
-            5,
-            R::create(Create, "/r/five", None, Acls::Open, EPHEMERAL),
-        ));
+        steps.push(one(5, R::create(Create, "/r/five", None, Acls::Open, EPHEMERAL)));
         steps.push(one(5, R::close_session()));
     }
-    steps.push(Step::Connect {
-        slot: GUEST,
-        how: Connect::New { timeout: 1_300_000 },
-    });
+    steps.push(Step::Connect { slot: GUEST, how: Connect::New { timeout: 1_300_000 } });
     steps
 }

@@ -57,9 +57,7 @@ fn allow(admin: &mut RawKafka, host: Ipv4Addr, resource_type: i8, operation: i8)
         permission_type: 1,
         ..Default::default()
     };
-    wait_until("the ACL", || {
-        !admin.call(3, &filter).unwrap().resources.is_empty()
-    });
+    wait_until("the ACL", || !admin.call(3, &filter).unwrap().resources.is_empty());
 }
 
 pub(super) fn story(side: &mut Side) {
@@ -115,10 +113,7 @@ fn ask_all(side: &mut Side, rights: &str, topic_id: Uuid) {
     let key = "share.isolation.level";
     let altered = side.call(1, &configs::alter(GUARDED, key, None));
     let described = side.call(4, &configs::describe(GUARDED, key));
-    let codes = (
-        altered.responses[0].error_code,
-        described.results[0].error_code,
-    );
+    let codes = (altered.responses[0].error_code, described.results[0].error_code);
     side.note(format!("{rights}: change and description of a key"), codes);
 }
 

@@ -45,11 +45,7 @@ pub(super) fn describe(group: &str, key: &str) -> DescribeConfigsRequest {
 /// Sets a key, and waits until the broker describes it.
 pub(super) fn set(side: &mut Side, group: &str, key: &str, value: &str) {
     let answer = side.call(1, &alter(group, key, Some(value)));
-    assert_eq!(
-        answer.responses[0].error_code,
-        ErrorCode::NONE,
-        "{answer:?}"
-    );
+    assert_eq!(answer.responses[0].error_code, ErrorCode::NONE, "{answer:?}");
     wait_until(key, || {
         let described = side.call(4, &describe(group, key));
         described.results[0].configs[0].value.as_deref() == Some(value)
@@ -66,22 +62,14 @@ fn note_key(side: &mut Side, question: &str, key: &str) {
 pub(super) fn story(side: &mut Side) {
     // Each key with a valid value, and invalid ones.
     let keys: [(&str, &str, &[&str]); 9] = [
-        (
-            "consumer.session.timeout.ms",
-            "50000",
-            &["44999", "600001", "x"],
-        ),
+        ("consumer.session.timeout.ms", "50000", &["44999", "600001", "x"]),
         ("consumer.heartbeat.interval.ms", "300", &["199", "15001"]),
         ("share.session.timeout.ms", "50000", &["44999", "600001"]),
         ("share.heartbeat.interval.ms", "300", &["199", "15001"]),
         ("share.record.lock.duration.ms", "2000", &["999", "60001"]),
         ("share.delivery.count.limit", "4", &["1", "11"]),
         ("share.partition.max.record.locks", "200", &["99", "4001"]),
-        (
-            "share.auto.offset.reset",
-            "by_duration:PT1H",
-            &["none", "by_duration:1h"],
-        ),
+        ("share.auto.offset.reset", "by_duration:PT1H", &["none", "by_duration:1h"]),
         ("share.isolation.level", "read_committed", &["committed"]),
     ];
     for (key, valid, invalid) in keys {
@@ -94,18 +82,9 @@ pub(super) fn story(side: &mut Side) {
         note_key(side, "changed", key);
     }
     for (question, request) in [
-        (
-            "unknown key of a group",
-            alter("configured", "retention.ms", Some("1")),
-        ),
-        (
-            "key of a group without a name",
-            alter("", keys[0].0, Some("50000")),
-        ),
-        (
-            "deletion of a group's key",
-            alter("configured", keys[0].0, None),
-        ),
+        ("unknown key of a group", alter("configured", "retention.ms", Some("1"))),
+        ("key of a group without a name", alter("", keys[0].0, Some("50000"))),
+        ("deletion of a group's key", alter("configured", keys[0].0, None)),
     ] {
         let code = side.call(1, &request).responses[0].error_code;
         side.note(question, code);

@@ -35,11 +35,7 @@ impl Member {
             topic_partitions: Some(Vec::new()),
             ..Default::default()
         };
-        Self {
-            first,
-            epoch: 0,
-            assigned: Vec::new(),
-        }
+        Self { first, epoch: 0, assigned: Vec::new() }
     }
 
     fn with(mut self, change: impl FnOnce(&mut Heartbeat)) -> Self {
@@ -62,10 +58,9 @@ impl Member {
     fn next(&self) -> Heartbeat {
         match self.epoch {
             0 => self.first.clone(),
-            epoch => Heartbeat {
-                topic_partitions: Some(self.assigned.clone()),
-                ..self.empty(epoch)
-            },
+            epoch => {
+                Heartbeat { topic_partitions: Some(self.assigned.clone()), ..self.empty(epoch) }
+            }
         }
     }
 
@@ -134,10 +129,7 @@ pub(super) fn ask(
 }
 
 pub(super) fn describe(side: &mut Side, question: &str, version: i16, group: &str) {
-    let request = ConsumerGroupDescribeRequest {
-        group_ids: texts(&[group]),
-        ..Default::default()
-    };
+    let request = ConsumerGroupDescribeRequest { group_ids: texts(&[group]), ..Default::default() };
     let mut group = side.call(version, &request).groups.remove(0);
     let question = format!("{question}: ConsumerGroupDescribe v{version}");
     if group.error_code != ErrorCode::NONE {
@@ -145,13 +137,9 @@ pub(super) fn describe(side: &mut Side, question: &str, version: i16, group: &st
     }
     let count = |assignment: &Assignment| -> Vec<(Str, usize)> {
         let topics = assignment.topic_partitions.iter();
-        topics
-            .map(|t| (t.topic_name.clone(), t.partitions.len()))
-            .collect()
+        topics.map(|t| (t.topic_name.clone(), t.partitions.len())).collect()
     };
-    group
-        .members
-        .sort_by_key(|m| (m.member_type, m.member_id.to_string()));
+    group.members.sort_by_key(|m| (m.member_type, m.member_id.to_string()));
     let members = group.members.iter().map(|m| {
         // The broker chooses the id of a classic member.
         let id = (m.member_type != 0).then_some(&m.member_id);
@@ -159,22 +147,11 @@ pub(super) fn describe(side: &mut Side, question: &str, version: i16, group: &st
         let subscription = (&m.subscribed_topic_names, &m.subscribed_topic_regex);
         let partitions = (count(&m.assignment), count(&m.target_assignment));
         let is_current = m.member_epoch == group.group_epoch;
-        format!(
-            "{:?}",
-            (client, subscription, partitions, is_current, m.member_type)
-        )
+        format!("{:?}", (client, subscription, partitions, is_current, m.member_type))
     });
     let members: Vec<String> = members.collect();
     let is_assigned = group.assignment_epoch == group.group_epoch;
-    side.note(
-        question,
-        (
-            &group.group_state,
-            &group.assignor_name,
-            is_assigned,
-            members,
-        ),
-    );
+    side.note(question, (&group.group_state, &group.assignor_name, is_assigned, members));
 }
 
 pub(super) fn story(side: &mut Side) {
@@ -202,9 +179,7 @@ fn invalid_requests(side: &mut Side) {
             r.topic_partitions = Some(vec![RequestTopicPartitions::default()]);
         }),
         ("no subscription", |r| r.subscribed_topic_names = None),
-        ("unknown assignor", |r| {
-            r.server_assignor = Some("sticky".into())
-        }),
+        ("unknown assignor", |r| r.server_assignor = Some("sticky".into())),
         ("epoch -2 without an instance id", |r| r.member_epoch = -2),
         ("epoch -3", |r| r.member_epoch = -3),
         ("epoch 5 in a missing group", |r| r.member_epoch = 5),
@@ -236,13 +211,7 @@ fn rebalance(side: &mut Side) {
     for version in 0..=1 {
         describe(side, "a alone", version, "g");
     }
-    for types in [
-        &[][..],
-        &["consumer"],
-        &["Consumer"],
-        &["classic"],
-        &["share"],
-    ] {
+    for types in [&[][..], &["consumer"], &["Consumer"], &["classic"], &["share"]] {
         side.note_listed("a alone", "g", types);
     }
 
@@ -260,18 +229,8 @@ fn rebalance(side: &mut Side) {
     a.send(side, "a repeats that after a lost answer", &revoked);
     b.beat(side, "b gets the rest");
     describe(side, "a and b", 1, "g");
-    ask(
-        side,
-        "previous epoch with revoked partitions",
-        1,
-        &before.next(),
-    );
-    ask(
-        side,
-        "previous epoch without partitions",
-        1,
-        &a.empty(before.epoch),
-    );
+    ask(side, "previous epoch with revoked partitions", 1, &before.next());
+    ask(side, "previous epoch without partitions", 1, &a.empty(before.epoch));
     ask(side, "future epoch", 1, &a.empty(a.epoch + 1));
     let stranger = Member::new("g", "c", "four");
     ask(side, "unknown member", 1, &stranger.empty(a.epoch));
@@ -282,16 +241,10 @@ fn rebalance(side: &mut Side) {
 
     a.leave(side, "a leaves");
     b.beat(side, "b gets all");
-    let range = Heartbeat {
-        server_assignor: Some("range".into()),
-        ..b.next()
-    };
+    let range = Heartbeat { server_assignor: Some("range".into()), ..b.next() };
     b.send(side, "b chooses range", &range);
     describe(side, "with range", 1, "g");
-    let nothing = Heartbeat {
-        subscribed_topic_names: Some(Vec::new()),
-        ..b.next()
-    };
+    let nothing = Heartbeat { subscribed_topic_names: Some(Vec::new()), ..b.next() };
     b.send(side, "b subscribes to nothing", &nothing);
     b.beat(side, "b has revoked all");
     b.leave(side, "b leaves");
@@ -307,18 +260,8 @@ fn static_members(side: &mut Side) {
     let (mut old, mut new) = (member("old", "i"), member("new", "i"));
     old.beat(side, "static member joins");
     new.beat(side, "second member with a live instance id");
-    ask(
-        side,
-        "other member id with that instance id",
-        1,
-        &new.empty(old.epoch),
-    );
-    ask(
-        side,
-        "unknown instance id",
-        1,
-        &member("old", "j").empty(old.epoch),
-    );
+    ask(side, "other member id with that instance id", 1, &new.empty(old.epoch));
+    ask(side, "unknown instance id", 1, &member("old", "j").empty(old.epoch));
     ask(side, "static member leaves for a while", 1, &old.empty(-2));
     describe(side, "static member is away", 1, "static");
     new.beat(side, "its successor joins");
@@ -327,10 +270,7 @@ fn static_members(side: &mut Side) {
     describe(side, "with the successor", 1, "static");
     let request = LeaveGroupRequest {
         group_id: "static".into(),
-        members: vec![MemberIdentity {
-            group_instance_id: Some("i".into()),
-            ..Default::default()
-        }],
+        members: vec![MemberIdentity { group_instance_id: Some("i".into()), ..Default::default() }],
         ..Default::default()
     };
     let left = side.call(5, &request);
@@ -355,15 +295,9 @@ fn patterns(side: &mut Side) {
     let mut a = member(r"p-\d");
     a.settle(side, "a pattern matches whole names", 1);
     describe(side, "with a pattern", 1, "patterns");
-    let names = Heartbeat {
-        subscribed_topic_names: Some(texts(&["four"])),
-        ..a.next()
-    };
+    let names = Heartbeat { subscribed_topic_names: Some(texts(&["four"])), ..a.next() };
     a.send(side, "names next to a pattern", &names);
-    let removed = Heartbeat {
-        subscribed_topic_regex: Some("".into()),
-        ..a.next()
-    };
+    let removed = Heartbeat { subscribed_topic_regex: Some("".into()), ..a.next() };
     a.send(side, "an empty pattern removes it", &removed);
 }
 
@@ -381,10 +315,7 @@ fn changing_topics(side: &mut Side) {
         timeout_ms: 60_000,
         ..Default::default()
     };
-    assert_eq!(
-        side.call(3, &request).results[0].error_code,
-        ErrorCode::NONE
-    );
+    assert_eq!(side.call(3, &request).results[0].error_code, ErrorCode::NONE);
     a.settle(side, "the topic grows", 3);
     side.delete("changing");
     a.settle(side, "the topic is deleted", 0);
@@ -395,12 +326,7 @@ fn limits(side: &mut Side) {
     for (at, member) in members.iter_mut().enumerate() {
         member.beat(side, &format!("consumer {at} joins a group of at most 3"));
     }
-    ask(
-        side,
-        "a member joins a full group again",
-        1,
-        &members[0].first,
-    );
+    ask(side, "a member joins a full group again", 1, &members[0].first);
 
     let mut slow = Member::new("slow", "a", "four").with(|r| r.rebalance_timeout_ms = 100);
     let mut other = Member::new("slow", "b", "four");
@@ -413,10 +339,8 @@ fn limits(side: &mut Side) {
 
 /// Returns a JoinGroup of version 3, which needs no member id.
 pub(super) fn join_classic(group: &str, protocol_type: &str) -> JoinGroupRequest {
-    let subscription = ConsumerProtocolSubscription {
-        topics: texts(&["four"]),
-        ..Default::default()
-    };
+    let subscription =
+        ConsumerProtocolSubscription { topics: texts(&["four"]), ..Default::default() };
     JoinGroupRequest {
         group_id: group.into(),
         session_timeout_ms: 600_000,

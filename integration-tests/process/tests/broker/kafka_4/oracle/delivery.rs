@@ -31,20 +31,11 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(group: &'static str, member: u8, topic_id: Uuid) -> Self {
-        Self {
-            group,
-            member: Uuid([member; 16]),
-            topic_id,
-            epoch: 0,
-            version: 2,
-        }
+        Self { group, member: Uuid([member; 16]), topic_id, epoch: 0, version: 2 }
     }
 
     fn with_epoch(&self, epoch: i32) -> Self {
-        Self {
-            epoch,
-            ..self.clone()
-        }
+        Self { epoch, ..self.clone() }
     }
 
     fn request(&self, acknowledgements: &[Acknowledgement<'_>]) -> ShareFetchRequest {
@@ -148,10 +139,7 @@ impl Session {
         self.epoch += i32::from(answer.error_code == ErrorCode::NONE);
         let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
         let codes: Vec<_> = partitions.map(|p| p.error_code).collect();
-        side.note(
-            format!("ShareAcknowledge, {question}"),
-            (answer.error_code, codes),
-        );
+        side.note(format!("ShareAcknowledge, {question}"), (answer.error_code, codes));
     }
 
     pub(super) fn close(&self, side: &mut Side, question: &str) {
@@ -210,11 +198,7 @@ fn sessions(side: &mut Side) {
     a.with_epoch(-1).fetch(side, "end of a missing session");
     a.with_epoch(1).acknowledge(side, "missing session", &[]);
     a.clone().acknowledge(side, "epoch 0", &[]);
-    a.send(
-        side,
-        "acknowledgement with epoch 0",
-        &a.request(&[(0, 0, &[ACCEPT])]),
-    );
+    a.send(side, "acknowledgement with epoch 0", &a.request(&[(0, 0, &[ACCEPT])]));
     let mut request = a.request(&[]);
     request.group_id = None;
     a.send(side, "no group", &request);
@@ -252,10 +236,7 @@ fn acknowledgements(side: &mut Side) {
     b.acknowledge(side, "renewal in version 1", &[(0, 1, &[RENEW])]);
     let refused: [(&str, &[Acknowledgement<'_>]); 8] = [
         ("reversed range", &[(3, 1, &[ACCEPT])]),
-        (
-            "overlapping ranges",
-            &[(0, 3, &[ACCEPT]), (2, 4, &[ACCEPT])],
-        ),
+        ("overlapping ranges", &[(0, 3, &[ACCEPT]), (2, 4, &[ACCEPT])]),
         ("descending ranges", &[(4, 5, &[ACCEPT]), (0, 1, &[ACCEPT])]),
         ("no type", &[(0, 1, &[])]),
         ("too few types", &[(0, 2, &[ACCEPT, ACCEPT])]),
@@ -271,40 +252,24 @@ fn acknowledgements(side: &mut Side) {
     a.acknowledge(side, "rejected record", &[(2, 2, &[ACCEPT])]);
     a.acknowledge(side, "released record", &[(1, 1, &[ACCEPT])]);
     a.acknowledge(side, "record before the start", &[(0, 0, &[ACCEPT])]);
-    a.acknowledge(
-        side,
-        "one valid and one invalid range",
-        &[(2, 2, &[ACCEPT]), (5, 5, &[ACCEPT])],
-    );
+    a.acknowledge(side, "one valid and one invalid range", &[(2, 2, &[ACCEPT]), (5, 5, &[ACCEPT])]);
     b.acquire(side, "released records", |_| {});
-    b.send(
-        side,
-        "invalid acknowledgement",
-        &b.request(&[(5, 5, &[ACCEPT])]),
-    );
+    b.send(side, "invalid acknowledgement", &b.request(&[(5, 5, &[ACCEPT])]));
     b.send(side, "acknowledgement", &b.request(&[(4, 4, &[ACCEPT])]));
     b.acknowledge(side, "second release", &[(1, 1, &[RELEASE])]);
     b.acquire(side, "last delivery", |_| {});
-    b.acknowledge(
-        side,
-        "release at the limit of deliveries",
-        &[(1, 1, &[RELEASE])],
-    );
+    b.acknowledge(side, "release at the limit of deliveries", &[(1, 1, &[RELEASE])]);
     b.fetch(side, "after the limit of deliveries");
     let mut renewal = a.request(&[(5, 9, &[RENEW])]);
     renewal.is_renew_ack = true;
     a.send(side, "renewal that also asks for records", &renewal);
     a.close(side, "end of a session that holds records");
     b.acquire(side, "records of a closed session", |_| {});
-    b.with_epoch(-1)
-        .acknowledge(side, "with the end of the session", &[(5, 9, &[ACCEPT])]);
+    b.with_epoch(-1).acknowledge(side, "with the end of the session", &[(5, 9, &[ACCEPT])]);
     side.append("acks", 3);
     // Apache's broker stores the start offset late, so only the lag is compared.
     let offsets = shares::start_offsets(side, 1, "acks", None);
-    side.note(
-        "lag when ten of 13 records have ended",
-        offsets.rsplit(' ').next(),
-    );
+    side.note("lag when ten of 13 records have ended", offsets.rsplit(' ').next());
 }
 
 fn record_limits(side: &mut Side) {

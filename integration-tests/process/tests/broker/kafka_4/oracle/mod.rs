@@ -166,10 +166,7 @@ impl Side {
 
     /// Notes the entry of a group in ListGroups with these types.
     fn note_listed(&mut self, question: &str, group: &str, types: &[&str]) {
-        let request = ListGroupsRequest {
-            types_filter: texts(types),
-            ..Default::default()
-        };
+        let request = ListGroupsRequest { types_filter: texts(types), ..Default::default() };
         let listed = self.call(5, &request).groups;
         let found = listed.iter().find(|one| one.group_id.as_str() == group);
         let found = found.map(|one| (&one.protocol_type, &one.group_state, &one.group_type));
@@ -177,10 +174,7 @@ impl Side {
     }
 
     fn note_deletion(&mut self, question: &str, group: &str) {
-        let request = DeleteGroupsRequest {
-            groups_names: texts(&[group]),
-            ..Default::default()
-        };
+        let request = DeleteGroupsRequest { groups_names: texts(&[group]), ..Default::default() };
         let code = self.call(2, &request).results[0].error_code;
         self.note(format!("{question}: DeleteGroups"), code);
     }
@@ -222,12 +216,7 @@ fn same_requests_get_the_answers_of_kafka_4_4() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = zookeeper.connect_string();
     let settings = |own: &[&'static str]| [&super::SETTINGS[..], &SETTINGS, own].concat();
-    let ours = BrokerConfig::new(
-        &dir.path().join("ours"),
-        0,
-        &connect,
-        &settings(&OUR_SETTINGS),
-    );
+    let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &settings(&OUR_SETTINGS));
     let (broker, folder) = (OnceCell::new(), dir.path().join("theirs"));
     let lines = settings(&APACHES_SETTINGS);
     let apaches = |java: Java| {
@@ -236,9 +225,7 @@ fn same_requests_get_the_answers_of_kafka_4_4() {
     };
     let theirs = STORIES.map(|(name, story)| {
         let file = format!("requests-{name}-kafka-4.4.0");
-        recorded(&file, &lines.join("\n"), |java| {
-            transcript(apaches(java), story)
-        })
+        recorded(&file, &lines.join("\n"), |java| transcript(apaches(java), story))
     });
     let _ours = ours.start();
     let mut wrong = Vec::new();
@@ -253,9 +240,5 @@ fn same_requests_get_the_answers_of_kafka_4_4() {
         }
     }
     let count = wrong.len();
-    assert!(
-        wrong.is_empty(),
-        "{count} answers differ:\n{}",
-        wrong.join("\n")
-    );
+    assert!(wrong.is_empty(), "{count} answers differ:\n{}", wrong.join("\n"));
 }

@@ -32,10 +32,7 @@ fn fetch(group: &str, (id, member_epoch): (&str, i32)) -> OffsetFetchRequest {
 }
 
 pub(super) fn await_coordinator(side: &mut Side) {
-    let find = FindCoordinatorRequest {
-        key: GROUP.into(),
-        ..Default::default()
-    };
+    let find = FindCoordinatorRequest { key: GROUP.into(), ..Default::default() };
     wait_until("the coordinator to load its groups", || {
         side.call(2, &find).error_code == ErrorCode::NONE
             && side.call(9, &fetch(GROUP, NO_MEMBER)).groups[0].error_code == ErrorCode::NONE
@@ -79,10 +76,7 @@ fn note_fetch(side: &mut Side, question: &str, member: (&str, i32)) {
     let group = side.call(9, &fetch(GROUP, member)).groups.remove(0);
     let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
     let offsets: Vec<i64> = partitions.map(|p| p.committed_offset).collect();
-    side.note(
-        format!("OffsetFetch, {question}"),
-        (group.error_code, offsets),
-    );
+    side.note(format!("OffsetFetch, {question}"), (group.error_code, offsets));
 }
 
 fn note_offset_deletion(side: &mut Side, question: &str, topic: &str) {
@@ -98,31 +92,15 @@ fn note_offset_deletion(side: &mut Side, question: &str, topic: &str) {
     let answer = side.call(0, &request);
     let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
     let codes: Vec<_> = partitions.map(|p| p.error_code).collect();
-    side.note(
-        format!("OffsetDelete, {question}"),
-        (answer.error_code, codes),
-    );
+    side.note(format!("OffsetDelete, {question}"), (answer.error_code, codes));
 }
 
 pub(super) fn story(side: &mut Side) {
     side.create(TOPIC, 2);
     side.create("unsubscribed", 1);
-    note_commit(
-        side,
-        "member of a missing group",
-        9,
-        &commit(GROUP, ("a", 1), (TOPIC, 0)),
-    );
-    note_commit(
-        side,
-        "tool before any member",
-        9,
-        &commit(GROUP, NO_MEMBER, (TOPIC, 0)),
-    );
-    let (mut a, mut b) = (
-        Member::new(GROUP, "a", TOPIC),
-        Member::new(GROUP, "b", TOPIC),
-    );
+    note_commit(side, "member of a missing group", 9, &commit(GROUP, ("a", 1), (TOPIC, 0)));
+    note_commit(side, "tool before any member", 9, &commit(GROUP, NO_MEMBER, (TOPIC, 0)));
+    let (mut a, mut b) = (Member::new(GROUP, "a", TOPIC), Member::new(GROUP, "b", TOPIC));
     a.settle(side, "a joins a group with offsets", 2);
     let first_epoch = a.epoch;
     note_fetch(side, "first member", ("a", a.epoch));
@@ -134,24 +112,14 @@ pub(super) fn story(side: &mut Side) {
         ("own partition", 9, ("a", a.epoch), kept),
         ("partition of another member", 9, ("a", a.epoch), moved),
         ("older epoch, kept partition", 9, ("a", first_epoch), kept),
-        (
-            "older epoch, revoked partition",
-            9,
-            ("a", first_epoch),
-            moved,
-        ),
+        ("older epoch, revoked partition", 9, ("a", first_epoch), moved),
         ("epoch before the assignment", 9, ("b", first_epoch), moved),
         ("future epoch", 9, ("a", a.epoch + 1), kept),
         ("unknown member", 9, ("c", a.epoch), kept),
         ("tool", 9, NO_MEMBER, kept),
         ("own partition", 8, ("a", a.epoch), kept),
     ] {
-        note_commit(
-            side,
-            question,
-            version,
-            &commit(GROUP, member, (TOPIC, partition)),
-        );
+        note_commit(side, question, version, &commit(GROUP, member, (TOPIC, partition)));
     }
     for (question, member) in [
         ("member", ("a", a.epoch)),
@@ -165,18 +133,10 @@ pub(super) fn story(side: &mut Side) {
     note_offset_deletion(side, "other topic", "unsubscribed");
     a.leave(side, "a leaves its offsets");
     b.leave(side, "b leaves its offsets");
-    note_commit(
-        side,
-        "tool in an empty group",
-        9,
-        &commit(GROUP, NO_MEMBER, (TOPIC, 0)),
-    );
+    note_commit(side, "tool in an empty group", 9, &commit(GROUP, NO_MEMBER, (TOPIC, 0)));
     note_offset_deletion(side, "empty group", TOPIC);
     let joined = side.call(3, &join_classic(GROUP, "consumer"));
-    side.note(
-        "classic member takes an empty group",
-        (joined.error_code, joined.members.len()),
-    );
+    side.note("classic member takes an empty group", (joined.error_code, joined.members.len()));
     side.note_listed("taken by a classic member", GROUP, &[]);
     note_fetch(side, "after the change of protocol", NO_MEMBER);
 }

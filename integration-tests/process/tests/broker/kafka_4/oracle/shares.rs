@@ -21,11 +21,7 @@ pub(super) fn join(group: &str, id: &str, topic: &str) -> Heartbeat {
 }
 
 fn with_epoch(request: &Heartbeat, member_epoch: i32) -> Heartbeat {
-    Heartbeat {
-        member_epoch,
-        subscribed_topic_names: None,
-        ..request.clone()
-    }
+    Heartbeat { member_epoch, subscribed_topic_names: None, ..request.clone() }
 }
 
 /// Joins, and sends heartbeats until that many partitions are assigned. Returns the next heartbeat.
@@ -53,10 +49,7 @@ pub(super) fn ask(side: &mut Side, question: &str, request: &Heartbeat) {
 }
 
 pub(super) fn describe(side: &mut Side, question: &str, group: &str) {
-    let request = ShareGroupDescribeRequest {
-        group_ids: texts(&[group]),
-        ..Default::default()
-    };
+    let request = ShareGroupDescribeRequest { group_ids: texts(&[group]), ..Default::default() };
     let mut group = side.call(1, &request).groups.remove(0);
     let question = format!("{question}: ShareGroupDescribe");
     if group.error_code != ErrorCode::NONE {
@@ -65,17 +58,12 @@ pub(super) fn describe(side: &mut Side, question: &str, group: &str) {
     group.members.sort_by_key(|m| m.member_id.to_string());
     let members = group.members.iter().map(|m| {
         let topics = m.assignment.topic_partitions.iter();
-        let counts: Vec<_> = topics
-            .map(|t| (&t.topic_name, t.partitions.len()))
-            .collect();
+        let counts: Vec<_> = topics.map(|t| (&t.topic_name, t.partitions.len())).collect();
         let client = (&m.member_id, &m.rack_id, &m.client_id, &m.client_host);
         (client, &m.subscribed_topic_names, counts)
     });
     let members: Vec<_> = members.collect();
-    side.note(
-        question,
-        (&group.group_state, &group.assignor_name, members),
-    );
+    side.note(question, (&group.group_state, &group.assignor_name, members));
 }
 
 /// Returns the start offsets and lags of partition 0 of a topic, or of all that the group has.
@@ -108,10 +96,7 @@ pub(super) fn start_offsets(
 
 pub(super) fn note_offsets(side: &mut Side, question: &str, group: &str, topic: Option<&str>) {
     let answer = start_offsets(side, 1, group, topic);
-    side.note(
-        format!("{question}: DescribeShareGroupOffsets of {topic:?}"),
-        answer,
-    );
+    side.note(format!("{question}: DescribeShareGroupOffsets of {topic:?}"), answer);
 }
 
 pub(super) fn note_reset(
@@ -137,27 +122,18 @@ pub(super) fn note_reset(
     let answer = side.call(0, &request);
     let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
     let codes: Vec<_> = partitions.map(|p| p.error_code).collect();
-    side.note(
-        format!("{question}: AlterShareGroupOffsets"),
-        (answer.error_code, codes),
-    );
+    side.note(format!("{question}: AlterShareGroupOffsets"), (answer.error_code, codes));
 }
 
 pub(super) fn note_offset_deletion(side: &mut Side, question: &str, group: &str, topic: &str) {
     let request = delete::DeleteShareGroupOffsetsRequest {
         group_id: group.into(),
-        topics: vec![delete::RequestTopic {
-            topic_name: topic.into(),
-            ..Default::default()
-        }],
+        topics: vec![delete::RequestTopic { topic_name: topic.into(), ..Default::default() }],
         ..Default::default()
     };
     let answer = side.call(0, &request);
     let codes: Vec<_> = answer.responses.iter().map(|t| t.error_code).collect();
-    side.note(
-        format!("{question}: DeleteShareGroupOffsets"),
-        (answer.error_code, codes),
-    );
+    side.note(format!("{question}: DeleteShareGroupOffsets"), (answer.error_code, codes));
 }
 
 pub(super) fn story(side: &mut Side) {
@@ -176,9 +152,7 @@ fn invalid_requests(side: &mut Side) {
         ("no member id", |r| r.member_id = "".into()),
         ("empty rack", |r| r.rack_id = Some("".into())),
         ("no subscription", |r| r.subscribed_topic_names = None),
-        ("empty subscription", |r| {
-            r.subscribed_topic_names = Some(Vec::new())
-        }),
+        ("empty subscription", |r| r.subscribed_topic_names = Some(Vec::new())),
         ("epoch -2", |r| r.member_epoch = -2),
         ("epoch 5 in a missing group", |r| r.member_epoch = 5),
         ("leave of a missing group", |r| r.member_epoch = -1),
@@ -195,17 +169,9 @@ fn members(side: &mut Side) {
     let a = settle(side, &join("workers", "a", "jobs"), 1);
     ask(side, "no change", &a);
     ask(side, "future epoch", &with_epoch(&a, a.member_epoch + 1));
-    ask(
-        side,
-        "unknown member",
-        &with_epoch(&join("workers", "x", ""), 1),
-    );
+    ask(side, "unknown member", &with_epoch(&join("workers", "x", ""), 1));
     let others = ["b", "c"].map(|id| settle(side, &join("workers", id, "jobs"), 1));
-    ask(
-        side,
-        "fourth member of at most 3",
-        &join("workers", "d", "jobs"),
-    );
+    ask(side, "fourth member of at most 3", &join("workers", "d", "jobs"));
     ask(side, "first member after others have joined", &a);
     ask(side, "previous epoch", &a);
     describe(side, "three members on one partition", "workers");
@@ -254,11 +220,7 @@ fn other_kinds(side: &mut Side) {
         super::offsets::note_commit(side, &format!("share group {group}"), 9, &commit);
     }
     consumers::Member::new("readers", "a", "jobs").beat(side, "consumer joins its own group");
-    ask(
-        side,
-        "join of a consumer group",
-        &join("readers", "b", "jobs"),
-    );
+    ask(side, "join of a consumer group", &join("readers", "b", "jobs"));
     describe(side, "consumer group", "readers");
     note_reset(side, "consumer group", "readers", ("jobs", 0), 0);
     note_offset_deletion(side, "consumer group", "readers", "jobs");

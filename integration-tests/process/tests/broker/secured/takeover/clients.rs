@@ -82,21 +82,14 @@ pub(super) fn of_broker(
     checks_lists: bool,
 ) -> Vec<Probe> {
     let mut probes = Vec::new();
-    for (name, expected) in certificates(checks_lists)
-        .into_iter()
-        .chain([("mallory", DENIED)])
-    {
+    for (name, expected) in certificates(checks_lists).into_iter().chain([("mallory", DENIED)]) {
         let mut task = format!("describe|{outer}|{}", kafka_tls(company, "SSL"));
         if !name.is_empty() {
             let store = company.path(&format!("{name}.pem"));
             task += &format!("|ssl.keystore.type=PEM|ssl.keystore.location={store}");
         }
         let name = format!("the certificate {name:?}");
-        probes.push(Probe {
-            name,
-            task,
-            expected,
-        });
+        probes.push(Probe { name, task, expected });
     }
     for (addr, mechanism, user, password, expected) in [
         (inner, "PLAIN", "newcomer", "stored", ADMITTED),
@@ -112,10 +105,7 @@ pub(super) fn of_broker(
     ] {
         probes.push(Probe {
             name: format!("{user} with the password {password} of {mechanism} at {addr}"),
-            task: format!(
-                "describe|{addr}|{}",
-                login(company, mechanism, user, password)
-            ),
+            task: format!("describe|{addr}|{}", login(company, mechanism, user, password)),
             expected,
         });
     }
@@ -134,10 +124,7 @@ pub(super) fn of_member(
             company.path("root.crt")
         );
         if !name.is_empty() {
-            keys += &format!(
-                "|{own}.keyStore.location={}",
-                company.path(&format!("{name}.pem"))
-            );
+            keys += &format!("|{own}.keyStore.location={}", company.path(&format!("{name}.pem")));
         }
         keys
     };
@@ -163,11 +150,7 @@ pub(super) fn of_member(
             expected,
         });
     }
-    for (name, expected) in [
-        ("server", ADMITTED),
-        ("alice", REFUSED),
-        ("retired", REFUSED),
-    ] {
+    for (name, expected) in [("server", ADMITTED), ("alice", REFUSED), ("retired", REFUSED)] {
         probes.push(Probe {
             name: format!("the observer with the certificate {name}"),
             task: format!("vote|{election}|{}", stores(name)),
@@ -191,11 +174,7 @@ impl Clients {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.stderr(File::create(log).unwrap()).spawn().unwrap();
         let answers = BufReader::new(process.stdout.take().unwrap());
-        Self {
-            process,
-            answers,
-            log: log.to_owned(),
-        }
+        Self { process, answers, log: log.to_owned() }
     }
 
     /// Runs tasks at once, and returns a word for each.

@@ -25,21 +25,12 @@ impl Company {
     /// Makes `NAME.crt` with the chain of each certificate, and `NAME.pem` with its key too.
     pub(super) fn new(dir: &Path) -> Self {
         std::fs::create_dir_all(dir).unwrap();
-        let mut this = Self {
-            dir: dir.to_owned(),
-            web: serve_files(dir),
-            serial: 1,
-        };
+        let mut this = Self { dir: dir.to_owned(), web: serve_files(dir), serial: 1 };
         for root in ["root", "former"] {
             this.certify(root, root, P256, AUTHORITY);
         }
         let constraint = "nameConstraints=critical,permitted;dirName:own\n[own]\nO=lab";
-        this.certify(
-            "issuing",
-            "root",
-            P256,
-            &format!("{AUTHORITY}\n{constraint}"),
-        );
+        this.certify("issuing", "root", P256, &format!("{AUTHORITY}\n{constraint}"));
         this.certify("retired", "former", P256, LEAF);
         let p521 = "ec -pkeyopt ec_paramgen_curve:P-521";
         for (name, key, extensions) in [
@@ -67,10 +58,7 @@ impl Company {
                 "pkcs12 -export -in server.pem -passout pass:{STORE_PASSWORD} -out server.p12"
             ),
         );
-        this.write(
-            "both.crt",
-            &(this.read("root.crt") + &this.read("former.crt")),
-        );
+        this.write("both.crt", &(this.read("root.crt") + &this.read("former.crt")));
         this
     }
 
@@ -115,10 +103,7 @@ impl Company {
             chain += &self.read(&format!("{issuer}.crt"));
         }
         self.write(&format!("{name}.crt"), &chain);
-        self.write(
-            &format!("{name}.pem"),
-            &(self.read(&format!("{name}.key")) + &chain),
-        );
+        self.write(&format!("{name}.pem"), &(self.read(&format!("{name}.key")) + &chain));
     }
 
     fn publish_list(&self, authority: &str) {
@@ -137,10 +122,7 @@ impl Company {
                 "ca -config ca.cnf -gencrl -crldays 9 -cert {authority}.crt -keyfile {authority}.key -out list"
             ),
         );
-        openssl(
-            &self.dir,
-            &format!("crl -in list -outform DER -out {authority}.crl"),
-        );
+        openssl(&self.dir, &format!("crl -in list -outform DER -out {authority}.crl"));
     }
 }
 

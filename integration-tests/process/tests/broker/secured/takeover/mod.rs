@@ -51,9 +51,7 @@ impl Broker {
         let mut command = match kind {
             Kind::Ours => {
                 let mut command = Command::new(binary("broker"));
-                command
-                    .env("KAFKA_HEAP_OPTS", self.options.join(" "))
-                    .env_remove("LOG_DIR");
+                command.env("KAFKA_HEAP_OPTS", self.options.join(" ")).env_remove("LOG_DIR");
                 command
             }
             Kind::Java(_) => {
@@ -117,15 +115,9 @@ impl Cluster {
             .line("sslQuorum=true");
         for prefix in ["ssl", "ssl.quorum"] {
             ensemble = ensemble
-                .line(&format!(
-                    "{prefix}.keyStore.location={}",
-                    company.path("server.p12")
-                ))
+                .line(&format!("{prefix}.keyStore.location={}", company.path("server.p12")))
                 .line(&format!("{prefix}.keyStore.password={STORE_PASSWORD}"))
-                .line(&format!(
-                    "{prefix}.trustStore.location={}",
-                    company.path("root.crt")
-                ))
+                .line(&format!("{prefix}.trustStore.location={}", company.path("root.crt")))
                 .line(&format!("{prefix}.trustStore.type=PEM"));
         }
         let secure_ports = [(); 3].map(|()| Port::reserve());
@@ -153,10 +145,7 @@ impl Cluster {
         std::fs::create_dir(&dir).unwrap();
         let ports = [(); 3].map(|()| Port::reserve());
         let [inner, outer, file] = ports.each_ref().map(Port::addr);
-        let members = self
-            .secure_ports
-            .each_ref()
-            .map(|port| port.addr().to_string());
+        let members = self.secure_ports.each_ref().map(|port| port.addr().to_string());
         let [key, both, root] =
             ["server.pem", "both.crt", "root.crt"].map(|file| self.company.path(file));
         let text = format!(
@@ -174,10 +163,7 @@ impl Cluster {
             members.join(",")
         );
         std::fs::write(dir.join("server.properties"), text).unwrap();
-        let mut options = vec![
-            self.jaas.clone(),
-            format!("-Djava.io.tmpdir={}", dir.display()),
-        ];
+        let mut options = vec![self.jaas.clone(), format!("-Djava.io.tmpdir={}", dir.display())];
         options.extend(
             [
                 "fips-mode=false",
@@ -193,20 +179,12 @@ impl Cluster {
             options.push("-Dcom.sun.net.ssl.checkRevocation=true".to_owned());
             options.push("-Dcom.sun.security.enableCRLDP=true".to_owned());
         }
-        self.brokers.push(Broker {
-            dir,
-            ports,
-            options,
-            process: None,
-        });
+        self.brokers.push(Broker { dir, ports, options, process: None });
     }
 
     /// Stores users, ACLs and the settings of both brokers with Apache's tools.
     fn store_settings(&mut self) {
-        let (own, file) = (
-            "listener.name.outer.ssl",
-            self.dir.join("stored.properties"),
-        );
+        let (own, file) = ("listener.name.outer.ssl", self.dir.join("stored.properties"));
         let lines = format!(
             "{own}.truststore.location={}\n{own}.client.auth=required\n{own}.keystore.type=PKCS12\n\
              {own}.keystore.location={}\n{own}.keystore.password={STORE_PASSWORD}\n{SECRET}\n\
@@ -216,12 +194,8 @@ impl Cluster {
         );
         std::fs::write(&file, lines).unwrap();
         let zookeeper = self.ensemble.addr(1);
-        let of_brokers = [1, 2].map(|id| {
-            format!(
-                "brokers --entity-name {id} --add-config-file {}",
-                file.display()
-            )
-        });
+        let of_brokers = [1, 2]
+            .map(|id| format!("brokers --entity-name {id} --add-config-file {}", file.display()));
         let of_users = ["broker", "carol", "mallory"].map(|user| {
             format!("users --entity-name {user} --add-config SCRAM-SHA-256=[password=scram]")
         });
@@ -229,9 +203,7 @@ impl Cluster {
             let arguments = format!("--zookeeper {zookeeper} --alter --entity-type {change}");
             self.clients.tool("kafka.admin.ConfigCommand", &arguments);
         }
-        let readers = READERS
-            .map(|user| format!("--allow-principal User:{user}"))
-            .join(" ");
+        let readers = READERS.map(|user| format!("--allow-principal User:{user}")).join(" ");
         let arguments = format!(
             "--authorizer-properties zookeeper.connect={zookeeper} --add --operation Describe --topic t {readers}"
         );
@@ -241,10 +213,11 @@ impl Cluster {
     fn probes(&self) -> Vec<Probe> {
         let mut all = Vec::new();
         let mut add = |server: String, probes: Vec<Probe>| {
-            all.extend(probes.into_iter().map(|probe| Probe {
-                name: format!("{server}, {}", probe.name),
-                ..probe
-            }));
+            all.extend(
+                probes
+                    .into_iter()
+                    .map(|probe| Probe { name: format!("{server}, {}", probe.name), ..probe }),
+            );
         };
         for (id, secure) in (1..).zip(&self.secure_ports) {
             let plain = self.ensemble.addr(id);
@@ -271,17 +244,12 @@ impl Cluster {
         self.ensemble.wait_serving();
         self.brokers.iter_mut().for_each(Broker::wait_listening);
         let login = clients::login(&self.company, "SCRAM-SHA-256", "broker", "scram");
-        self.clients
-            .complete(&format!("produce|{}|{login}", self.brokers[0].addrs()[0]));
+        self.clients.complete(&format!("produce|{}|{login}", self.brokers[0].addrs()[0]));
         let probes = self.probes();
         for batch in probes.chunks(MAX_CONCURRENT_PROBES) {
             self.check_batch(step, batch);
         }
-        println!(
-            "{step}: {} verdicts in {:.1?}",
-            probes.len(),
-            begun.elapsed()
-        );
+        println!("{step}: {} verdicts in {:.1?}", probes.len(), begun.elapsed());
     }
 
     fn check_batch(&mut self, step: &str, probes: &[Probe]) {
@@ -289,10 +257,8 @@ impl Cluster {
         // A busy server may drop a client. Its refusals count only in a round in which it admits the others.
         for attempt in 1.. {
             let verdicts = self.clients.run(&tasks);
-            let wrong = probes
-                .iter()
-                .zip(&verdicts)
-                .filter(|(probe, verdict)| probe.expected != *verdict);
+            let wrong =
+                probes.iter().zip(&verdicts).filter(|(probe, verdict)| probe.expected != *verdict);
             let lets_in = |(probe, verdict): (&Probe, &String)| {
                 verdict == ADMITTED || probe.expected == REFUSED && verdict == "denied"
             };

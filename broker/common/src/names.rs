@@ -52,6 +52,11 @@ pub const RESTORE_COPYING: &str = "restore.copying";
 /// The name of that folder once it is whole, while its entries move up.
 pub const RESTORE_COPIED: &str = "restore.copied";
 
+/// The file of a log directory that lists its partitions.
+pub const INVENTORY: &str = "partition-inventory";
+/// The content of that file after a restore: a partition without a folder has no records in the backup.
+pub const RESTORED_INVENTORY: &str = "version 1\nrestored\n";
+
 /// Topics that only the coordinators write to (Java: `Topic.isInternal`).
 pub fn is_internal(topic: &str) -> bool {
     matches!(topic, OFFSETS_TOPIC | TRANSACTIONS_TOPIC)

@@ -20,7 +20,9 @@ use broker_common::zk::{access, paths, quotas};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use broker_storage::metrics::BrokerState;
-use broker_storage::shard::{BootNotes, IdNotes, LogDirs, LogManager, LogManagerSettings};
+use broker_storage::shard::{
+    BootNotes, DirFacts, IdNotes, Inventory, LogDirs, LogManager, LogManagerSettings,
+};
 use proto::escape;
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
@@ -41,6 +43,7 @@ use crate::monitor;
 use crate::net::{Net, check_protection};
 use crate::replication::fetchers::Fetchers;
 use crate::service::coordinators::{attach_groups, attach_transactions};
+use crate::service::local_logs::BrokerLogs;
 use crate::service::{Broker, isr_sender};
 use crate::shutdown::shut_down;
 use crate::start_error::{StartError, to_start_error};
@@ -318,7 +321,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         why = stored::mistake_in_file(&config) => return Err(why),
     };
     let mut info = broker_info(&config, &net)?;
-    let Identity { cluster_id, id, ids, was_other } =
+    let Identity { cluster_id, id, ids } =
         resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     let of_file = config;
     let config = stored::load(&of_file, &client, id).await?;
@@ -336,9 +339,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let overrides = configs::load_topics(&client).await.map_err(to_start_error)?;
     let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
-    if was_other {
-        boot.assume_lost_records();
-    }
+    let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
     proto_status::history::open(&first_dir, &format!("broker {id}"));
     let failures = logs.watch_failed_dirs();
@@ -349,6 +350,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let shards = broker.shards().threads().runtime_metrics();
     broker.metrics.handlers.set_runtimes(shards);
     let _ = broker.metrics.zookeeper_latency.set(client_config.latency.clone());
+    broker.replicas.set_inventory(inventory.clone());
     broker.set_all_topic_overrides(overrides);
     users::set_users(&broker, &quotas);
     if let Some(line) = open_secrets(&broker.config(), &client).await {
@@ -378,7 +380,10 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     tokio::spawn(async move { recovering.serve_deferred().await });
     let (stop, stopped) = watch::channel(false);
     let (started, is_started) = oneshot::channel();
+    let logs = BrokerLogs { broker: broker.clone(), inventory, failed_dirs: failures.clone() };
     let membership = ClusterMembership {
+        elections: Arc::new(logs.elections().into()),
+        logs: Arc::new(logs),
         broker: broker.clone(),
         client,
         client_config,
@@ -457,8 +462,6 @@ struct Identity {
     id: i32,
     /// to be written once the broker has registered
     ids: IdNotes,
-    /// a log directory belonged to another broker or to none, and that one's place is not taken over
-    was_other: bool,
 }
 
 /// Cluster and broker id, checked against what the log directories remember.
@@ -531,7 +534,7 @@ async fn resolve_identity(
         }
     };
     let ids = log_dirs.ids_to_store(&cluster_id, id);
-    Ok(Identity { cluster_id, id, was_other: ids.is_new_broker && heir.is_none(), ids })
+    Ok(Identity { cluster_id, id, ids })
 }
 
 /// The version of /brokers/seqid counts (KafkaZkClient.generateBrokerSequenceId).
@@ -540,6 +543,16 @@ async fn generate_broker_id(config: &KafkaConfig, client: &ZkClient) -> Result<i
     let stat =
         client.set_data(paths::BROKER_SEQUENCE, Some(b""), -1).await.map_err(to_start_error)?;
     Ok(config.reserved_broker_max_id.saturating_add(stat.version))
+}
+
+/// Reads which partitions each log directory has had. `former` is `broker.id.former`.
+fn open_inventory(log_dirs: &LogDirs, boot: &BootNotes, id: i32, former: i32) -> Inventory {
+    let dirs = log_dirs.paths().map(|path| DirFacts {
+        path: path.to_owned(),
+        is_own: log_dirs.broker_id_in(path).is_some_and(|stored| stored == id || stored == former),
+        may_lack_records: boot.may_lack_records(path),
+    });
+    Inventory::open(dirs.collect(), !log_dirs.are_all_online(), BrokerId(id), BrokerId(former))
 }
 
 async fn open_logs(

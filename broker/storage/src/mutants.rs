@@ -24,6 +24,20 @@ pub enum Mutant {
     ObeyForFormerRun,
     /// a broker that is stopping joins the ISR (KAFKA-14140)
     LetStoppingJoin,
+    /// a broker leads a partition whose log is missing, from an empty log
+    MissingLogLeads,
+    /// the second start without a disk takes its logs for ones that the broker never had
+    ForgetMissingLog,
+    /// a missing log counts as an empty one, so that a replica that is out of sync leads
+    MissingLogHandsOn,
+    /// a log that the broker never had counts as missing
+    SuspectNewPartition,
+    /// an older copy of a disk counts as the current one
+    TrustOlderDisk,
+    /// the ISR of an older ZooKeeper decides the election
+    TrustOlderZooKeeper,
+    /// the replica that reports last leads, whatever its log has
+    LastReporterLeads,
     /// any live replica may lead
     LeadOutsideIsr,
     /// a broker that does not answer is taken for an ended process

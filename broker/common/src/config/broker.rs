@@ -166,6 +166,7 @@ fields! {
     log_initial_task_delay_ms: i64 = "log.initial.task.delay.ms",
     log_retention_check_interval_ms: i64 = "log.retention.check.interval.ms",
     lost_partitions_start_empty: bool = "lost.partitions.start.empty",
+    unclean_recovery_timeout_ms: i64 = "unclean.recovery.timeout.ms",
     max_connection_creation_rate: i32 = "max.connection.creation.rate",
     max_connections: i32 = "max.connections",
     max_connections_per_ip: i32 = "max.connections.per.ip",

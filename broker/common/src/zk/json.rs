@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use proto::kafka::Uuid;
 use serde_json::{Map, Value, json};
 
+use super::log_reports::LogReports;
 use crate::config::group::GroupProtocol;
 use crate::config::{EndPoint, SecurityProtocol};
 use crate::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
@@ -36,14 +37,14 @@ fn json_error(what: &'static str, data: &[u8]) -> JsonError {
     JsonError { what, text }
 }
 
-fn int(value: &Value) -> Option<i32> {
+pub(super) fn int(value: &Value) -> Option<i32> {
     match value {
         Value::Number(number) => number.as_i64().and_then(|n| n.try_into().ok()),
         _ => None,
     }
 }
 
-fn ints(value: &Value) -> Option<Vec<i32>> {
+pub(super) fn ints(value: &Value) -> Option<Vec<i32>> {
     value.as_array()?.iter().map(int).collect()
 }
 
@@ -290,6 +291,7 @@ pub struct LeaderAndIsr<Id = i32> {
     /// 1 while the leader recovers from an unclean election (KIP-704)
     pub recovery: i8,
     pub before: Option<IsrBefore<Id>>,
+    pub reports: LogReports,
 }
 
 impl<Id: Copy + Into<i32>> LeaderAndIsr<Id> {
@@ -307,6 +309,9 @@ impl<Id: Copy + Into<i32>> LeaderAndIsr<Id> {
         if let Some(before) = &self.before {
             json["isr_before"] =
                 json!({ "leader_epoch": before.leader_epoch.get(), "isr": numbers(&before.isr) });
+        }
+        if !self.reports.is_empty() {
+            json["log_reports"] = self.reports.to_json();
         }
         to_bytes(&json)
     }
@@ -326,6 +331,7 @@ impl LeaderAndIsr {
             controller_epoch: self.controller_epoch,
             recovery: self.recovery,
             before,
+            reports: self.reports,
         }
     }
 
@@ -348,6 +354,7 @@ impl LeaderAndIsr {
                 controller_epoch: ControllerEpoch(number("controller_epoch")?),
                 recovery: i8::try_from(number("leader_recovery_state").unwrap_or(0)).ok()?,
                 before: before(),
+                reports: json.get("log_reports").map(LogReports::from_json).unwrap_or_default(),
             })
         };
         read().ok_or_else(|| json_error(WHAT, data))
@@ -548,6 +555,7 @@ mod tests {
             controller_epoch: ControllerEpoch(3),
             recovery: 0,
             before: None,
+            reports: Default::default(),
         };
         assert_eq!(LeaderAndIsr::decode(&state.encode()).unwrap(), state);
         assert!(LeaderAndIsr::decode(b"{}").is_err());

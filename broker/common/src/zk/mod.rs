@@ -5,6 +5,7 @@ pub mod access;
 pub mod acls;
 pub mod consumer_offsets;
 pub mod json;
+pub mod log_reports;
 pub mod paths;
 pub mod protection;
 pub mod quotas;

@@ -1,6 +1,8 @@
 //! Where Kafka keeps what in ZooKeeper. Mirrors the `path` methods of kafka.zk.ZkData.
 
 pub const BROKER_IDS: &str = "/brokers/ids";
+/// Not one of Apache's paths.
+pub const RUN_RECORDS: &str = "/brokers/log_dirs";
 pub const BROKER_SEQUENCE: &str = "/brokers/seqid";
 pub const TOPICS: &str = "/brokers/topics";
 pub const CLUSTER_ID: &str = "/cluster/id";
@@ -40,6 +42,10 @@ pub const PERSISTENT_PATHS: &[&str] = &[
 
 pub fn broker_id(id: i32) -> String {
     format!("{BROKER_IDS}/{id}")
+}
+
+pub fn run_record(id: i32) -> String {
+    format!("{RUN_RECORDS}/{id}")
 }
 
 pub fn topic(name: &str) -> String {

@@ -5,6 +5,7 @@ use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_storage::mutants::{self, Mutant};
 
 use super::LeaderAndIsr;
+use super::log_election::by_completeness;
 
 /// Leader of a partition that has none.
 pub(super) const NO_LEADER: BrokerId = BrokerId::NONE;
@@ -27,11 +28,12 @@ pub(super) fn initial_leader_and_isr(
         controller_epoch,
         recovery: 0,
         before: None,
+        reports: Default::default(),
     })
 }
 
 /// A new leader for a partition whose leader is gone: the first assigned live replica in the ISR,
-/// or, where the topic allows losing data, any live one.
+/// or, where the topic allows losing data, the live one with the most complete log.
 pub(super) fn elect_for_offline(
     replicas: &[BrokerId],
     state: &LeaderAndIsr,
@@ -45,7 +47,8 @@ pub(super) fn elect_for_offline(
         let isr = state.isr.iter().copied().filter(|id| live(*id)).collect();
         return Some((leader, isr));
     }
-    let leader = replicas.iter().copied().find(|id| live(*id)).filter(|_| unclean)?;
+    let candidates = unclean.then(|| by_completeness(replicas, &state.reports))?;
+    let leader = candidates.into_iter().find(|id| live(*id))?;
     Some((leader, vec![leader]))
 }
 
@@ -82,6 +85,7 @@ mod tests {
             controller_epoch: ControllerEpoch(1),
             recovery: 0,
             before: None,
+            reports: Default::default(),
         }
     }
 

@@ -4,26 +4,24 @@
 //! leader, or an unclean one. So this broker writes the partitions' states itself, conditional on their versions, and has
 //! the controller send them. Every controller since Kafka 1.0 does that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::access::{children, get_all, retry};
-use broker_common::zk::json::{self, IsrBefore};
+use broker_common::zk::access::{children, retry};
+use broker_common::zk::json::IsrBefore;
 use broker_common::zk::paths;
 use broker_storage::partition::Withdrawal;
-use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{debug, warn};
 
 use super::LeaderAndIsr;
 use super::event::Write;
-use super::writes::{ops_of, split_into_batches};
+use super::own_writes::{Written, request_assignments, write_states};
+use super::writes::split_into_batches;
 use super::znodes::read_states;
-
-/// Between two checks whether the controller has read the notifications.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Time for the controller's requests to arrive. An earlier offer would ask for them again.
 const DELIVERY_TIME: Duration = Duration::from_millis(250);
@@ -63,7 +61,7 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
         return Decision::Keep;
     };
     let leader_epoch = now.leader_epoch.next();
-    // The last member may have lost power already. This replica then has more (`isr_withdrawal.rs`).
+    // The last member may have lost power already. This replica then has more (`log_election`).
     let has_log = !matches!(offer, Withdrawal::WithoutLog { .. });
     let before = (isr.len() == 1 && has_log).then(|| IsrBefore { leader_epoch, isr: vec![id] });
     Decision::Write(LeaderAndIsr { leader, leader_epoch, isr, before, ..now.clone() })
@@ -100,7 +98,13 @@ pub async fn withdraw(
     }
     let mut written = Vec::new();
     for batch in split_into_batches(writes) {
-        written.extend(write_states(client, &batch).await?);
+        match write_states(client, &batch, &live.iter().copied().collect()).await? {
+            Written::Yes(partitions) | Written::Perhaps(partitions) => written.extend(partitions),
+            // the next offers are decided on the new states
+            Written::No(code) => {
+                debug!("The states of partitions on a full disk are not written: {code:?}")
+            }
+        }
     }
     if let Some(first) = written.first() {
         let partitions = match written.len() {
@@ -120,78 +124,6 @@ pub async fn withdraw(
     Ok(kept)
 }
 
-/// Writes states in one multi with their notification. Returns the partitions whose states may have been written.
-async fn write_states(client: &ZkClient, writes: &[Write]) -> Result<Vec<TopicPartition>, Error> {
-    let states = writes.iter().filter_map(|write| match write {
-        Write::SetState(tp, state, _) => Some((tp.clone(), state.leader)),
-        _ => None,
-    });
-    let (partitions, leaders): (Vec<_>, BTreeSet<_>) = states.unzip();
-    // Java's controller elects no successor for a leader that is named after its death.
-    let is_registered = |id: BrokerId| Op::Check { path: paths::broker_id(id.get()), version: -1 };
-    let mut ops: Vec<Op> = leaders.into_iter().map(is_registered).collect();
-    ops.extend(writes.iter().flat_map(ops_of));
-    let note = json::encode_partitions(partitions.iter().map(|tp| (&*tp.topic, tp.partition)));
-    ops.push(notification(paths::ISR_CHANGES, "isr_change_", note));
-    let mut may_be_written = false;
-    loop {
-        match client.multi(&ops).await {
-            Ok(_) => return Ok(partitions),
-            Err(Error::Multi { code, .. }) if !may_be_written => {
-                // the next offers are decided on the new states
-                debug!("The states of partitions on a full disk are not written: {code:?}");
-                return Ok(Vec::new());
-            }
-            Err(Error::Multi { .. }) => return Ok(partitions),
-            Err(error) if error.is_connection_loss() => may_be_written = true,
-            Err(error) => return Err(error),
-        }
-        pause(POLL_INTERVAL).await;
-    }
-}
-
-/// Has the controller send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
-/// state. It sends that cache to each broker that an event of log directories names.
-async fn request_assignments(client: &ZkClient, changed: &[TopicPartition]) -> Result<(), Error> {
-    let mut unread = children(client, paths::ISR_CHANGES, false).await?;
-    while !unread.is_empty() {
-        pause(POLL_INTERVAL).await;
-        let left = children(client, paths::ISR_CHANGES, false).await?;
-        unread.retain(|name| left.contains(name));
-    }
-    let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for tp in changed {
-        partitions.entry(&tp.topic).or_default().push(tp.partition);
-    }
-    let topics = partitions.keys().map(|topic| paths::topic(topic));
-    let topics = get_all(client, topics.collect(), false).await?;
-    let mut brokers = BTreeSet::new();
-    for (indexes, node) in partitions.values().zip(topics) {
-        let Some(Ok(topic)) = node.map(|(data, _)| json::TopicAssignment::decode(&data)) else {
-            continue;
-        };
-        let assigned = indexes.iter().filter_map(|at| topic.partitions.get(at));
-        brokers.extend(assigned.flat_map(|one| one.replicas.iter().copied()));
-    }
-    let events = brokers.into_iter().map(|broker| {
-        let event = json::encode_log_dir_event(broker);
-        notification(paths::LOG_DIR_EVENTS, "log_dir_event_", event)
-    });
-    let events: Vec<Op> = events.collect();
-    // one more than is needed does no harm
-    retry(|| client.multi(&events)).await.map(drop)
-}
-
-fn notification(parent: &str, prefix: &str, data: Vec<u8>) -> Op {
-    Op::Create {
-        path: format!("{parent}/{prefix}"),
-        data: Some(data.into()),
-        acl: vec![OwnedAcl::OPEN],
-        mode: CreateMode::PersistentSequential,
-        ttl: -1,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -207,6 +139,7 @@ mod tests {
             controller_epoch: ControllerEpoch(7),
             recovery: 0,
             before: None,
+            reports: Default::default(),
         }
     }
 

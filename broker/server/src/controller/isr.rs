@@ -105,6 +105,7 @@ impl Controller {
             controller_epoch: self.rules.epoch,
             recovery: proposal.recovery,
             before: None,
+            reports: Default::default(),
         };
         let holds = (leader, &state.isr, state.recovery)
             == (now.state.leader, &now.state.isr, now.state.recovery);

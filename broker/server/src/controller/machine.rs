@@ -344,6 +344,12 @@ impl Controller {
             controller_epoch: self.rules.epoch,
             recovery: if is_clean { now.state.recovery } else { RECOVERING },
             before,
+            // A leader changes the logs that the reports describe.
+            reports: if leader == NO_LEADER {
+                now.state.reports.clone()
+            } else {
+                Default::default()
+            },
         };
         Some(Write::SetState(tp.clone(), state, now.version))
     }

@@ -13,7 +13,7 @@
 //!   reads the znode and decides again. It starts no decision on a partition while a write of its state is pending.
 //! - Brokers are sent a leader and an ISR only after ZooKeeper has them. So a successor can continue from the znodes alone.
 //! - Each change of the leader raises the leader epoch. A change of the ISR that the leader asks for keeps it.
-//! - A new leader comes from the ISR, unless the topic or an operator allows an unclean election.
+//! - The controller elects from the ISR, unless the topic or an operator allows an unclean election.
 //!
 //! # Design
 //!
@@ -29,7 +29,7 @@
 //! | `election`, `batch`, `changes` | the choice of a leader, the requests of one event, the causes for the history |
 //! | `driver`, `znodes`, `writes`, `writer` | effects, and reads and writes in ZooKeeper |
 //! | `transport`, `channel`, `remote` | requests to all brokers, to one, and to one on another machine |
-//! | `isr_withdrawal`, `full_disk` | a broker takes itself out of ISRs, under any controller |
+//! | `log_election`, `full_disk`, `own_writes` | a broker changes states itself because of its logs, under any controller |
 //!
 //! # Differences from Apache's controller
 //!
@@ -37,8 +37,8 @@
 //!   its partitions get no unclean election. So the quicker failover loses no committed record.
 //! - When the last replicas of a partition die together, all stay in the ISR. Java keeps one. Each had all committed records,
 //!   so the first that returns may lead.
-//! - A broker that has lost power leaves every ISR that has other members, before it registers. So it leads only after it has
-//!   caught up, also under Java's controller.
+//! - A broker whose log may lack records leaves the ISR before it registers. Where that leaves no member, the replicas compare
+//!   their logs, also under Java's controller. An unclean election takes the most complete log that was reported.
 //!
 //! The section "controller" of `broker/ARCHITECTURE.md` covers power cuts, reassignments and the cost of an event.
 
@@ -54,8 +54,9 @@ mod elections;
 mod event;
 pub mod full_disk;
 mod isr;
-pub mod isr_withdrawal;
+pub mod log_election;
 mod machine;
+mod own_writes;
 mod reassignment;
 mod remote;
 pub(crate) mod request;

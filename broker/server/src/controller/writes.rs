@@ -119,6 +119,7 @@ mod tests {
             controller_epoch: ControllerEpoch(3),
             recovery: 0,
             before: None,
+            reports: Default::default(),
         };
         Write::SetState(TopicPartition::new(topic, partition), state, PartitionEpoch(4))
     }

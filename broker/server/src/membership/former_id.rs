@@ -340,6 +340,7 @@ mod tests {
             controller_epoch: ControllerEpoch(1),
             recovery: 0,
             before: None,
+            reports: Default::default(),
         };
         let mut without_log = state.clone();
         assert!(replace_in_state(&mut without_log, 0, 1, false));

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker_common::config::KafkaConfig;
-use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::ids::BrokerId;
 use broker_common::security::TOKEN_CHANGES;
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{access, paths};
 use broker_storage::shard::{BootNotes, IdNotes};
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Interval;
 use tracing::{error, info, warn};
 
@@ -38,10 +38,11 @@ use super::session::{self, Inbox, SessionEvent};
 use super::tokens::TokenChanges;
 use crate::controller::Event;
 use crate::controller::driver::{ActiveController, ControlLoss};
-use crate::controller::isr_withdrawal::{Reason, leave_all_isrs};
+use crate::controller::log_election::{LogElections, Outcome};
 use crate::controller::request::ControllerRequest;
 use crate::service::Broker;
 use crate::service::controller_channels::{Channels, controller_rules};
+use crate::service::local_logs::BrokerLogs;
 
 /// Delay before a controller that had to resign starts again.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
@@ -49,6 +50,9 @@ const RETRY_EVERY: Duration = Duration::from_secs(5);
 /// Delay before a new controller first checks whether the preferred replicas lead
 /// (KafkaController.onControllerFailover).
 const FIRST_BALANCE: Duration = Duration::from_secs(5);
+
+/// Time that a stop gives the last run number, by which the next start notices an older copy of a disk or of ZooKeeper.
+const LAST_RUN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The controller, as this broker knows it.
 enum Controllership {
@@ -97,6 +101,9 @@ pub(crate) struct ClusterMembership {
     pub(crate) client_config: ClientConfig,
     pub(crate) info: BrokerInfo,
     pub(crate) log_dir: PathBuf,
+    pub(crate) logs: Arc<BrokerLogs>,
+    /// used by one step of this task at a time
+    pub(crate) elections: Arc<Mutex<LogElections>>,
     /// until the cluster knows what the logs are worth
     pub(crate) boot: Option<BootNotes>,
     /// until this broker has registered
@@ -161,7 +168,10 @@ impl ClusterMembership {
                 Next::Serve => {
                     let client = self.client.clone();
                     let (broker, info) = (self.broker.clone(), self.info.clone());
+                    let (logs, elections) = (self.logs.clone(), self.elections.clone());
+                    let mut elections = elections.lock().await;
                     tokio::select! {
+                        never = elections.keep(&client, &*logs) => match never {},
                         () = self.serve(&client, &inbox) => {}
                         never = lease_keeper::keep(&broker, &client, &info, &inbox) => match never {},
                     }
@@ -223,35 +233,15 @@ impl ClusterMembership {
     /// it from that.
     async fn leave_isrs_if_unclean(&mut self) -> Option<Seen> {
         let shards = self.broker.shards().clone();
-        let unready = shards.recovery().partitions();
-        let boot = self.boot.as_ref();
-        let reason = match boot.is_some_and(BootNotes::may_lack_records) {
-            true => Some(Reason::MayLackRecords),
-            false if !unready.is_empty() => Some(Reason::Recovers(unready)),
-            false => None,
-        };
-        if let Some(reason) = reason {
-            let shards = shards.clone();
-            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = LeaderEpoch> + Send>> {
-                let shards = shards.clone();
-                Box::pin(async move {
-                    // its end is not known before
-                    shards.recovery().wait_for(&tp).await;
-                    let last = shards.run_on(tp, |hosted| Ok(hosted.last_active_epoch()));
-                    last.await.ok().and_then(Result::ok).unwrap_or(LeaderEpoch::NONE)
-                })
-            };
-            match leave_all_isrs(&self.client, BrokerId(self.broker.id), &reason, &last_epoch).await
-            {
-                Ok(None) => {}
-                Ok(Some((data, session))) => {
-                    return Some(self.identify_id_owner(&data, session).await);
-                }
-                Err(e) if self.client.state().is_alive() => {
-                    return Some(Seen::Refused(e.to_string()));
-                }
-                Err(_) => return Some(Seen::Ended),
+        let outcome =
+            self.elections.lock().await.before_registration(&self.client, &*self.logs).await;
+        match outcome {
+            Ok(Outcome::Ready { missing, begun }) => self.logs.report_missing(&missing, &begun),
+            Ok(Outcome::Taken(data, session)) => {
+                return Some(self.identify_id_owner(&data, session).await);
             }
+            Err(e) if self.client.state().is_alive() => return Some(Seen::Refused(e.to_string())),
+            Err(_) => return Some(Seen::Ended),
         }
         if let Some(boot) = self.boot.take() {
             let note = async move {
@@ -595,6 +585,14 @@ impl ClusterMembership {
     /// Closes the session on a clean shutdown, so that all brokers notice at once. The session's credentials are kept: if
     /// ZooKeeper has stopped first, the close cannot reach it, and it still has the session when both start again.
     async fn leave(&self) {
+        if self.broker.zk.is_connected() {
+            let elections = self.elections.lock().await;
+            let _ = tokio::time::timeout(
+                LAST_RUN_TIMEOUT,
+                elections.advance_run(&self.client, &*self.logs),
+            )
+            .await;
+        }
         self.broker.zk.set(None);
         self.client.close().await;
     }

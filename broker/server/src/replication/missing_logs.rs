@@ -1,56 +1,92 @@
-//! Partitions that the controller assigns to this broker, and that no log directory has.
+//! Assignments of partitions whose logs are missing from this broker's disks, and the record that tells them from new ones.
 
+use std::sync::Arc;
+
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
+use broker_storage::mutants::{self, Mutant};
+use broker_storage::partition::Assignment;
+use broker_storage::shard::Inventory;
 
+use super::fence::AssignedRole;
 use super::replica_manager::ReplicaManager;
 
-/// A partition without a log here.
-#[derive(Debug, Clone)]
-pub(crate) struct MissingLog {
-    pub(crate) partition: TopicPartition,
-    /// the controller has just made this replica
-    pub(crate) is_new: bool,
-    /// this broker is to lead it, or may be elected next
-    pub(crate) leads: bool,
-    /// no other broker is in its ISR
-    pub(crate) is_sole: bool,
-    /// no other broker has a replica
-    pub(crate) has_one_replica: bool,
+/// Answer to an assignment of a partition whose log is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MissingLogAction {
+    /// Another broker leads, so an empty log can catch up with it.
+    Create,
+    /// There is no leader, and the disk may return before there is one. The assignment is accepted and has no effect: Apache's
+    /// controller would send no further one to a replica that has refused.
+    Wait,
+    /// The log would lead or count as in sync. The controller gets the answer for a failed disk. Apache's broker leads it empty.
+    Refuse,
+}
+
+/// Decides on an assignment for broker `id`. Pure.
+pub fn action_for(id: BrokerId, state: &Assignment) -> MissingLogAction {
+    if mutants::is_active(Mutant::MissingLogLeads) {
+        MissingLogAction::Create
+    } else if state.leader == id || state.isr.contains(&id) {
+        MissingLogAction::Refuse
+    } else if state.leader == BrokerId::NONE {
+        MissingLogAction::Wait
+    } else {
+        MissingLogAction::Create
+    }
 }
 
 impl ReplicaManager {
-    /// Partitions that are to be here and have no log yet. A partition in use has a log, even if its folder has been
-    /// removed.
-    pub(crate) async fn missing_logs(&self, request: &LeaderAndIsrRequest) -> Vec<MissingLog> {
-        let logs = self.logs().await;
-        let grouped = request.topic_states.iter().flat_map(|topic| {
-            let states = topic.partition_states.iter();
-            states.map(move |state| (&topic.topic_name, state))
-        });
-        let all = request.ungrouped_partition_states.iter();
-        let all = all.map(|state| (&state.topic_name, state)).chain(grouped);
-        let id = self.id().get();
-        let all = all.map(|(topic, state)| MissingLog {
-            partition: TopicPartition::new(topic, state.partition_index),
-            is_new: state.is_new,
-            leads: state.leader == id || state.leader < 0 && state.isr.contains(&id),
-            is_sole: state.isr == [id],
-            has_one_replica: state.replicas == [id],
-        });
-        let unused = all.filter(|one| self.lock().get(&one.partition).is_none());
-        let unused = unused.map(|one| (one.partition.clone(), one)).collect();
-        let missing = match logs.as_ref() {
-            Some(logs) => logs.filter_without_log(unused).await.unwrap_or_default(),
-            None => Vec::new(),
-        };
-        missing.into_iter().map(|(_, one)| one).collect()
+    /// Decides whether a log may be opened for this assignment.
+    pub(super) fn action_before_opening(&self, assigned: &AssignedRole) -> MissingLogAction {
+        match self.inventory().is_some_and(|inventory| inventory.is_missing(&assigned.partition)) {
+            true => action_for(self.id(), &assigned.state),
+            false => MissingLogAction::Create,
+        }
     }
 
-    /// Whether a log directory had no partition when this broker started: its disk may not be mounted, or it belongs to
-    /// another broker.
-    pub(crate) async fn has_begun_with_empty_dir(&self) -> bool {
+    /// Returns those of these partitions whose logs the start has not opened.
+    pub(super) async fn filter_unloaded<'a>(
+        &self,
+        partitions: impl Iterator<Item = &'a TopicPartition>,
+    ) -> Vec<TopicPartition> {
         let logs = self.logs().await;
-        logs.as_ref().is_some_and(|logs| logs.has_begun_with_empty_dir())
+        let is_loaded =
+            |partition| logs.as_ref().is_some_and(|logs| logs.loaded_topic_id(partition).is_some());
+        partitions.filter(|partition| !is_loaded(partition)).cloned().collect()
+    }
+
+    /// Applies [`Inventory::add`] or [`Inventory::remove`], on a thread that may wait for the disk.
+    pub(super) async fn update_inventory(
+        &self,
+        change: fn(&Inventory, &[TopicPartition]),
+        partitions: Vec<TopicPartition>,
+    ) {
+        if let Some(inventory) = self.inventory().filter(|_| !partitions.is_empty()).map(Arc::clone)
+        {
+            let _ = tokio::task::spawn_blocking(move || change(&inventory, &partitions)).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_log_is_created_only_as_a_follower_outside_the_isr() {
+        let action = |leader, isr: &[i32]| {
+            let state = Assignment {
+                leader: BrokerId(leader),
+                isr: BrokerId::list(isr),
+                ..Assignment::default()
+            };
+            action_for(BrokerId(1), &state)
+        };
+        assert_eq!(action(2, &[2]), MissingLogAction::Create);
+        assert_eq!(action(-1, &[]), MissingLogAction::Wait);
+        for (leader, isr) in [(1, &[1][..]), (-1, &[1]), (2, &[2, 1])] {
+            assert_eq!(action(leader, isr), MissingLogAction::Refuse);
+        }
     }
 }

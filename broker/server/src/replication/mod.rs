@@ -45,7 +45,7 @@ pub(crate) mod fetchers;
 mod followers;
 mod lag_diagnosis;
 mod log_dirs;
-pub(crate) mod missing_logs;
+pub mod missing_logs;
 mod offset_queries;
 pub mod replica_manager;
 pub mod sim;

@@ -4,14 +4,15 @@
 //!
 //! The shards know the leaders. The [`Fence`] knows which requests count.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogConfig, LogError, file};
+use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::Assignment;
-use broker_storage::shard::{LogManager, Partition, Role, ShardGone, Shards};
+use broker_storage::shard::{Inventory, LogManager, Partition, Role, ShardGone, Shards};
 use proto::kafka::messages::leader_and_isr::{
     LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
 };
@@ -25,6 +26,7 @@ use tracing::{error, info, warn};
 
 use super::fence::{AssignedRole, AssignmentAction, Fence, Reassigned, StopOrder, log_other_topic};
 use super::fetchers::{Fetchers, Following};
+use super::missing_logs::MissingLogAction;
 
 /// Notified when this broker begins or ceases to lead a partition, for the coordinators.
 pub trait LeadershipListener: Send + Sync {
@@ -47,6 +49,9 @@ pub struct ReplicaManager {
     changing: tokio::sync::Mutex<()>,
     listeners: OnceLock<Vec<Box<dyn LeadershipListener>>>,
     fetchers: OnceLock<Fetchers>,
+    inventory: OnceLock<Arc<Inventory>>,
+    /// see [`TakenRole::is_withheld`]
+    withheld: Mutex<BTreeSet<TopicPartition>>,
     /// a full disk has refused the log of a partition, whose assignment is deferred
     out_of_space: Notify,
 }
@@ -61,6 +66,8 @@ impl ReplicaManager {
             changing: tokio::sync::Mutex::default(),
             listeners: OnceLock::new(),
             fetchers: OnceLock::new(),
+            inventory: OnceLock::new(),
+            withheld: Mutex::default(),
             out_of_space: Notify::new(),
         }
     }
@@ -68,6 +75,37 @@ impl ReplicaManager {
     /// Partitions that others lead are fetched by these; once, before requests are served.
     pub(crate) fn fetch_with(&self, fetchers: Fetchers) {
         let _ = self.fetchers.set(fetchers);
+    }
+
+    /// Records the logs in this inventory from now on. Called once, before requests are served.
+    pub(crate) fn set_inventory(&self, inventory: Arc<Inventory>) {
+        let _ = self.inventory.set(inventory);
+    }
+
+    pub(super) fn inventory(&self) -> Option<&Arc<Inventory>> {
+        self.inventory.get()
+    }
+
+    fn withheld(&self) -> std::sync::MutexGuard<'_, BTreeSet<TopicPartition>> {
+        self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Partitions that this broker does not lead although it was told to, because their logs have later epochs.
+    pub(crate) fn withheld_partitions(&self) -> Vec<TopicPartition> {
+        self.withheld().iter().cloned().collect()
+    }
+
+    /// Whether the start has opened the folder of a topic with another id for each of these partitions.
+    pub(crate) async fn are_of_other_topics(
+        &self,
+        partitions: &[(TopicPartition, Option<Uuid>)],
+    ) -> Vec<bool> {
+        let logs = self.logs.read().await;
+        let differs = |(partition, id): &(TopicPartition, Option<Uuid>)| {
+            let stored = logs.as_ref().and_then(|logs| logs.loaded_topic_id(partition)?);
+            stored.zip(*id).is_some_and(|(stored, id)| stored != id.to_string())
+        };
+        partitions.iter().map(differs).collect()
     }
 
     /// None where this broker fetches nothing: in tests of other parts.
@@ -148,12 +186,10 @@ impl ReplicaManager {
         self.lock().accept_controller(epoch)
     }
 
-    /// Takes the roles that the controller assigns, but for the partitions whose logs are `lost`: those count as on a failed
-    /// disk.
+    /// Takes the roles that the controller assigns.
     pub async fn apply_leader_and_isr(
         &self,
         request: &LeaderAndIsrRequest,
-        lost: &HashSet<TopicPartition>,
         config: &ConfigOf<'_>,
     ) -> LeaderAndIsrResponse {
         let _changing = self.changing.lock().await;
@@ -172,7 +208,7 @@ impl ReplicaManager {
             ..LeaderAndIsrPartitionError::default()
         });
         let mut errors: Vec<_> = errors.collect();
-        let codes = self.assign_roles(all, lost, config, false).await;
+        let codes = self.assign_roles(all, config, false).await;
         for (error, code) in errors.iter_mut().zip(codes) {
             error.error_code = code;
         }
@@ -206,7 +242,7 @@ impl ReplicaManager {
             return;
         }
         let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
-        self.assign_roles(due, &HashSet::new(), config, true).await;
+        self.assign_roles(due, config, true).await;
         // changes of configurations have passed them by meanwhile
         let configs = partitions.into_iter().map(|partition| {
             let config = config(&partition.topic);
@@ -223,7 +259,6 @@ impl ReplicaManager {
     async fn assign_roles(
         &self,
         all: Vec<AssignedRole>,
-        lost: &HashSet<TopicPartition>,
         config: &ConfigOf<'_>,
         is_retry: bool,
     ) -> Vec<ErrorCode> {
@@ -232,18 +267,21 @@ impl ReplicaManager {
         for (at, assigned) in all.into_iter().enumerate() {
             let meaning = self.lock().check(&assigned);
             match meaning {
-                Ok(AssignmentAction::Opens) if lost.contains(&assigned.partition) => {
-                    codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
-                }
-                Ok(AssignmentAction::Opens) => to_open.push((at, assigned)),
+                Ok(AssignmentAction::Opens) => match self.action_before_opening(&assigned) {
+                    MissingLogAction::Create => to_open.push((at, assigned)),
+                    MissingLogAction::Wait => {}
+                    MissingLogAction::Refuse => codes[at] = ErrorCode::KAFKA_STORAGE_ERROR,
+                },
                 Ok(AssignmentAction::Changes) => taken.push((at, assigned)),
                 Ok(AssignmentAction::Repeats) => repeated.push((at, assigned.partition)),
                 Err(code) => codes[at] = code,
             }
         }
         self.answer_repeated(repeated, &mut codes).await;
+        let created = self.filter_unloaded(to_open.iter().map(|(_, one)| &one.partition)).await;
         let opening = to_open.iter().map(|(_, one)| self.open(one, config, is_retry));
         let opened = join_bounded(opening.collect()).await;
+        self.update_inventory(Inventory::add, created).await;
         for ((at, assigned), opened) in to_open.into_iter().zip(opened) {
             match opened {
                 Ok(true) => taken.push((at, assigned)),
@@ -263,9 +301,16 @@ impl ReplicaManager {
             return codes;
         };
         let mut following = Vec::new();
-        for ((at, assigned), became) in taken.into_iter().zip(became) {
+        for ((at, mut assigned), became) in taken.into_iter().zip(became) {
+            self.withheld().remove(&assigned.partition);
             match became {
-                Ok(led) => following.push(self.record_role(assigned, led)),
+                Ok(TakenRole { has_led, is_withheld }) => {
+                    if is_withheld {
+                        self.withheld().insert(assigned.partition.clone());
+                        assigned.state.leader = BrokerId::NONE;
+                    }
+                    following.push(self.record_role(assigned, has_led));
+                }
                 Err(e) => {
                     error!("{} cannot take its role: {e}", assigned.partition);
                     codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
@@ -385,6 +430,11 @@ impl ReplicaManager {
         if let Some(logs) = self.logs.read().await.as_ref().filter(|_| deleted) {
             logs.forget_deleted().await;
         }
+        let done = stopped.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE);
+        let done: Vec<&StopOrder> = done.map(|(one, _)| one).collect();
+        self.withheld().retain(|partition| done.iter().all(|one| one.partition != *partition));
+        let gone = done.iter().filter(|one| one.delete).map(|one| one.partition.clone()).collect();
+        self.update_inventory(Inventory::remove, gone).await;
         let errors = stopped.into_iter().zip(codes);
         let errors = errors.map(|(one, error_code)| StopReplicaPartitionError {
             topic_name: Str::from(&*one.partition.topic),
@@ -444,12 +494,22 @@ impl ReplicaManager {
     }
 }
 
-/// On the shard's thread. Whether the partition was led here before, without a break if it is led on.
+/// Result of [`apply_role`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TakenRole {
+    /// The partition was led here before, without a break if it is led on.
+    pub has_led: bool,
+    /// The partition has no leader, although this broker was told to lead. Its log has a later epoch than the assignment, and
+    /// leading would erase that sign of an older ZooKeeper. `controller/log_election` raises the epoch.
+    pub is_withheld: bool,
+}
+
+/// Gives a partition its role. Runs on the shard's thread.
 pub fn apply_role(
     partition: &mut Partition,
     id: BrokerId,
     state: &Assignment,
-) -> Result<bool, LogError> {
+) -> Result<TakenRole, LogError> {
     let led = matches!(partition.role(), Role::Leader(_));
     // the controller replaces a leader on a failed disk: requests that wait there go to the new leader
     if let Err(error) = partition.log.check_usable() {
@@ -457,6 +517,14 @@ pub fn apply_role(
             partition.become_follower(state);
         }
         return Err(error);
+    }
+    let taken = |has_led| Ok(TakenRole { has_led, is_withheld: false });
+    if state.leader == id
+        && partition.log.latest_epoch() > Some(state.leader_epoch)
+        && !mutants::is_active(Mutant::TrustOlderZooKeeper)
+    {
+        partition.become_follower(&Assignment { leader: BrokerId::NONE, ..state.clone() });
+        return Ok(TakenRole { has_led: led, is_withheld: true });
     }
     if state.leader == id {
         partition.become_leader(state)?;
@@ -467,12 +535,12 @@ pub fn apply_role(
         );
         // if an epoch was skipped, the coordinators reload the partition
         let Role::Leader(leader) = partition.role() else {
-            return Ok(led);
+            return taken(led);
         };
-        return Ok(led && leader.since() < state.leader_epoch);
+        return taken(led && leader.since() < state.leader_epoch);
     }
     partition.become_follower(state);
-    Ok(led)
+    taken(led)
 }
 
 #[cfg(test)]
@@ -515,10 +583,9 @@ mod tests {
         let replicas = ReplicaManager::new(BrokerId(1), logs.shards().clone(), Some(logs));
         let config = |_: &str| LogConfig::default();
         let (old, new) = (assigned(1), assigned(2));
-        let lost = HashSet::new();
         let answers = tokio::join!(
-            replicas.apply_leader_and_isr(&old, &lost, &config),
-            replicas.apply_leader_and_isr(&new, &lost, &config),
+            replicas.apply_leader_and_isr(&old, &config),
+            replicas.apply_leader_and_isr(&new, &config),
         );
         let [first, second] = [answers.0, answers.1].map(|answer| {
             let errors = answer.topics.into_iter().flat_map(|t| t.partition_errors);
@@ -530,22 +597,5 @@ mod tests {
         // an equal leader epoch is nothing new
         assert_eq!(second, [ErrorCode::STALE_CONTROLLER_EPOCH]);
         assert_eq!(replicas.leader_count(), 50);
-    }
-
-    #[tokio::test]
-    async fn partition_whose_folder_is_removed_is_not_recreated() {
-        let dir = tempfile::tempdir().unwrap();
-        let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
-        let settings = LogManagerSettings::default();
-        let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
-        let replicas = ReplicaManager::new(BrokerId(1), logs.shards().clone(), Some(logs));
-        let request = assigned(1);
-        assert_eq!(replicas.missing_logs(&request).await.len(), 50);
-        let lost = HashSet::from([TopicPartition::new("t", 8)]);
-        replicas.apply_leader_and_isr(&request, &lost, &|_: &str| LogConfig::default()).await;
-        std::fs::remove_dir_all(dir.path().join("t-7")).unwrap();
-        let missing = replicas.missing_logs(&request).await;
-        let missing = missing.iter().map(|one| one.partition.partition);
-        assert_eq!(missing.collect::<Vec<_>>(), [8]);
     }
 }

@@ -1,7 +1,6 @@
 //! Fetchers with a leader that answers what the test wants.
 #![allow(clippy::disallowed_methods, reason = "a test plays the leader")]
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -167,9 +166,7 @@ async fn assign(replicas: &ReplicaManager, partitions: i32, leader_epoch: i32) {
         ..Default::default()
     };
     let request = LeaderAndIsrRequest { topic_states: vec![topic], ..Default::default() };
-    let answer = replicas
-        .apply_leader_and_isr(&request, &HashSet::new(), &|_: &str| LogConfig::default())
-        .await;
+    let answer = replicas.apply_leader_and_isr(&request, &|_: &str| LogConfig::default()).await;
     let errors = &answer.topics[0].partition_errors;
     assert!(errors.iter().all(|one| one.error_code == ErrorCode::NONE));
 }

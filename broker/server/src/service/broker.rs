@@ -2,7 +2,7 @@
 //! its own beyond handing a request to the part that it concerns.
 #![allow(clippy::disallowed_methods, reason = "gives handlers the time of day")]
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -25,7 +25,7 @@ use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetad
 use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto_security::tls::Acceptor;
 use proto_status::page::curves::Curves;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tracing::warn;
 
 use super::access_control::AccessControl;
@@ -55,8 +55,6 @@ pub struct Broker {
     pub(super) group_support: GroupSupport,
     /// czxid of the registration; -1 before the first
     epoch: AtomicI64,
-    /// of the first registration of this process
-    first_epoch: OnceLock<BrokerEpoch>,
     /// open once there was a registration
     pub(crate) registered: Latch,
     pub(crate) lease: Arc<SharedLease>,
@@ -98,8 +96,8 @@ pub struct Broker {
     pub(crate) logged_why_topics_wait: AtomicBool,
     /// brokers that are not alive, and that a log line has named because groups wait for them
     pub(crate) logged_dead_coordinators: Mutex<BTreeSet<i32>>,
-    /// partitions whose missing logs a log line has named
-    pub(super) reported_lost_logs: Mutex<HashSet<TopicPartition>>,
+    /// notified after each LeaderAndIsr and UpdateMetadata
+    pub(super) roles_changed: Notify,
     pub(crate) membership: mpsc::Sender<ControllerRequest>,
 }
 
@@ -133,7 +131,6 @@ impl Broker {
             reconfigured: watch::Sender::new(()),
             topic_overrides: ArcSwap::default(),
             epoch: AtomicI64::new(-1),
-            first_epoch: OnceLock::new(),
             metadata: MetadataCache::default(),
             registered: Latch::default(),
             cluster_known: Latch::default(),
@@ -151,7 +148,7 @@ impl Broker {
             logged_why_transactions_wait: AtomicBool::new(false),
             logged_why_topics_wait: AtomicBool::new(false),
             logged_dead_coordinators: Mutex::default(),
-            reported_lost_logs: Mutex::default(),
+            roles_changed: Notify::new(),
             membership,
         }
     }
@@ -313,13 +310,7 @@ impl Broker {
 
     pub(crate) fn set_epoch(&self, epoch: BrokerEpoch) {
         self.epoch.store(epoch.get(), Ordering::Release);
-        let _ = self.first_epoch.set(epoch);
         self.registered.open();
-    }
-
-    /// The broker epoch of this process's first registration.
-    pub(super) fn first_epoch(&self) -> BrokerEpoch {
-        self.first_epoch.get().copied().unwrap_or(BrokerEpoch::NONE)
     }
 
     /// Whether this broker believes to be the controller.
@@ -342,18 +333,16 @@ impl Broker {
         if wait_ms > 0 {
             tokio::time::sleep(std::time::Duration::from_millis(wait_ms)).await;
         }
-        let missing = self.replicas.missing_logs(request).await;
         // no request brings a new topic's configuration
-        let topics: BTreeSet<&Arc<str>> = missing.iter().map(|one| &one.partition.topic).collect();
-        for topic in topics {
+        let assigned = crate::replication::fence::AssignedRole::from_request(request);
+        let new =
+            assigned.iter().map(|one| &one.partition).filter(|one| !self.replicas.is_hosted(one));
+        for topic in new.map(|one| &one.topic).collect::<BTreeSet<_>>() {
             self.read_topic_overrides(topic).await;
         }
-        let lost = self.lost_logs(&missing).await;
-        let response = self
-            .replicas
-            .apply_leader_and_isr(request, &lost, &|topic| self.log_config(topic))
-            .await;
-        self.report_missing_logs(&missing, &lost);
+        let response =
+            self.replicas.apply_leader_and_isr(request, &|topic| self.log_config(topic)).await;
+        self.roles_changed.notify_one();
         if response.error_code == ErrorCode::NONE {
             lease.with(|lease, _| lease.on_leader_and_isr(BrokerEpoch(request.broker_epoch)));
         }
@@ -368,6 +357,7 @@ impl Broker {
         loop {
             left.mark_unchanged();
             self.replicas.assign_deferred(&config).await;
+            self.roles_changed.notify_one();
             tokio::select! {
                 Ok(()) = left.changed() => {}
                 () = self.replicas.wait_for_refused_log() => tokio::time::sleep(RETRY_INTERVAL).await,
@@ -403,6 +393,7 @@ impl Broker {
         let before = self.metadata.load_full();
         let deleted = self.metadata.update(request);
         let image = self.metadata.load_full();
+        self.roles_changed.notify_one();
         self.lease.with(|lease, _| {
             lease.on_update_metadata();
             lease.forget_proposals(|tp| {

@@ -11,7 +11,7 @@
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
 //! | `full_disk` | replicas on a full disk leave their ISRs |
-//! | `lost_logs` | partitions whose logs are on no disk here |
+//! | `local_logs` | the logs here, for the elections by logs |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
 //! | `shares`, `share_states` | the driver of share groups, and its calls to their coordinators |
@@ -32,7 +32,7 @@ mod group_support;
 pub(crate) mod inquiry;
 mod isr_report;
 pub(crate) mod isr_sender;
-mod lost_logs;
+pub(crate) mod local_logs;
 mod metadata_report;
 pub(crate) mod share_states;
 pub(crate) mod shared_lease;

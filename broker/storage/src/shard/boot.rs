@@ -2,7 +2,8 @@
 //! machine ends, only what was synced. So each log directory has a note of the boot in which its logs were last known whole:
 //! a start that finds neither that boot nor the mark of a clean shutdown comes after a power cut, or finds another disk.
 //! A directory that fails loses its note: the kernel may have dropped what it could not write. A disk that was unplugged keeps
-//! its note, so the note also identifies the disk's attachment.
+//! its note, so the note also identifies the disk's attachment. A copy of a directory has its note too, so the note also has
+//! the time at which the directory's lock file was created.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,7 +25,8 @@ pub struct BootNotes {
     due: Vec<PathBuf>,
     /// directories that have failed since
     failed: watch::Receiver<BTreeSet<PathBuf>>,
-    may_lack_records: bool,
+    /// directories whose logs may have lost what was not synced
+    unsynced: Vec<PathBuf>,
 }
 
 /// The id of this boot, or an empty string where the system has none.
@@ -33,12 +35,21 @@ pub fn boot_id() -> String {
     boot.trim().to_owned()
 }
 
-/// The note that `dir` gets now. It is empty without a boot id: then every boot is another one.
-fn current_note(dir: &Path) -> String {
+/// The boot and the attachment of the disk. It is empty without a boot id: then every boot is another one.
+fn current_boot(dir: &Path) -> String {
     let boot = boot_id();
     match attachment_id(dir) {
         Some(attachment) if !boot.is_empty() => format!("{boot} {attachment}"),
         _ => boot,
+    }
+}
+
+/// The note that `dir` gets now.
+fn current_note(dir: &Path) -> String {
+    let created = std::fs::metadata(dir.join(".lock")).and_then(|lock| lock.created());
+    match created.ok().and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok()) {
+        Some(created) => format!("{}\n{}", current_boot(dir), created.as_nanos()),
+        None => current_boot(dir),
     }
 }
 
@@ -51,8 +62,10 @@ fn attachment_id(dir: &Path) -> Option<u64> {
 
 /// Whether neither the machine has ended nor the disk was unplugged since the logs of this directory were last known whole.
 pub(super) fn is_same_boot(dir: &Path) -> io::Result<bool> {
-    let note = current_note(dir);
-    Ok(!note.is_empty() && checkpoint::read_boot(dir)?.is_some_and(|noted| noted == note))
+    // Earlier releases wrote only the first line.
+    let boot = current_boot(dir);
+    let is_current = |noted: String| noted == boot || noted == current_note(dir);
+    Ok(!boot.is_empty() && checkpoint::read_boot(dir)?.is_some_and(is_current))
 }
 
 /// Takes the note of a directory that has failed away. A disk that accepts no writes keeps the note and blocks the thread
@@ -70,14 +83,14 @@ pub(super) fn remove_boot_note(dir: PathBuf) {
 impl BootNotes {
     /// To be called before the logs are loaded, which takes the marks of a clean shutdown away.
     pub fn read(dirs: &LogDirs) -> io::Result<Self> {
-        let (mut due, mut may_lack_records) = (Vec::new(), false);
+        let (mut due, mut unsynced) = (Vec::new(), Vec::new());
         for dir in dirs.paths() {
             if !is_same_boot(dir)? {
-                may_lack_records |= !checkpoint::was_clean_shutdown(dir);
+                unsynced.extend((!checkpoint::was_clean_shutdown(dir)).then(|| dir.to_owned()));
                 due.push(dir.to_owned());
             }
         }
-        Ok(Self { due, failed: watch::channel(BTreeSet::new()).1, may_lack_records })
+        Ok(Self { due, failed: watch::channel(BTreeSet::new()).1, unsynced })
     }
 
     /// Directories that fail get no note.
@@ -85,13 +98,8 @@ impl BootNotes {
         self.failed = failed;
     }
 
-    /// Ignores the notes, because the directories belonged to another broker or to none.
-    pub fn assume_lost_records(&mut self) {
-        self.may_lack_records = true;
-    }
-
-    pub fn may_lack_records(&self) -> bool {
-        self.may_lack_records
+    pub fn may_lack_records(&self, dir: &Path) -> bool {
+        self.unsynced.iter().any(|one| one == dir)
     }
 
     /// The logs are whole, or the cluster knows that they are not.
@@ -119,25 +127,31 @@ mod tests {
     #[test]
     fn records_may_be_lost_after_reboot_or_unplugged_disk() {
         let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("logs");
+        let path = folder.path().canonicalize().unwrap().join("logs");
         let notes =
             || BootNotes::read(&LogDirs::open(std::slice::from_ref(&path)).unwrap()).unwrap();
         let new = notes();
-        assert!(new.may_lack_records(), "a new disk has nothing");
-        assert!(notes().may_lack_records(), "and the cluster does not know yet");
+        assert!(new.may_lack_records(&path), "a new disk has nothing");
+        assert!(notes().may_lack_records(&path), "and the cluster does not know yet");
         new.write().unwrap();
-        assert!(!notes().may_lack_records(), "a process was killed");
+        assert!(!notes().may_lack_records(&path), "a process was killed");
+        if std::fs::metadata(&path).unwrap().created().is_ok() {
+            checkpoint::write_boot(&path, &format!("{}\n1", current_boot(&path))).unwrap();
+            assert!(notes().may_lack_records(&path), "it is a copy of the directory");
+        }
+        checkpoint::write_boot(&path, &current_boot(&path)).unwrap();
+        assert!(!notes().may_lack_records(&path), "an earlier release was killed");
         checkpoint::write_boot(&path, &format!("{} 0", boot_id())).unwrap();
-        assert!(notes().may_lack_records(), "its disk was unplugged");
+        assert!(notes().may_lack_records(&path), "its disk was unplugged");
         checkpoint::write_boot(&path, "another boot").unwrap();
-        assert!(notes().may_lack_records());
+        assert!(notes().may_lack_records(&path));
         checkpoint::write_clean_shutdown(&path, BrokerEpoch(1)).unwrap();
         let stopped = notes();
-        assert!(!stopped.may_lack_records());
+        assert!(!stopped.may_lack_records(&path));
         stopped.write().unwrap();
         assert!(checkpoint::take_clean_shutdown(&path).unwrap());
-        assert!(!notes().may_lack_records(), "killed after a clean start");
+        assert!(!notes().may_lack_records(&path), "killed after a clean start");
         checkpoint::forget_boot(&path).unwrap();
-        assert!(notes().may_lack_records(), "its disk has failed");
+        assert!(notes().may_lack_records(&path), "its disk has failed");
     }
 }

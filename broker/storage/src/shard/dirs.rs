@@ -248,9 +248,9 @@ impl LogDirs {
         dirs.any(|(path, meta)| meta.broker_id == Some(broker_id) && has_partitions(path))
     }
 
-    /// Whether one of these directories has no partitions.
-    pub fn has_empty_dir(&self) -> bool {
-        self.paths().any(|path| !has_partitions(path))
+    /// The broker id in a directory's `meta.properties`.
+    pub fn broker_id_in(&self, dir: &Path) -> Option<i32> {
+        self.dirs.iter().find(|(path, _)| path == dir)?.1.broker_id
     }
 
     /// Compares with the configured broker id (negative: none configured); returns the one to use,
@@ -350,7 +350,6 @@ impl LogDirs {
             meta.cluster_id.as_deref() != Some(cluster_id) || meta.broker_id != Some(broker_id)
         };
         let due = self.dirs.iter().filter(|(_, meta)| differs(meta));
-        let is_new_broker = due.clone().any(|(_, meta)| meta.broker_id != Some(broker_id));
         let notes = due.map(|(path, meta)| {
             let mut meta = meta.clone();
             meta.cluster_id = Some(cluster_id.to_owned());
@@ -358,7 +357,7 @@ impl LogDirs {
             meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
             (path.join(META), meta.to_text())
         });
-        IdNotes { notes: notes.collect(), is_new_broker }
+        IdNotes { notes: notes.collect() }
     }
 }
 
@@ -366,8 +365,6 @@ impl LogDirs {
 #[derive(Debug, Clone)]
 pub struct IdNotes {
     notes: Vec<(PathBuf, String)>,
-    /// a directory was not this broker's before
-    pub is_new_broker: bool,
 }
 
 impl IdNotes {

@@ -83,7 +83,6 @@ pub struct LogManager {
     events: mpsc::Sender<Event>,
     control: Option<JoinHandle<()>>,
     flusher: Option<JoinHandle<()>>,
-    has_begun_with_empty_dir: bool,
 }
 
 /// The log directories and how many partitions each has.
@@ -109,7 +108,6 @@ impl LogManager {
         config: impl Fn(&str) -> LogConfig + Sync,
     ) -> Result<Self, StartError> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let has_begun_with_empty_dir = log_dirs.has_empty_dir();
         let (events, inbox) = mpsc::channel();
         let (flushes, flusher) = flusher::start(settings.syncs_first)?;
         let flush_times = Arc::<Latency>::default();
@@ -175,20 +173,7 @@ impl LogManager {
             }
             let _ = events.send(Event::RemoveCopy(copy));
         }
-        Ok(Self {
-            shards,
-            dirs,
-            moves,
-            events,
-            control: Some(control),
-            flusher: Some(flusher),
-            has_begun_with_empty_dir,
-        })
-    }
-
-    /// Whether a log directory had no partition at the start.
-    pub fn has_begun_with_empty_dir(&self) -> bool {
-        self.has_begun_with_empty_dir
+        Ok(Self { shards, dirs, moves, events, control: Some(control), flusher: Some(flusher) })
     }
 
     /// Interface for handlers.
@@ -306,24 +291,9 @@ impl LogManager {
         answer.await.map_err(|_| ShardGone)
     }
 
-    /// Returns the partitions out of these that have no log here.
-    pub async fn filter_without_log<T: Send + 'static>(
-        &self,
-        mut partitions: Vec<(TopicPartition, T)>,
-    ) -> Result<Vec<(TopicPartition, T)>, ShardGone> {
-        {
-            let loaded = self.dirs.loaded();
-            partitions.retain(|(partition, _)| !loaded.contains_key(partition));
-        }
-        if partitions.is_empty() {
-            return Ok(partitions);
-        }
-        let dirs = self.dirs.clone();
-        let look = move || {
-            partitions.retain(|(partition, _)| dirs.dir_of(&partition.to_string()).is_none());
-            partitions
-        };
-        run_blocking(look).await
+    /// The topic id of a log that the start has opened and no request has claimed yet. The inner `None`: its folder has no id.
+    pub fn loaded_topic_id(&self, partition: &TopicPartition) -> Option<Option<String>> {
+        self.dirs.loaded().get(partition).cloned()
     }
 
     /// Whether the start has opened this log, for a topic with this id: then [`Self::create`] has nothing to do. Says so

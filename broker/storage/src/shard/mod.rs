@@ -34,6 +34,7 @@ mod dirs;
 mod each_partition;
 mod fetch_wait;
 mod flusher;
+mod inventory;
 mod load;
 mod manager;
 mod moves;
@@ -63,6 +64,7 @@ pub use command::{
 pub use context::{IsrEvent, RequestedIsrChange};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
 pub use each_partition::RunBy;
+pub use inventory::{DirFacts, Holding, Inventory, Survey};
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use recovery::Recovery;

@@ -10,7 +10,9 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
-use broker_common::names::{RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING};
+use broker_common::names::{
+    INVENTORY, RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING, RESTORED_INVENTORY,
+};
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
 use proto_runtime::format::local_time::LocalTime;
@@ -157,6 +159,7 @@ fn execute(
         }
         let seal = || {
             write_synced(&copying.join(LOG_STARTS), log_starts.as_bytes())?;
+            write_synced(&copying.join(INVENTORY), RESTORED_INVENTORY.as_bytes())?;
             sync_and_hand_over(&copying, &fs::metadata(to)?)?;
             fs::rename(&copying, &copied)?;
             folders::sync(to)
@@ -169,7 +172,7 @@ fn execute(
 /// Removes the partitions that an interrupted restore with other options has copied.
 fn remove_unchosen(copying: &Path, chosen: &Chosen<'_>) -> io::Result<()> {
     for name in entry_names(copying)? {
-        if name != LOG_STARTS && !chosen.contains_key(&name) {
+        if name != LOG_STARTS && name != INVENTORY && !chosen.contains_key(&name) {
             fs::remove_dir_all(copying.join(name))?;
         }
     }

@@ -1,5 +1,6 @@
 //! `broker` as a process, alone and next to Apache's Kafka.
 
+mod accidents;
 mod acls;
 mod admin;
 mod alerts;

@@ -227,6 +227,14 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
     let first = partitions.find(|one| health(one) == Health::Leaderless);
     let names = partition_names(facts, |_, one| health(one) == Health::Leaderless);
     let found = names.zip(first).map(|(names, first)| {
+        if first.in_sync.is_empty() {
+            let sentence = format!(
+                "no leader: {names}. No replica is known to have all records, so the election waits for a broker or its disk"
+            );
+            let address = facts.broker_address();
+            let command = format!("kafka-why.sh --bootstrap-server {address} names that broker: start it with its own disk");
+            return Rule::Leaderless.error(sentence, command);
+        }
         let sentence =
             format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
         let start = start_command(facts, Kind::Broker);

@@ -243,6 +243,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ("min-one", |f| settings(f).min_in_sync = 1, "one disk alone"),
     ("leaderless", |f| test_topic(f).partitions[0].leader = -1, "no leader: test-0"),
     (
+        "leaderless",
+        |f| {
+            let partition = &mut test_topic(f).partitions[0];
+            (partition.leader, partition.in_sync) = (-1, Vec::new());
+        },
+        "the election waits for a broker or its disk",
+    ),
+    (
         "isr",
         |f| test_topic(f).partitions[0].in_sync = vec![1, 2],
         "not all replicas are in sync: test-0",

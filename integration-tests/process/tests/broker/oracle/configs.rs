@@ -33,6 +33,7 @@ const OWN: &[&str] = &[
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
     "lost.partitions.start.empty",
+    "unclean.recovery.timeout.ms",
     "new.group.protocols.enable",
     "authorizer.dry.run",
     "ssl.allow.weak.certificates",

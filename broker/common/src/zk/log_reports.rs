@@ -1,0 +1,149 @@
+//! What brokers tell each other about their logs through ZooKeeper. Pure. Apache's brokers ignore both values.
+
+use serde_json::{Value, json};
+
+use super::json::{int, ints};
+use crate::ids::{BrokerId, LeaderEpoch};
+
+/// The content of `/brokers/log_dirs/ID`: the number that the broker last wrote into each of its log directories.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RunRecord {
+    pub run: u64,
+    pub log_dirs: Vec<String>,
+}
+
+impl RunRecord {
+    pub fn encode(&self) -> Vec<u8> {
+        json!({ "version": 1, "run": self.run, "log_dirs": self.log_dirs }).to_string().into_bytes()
+    }
+
+    pub fn decode(data: &[u8]) -> Option<Self> {
+        let json: Value = serde_json::from_slice(data).ok()?;
+        let dirs = json.get("log_dirs")?.as_array()?.iter();
+        let log_dirs = dirs.map(|dir| dir.as_str().map(str::to_owned)).collect::<Option<_>>()?;
+        Some(Self { run: json.get("run")?.as_u64()?, log_dirs })
+    }
+}
+
+/// How much a log may have lost, from nothing to any amount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Condition {
+    /// It has every record that its broker wrote to it.
+    Whole,
+    /// Its machine has lost power, so the records that were not synced may be gone.
+    Unsynced,
+    /// It is an older copy, or it was begun again.
+    Older,
+}
+
+impl Condition {
+    const NAMES: [(Self, &str); 3] =
+        [(Self::Whole, "whole"), (Self::Unsynced, "unsynced"), (Self::Older, "older")];
+}
+
+/// Where a log ends. The derived order is that of completeness.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// The leader epoch of the last record, or [`LeaderEpoch::NONE`].
+    pub epoch: LeaderEpoch,
+    pub end: i64,
+}
+
+impl Position {
+    pub const EMPTY: Self = Self { epoch: LeaderEpoch::NONE, end: 0 };
+}
+
+/// What one broker reports about its log of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Report {
+    Present(Condition, Position),
+    /// No disk of the broker has the log. If the broker left the ISR for that reason, a disk with this run number has it whole.
+    Missing {
+        run: Option<u64>,
+    },
+}
+
+/// The field `log_reports` of a partition's state. Only a state without a leader has it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LogReports {
+    /// The members of the ISR when the first of them left it because of its log.
+    pub last_isr: Vec<BrokerId>,
+    /// In the order of the ids.
+    pub logs: Vec<(BrokerId, Report)>,
+}
+
+impl LogReports {
+    pub fn is_empty(&self) -> bool {
+        self.last_isr.is_empty() && self.logs.is_empty()
+    }
+
+    pub fn of(&self, broker: BrokerId) -> Option<Report> {
+        self.logs.iter().find(|(id, _)| *id == broker).map(|(_, report)| *report)
+    }
+
+    pub fn set(&mut self, broker: BrokerId, report: Option<Report>) {
+        self.logs.retain(|(id, _)| *id != broker);
+        self.logs.extend(report.map(|report| (broker, report)));
+        self.logs.sort_by_key(|(id, _)| *id);
+    }
+
+    pub fn extend_last_isr(&mut self, members: &[BrokerId]) {
+        self.last_isr.extend(members);
+        self.last_isr.sort();
+        self.last_isr.dedup();
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let logs = self.logs.iter().map(|(id, report)| match report {
+            Report::Missing { run } => json!({ "broker": id.get(), "log": "missing", "run": run }),
+            Report::Present(condition, Position { epoch, end }) => {
+                let name = Condition::NAMES.iter().find(|(one, _)| one == condition);
+                let name = name.map(|(_, name)| name);
+                json!({ "broker": id.get(), "log": name, "epoch": epoch.get(), "end": end })
+            }
+        });
+        json!({ "last_isr": BrokerId::numbers(&self.last_isr), "logs": logs.collect::<Vec<_>>() })
+    }
+
+    /// A report that cannot be read is left out, so its broker is awaited.
+    pub(super) fn from_json(json: &Value) -> Self {
+        let read = |log: &Value| {
+            let report = match log.get("log")?.as_str()? {
+                "missing" => Report::Missing { run: log.get("run").and_then(Value::as_u64) },
+                name => {
+                    let (condition, _) = Condition::NAMES.iter().find(|(_, one)| *one == name)?;
+                    let epoch = LeaderEpoch(int(log.get("epoch")?)?);
+                    Report::Present(*condition, Position { epoch, end: log.get("end")?.as_i64()? })
+                }
+            };
+            Some((BrokerId(int(log.get("broker")?)?), report))
+        };
+        let logs = json.get("logs").and_then(Value::as_array).into_iter().flatten();
+        let last_isr = json.get("last_isr").and_then(ints).unwrap_or_default();
+        Self { last_isr: BrokerId::list(&last_isr), logs: logs.filter_map(read).collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::zk::json::LeaderAndIsr;
+
+    #[test]
+    fn reports_are_read_as_they_were_written() {
+        let text = r#"{"controller_epoch":2,"leader":-1,"version":1,"leader_epoch":5,"isr":[],"log_reports":{"last_isr":[1,2],"logs":[{"broker":1,"log":"unsynced","epoch":4,"end":90},{"broker":2,"log":"missing","run":7}]}}"#;
+        let state = LeaderAndIsr::decode(text.as_bytes()).unwrap();
+        let position = Position { epoch: LeaderEpoch(4), end: 90 };
+        let reports = &state.reports;
+        assert_eq!(reports.of(BrokerId(1)), Some(Report::Present(Condition::Unsynced, position)));
+        assert_eq!(reports.of(BrokerId(2)), Some(Report::Missing { run: Some(7) }));
+        assert_eq!(String::from_utf8(state.encode()).unwrap(), text);
+    }
+
+    #[test]
+    fn run_record_is_read_as_it_was_written() {
+        let record = RunRecord { run: 7, log_dirs: vec!["/mnt/\"usb\"".into()] };
+        assert_eq!(RunRecord::decode(&record.encode()), Some(record));
+        assert_eq!(RunRecord::decode(b"{run:7}"), None);
+    }
+}

@@ -1,0 +1,688 @@
+//! Reads the states of this broker's partitions, applies the rules to them, and writes the results. Also keeps the run number
+//! in ZooKeeper and on the disks equal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::ids::{BrokerId, PartitionEpoch};
+use broker_common::names::TopicPartition;
+use broker_common::zk::access::{children, create_all, get, get_all, retry};
+use broker_common::zk::json::{BrokerInfo, TopicAssignment};
+use broker_common::zk::log_reports::{Condition, Position, Report, RunRecord};
+use broker_common::zk::paths;
+use broker_storage::metadata::{ClusterImage, PartitionImage};
+use broker_storage::shard::{Holding, Inventory, Survey};
+use bytes::Bytes;
+use proto::kafka::Uuid;
+use proto::zk::ErrorCode;
+use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::process::pause::pause;
+use tracing::{debug, info, warn};
+
+use super::notices::{self, ByNews, Notices, to_partitions};
+use super::rules::{self, Brokers, LogSummary, News, OwnLog, View, Waited};
+use crate::controller::LeaderAndIsr;
+use crate::controller::election::NO_LEADER;
+use crate::controller::event::Write;
+use crate::controller::own_writes::{request_assignments, write_each_state};
+use crate::controller::znodes::read_states;
+
+/// The shortest time between two looks at the states.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Time between two looks while a wait may end by itself, and while none can.
+const SHORT_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const LONG_POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Number of looks after which a starting broker no longer expects the controller to take it out of an ISR.
+const MAX_LOOKS_FOR_CONTROLLER: u32 = 600;
+
+/// Number of looks after which it registers although it is still in an ISR.
+const MAX_LOOKS: u32 = MAX_LOOKS_FOR_CONTROLLER + 20;
+
+/// The shortest time between two run numbers. Each costs a write in ZooKeeper and two on each disk.
+const RUN_INTERVAL_MS: u64 = 10_000;
+
+/// This broker's log of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LocalLog {
+    /// No shard has a log.
+    Absent,
+    /// The folder with the partition's name belongs to a topic with another id.
+    OtherTopic,
+    Recovering,
+    /// Its log directory has failed.
+    Failed,
+    Ready(LogSummary),
+}
+
+/// The parts of a broker that the elections use. The simulator has its own.
+pub trait LocalLogs {
+    fn inventory(&self) -> &Inventory;
+
+    /// Runs `work` on a thread that may wait for the disk.
+    fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inventory) -> T + Send + 'static,
+    ) -> impl Future<Output = T>;
+
+    /// Describes the logs of these partitions, in their order. Each comes with the id of its topic, if ZooKeeper has one.
+    fn describe(
+        &self,
+        partitions: Vec<(TopicPartition, Option<Uuid>)>,
+    ) -> impl Future<Output = Vec<LocalLog>>;
+
+    fn has_failed_dir(&self) -> bool;
+
+    fn image(&self) -> Arc<ClusterImage>;
+
+    /// The partitions that this broker was told to lead in an earlier epoch than its log has.
+    fn withheld(&self) -> Vec<TopicPartition>;
+
+    /// Returns when the image or a role has changed since the previous call returned.
+    fn changed(&self) -> impl Future<Output = ()>;
+
+    /// Reads a clock that never goes back.
+    fn now_ms(&self) -> u64;
+}
+
+/// The broker's configuration, as far as the elections use it.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    pub id: BrokerId,
+    pub session_timeout_ms: u64,
+    /// `unclean.recovery.timeout.ms`. `None`: no limit.
+    pub timeout_ms: Option<u64>,
+    /// `lost.partitions.start.empty`
+    pub accepts_loss: bool,
+}
+
+/// Result of the steps before a registration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    /// Another session has registered this broker's id, with this data.
+    Taken(Bytes, i64),
+    /// The broker may register. Both lists have partitions whose logs are on no disk here.
+    Ready {
+        /// No other broker leads these, so they wait.
+        missing: Vec<TopicPartition>,
+        /// These start empty, as followers or because their loss is accepted.
+        begun: Vec<TopicPartition>,
+    },
+}
+
+/// What a start has found out about a log that is not whole.
+#[derive(Debug)]
+struct Doubt {
+    /// A log that is created in the place of a missing one is `Older`.
+    condition: Condition,
+    /// See [`View::witnessed_isr`].
+    witnessed_isr: Vec<BrokerId>,
+    /// The end of the log at the start. It moves only while a leader lives.
+    position: Option<Position>,
+}
+
+/// One partition of this broker, as ZooKeeper and the disks have it.
+struct Case {
+    partition: TopicPartition,
+    replicas: Vec<BrokerId>,
+    state: LeaderAndIsr,
+    version: PartitionEpoch,
+    log: LocalLog,
+}
+
+/// The assignments of some topics.
+type Topics = BTreeMap<String, TopicAssignment>;
+
+/// One broker's part in the elections by logs, for as long as its process runs.
+#[derive(Debug)]
+pub struct LogElections {
+    settings: Settings,
+    /// ZooKeeper's run number at the last survey, and the time of that survey.
+    surveyed: Option<(u64, u64)>,
+    /// An entry stays until this broker is in the partition's ISR again.
+    doubts: BTreeMap<TopicPartition, Doubt>,
+    /// Since when this broker has seen each partition without a leader.
+    leaderless_since_ms: BTreeMap<TopicPartition, u64>,
+    notices: Notices,
+}
+
+impl LogElections {
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            surveyed: None,
+            doubts: BTreeMap::new(),
+            leaderless_since_ms: BTreeMap::new(),
+            notices: Notices::default(),
+        }
+    }
+
+    /// Takes this broker out of the ISR of each partition whose log is not whole, or is still being recovered while another
+    /// member lives. To be called before each registration. It may be cancelled and called again.
+    pub async fn before_registration(
+        &mut self,
+        client: &ZkClient,
+        logs: &impl LocalLogs,
+    ) -> Result<Outcome, Error> {
+        let id = self.settings.id;
+        retry(|| client.sync("/")).await?;
+        let registration = get(client, &paths::broker_id(id.get()), false).await?;
+        if let Some((data, stat)) =
+            registration.filter(|(_, stat)| stat.ephemeral_owner != client.session().id)
+        {
+            return Ok(Outcome::Taken(data, stat.ephemeral_owner));
+        }
+        let owner = if self.surveyed.is_some() { id } else { logs.inventory().owner() };
+        let record = read_record(client, owner).await?;
+        let run = record.as_ref().map_or(0, |record| record.run);
+        // The logs of a broker that has only lost its session are as they were. It must not wait for a disk that stalls.
+        if self.surveyed.is_some() && (0..=1).contains(&run.wrapping_sub(logs.inventory().run())) {
+            return Ok(Outcome::Ready { missing: Vec::new(), begun: Vec::new() });
+        }
+        let survey = logs.on_disk(move |inventory| inventory.survey(record.as_ref())).await;
+        let names = children(client, paths::TOPICS, false).await?;
+        let topics = read_topics(client, names.clone()).await?;
+        let cases = self.read_cases(client, logs, &topics, |_| true).await?;
+        let is_alone = is_only_broker(client, [id, owner], &topics).await?
+            && !logs.inventory().has_offline_dir();
+        let (mut missing, mut begun) = self.raise_doubts(&survey, &cases, is_alone);
+        // A topic whose znode cannot be read may still be assigned to this broker.
+        let is_unread = |tp: &&TopicPartition| {
+            !topics.contains_key(&*tp.topic) && names.iter().any(|name| **name == *tp.topic)
+        };
+        missing.extend(survey.listed_without_folder().filter(is_unread).cloned());
+        let now_ms = logs.now_ms();
+        self.withdraw(client, logs, (&survey, &missing), (&topics, cases)).await?;
+
+        let cases = self.read_cases(client, logs, &topics, |tp| missing.contains(tp)).await?;
+        let brokers = read_brokers(client).await?;
+        let (led, waiting): (Vec<_>, Vec<_>) =
+            cases.into_iter().partition(|case| brokers.registered.contains(&case.state.leader));
+        begun.extend(led.into_iter().map(|case| case.partition));
+        logs.on_disk(move |inventory| inventory.settle(missing)).await;
+        self.surveyed = Some((run, now_ms));
+        self.advance_run(client, logs).await;
+        if owner != id {
+            let path = paths::run_record(owner.get());
+            // A record that stays makes a start more careful, and does no other harm.
+            let _ = retry(|| client.delete(&path, -1)).await;
+        }
+        Ok(Outcome::Ready {
+            missing: waiting.into_iter().map(|case| case.partition).collect(),
+            begun,
+        })
+    }
+
+    /// Notes each log that is not whole. Returns the missing ones, and those that start empty because their loss is accepted.
+    /// A cluster of one broker accepts it, as Apache's does: there is no other replica to harm.
+    fn raise_doubts(
+        &mut self,
+        survey: &Survey,
+        cases: &[Case],
+        is_alone: bool,
+    ) -> (BTreeSet<TopicPartition>, Vec<TopicPartition>) {
+        let (mut missing, mut begun) = (BTreeSet::new(), Vec::new());
+        for Case { partition, state, log, .. } in cases {
+            let missed_in = match state.reports.of(self.settings.id) {
+                Some(Report::Missing { run }) => run,
+                _ => None,
+            };
+            let position = match log {
+                LocalLog::Ready(log) => Some(log.position),
+                LocalLog::Absent | LocalLog::OtherTopic => Some(Position::EMPTY),
+                LocalLog::Recovering | LocalLog::Failed => None,
+            };
+            let end =
+                position.filter(|_| matches!(log, LocalLog::Ready(_))).map(|position| position.end);
+            let condition = match survey.holding(partition, missed_in, end) {
+                Holding::Log(Condition::Whole) | Holding::NeverHad => continue,
+                Holding::Log(condition) => condition,
+                Holding::Missing if !self.settings.accepts_loss && !is_alone => {
+                    missing.insert(partition.clone());
+                    Condition::Older
+                }
+                Holding::Missing | Holding::Empty => {
+                    begun.push(partition.clone());
+                    Condition::Older
+                }
+            };
+            let mut witnessed_isr = [&state.isr[..], &state.reports.last_isr].concat();
+            if !witnessed_isr.contains(&self.settings.id) {
+                witnessed_isr.clear();
+            }
+            self.doubts.entry(partition.clone()).or_insert(Doubt {
+                condition,
+                witnessed_isr,
+                position,
+            });
+        }
+        (missing, begun)
+    }
+
+    /// Writes states until the rules have nothing more to change.
+    async fn withdraw(
+        &mut self,
+        client: &ZkClient,
+        logs: &impl LocalLogs,
+        (survey, missing): (&Survey, &BTreeSet<TopicPartition>),
+        (topics, mut cases): (&Topics, Vec<Case>),
+    ) -> Result<(), Error> {
+        let id = self.settings.id;
+        let (mut left, mut due) = (BTreeSet::new(), BTreeSet::new());
+        for looks in 0..MAX_LOOKS {
+            let has_controller = retry(|| client.exists(paths::CONTROLLER, false)).await?.is_some();
+            let mut brokers = read_brokers(client).await?;
+            brokers.registered.remove(&id);
+            let mut steps = Vec::new();
+            due.clear();
+            for case in cases {
+                let mut log = self.own_log(&case, missing.contains(&case.partition), survey.run);
+                // Another member can lead while this log is checked.
+                let has_successor = case.state.isr.iter().any(|id| brokers.registered.contains(id));
+                if let (LocalLog::Recovering, OwnLog::Present(Condition::Whole, _), true) =
+                    (case.log, log, has_successor)
+                {
+                    log = OwnLog::Present(Condition::Unsynced, None);
+                }
+                let view = View {
+                    is_zookeeper_older: survey.is_zookeeper_older,
+                    ..self.view(&case, &brokers, log)
+                };
+                let step = rules::step(&view, &case.state);
+                if step.state == case.state {
+                    continue;
+                }
+                if case.state.isr.contains(&id) && !step.state.isr.contains(&id) {
+                    left.insert(case.partition.clone());
+                }
+                due.insert(case.partition.clone());
+                // A controller has seen this broker go, and takes it out by itself. It also tells the leader, which Apache's
+                // controller does not do for a state that another broker has written.
+                let is_led = brokers.registered.contains(&step.state.leader);
+                if !(is_led && has_controller && looks < MAX_LOOKS_FOR_CONTROLLER) {
+                    steps.push((case, step));
+                }
+            }
+            if due.is_empty() {
+                break;
+            }
+            for refused in self.write(client, steps, &brokers, logs.now_ms()).await? {
+                warn!(
+                    "The state of {refused} cannot be written, so its log may lead although it is not whole: look at the znode's ACL"
+                );
+                due.remove(&refused);
+            }
+            if looks > 0 {
+                pause(LOOK_INTERVAL).await;
+            }
+            cases =
+                self.read_cases(client, logs, topics, |partition| due.contains(partition)).await?;
+        }
+        self.log_withdrawal(&left, &due);
+        Ok(())
+    }
+
+    fn log_withdrawal(&self, left: &BTreeSet<TopicPartition>, due: &BTreeSet<TopicPartition>) {
+        let mut by_condition: BTreeMap<Condition, Vec<TopicPartition>> = BTreeMap::new();
+        for partition in left {
+            let condition =
+                self.doubts.get(partition).map_or(Condition::Whole, |doubt| doubt.condition);
+            by_condition.entry(condition).or_default().push(partition.clone());
+        }
+        for (condition, partitions) in by_condition {
+            let why = match condition {
+                Condition::Whole => "Some logs are still being recovered",
+                Condition::Unsynced => {
+                    "This machine has lost power or crashed: the logs here may lack records"
+                }
+                Condition::Older => "The logs here are not those that this broker last ran with",
+            };
+            info!("{why}. This broker has left the ISR of {}", to_partitions(&partitions));
+        }
+        if !due.is_empty() {
+            let partitions = to_partitions(&due.iter().cloned().collect::<Vec<_>>());
+            warn!(
+                "This broker is still in the ISR of {partitions}, and its logs may lack records: look at the controller's log"
+            );
+        }
+    }
+
+    /// Takes part in the elections while this broker is registered.
+    pub async fn keep(&mut self, client: &ZkClient, logs: &impl LocalLogs) -> Infallible {
+        let (mut recorded_roles, mut run_due_ms) = (None, 0);
+        loop {
+            let mut wait = self.look(client, logs).await.unwrap_or_else(|error| {
+                // The session's owner logs its end.
+                debug!(
+                    "The states of partitions without a leader cannot be read or written: {error}"
+                );
+                Some(SHORT_POLL_INTERVAL)
+            });
+            // A copy of the disks or of ZooKeeper from before a change of the roles must differ in its run number.
+            let roles = hash_roles(&logs.image(), self.settings.id);
+            if roles != recorded_roles {
+                match run_due_ms - logs.now_ms().min(run_due_ms) {
+                    0 => {
+                        self.advance_run(client, logs).await;
+                        (recorded_roles, run_due_ms) = (roles, logs.now_ms() + RUN_INTERVAL_MS);
+                    }
+                    ms => wait = Some(wait.unwrap_or(Duration::MAX).min(Duration::from_millis(ms))),
+                }
+            }
+            pause(LOOK_INTERVAL).await;
+            match wait {
+                None => logs.changed().await,
+                Some(wait) => tokio::select! {
+                    biased;
+                    () = logs.changed() => {}
+                    () = pause(wait) => {}
+                },
+            }
+        }
+    }
+
+    /// Looks at the partitions that have no leader or a doubtful log. Returns the time until the next look, if one is needed.
+    async fn look(
+        &mut self,
+        client: &ZkClient,
+        logs: &impl LocalLogs,
+    ) -> Result<Option<Duration>, Error> {
+        let Settings { id, session_timeout_ms, timeout_ms, .. } = self.settings;
+        let mut wanted = leaderless(&logs.image(), id);
+        wanted.extend(logs.withheld().into_iter().chain(self.doubts.keys().cloned()));
+        if wanted.is_empty() {
+            self.leaderless_since_ms.clear();
+            return Ok(None);
+        }
+        let names: BTreeSet<String> =
+            wanted.iter().map(|partition| partition.topic.to_string()).collect();
+        let topics = read_topics(client, names.into_iter().collect()).await?;
+        let cases =
+            self.read_cases(client, logs, &topics, |partition| wanted.contains(partition)).await?;
+        let brokers = read_brokers(client).await?;
+        if !brokers.registered.contains(&id) {
+            return Ok(None);
+        }
+        let ((run, surveyed_ms), now_ms) = (self.surveyed.unwrap_or_default(), logs.now_ms());
+        // By then the sessions of machines that are off have ended, so a leader in the state lives.
+        let is_witness = now_ms < surveyed_ms + 2 * session_timeout_ms;
+        self.update_doubts(&cases, is_witness, logs.inventory());
+        let mut since_ms = BTreeMap::new();
+        let (mut steps, mut is_timed) = (Vec::new(), false);
+        for case in cases {
+            let log = self.own_log(&case, logs.inventory().is_missing(&case.partition), run);
+            let mut view = self.view(&case, &brokers, log);
+            if case.state.leader == NO_LEADER && !case.state.reports.is_empty() {
+                let since =
+                    self.leaderless_since_ms.get(&case.partition).copied().unwrap_or(now_ms);
+                since_ms.insert(case.partition.clone(), since);
+                let timeout = timeout_ms.is_some_and(|timeout_ms| now_ms - since >= timeout_ms);
+                view.waited =
+                    Waited { grace: timeout || now_ms - since >= session_timeout_ms, timeout };
+            }
+            let step = rules::step(&view, &case.state);
+            let is_limited =
+                matches!(step.news, News::Waits { is_limited: true, .. }) && timeout_ms.is_some();
+            is_timed |= step.state != case.state
+                || !step.state.reports.is_empty() && (is_limited || !view.waited.grace);
+            steps.push((case, step));
+        }
+        let count = u32::try_from(steps.len()).unwrap_or(u32::MAX);
+        let is_open = !since_ms.is_empty();
+        self.leaderless_since_ms = since_ms;
+        self.write(client, steps, &brokers, now_ms).await?;
+        // Thousands of partitions that wait must not keep ZooKeeper busy.
+        let least = Duration::from_millis(1) * count;
+        Ok(match is_timed {
+            true => Some(SHORT_POLL_INTERVAL.max(least)),
+            false => is_open.then(|| LONG_POLL_INTERVAL.max(least)),
+        })
+    }
+
+    /// Drops the doubts about logs that are in sync again or gone, and stops witnessing where a leader has lived.
+    fn update_doubts(&mut self, cases: &[Case], is_witness: bool, inventory: &Inventory) {
+        let mut doubts = std::mem::take(&mut self.doubts);
+        for case in cases {
+            let Some(mut doubt) = doubts.remove(&case.partition) else { continue };
+            if case.state.isr.contains(&self.settings.id) && !inventory.is_missing(&case.partition)
+            {
+                continue;
+            }
+            let has_moved = match case.log {
+                LocalLog::Ready(log) => *doubt.position.get_or_insert(log.position) != log.position,
+                _ => false,
+            };
+            if has_moved || !is_witness {
+                doubt.witnessed_isr.clear();
+            }
+            self.doubts.insert(case.partition.clone(), doubt);
+        }
+    }
+
+    fn own_log(&self, case: &Case, is_missing: bool, run: u64) -> OwnLog {
+        let condition =
+            self.doubts.get(&case.partition).map_or(Condition::Whole, |doubt| doubt.condition);
+        match case.log {
+            _ if is_missing => OwnLog::Missing { run },
+            LocalLog::Ready(log) => OwnLog::Present(condition, Some(log)),
+            LocalLog::Absent | LocalLog::OtherTopic => {
+                OwnLog::Present(condition, Some(LogSummary::EMPTY))
+            }
+            LocalLog::Recovering | LocalLog::Failed => OwnLog::Present(condition, None),
+        }
+    }
+
+    fn view<'a>(&'a self, case: &'a Case, brokers: &'a Brokers, log: OwnLog) -> View<'a> {
+        View {
+            id: self.settings.id,
+            replicas: &case.replicas,
+            brokers,
+            log,
+            is_zookeeper_older: false,
+            witnessed_isr: self
+                .doubts
+                .get(&case.partition)
+                .map_or(&[], |doubt| &doubt.witnessed_isr),
+            waited: Waited::default(),
+        }
+    }
+
+    /// Reads the `wanted` partitions of these topics that have a replica here and a state.
+    async fn read_cases(
+        &self,
+        client: &ZkClient,
+        logs: &impl LocalLogs,
+        topics: &Topics,
+        wanted: impl Fn(&TopicPartition) -> bool,
+    ) -> Result<Vec<Case>, Error> {
+        let mut own = Vec::new();
+        for (name, topic) in topics {
+            let here = topic
+                .partitions
+                .iter()
+                .filter(|(_, one)| one.replicas.contains(&self.settings.id.get()));
+            own.extend(here.map(|(index, _)| (TopicPartition::new(name, *index), topic.id)));
+        }
+        own.retain(|(partition, _)| wanted(partition));
+        if own.is_empty() {
+            return Ok(Vec::new());
+        }
+        let names = own.iter().map(|(tp, _)| (tp.topic.to_string(), tp.partition)).collect();
+        let partitions: Vec<TopicPartition> =
+            own.iter().map(|(partition, _)| partition.clone()).collect();
+        let mut described: BTreeMap<_, _> =
+            partitions.into_iter().zip(logs.describe(own).await).collect();
+        // A log that has a folder and is in no shard is on a disk that has failed, or is just being created.
+        let absent = described.iter().filter(|(_, log)| **log == LocalLog::Absent);
+        let mut absent: Vec<TopicPartition> =
+            absent.map(|(partition, _)| partition.clone()).collect();
+        if !absent.is_empty() {
+            let look = move |inventory: &Inventory| {
+                absent.retain(|partition| inventory.has_folder(partition));
+                absent
+            };
+            described.extend(
+                logs.on_disk(look).await.into_iter().map(|partition| (partition, LocalLog::Failed)),
+            );
+        }
+        // The states are read after the logs, so a log is ahead of its state only if ZooKeeper has lost something.
+        retry(|| client.sync(paths::TOPICS)).await?;
+        let states = read_states(client, names).await?.into_iter();
+        let cases = states.filter_map(|(partition, state, version)| {
+            let assigned = topics.get(&*partition.topic)?.partitions.get(&partition.partition)?;
+            let (replicas, log) = (BrokerId::list(&assigned.replicas), *described.get(&partition)?);
+            Some(Case { partition, replicas, state, version, log })
+        });
+        Ok(cases.collect())
+    }
+
+    /// Writes the states that have changed, and logs the news. Returns the partitions whose states this broker may not write.
+    async fn write(
+        &mut self,
+        client: &ZkClient,
+        steps: Vec<(Case, rules::Step)>,
+        brokers: &Brokers,
+        now_ms: u64,
+    ) -> Result<Vec<TopicPartition>, Error> {
+        let changed = steps.iter().filter(|(case, step)| step.state != case.state);
+        let writes = changed.map(|(case, step)| {
+            Write::SetState(case.partition.clone(), step.state.clone(), case.version)
+        });
+        let failures = write_each_state(client, writes.collect(), &brokers.registered).await?;
+        let (mut news, mut jumped, mut to_announce) = (ByNews::new(), Vec::new(), Vec::new());
+        for (case, step) in
+            steps.into_iter().filter(|(case, _)| !failures.contains_key(&case.partition))
+        {
+            let has_leader = [&case.state, &step.state]
+                .iter()
+                .any(|state| brokers.registered.contains(&state.leader));
+            if has_leader && step.state.leader_epoch != case.state.leader_epoch {
+                to_announce.push(case.partition.clone());
+            }
+            jumped.extend(step.has_jumped.then(|| case.partition.clone()));
+            news.entry(step.news).or_default().push(case.partition);
+        }
+        if !jumped.is_empty() {
+            notices::warn_of_older_zookeeper(&jumped);
+        }
+        self.notices.publish(&news, self.settings.timeout_ms, now_ms);
+        if !to_announce.is_empty() {
+            request_assignments(client, &to_announce).await?;
+        }
+        let refused = failures.into_iter().filter(|(_, code)| *code == ErrorCode::NoAuth);
+        Ok(refused.map(|(partition, _)| partition).collect())
+    }
+
+    /// Raises the run number, first on the disks and then in ZooKeeper. If that fails, both keep the previous number.
+    pub async fn advance_run(&self, client: &ZkClient, logs: &impl LocalLogs) {
+        // Until the cluster knows which logs are not whole, a disk must not look current. A directory that has failed cannot
+        // get the number, and would return as an older copy.
+        if self.surveyed.is_none() || logs.has_failed_dir() {
+            return;
+        }
+        let path = paths::run_record(self.settings.id.get());
+        let advance = async {
+            let known = read_record(client, self.settings.id).await?.map(|record| record.run);
+            let record = match logs
+                .on_disk(move |inventory| inventory.begin_run(known.unwrap_or(0)))
+                .await
+            {
+                Ok(record) => record,
+                Err(error) => {
+                    debug!("The run number is not raised: {error}");
+                    return Ok(());
+                }
+            };
+            let data = record.encode();
+            if known.is_none() {
+                create_all(client, &path, Some(&data)).await?;
+            }
+            retry(|| client.set_data(&path, Some(&data), -1)).await?;
+            logs.on_disk(move |inventory| inventory.confirm_run(record.run)).await;
+            Ok::<_, Error>(())
+        };
+        if let Err(error) = advance.await {
+            if client.state().is_alive() {
+                warn!(
+                    "{path} cannot be written: {error}. Until it is, a start does not notice an older copy of a disk"
+                );
+            }
+        }
+    }
+}
+
+/// A record that cannot be read counts as absent.
+async fn read_record(client: &ZkClient, id: BrokerId) -> Result<Option<RunRecord>, Error> {
+    let node = get_all(client, vec![paths::run_record(id.get())], false).await?.pop().flatten();
+    Ok(node.and_then(|(data, _)| RunRecord::decode(&data)))
+}
+
+/// Reads these topics, except for those that are being deleted and those that cannot be read. The controller logs the latter.
+async fn read_topics(client: &ZkClient, mut names: Vec<String>) -> Result<Topics, Error> {
+    let deleting = children(client, paths::DELETE_TOPICS, false).await?;
+    names.retain(|name| !deleting.contains(name));
+    let nodes =
+        get_all(client, names.iter().map(|name| paths::topic(name)).collect(), false).await?;
+    let decode = |(name, node): (String, Option<(Bytes, _)>)| {
+        Some((name, TopicAssignment::decode(&node?.0).ok()?))
+    };
+    Ok(names.into_iter().zip(nodes).filter_map(decode).collect())
+}
+
+async fn read_brokers(client: &ZkClient) -> Result<Brokers, Error> {
+    let ids = children(client, paths::BROKER_IDS, false).await?;
+    let ids: Vec<BrokerId> = ids.iter().filter_map(|id| id.parse().ok()).collect();
+    let nodes =
+        get_all(client, ids.iter().map(|id| paths::broker_id(id.get())).collect(), false).await?;
+    let mut brokers = Brokers::default();
+    for (id, node) in ids.into_iter().zip(nodes) {
+        let Some((data, _)) = node else { continue };
+        brokers.registered.insert(id);
+        if BrokerInfo::decode(&data).is_ok_and(|info| info.lease.is_none()) {
+            brokers.apaches.insert(id);
+        }
+    }
+    Ok(brokers)
+}
+
+/// Whether ZooKeeper knows of no other broker than the one with these ids.
+async fn is_only_broker(
+    client: &ZkClient,
+    ids: [BrokerId; 2],
+    topics: &Topics,
+) -> Result<bool, Error> {
+    let mut known = children(client, paths::BROKER_IDS, false).await?;
+    known.extend(children(client, paths::RUN_RECORDS, false).await?);
+    let assigned =
+        topics.values().flat_map(|topic| topic.partitions.values()).flat_map(|one| &one.replicas);
+    let mut all = known.iter().filter_map(|id| id.parse().ok()).chain(assigned.copied());
+    Ok(all.all(|id| ids.contains(&BrokerId(id))))
+}
+
+/// The partitions of which broker `id` has one of several replicas.
+fn replicated(image: &ClusterImage, id: BrokerId) -> impl Iterator<Item = (&str, &PartitionImage)> {
+    let all = image
+        .topics
+        .values()
+        .flat_map(|topic| topic.partitions.values().map(|one| (&*topic.name, &**one)));
+    all.filter(move |(_, one)| one.replicas.len() > 1 && one.replicas.contains(&id.get()))
+}
+
+fn leaderless(image: &ClusterImage, id: BrokerId) -> BTreeSet<TopicPartition> {
+    let without = replicated(image, id).filter(|(_, one)| one.leader == NO_LEADER.get());
+    without.map(|(topic, one)| TopicPartition::new(topic, one.index)).collect()
+}
+
+/// A number that changes with the leaders and the ISRs of this broker's replicated partitions. `None`: it has none.
+fn hash_roles(image: &ClusterImage, id: BrokerId) -> Option<u64> {
+    let hashes = replicated(image, id).map(|(topic, one)| {
+        let mut hasher = DefaultHasher::new();
+        (topic, one.index, one.leader_epoch, &one.isr).hash(&mut hasher);
+        hasher.finish()
+    });
+    hashes.reduce(u64::wrapping_add)
+}

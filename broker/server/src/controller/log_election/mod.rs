@@ -1,0 +1,33 @@
+//! Elections by the logs themselves, for partitions whose ISR cannot be trusted. Apache's brokers have none: there, whichever
+//! member of the ISR returns first leads, and the others truncate to it.
+//!
+//! # The problem
+//!
+//! The ISR says which logs had all committed records. That stops being true when a machine loses power, when a disk is absent,
+//! new or an older copy, and when ZooKeeper itself is an older copy. Only the broker that it happened to can notice, and the
+//! controller may be Apache's.
+//!
+//! # Invariants
+//!
+//! - A broker whose log is not provably whole leaves the ISR before it registers, even as the last member. So no controller
+//!   elects it.
+//! - A broker speaks only for its own log. It writes a report into the partition's state, conditional on the state's version.
+//! - Reports exist only in a state without a leader. So no log grows while they are compared.
+//! - A log is elected only if no reported log is more complete, and no replica that may have more is awaited.
+//! - A missing log never leads, and does not count as an answer: the partition waits for its disk.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `rules` | the next state of one partition, as one broker sees it. Pure |
+//! | `driver` | the reads and writes in ZooKeeper, before the registration and after it |
+//! | `notices` | the log lines that say for whom a partition waits |
+
+mod driver;
+mod notices;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub use driver::{LocalLog, LocalLogs, LogElections, Outcome, Settings};
+pub use rules::LogSummary;
+pub(super) use rules::by_completeness;

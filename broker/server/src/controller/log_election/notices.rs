@@ -1,0 +1,95 @@
+//! The log lines and the history of elections by logs. Partitions with the same news share one line.
+
+use std::collections::BTreeMap;
+
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use proto_runtime::format::text::format_list;
+use proto_status::history::{self, Event, Kind, Partitions};
+use tracing::{info, warn};
+
+use super::rules::News;
+
+/// Interval at which an unchanged wait is logged again.
+const REPEAT_INTERVAL_MS: u64 = 300_000;
+
+pub(super) type ByNews = BTreeMap<News, Vec<TopicPartition>>;
+
+/// Remembers when each wait was last logged.
+#[derive(Debug, Default)]
+pub(super) struct Notices {
+    logged_ms: BTreeMap<News, u64>,
+}
+
+impl Notices {
+    /// `timeout_ms` is `unclean.recovery.timeout.ms`.
+    pub(super) fn publish(&mut self, all: &ByNews, timeout_ms: Option<u64>, now_ms: u64) {
+        self.logged_ms
+            .retain(|news, at_ms| all.contains_key(news) && now_ms < *at_ms + REPEAT_INTERVAL_MS);
+        for (news, partitions) in all {
+            let (Some(first), names) = (partitions.first(), to_partitions(partitions)) else {
+                continue;
+            };
+            match news {
+                News::Waits { brokers, is_limited } if !self.logged_ms.contains_key(news) => {
+                    self.logged_ms.insert(news.clone(), now_ms);
+                    let sentence = format!(
+                        "No broker leads {names}, since no running replica is known to have all records: the election waits \
+                         for the log of {}.",
+                        name_brokers(brokers)
+                    );
+                    match timeout_ms.filter(|_| *is_limited) {
+                        Some(ms) => warn!(
+                            "{sentence} The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms)",
+                            ms / 1000
+                        ),
+                        None => warn!(
+                            "{sentence} Start each broker with its own disk. If a disk is lost for good, start its broker once \
+                             with lost.partitions.start.empty=true. To continue without that broker, and without the records \
+                             that only it has, run for each partition: kafka-leader-election.sh --bootstrap-server HOST:PORT \
+                             --election-type unclean --topic {} --partition {}",
+                            first.topic, first.partition
+                        ),
+                    }
+                    history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
+                }
+                News::Elected { without } => {
+                    let mut sentence = format!(
+                        "This broker has the most complete log of {names}, and is elected."
+                    );
+                    if !without.is_empty() {
+                        sentence += &format!(
+                            " The log of {} was not compared. If it has further records, they are set aside when it returns.",
+                            name_brokers(without)
+                        );
+                    }
+                    info!("{sentence}");
+                    history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
+                }
+                News::Waits { .. } | News::Nothing => {}
+            }
+        }
+    }
+}
+
+pub(super) fn warn_of_older_zookeeper(partitions: &[TopicPartition]) {
+    let names = to_partitions(partitions);
+    let sentence = format!(
+        "ZooKeeper's state of {names} is older than the logs of this broker, so the replicas compare their logs, and the most \
+         complete one leads."
+    );
+    warn!("{sentence} If ZooKeeper's data was restored, restart each broker that has kept running");
+    history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
+}
+
+pub(super) fn to_partitions(partitions: &[TopicPartition]) -> Partitions {
+    let mut names = Partitions::default();
+    partitions.iter().for_each(|one| names.add(&one.topic, one.partition));
+    names
+}
+
+/// For example `broker 1 and broker 3`.
+fn name_brokers(ids: &[BrokerId]) -> String {
+    let names: Vec<String> = ids.iter().map(|id| format!("broker {id}")).collect();
+    format_list(&names, names.len())
+}

@@ -1,0 +1,394 @@
+//! Decides what one broker writes into one partition's state: it leaves the ISR, reports its log, and leads if that log is the
+//! most complete one. Pure.
+
+use std::collections::BTreeSet;
+
+use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::zk::json::IsrBefore;
+use broker_common::zk::log_reports::{Condition, LogReports, Position, Report};
+use broker_storage::mutants::{self, Mutant};
+use broker_storage::shard::{Partition, Role};
+
+use crate::controller::LeaderAndIsr;
+use crate::controller::election::NO_LEADER;
+
+/// An older ZooKeeper gives out leader epochs a second time, so the epoch continues this far above all that are known. Replicas
+/// that are away may have later epochs than this broker, and so may clients.
+const EPOCH_JUMP: i32 = 1000;
+
+/// What the rules need to know of a log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogSummary {
+    pub position: Position,
+    /// The latest leader epoch that the log knows, with or without records.
+    pub latest_epoch: LeaderEpoch,
+    /// See [`Partition::last_active_epoch`].
+    pub active_epoch: LeaderEpoch,
+    /// The log still takes records from producers.
+    pub is_leader: bool,
+}
+
+impl LogSummary {
+    pub(super) const EMPTY: Self = Self {
+        position: Position::EMPTY,
+        latest_epoch: LeaderEpoch::NONE,
+        active_epoch: LeaderEpoch::NONE,
+        is_leader: false,
+    };
+
+    pub fn of(partition: &Partition) -> Self {
+        let log = &partition.log;
+        // Retention may have deleted all records, and an empty log that never had any has no epoch to show.
+        let epoch = log.last_record_epoch().or(log.latest_epoch()).filter(|_| log.log_end() > 0);
+        Self {
+            position: Position { epoch: epoch.unwrap_or(LeaderEpoch::NONE), end: log.log_end() },
+            latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
+            active_epoch: partition.last_active_epoch(),
+            is_leader: matches!(partition.role(), Role::Leader(_)),
+        }
+    }
+}
+
+/// This broker's log of the partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OwnLog {
+    /// A disk that has reached this run number would have the log whole.
+    Missing { run: u64 },
+    /// The summary is absent while the log is being recovered, and when its directory has failed.
+    Present(Condition, Option<LogSummary>),
+}
+
+/// The registered brokers.
+#[derive(Debug, Default)]
+pub(super) struct Brokers {
+    pub(super) registered: BTreeSet<BrokerId>,
+    /// Those that announce no lease. They are taken for Apache's, which never report.
+    pub(super) apaches: BTreeSet<BrokerId>,
+}
+
+/// Which of the waits for absent replicas have passed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Waited {
+    /// One session timeout: machines that boot together have all reported by then.
+    pub(super) grace: bool,
+    /// `unclean.recovery.timeout.ms`
+    pub(super) timeout: bool,
+}
+
+/// One partition, as broker `id` sees it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct View<'a> {
+    pub(super) id: BrokerId,
+    pub(super) replicas: &'a [BrokerId],
+    pub(super) brokers: &'a Brokers,
+    pub(super) log: OwnLog,
+    /// The disks of this broker have a later run number than ZooKeeper. This is set only before the registration.
+    pub(super) is_zookeeper_older: bool,
+    /// The ISR that this broker has left, if it is sure that no leader has lived since. A controller that elects a broker whose
+    /// machine is off, and whose session has not ended yet, erases the reports.
+    pub(super) witnessed_isr: &'a [BrokerId],
+    pub(super) waited: Waited,
+}
+
+/// Result of one look at a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Step {
+    /// The state to write. It equals the present one if nothing is due.
+    pub(super) state: LeaderAndIsr,
+    pub(super) news: News,
+    /// The leader epoch was raised because ZooKeeper is older than this log.
+    pub(super) has_jumped: bool,
+}
+
+/// What an operator should know of a step.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum News {
+    Nothing,
+    /// The partition waits for these brokers. `is_limited`: it continues without them after a while.
+    Waits {
+        brokers: Vec<BrokerId>,
+        is_limited: bool,
+    },
+    /// This broker's log is elected. The replicas in `without` have not reported a log.
+    Elected {
+        without: Vec<BrokerId>,
+    },
+}
+
+/// Decides the next state.
+pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
+    let mut next = now.clone();
+    let has_jumped = view.is_ahead_of(now);
+    if has_jumped {
+        let latest = view.summary().map_or(LeaderEpoch::NONE, |log| log.latest_epoch);
+        let epoch = now.leader_epoch.max(latest).get().saturating_add(EPOCH_JUMP);
+        next.leader_epoch = LeaderEpoch(epoch.min(i32::MAX - 1));
+    }
+    let news = if view.replicas == [view.id] {
+        view.renew_only_replica(&mut next, has_jumped);
+        News::Nothing
+    } else {
+        if has_jumped {
+            // Any replica may have led since that state was current.
+            (next.leader, next.isr, next.before) = (NO_LEADER, Vec::new(), None);
+            next.reports = LogReports::default();
+            next.reports.extend_last_isr(view.replicas);
+        }
+        view.leave_or_return(&mut next);
+        view.report(&mut next);
+        view.elect(&mut next)
+    };
+    if (next.leader, &next.isr) != (now.leader, &now.isr) {
+        next.leader_epoch = next.leader_epoch.next();
+    }
+    debug_assert!(next.leader == NO_LEADER || next.reports.is_empty() || next == *now, "{next:?}");
+    Step { state: next, news, has_jumped }
+}
+
+/// Orders replicas by their reports, the most complete log first. Replicas without a report follow in their order, and those
+/// with a missing log are left out.
+pub(in crate::controller) fn by_completeness(
+    replicas: &[BrokerId],
+    reports: &LogReports,
+) -> Vec<BrokerId> {
+    let is_missing = |id: &BrokerId| matches!(reports.of(*id), Some(Report::Missing { .. }));
+    let mut ordered: Vec<BrokerId> =
+        replicas.iter().copied().filter(|id| !is_missing(id)).collect();
+    let rank = ranking(replicas, reports);
+    ordered.sort_by_key(|id| std::cmp::Reverse(rank(*id)));
+    ordered
+}
+
+/// Returns the key by which reported logs are compared: the epoch, then the end. A log in an old format has records and no
+/// epochs, so only the ends count if there is one.
+fn ranking<'a>(
+    replicas: &[BrokerId],
+    reports: &'a LogReports,
+) -> impl Fn(BrokerId) -> Option<Position> + use<'a> {
+    let position = |id| match reports.of(id)? {
+        Report::Present(_, position) => Some(position),
+        Report::Missing { .. } => None,
+    };
+    let mut positions = replicas.iter().filter_map(|id| position(*id));
+    let has_epochs = positions.all(|one| one.end == 0 || one.epoch.known().is_some());
+    move |id| {
+        position(id)
+            .map(|one| if has_epochs { one } else { Position { end: one.end, ..Position::EMPTY } })
+    }
+}
+
+impl View<'_> {
+    fn summary(&self) -> Option<LogSummary> {
+        match self.log {
+            OwnLog::Present(_, summary) => summary,
+            OwnLog::Missing { .. } => None,
+        }
+    }
+
+    fn is_registered(&self) -> bool {
+        self.brokers.registered.contains(&self.id)
+    }
+
+    /// Whether a broker that is in the ISR has to leave it. Once it is registered, it is there because it has caught up.
+    fn is_doubtful(&self) -> bool {
+        match self.log {
+            OwnLog::Missing { .. } => true,
+            OwnLog::Present(condition, _) => condition != Condition::Whole && !self.is_registered(),
+        }
+    }
+
+    /// Whether the state is from a time before this log's.
+    fn is_ahead_of(&self, now: &LeaderAndIsr) -> bool {
+        let Some(log) = self.summary() else { return false };
+        // A state that is far ahead has been repaired by another replica. Apache's leader could not take part in the repair.
+        let is_unrepaired = now.leader_epoch.get()
+            < log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2)
+            && !self.brokers.apaches.contains(&now.leader);
+        let is_ahead =
+            log.latest_epoch > now.leader_epoch || self.is_zookeeper_older && is_unrepaired;
+        is_ahead && !mutants::is_active(Mutant::TrustOlderZooKeeper)
+    }
+
+    /// The only replica has no rival. It leads again, but in a new epoch, since it may give out offsets a second time.
+    fn renew_only_replica(&self, next: &mut LeaderAndIsr, has_jumped: bool) {
+        if !self.is_registered() && next.leader == self.id && (has_jumped || self.is_doubtful()) {
+            next.leader = NO_LEADER;
+        }
+        // The other replicas may have been reassigned away while the partition waited for them.
+        if next.isr.is_empty() && self.summary().is_some() {
+            (next.isr, next.reports) = (vec![self.id], LogReports::default());
+            next.leader = if self.is_registered() { self.id } else { NO_LEADER };
+        }
+    }
+
+    /// Takes a doubtful log out of the ISR, and puts back a whole one that was missing at an earlier start.
+    fn leave_or_return(&self, next: &mut LeaderAndIsr) {
+        let reported = next.reports.of(self.id);
+        if let (Some(Report::Missing { run: Some(_) }), OwnLog::Present(Condition::Whole, _)) =
+            (reported, self.log)
+        {
+            if !self.is_registered() && !next.isr.contains(&self.id) {
+                next.isr.push(self.id);
+                next.reports.set(self.id, None);
+            }
+            return;
+        }
+        // A member whose report is current has been elected for that log.
+        let is_elected =
+            matches!(reported, Some(Report::Present(..))) && reported == self.own_report(reported);
+        if !next.isr.contains(&self.id) || !self.is_doubtful() || is_elected {
+            return;
+        }
+        let isr = next.isr.clone();
+        next.isr.retain(|id| *id != self.id);
+        if next.leader == self.id {
+            next.leader = NO_LEADER;
+        }
+        if next.leader == NO_LEADER {
+            next.reports.extend_last_isr(&isr);
+            if let OwnLog::Missing { run } = self.log {
+                next.reports.set(self.id, Some(Report::Missing { run: Some(run) }));
+            }
+        }
+    }
+
+    /// The report on this log, which never claims more than an earlier one. `None`: the log's end is not known, or still moves.
+    fn own_report(&self, earlier: Option<Report>) -> Option<Report> {
+        match (self.log, earlier) {
+            (OwnLog::Missing { .. }, _) if mutants::is_active(Mutant::MissingLogHandsOn) => {
+                Some(Report::Present(Condition::Older, Position::EMPTY))
+            }
+            (OwnLog::Missing { .. }, Some(Report::Missing { .. })) => earlier,
+            (OwnLog::Missing { .. }, _) => Some(Report::Missing { run: None }),
+            (OwnLog::Present(condition, summary), _) => {
+                let position = summary.filter(|log| !log.is_leader)?.position;
+                let condition = match earlier {
+                    Some(Report::Present(was, _)) => was.max(condition),
+                    _ => condition,
+                };
+                Some(Report::Present(condition, position))
+            }
+        }
+    }
+
+    fn report(&self, next: &mut LeaderAndIsr) {
+        if next.leader != NO_LEADER || next.isr.contains(&self.id) {
+            return;
+        }
+        next.reports.extend_last_isr(self.witnessed_isr);
+        // A partition that only waits for a whole replica needs no reports.
+        let is_missing = matches!(self.log, OwnLog::Missing { .. });
+        if next.reports.is_empty() && !next.isr.is_empty() && !is_missing {
+            return;
+        }
+        let Some(report) = self.own_report(next.reports.of(self.id)) else { return };
+        next.reports.set(self.id, Some(report));
+        // The last member has synced all that the previous members have, if it is known to have lived after they left.
+        if let (Report::Present(Condition::Whole | Condition::Unsynced, _), Some(log)) =
+            (report, self.summary())
+        {
+            let was_last = next.isr.is_empty() && next.reports.last_isr.contains(&self.id);
+            next.before.take_if(|before| was_last && log.active_epoch >= before.leader_epoch);
+        }
+    }
+
+    fn elect(&self, next: &mut LeaderAndIsr) -> News {
+        if next.leader != NO_LEADER || next.reports.is_empty() || next.isr.contains(&self.id) {
+            return News::Nothing;
+        }
+        let (awaited, is_limited) = self.awaited(next);
+        if let Some(heir) = self.apaches_heir(next, &awaited) {
+            (next.leader, next.isr, next.before) = (heir, vec![heir], None);
+            next.reports = LogReports::default();
+            return News::Nothing;
+        }
+        if !awaited.is_empty() {
+            return News::Waits { brokers: awaited, is_limited };
+        }
+        let (best, others, without) = {
+            let rank = ranking(self.replicas, &next.reports);
+            let most = self.replicas.iter().filter_map(|id| rank(*id)).max();
+            let any_leads = mutants::is_active(Mutant::LastReporterLeads);
+            let is_best = |id: &BrokerId| {
+                rank(*id).is_some() && (rank(*id) == most || any_leads && *id == self.id)
+            };
+            let others = self.replicas.iter().copied().filter(|id| *id != self.id);
+            let (others, without): (Vec<_>, Vec<_>) = others.partition(|id| rank(*id).is_some());
+            (self.replicas.iter().copied().filter(is_best).collect::<Vec<_>>(), others, without)
+        };
+        // Of equal logs, the first one in the assignment that runs is elected. Each broker elects only itself.
+        let runs = |id: &&BrokerId| **id == self.id || self.brokers.registered.contains(id);
+        let is_current = self.own_report(next.reports.of(self.id)).is_some();
+        match best.iter().find(runs) {
+            None if !best.is_empty() => return News::Waits { brokers: best, is_limited: false },
+            Some(id) if *id == self.id && is_current => {}
+            _ => return News::Nothing,
+        }
+        next.isr = vec![self.id];
+        // This machine may lose power again before the others have caught up.
+        let leader_epoch = next.leader_epoch.next();
+        next.before = (!others.is_empty()).then_some(IsrBefore { leader_epoch, isr: others });
+        // Apache's controller holds an election only when a broker registers.
+        if self.is_registered() {
+            (next.leader, next.reports) = (self.id, LogReports::default());
+        }
+        News::Elected { without }
+    }
+
+    /// Returns the replicas that may have committed records that no reported log has, and whether the wait for them ends by
+    /// itself.
+    fn awaited(&self, state: &LeaderAndIsr) -> (Vec<BrokerId>, bool) {
+        let reports = &state.reports;
+        let condition = |id: &BrokerId| match reports.of(*id)? {
+            Report::Present(condition, _) => Some(condition),
+            Report::Missing { .. } => None,
+        };
+        let before: &[BrokerId] = state.before.as_ref().map_or(&[], |before| &before.isr);
+        // Each of these had all that was committed when they left, so one whole log speaks for all of them.
+        let is_before_covered = before.iter().any(|id| condition(id) == Some(Condition::Whole));
+        // Without a recent log of a member, even a replica that was out of sync may have more.
+        let is_recent = |id| condition(id).is_some_and(|condition| condition < Condition::Older);
+        let has_recent_log = reports.last_isr.iter().chain(before).any(is_recent);
+        let may_have_more = |id: &BrokerId| {
+            reports.last_isr.contains(id)
+                || before.contains(id) && !is_before_covered
+                || !has_recent_log
+        };
+        let replicas = || self.replicas.iter().copied();
+        let is_awaited =
+            |id: &BrokerId| state.isr.contains(id) || condition(id).is_none() && may_have_more(id);
+        let mut awaited: Vec<BrokerId> = replicas().filter(is_awaited).collect();
+
+        // When most machines lose power together, records that were not synced are not promised. They continue without one
+        // that has not survived. A member of the ISR that is registered is the controller's to elect.
+        let lost_power = |id: &BrokerId| {
+            reports.last_isr.contains(id) && condition(id) == Some(Condition::Unsynced)
+        };
+        let has_majority = replicas().filter(lost_power).count() * 2 > self.replicas.len()
+            && !state.isr.iter().any(|id| self.brokers.registered.contains(id));
+        if has_majority {
+            awaited.retain(|id| reports.of(*id).is_none() && !self.waited.timeout);
+        }
+        if !awaited.is_empty() || self.waited.grace {
+            return (awaited, has_majority);
+        }
+        // A replica that left the ISR just before a power cut may have records that the members had not synced.
+        let is_silent =
+            |id: &BrokerId| reports.of(*id).is_none() && !self.brokers.apaches.contains(id);
+        (replicas().filter(is_silent).collect(), true)
+    }
+
+    /// Returns a previous member of the ISR that cannot report, if the last member lost power before it had anything that the
+    /// previous members lack.
+    fn apaches_heir(&self, state: &LeaderAndIsr, awaited: &[BrokerId]) -> Option<BrokerId> {
+        let before = &state.before.as_ref()?.isr;
+        let has_lost_power =
+            matches!(state.reports.of(self.id), Some(Report::Present(Condition::Unsynced, _)));
+        let is_due = has_lost_power
+            && state.reports.last_isr == [self.id]
+            && state.isr.is_empty()
+            && self.waited.grace;
+        let is_heir = |id: &BrokerId| before.contains(id) && self.brokers.apaches.contains(id);
+        awaited.iter().copied().find(is_heir).filter(|_| is_due)
+    }
+}

@@ -1,0 +1,270 @@
+//! Brokers that return to one partition in different orders, with logs that are whole, unsynced, older or missing.
+
+use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
+use broker_common::zk::json::IsrBefore;
+use broker_common::zk::log_reports::Condition::{self, Older, Unsynced, Whole};
+use broker_common::zk::log_reports::{LogReports, Position, Report};
+
+use super::rules::{Brokers, LogSummary, News, OwnLog, View, Waited, step};
+use crate::controller::LeaderAndIsr;
+use crate::controller::election::elect_for_offline;
+
+const MISSING: OwnLog = OwnLog::Missing { run: 3 };
+
+fn log(condition: Condition, epoch: i32, end: i64) -> OwnLog {
+    let epoch = LeaderEpoch(epoch);
+    let position = Position { epoch, end };
+    OwnLog::Present(
+        condition,
+        Some(LogSummary { position, latest_epoch: epoch, active_epoch: epoch, is_leader: false }),
+    )
+}
+
+/// A partition whose brokers are all off.
+struct Partition {
+    replicas: Vec<BrokerId>,
+    state: LeaderAndIsr,
+    brokers: Brokers,
+    running: Vec<(BrokerId, OwnLog)>,
+    waited: Waited,
+    is_zookeeper_older: bool,
+    witnessed_isr: Vec<BrokerId>,
+    news: News,
+}
+
+impl Partition {
+    fn new(replicas: &[i32], isr: &[i32]) -> Self {
+        let state = LeaderAndIsr {
+            leader: BrokerId::NONE,
+            leader_epoch: LeaderEpoch(5),
+            isr: BrokerId::list(isr),
+            controller_epoch: ControllerEpoch(1),
+            recovery: 0,
+            before: None,
+            reports: LogReports::default(),
+        };
+        Self {
+            replicas: BrokerId::list(replicas),
+            state,
+            brokers: Brokers::default(),
+            running: Vec::new(),
+            waited: Waited::default(),
+            is_zookeeper_older: false,
+            witnessed_isr: Vec::new(),
+            news: News::Nothing,
+        }
+    }
+
+    fn with_before(mut self, isr: &[i32]) -> Self {
+        self.state.before =
+            Some(IsrBefore { leader_epoch: LeaderEpoch(5), isr: BrokerId::list(isr) });
+        self
+    }
+
+    /// Returns whether the broker has written.
+    fn look(&mut self, id: BrokerId, log: OwnLog) -> bool {
+        let is_registered = self.brokers.registered.contains(&id);
+        let view = View {
+            id,
+            replicas: &self.replicas,
+            brokers: &self.brokers,
+            log,
+            is_zookeeper_older: self.is_zookeeper_older && !is_registered,
+            witnessed_isr: &self.witnessed_isr,
+            waited: if is_registered { self.waited } else { Waited::default() },
+        };
+        let step = step(&view, &self.state);
+        assert!(step.state.leader_epoch >= self.state.leader_epoch);
+        self.news = step.news;
+        std::mem::replace(&mut self.state, step.state) != self.state
+    }
+
+    /// Starts a broker, or restarts it. Returns the leader once the controller and all brokers have acted.
+    fn start(&mut self, id: i32, log: OwnLog) -> i32 {
+        let id = BrokerId(id);
+        self.brokers.registered.remove(&id);
+        self.running.retain(|(other, _)| *other != id);
+        assert!((0..3).any(|_| !self.look(id, log)), "the broker never stops writing");
+        self.brokers.registered.insert(id);
+        self.running.push((id, log));
+        self.settle()
+    }
+
+    fn settle(&mut self) -> i32 {
+        for _ in 0..3 {
+            let is_live = |id| self.brokers.registered.contains(&id);
+            if let Some((leader, isr)) =
+                elect_for_offline(&self.replicas, &self.state, is_live, false)
+            {
+                (self.state.leader, self.state.isr, self.state.reports) =
+                    (leader, isr, LogReports::default());
+            }
+            for (id, log) in self.running.clone() {
+                self.look(id, log);
+            }
+        }
+        self.state.leader.get()
+    }
+
+    fn wait(&mut self, grace: bool, timeout: bool) -> i32 {
+        self.waited = Waited { grace, timeout };
+        self.settle()
+    }
+
+    fn awaited(&self) -> Vec<i32> {
+        match &self.news {
+            News::Waits { brokers, .. } => BrokerId::numbers(brokers),
+            _ => Vec::new(),
+        }
+    }
+}
+
+#[test]
+fn most_complete_log_leads_after_a_power_cut_in_any_order() {
+    let logs = [log(Unsynced, 3, 900), log(Unsynced, 4, 500), log(Older, 2, 100)];
+    for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
+        let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
+        let leaders = order.map(|id| partition.start(id, logs[id as usize - 1]));
+        assert_eq!(leaders, [-1, -1, 2], "{order:?}");
+    }
+}
+
+#[test]
+fn whole_member_leads_without_waiting() {
+    let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
+    assert_eq!(partition.start(1, log(Unsynced, 4, 50)), -1);
+    assert_eq!(partition.awaited(), [2, 3]);
+    assert_eq!(partition.start(3, log(Whole, 4, 90)), 3);
+}
+
+#[test]
+fn one_power_cut_never_ends_the_wait_for_a_member() {
+    let mut partition = Partition::new(&[1, 2, 3], &[1, 2]);
+    partition.start(1, log(Unsynced, 4, 50));
+    partition.start(3, log(Unsynced, 4, 20));
+    assert_eq!(partition.wait(true, true), -1);
+    assert_eq!(partition.news, News::Waits { brokers: vec![BrokerId(2)], is_limited: false });
+}
+
+#[test]
+fn majority_that_lost_power_continues_without_a_dead_card() {
+    let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
+    partition.start(1, log(Unsynced, 4, 50));
+    partition.start(2, log(Unsynced, 4, 60));
+    assert_eq!((partition.wait(true, false), partition.awaited()), (-1, vec![3]));
+    assert_eq!(partition.wait(true, true), 2);
+
+    let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
+    partition.start(3, MISSING);
+    partition.start(1, log(Unsynced, 4, 50));
+    assert_eq!(partition.start(2, log(Unsynced, 4, 50)), 1, "of equal logs, the preferred one");
+}
+
+#[test]
+fn witness_restores_the_isr_that_elections_of_dead_brokers_have_erased() {
+    let mut partition = Partition::new(&[1, 2, 3], &[3]).with_before(&[2]);
+    partition.start(1, log(Unsynced, 4, 50));
+    partition.start(2, log(Unsynced, 4, 60));
+    assert_eq!(partition.wait(true, true), -1, "broker 3 may have led alone for days");
+    partition.witnessed_isr = BrokerId::list(&[1, 2, 3]);
+    assert_eq!(partition.settle(), 2);
+}
+
+#[test]
+fn missing_log_hands_nothing_on_and_leads_when_its_disk_returns() {
+    let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
+    partition.start(1, MISSING);
+    partition.start(2, log(Whole, 4, 100));
+    partition.start(1, OwnLog::Missing { run: 4 });
+    assert_eq!((partition.wait(true, true), partition.awaited()), (-1, vec![1]));
+    assert_eq!(partition.state.reports.of(BrokerId(1)), Some(Report::Missing { run: Some(3) }));
+    assert_eq!(partition.start(1, log(Whole, 5, 150)), 1);
+}
+
+#[test]
+fn older_or_empty_last_member_waits_for_every_replica() {
+    for own in [log(Older, 2, 100), log(Older, -1, 0)] {
+        let mut partition = Partition::new(&[1, 2, 3], &[1]);
+        partition.start(1, own);
+        partition.start(2, log(Whole, 3, 150));
+        assert_eq!((partition.wait(true, true), partition.awaited()), (-1, vec![3]));
+        assert_eq!(partition.start(3, log(Whole, 4, 200)), 3);
+    }
+}
+
+#[test]
+fn report_of_an_older_log_outlasts_a_restart() {
+    let mut partition = Partition::new(&[1, 2], &[1]);
+    partition.start(1, log(Older, 2, 100));
+    partition.start(1, log(Whole, 2, 100));
+    assert_eq!(partition.wait(true, true), -1);
+}
+
+#[test]
+fn last_member_waits_for_previous_ones_unless_it_has_lived_alone() {
+    let mut partition = Partition::new(&[1, 2, 3], &[1]).with_before(&[2, 3]);
+    partition.start(1, log(Unsynced, 4, 50));
+    assert_eq!((partition.wait(true, true), partition.awaited()), (-1, vec![2, 3]));
+    assert_eq!(partition.start(2, log(Whole, 4, 90)), 2);
+
+    let mut partition = Partition::new(&[1, 2, 3], &[1]).with_before(&[2, 3]);
+    assert_eq!(partition.start(1, log(Unsynced, 5, 95)), -1);
+    assert_eq!(partition.wait(true, false), 1);
+}
+
+#[test]
+fn previous_member_of_apaches_takes_over_without_a_report() {
+    let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
+    partition.brokers.registered.insert(BrokerId(2));
+    partition.brokers.apaches.insert(BrokerId(2));
+    partition.start(1, log(Unsynced, 4, 50));
+    assert_eq!(partition.wait(true, false), 2);
+}
+
+#[test]
+fn older_zookeeper_does_not_decide() {
+    let mut partition = Partition::new(&[1, 2], &[1]);
+    partition.is_zookeeper_older = true;
+    assert_eq!(partition.start(1, log(Older, 5, 10)), -1);
+    assert_eq!(partition.start(2, log(Older, 9, 500)), 2);
+    assert!((1005..1020).contains(&partition.state.leader_epoch.get()), "{:?}", partition.state);
+
+    let mut partition = Partition::new(&[1], &[1]);
+    assert_eq!(partition.start(1, log(Whole, 9, 500)), 1);
+    assert!(partition.state.leader_epoch > LeaderEpoch(9));
+}
+
+#[test]
+fn only_replica_stays_in_the_isr_and_gets_a_new_epoch() {
+    for own in [log(Unsynced, 5, 10), MISSING] {
+        let mut partition = Partition::new(&[1], &[1]);
+        partition.state.leader = BrokerId(1);
+        partition.start(1, own);
+        assert_eq!(
+            (partition.state.leader_epoch, partition.state.isr),
+            (LeaderEpoch(6), vec![BrokerId(1)])
+        );
+    }
+}
+
+#[test]
+fn logs_without_epochs_are_compared_by_their_ends() {
+    let mut partition = Partition::new(&[1, 2], &[1, 2]);
+    partition.start(1, log(Unsynced, 2, 500));
+    assert_eq!(partition.start(2, log(Unsynced, -1, 700)), 2);
+}
+
+#[test]
+fn unclean_election_takes_the_most_complete_log_and_never_a_missing_one() {
+    let mut partition = Partition::new(&[1, 2, 3], &[1]);
+    partition.start(1, MISSING);
+    let elected = |partition: &Partition| {
+        let is_live = |id| partition.brokers.registered.contains(&id);
+        elect_for_offline(&partition.replicas, &partition.state, is_live, true)
+            .map(|(leader, _)| leader.get())
+    };
+    assert_eq!(elected(&partition), None);
+    partition.start(2, log(Whole, 3, 10));
+    partition.start(3, log(Whole, 4, 20));
+    assert_eq!(elected(&partition), Some(3));
+}

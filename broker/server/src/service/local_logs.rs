@@ -1,0 +1,142 @@
+//! This broker's logs, as the elections by logs see them (`controller/log_election`), and the lines about missing ones.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use broker_storage::log::LogError;
+use broker_storage::metadata::ClusterImage;
+use broker_storage::shard::Inventory;
+use proto::kafka::Uuid;
+use proto_runtime::logging::STARTUP;
+use tokio::sync::watch;
+use tracing::{error, warn};
+
+use super::Broker;
+use crate::controller::log_election::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
+
+/// Partitions that a line of the log names.
+const MAX_NAMED: usize = 5;
+
+pub(crate) struct BrokerLogs {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) inventory: Arc<Inventory>,
+    pub(crate) failed_dirs: watch::Receiver<BTreeSet<PathBuf>>,
+}
+
+impl LocalLogs for BrokerLogs {
+    fn inventory(&self) -> &Inventory {
+        &self.inventory
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inventory) -> T + Send + 'static,
+    ) -> T {
+        let inventory = self.inventory.clone();
+        match tokio::task::spawn_blocking(move || work(&inventory)).await {
+            Ok(result) => result,
+            // The runtime is shutting down.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    async fn describe(&self, partitions: Vec<(TopicPartition, Option<Uuid>)>) -> Vec<LocalLog> {
+        let shards = self.broker.shards();
+        // A log that becomes ready after this is found in its shard.
+        let recovering = shards.recovery().partitions();
+        let items = partitions.iter().map(|(partition, _)| (partition.clone(), ())).collect();
+        let summaries = shards.run_on_each(items, |partition, ()| {
+            partition.log.check_usable()?;
+            Ok(LogSummary::of(partition))
+        });
+        let Ok(summaries) = summaries.await else {
+            return vec![LocalLog::Failed; partitions.len()];
+        };
+        let is_other_topic = self.broker.replicas.are_of_other_topics(&partitions).await;
+        let all = partitions.iter().zip(summaries).zip(is_other_topic);
+        all.map(|(((partition, _), summary), is_other_topic)| match summary {
+            Ok(_) if is_other_topic => LocalLog::OtherTopic,
+            Ok(summary) => LocalLog::Ready(summary),
+            Err(_) if recovering.contains(partition) => LocalLog::Recovering,
+            Err(LogError::NotHere { .. }) => LocalLog::Absent,
+            Err(_) => LocalLog::Failed,
+        })
+        .collect()
+    }
+
+    fn has_failed_dir(&self) -> bool {
+        !self.failed_dirs.borrow().is_empty()
+    }
+
+    fn image(&self) -> Arc<ClusterImage> {
+        self.broker.metadata.load_full()
+    }
+
+    fn withheld(&self) -> Vec<TopicPartition> {
+        self.broker.replicas.withheld_partitions()
+    }
+
+    async fn changed(&self) {
+        self.broker.roles_changed.notified().await;
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.broker.uptime_ms()
+    }
+}
+
+impl BrokerLogs {
+    pub(crate) fn elections(&self) -> LogElections {
+        let config = self.broker.config();
+        LogElections::new(Settings {
+            id: BrokerId(self.broker.id),
+            session_timeout_ms: config
+                .zookeeper_session_timeout()
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
+            timeout_ms: config.unclean_recovery_timeout_ms.try_into().ok(),
+            accepts_loss: config.lost_partitions_start_empty,
+        })
+    }
+
+    /// Logs the partitions that have no log here: those that wait for it, and those that start empty. Java logs nothing.
+    pub(crate) fn report_missing(&self, missing: &[TopicPartition], begun: &[TopicPartition]) {
+        let (config, id) = (self.broker.config(), self.broker.id);
+        let (place, dirs) = (config.place_of_log_dirs(), config.log_dirs.join(","));
+        if !missing.is_empty() {
+            error!(
+                target: STARTUP,
+                "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on broker {id} are not there ({}). This broker does \
+                 not lead them, as it would serve them empty. Is the disk mounted, does log.dirs name the folder that had them, and \
+                 is broker.id={id} not that of another machine? Put that right and restart. Only if these logs are lost for \
+                 good: start once with lost.partitions.start.empty=true. The most complete replica then leads",
+                missing.len(),
+                join_names(missing)
+            );
+        }
+        // what may lie on a disk that has failed does not begin
+        if !begun.is_empty() && !self.has_failed_dir() {
+            warn!(
+                target: STARTUP,
+                "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on this broker are not there, and start empty ({}): is the \
+                 disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
+                 written, and put that right",
+                begun.len(),
+                join_names(begun)
+            );
+        }
+    }
+}
+
+/// For example `t-0, t-1, ...`.
+fn join_names(all: &[TopicPartition]) -> String {
+    let more = if all.len() > MAX_NAMED { ", ..." } else { "" };
+    let mut names: Vec<_> = all.iter().map(ToString::to_string).collect();
+    names.sort();
+    names.truncate(MAX_NAMED);
+    names.join(", ") + more
+}

@@ -1,0 +1,449 @@
+//! The record of the partitions that this broker has had, and of the disk that each is on. It tells a log that is missing from
+//! one that never was here, and a disk that is current from an older copy of it. Apache's broker has no such record.
+//!
+//! Each log directory has the text file `partition-inventory`. Changes are appended, and a later line overrides an earlier one:
+//!
+//! ```text
+//! version 1
+//! broker 2
+//! run 7              ZooKeeper has had this run number (`RunRecord`)
+//! next 8             ZooKeeper may have got this one since
+//! has orders 0       the log of orders-0 was created here
+//! missing orders 1   this broker has had orders-1, and no disk has it now
+//! gone orders 0      the log was deleted on the controller's order
+//! ```
+//!
+//! # Invariants
+//!
+//! - A log is in the file before it gets a role. So a partition that no current disk lists never had a record here.
+//! - A run number is on every disk before ZooKeeper gets it. So a disk with a lower number is an older copy, and a `run` above
+//!   ZooKeeper's number shows that ZooKeeper is an older copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use broker_common::ids::BrokerId;
+use broker_common::names::{INVENTORY, TopicPartition};
+use broker_common::zk::log_reports::{Condition, RunRecord};
+
+use super::dirs::{DirKind, parse_dir};
+use crate::log::{checkpoint, file};
+use crate::mutants::{self, Mutant};
+
+/// A file with this many lines more than it needs is written again.
+const MAX_SPARE_LINES: usize = 1000;
+
+/// What a start knows of a log directory, apart from its inventory.
+#[derive(Debug, Clone)]
+pub struct DirFacts {
+    pub path: PathBuf,
+    /// Its `meta.properties` has the id of this broker, or its former id.
+    pub is_own: bool,
+    /// Its machine has lost power, or its disk was unplugged.
+    pub may_lack_records: bool,
+}
+
+/// What this broker has of a partition that is assigned to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Holding {
+    Log(Condition),
+    /// This broker has had a log, or may have had one, and no disk has it now.
+    Missing,
+    /// There is no log, because the backup that this broker was restored from has none.
+    Empty,
+    NeverHad,
+}
+
+/// The content of one file.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Listing {
+    broker: Option<BrokerId>,
+    run: u64,
+    next: u64,
+    is_restored: bool,
+    has: BTreeSet<TopicPartition>,
+    missing: BTreeSet<TopicPartition>,
+}
+
+impl Listing {
+    /// Reads up to the first line that is torn or damaged. Also returns the number of lines, if all of them were read.
+    fn parse(text: &str) -> (Self, Option<usize>) {
+        let mut listing = Self::default();
+        let Some(text) = text.strip_prefix("version 1\n") else {
+            return (listing, None);
+        };
+        let mut count = 0;
+        for line in text.split_inclusive('\n') {
+            if line.strip_suffix('\n').and_then(|line| listing.apply(line)).is_none() {
+                return (listing, None);
+            }
+            count += 1;
+        }
+        (listing, Some(count))
+    }
+
+    fn apply(&mut self, line: &str) -> Option<()> {
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            ["broker", id] => self.broker = Some(id.parse().ok()?),
+            ["run", number] => self.run = number.parse().ok()?,
+            ["next", number] => self.next = number.parse().ok()?,
+            ["restored"] => self.is_restored = true,
+            [word @ ("has" | "missing" | "gone"), topic, index] => {
+                let partition = TopicPartition::new(topic, index.parse().ok()?);
+                self.has.remove(&partition);
+                self.missing.remove(&partition);
+                if word == "has" {
+                    self.has.insert(partition);
+                } else if word == "missing" {
+                    self.missing.insert(partition);
+                }
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn to_text(&self) -> String {
+        let mut text = "version 1\n".to_owned();
+        if let Some(broker) = self.broker {
+            let _ = writeln!(text, "broker {broker}");
+        }
+        let _ = writeln!(text, "run {}\nnext {}", self.run, self.next);
+        text.extend(self.has.iter().map(|partition| line_for("has", partition)));
+        text.extend(self.missing.iter().map(|partition| line_for("missing", partition)));
+        text
+    }
+
+    fn lists(&self, partition: &TopicPartition) -> bool {
+        self.has.contains(partition) || self.missing.contains(partition)
+    }
+}
+
+fn line_for(word: &str, partition: &TopicPartition) -> String {
+    format!("{word} {} {}\n", partition.topic, partition.partition)
+}
+
+/// One log directory.
+#[derive(Debug, Clone)]
+struct Disk {
+    facts: DirFacts,
+    listing: Listing,
+    /// The lines of the file. `None`: the file differs from `listing`, and has to be written as a whole.
+    lines: Option<usize>,
+    /// The partitions whose folders are there.
+    folders: BTreeSet<TopicPartition>,
+    /// The recovery points at the start, until [`Inventory::settle`].
+    synced: BTreeMap<TopicPartition, i64>,
+}
+
+impl Disk {
+    fn open(mut facts: DirFacts, owners: [BrokerId; 2]) -> Self {
+        let bytes = file::read_if_exists(&facts.path.join(INVENTORY)).ok().flatten();
+        let (mut listing, mut lines) =
+            Listing::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default()));
+        if listing.broker.is_some_and(|broker| !owners.contains(&broker)) {
+            (listing, lines) = (Listing::default(), None);
+        }
+        // Apache's broker leaves the note of a restore where it is.
+        listing.is_restored &= !facts.is_own;
+        facts.is_own |= listing.broker.is_some();
+        let names = file::list(&facts.path, true).unwrap_or_default();
+        let folders = names.iter().filter_map(|name| match parse_dir(name) {
+            Some(DirKind::Partition(partition)) => Some(partition),
+            _ => None,
+        });
+        let folders = folders.collect();
+        let read = |name| checkpoint::read_offsets(&facts.path, name).ok()?.ok();
+        let synced = read(checkpoint::RECOVERY_POINT).unwrap_or_default();
+        // Apache's broker and earlier releases list their partitions only in the checkpoints.
+        let committed = read(checkpoint::HIGH_WATERMARK).unwrap_or_default();
+        for partition in synced.keys().chain(committed.keys()).filter(|_| facts.is_own) {
+            if !listing.lists(partition) {
+                listing.has.insert(partition.clone());
+                lines = None;
+            }
+        }
+        Self { facts, listing, lines, folders, synced }
+    }
+
+    fn has_reached(&self, run: u64) -> bool {
+        let own = self.listing.run.max(self.listing.next);
+        self.facts.is_own && (own >= run || mutants::is_active(Mutant::TrustOlderDisk))
+    }
+
+    /// Applies these lines, and has them on the disk when it returns.
+    fn append(&mut self, text: &str) -> io::Result<()> {
+        for line in text.lines() {
+            self.listing.apply(line);
+        }
+        let needed = self.listing.has.len() + self.listing.missing.len();
+        let lines = self.lines.take().map(|lines| lines + text.lines().count());
+        let Some(lines) = lines.filter(|lines| *lines <= needed + MAX_SPARE_LINES) else {
+            return self.rewrite();
+        };
+        let mut file = OpenOptions::new().append(true).open(self.path())?;
+        file.write_all(text.as_bytes())?;
+        file.sync_data()?;
+        self.lines = Some(lines);
+        Ok(())
+    }
+
+    fn rewrite(&mut self) -> io::Result<()> {
+        self.lines = None;
+        let text = self.listing.to_text();
+        file::write_atomically(&self.path(), text.as_bytes())?;
+        self.lines = Some(text.lines().count());
+        Ok(())
+    }
+
+    fn path(&self) -> PathBuf {
+        self.facts.path.join(INVENTORY)
+    }
+
+    /// A full disk must not stop the broker. The next change writes the whole file again.
+    fn warn_if_failed(&self, result: io::Result<()>) {
+        if let Err(error) = result {
+            tracing::warn!(
+                "{} cannot be written: {error}. Until it is, a start may not notice that a log of this disk is missing",
+                self.path().display()
+            );
+        }
+    }
+}
+
+/// The inventories of all log directories. Methods that say so wait for the disk.
+#[derive(Debug)]
+pub struct Inventory {
+    id: BrokerId,
+    /// The id under which ZooKeeper has the run number of these disks.
+    owner: BrokerId,
+    has_offline_dir: bool,
+    disks: Mutex<Vec<Disk>>,
+    /// These two can be read while a disk stalls.
+    missing: Mutex<BTreeSet<TopicPartition>>,
+    run: AtomicU64,
+}
+
+impl Inventory {
+    /// Reads the inventories. To be called before the logs are loaded, since that rewrites the checkpoints. `former` is
+    /// `broker.id.former`. A file that cannot be read counts as absent, so its disk is not trusted.
+    pub fn open(
+        dirs: Vec<DirFacts>,
+        has_offline_dir: bool,
+        id: BrokerId,
+        former: BrokerId,
+    ) -> Self {
+        let disks: Vec<Disk> = dirs.into_iter().map(|dir| Disk::open(dir, [id, former])).collect();
+        let is_renumbered = disks.iter().any(|disk| disk.listing.broker == Some(former));
+        let run = disks.iter().map(|disk| disk.listing.run).max().unwrap_or(0);
+        Self {
+            id,
+            owner: if is_renumbered { former } else { id },
+            has_offline_dir,
+            disks: Mutex::new(disks),
+            missing: Mutex::default(),
+            run: AtomicU64::new(run),
+        }
+    }
+
+    fn disks(&self) -> MutexGuard<'_, Vec<Disk>> {
+        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn missing(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
+        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The id under which ZooKeeper had the run number when this broker started.
+    pub fn owner(&self) -> BrokerId {
+        self.owner
+    }
+
+    /// The highest run number that ZooKeeper is known to have had.
+    pub fn run(&self) -> u64 {
+        self.run.load(Ordering::Relaxed)
+    }
+
+    pub fn has_offline_dir(&self) -> bool {
+        self.has_offline_dir
+    }
+
+    pub fn is_missing(&self, partition: &TopicPartition) -> bool {
+        self.missing().contains(partition)
+    }
+
+    /// Compares the disks with ZooKeeper's record of them. Waits for the disk.
+    pub fn survey(&self, record: Option<&RunRecord>) -> Survey {
+        let disks = self.disks().clone();
+        let run = record.map_or(0, |record| record.run);
+        let is_zookeeper_older = disks.iter().any(|disk| disk.listing.run > run)
+            && !mutants::is_active(Mutant::TrustOlderZooKeeper);
+        let current = disks.iter().filter(|disk| disk.has_reached(run)).count();
+        let expected = record.map_or(disks.len(), |record| record.log_dirs.len());
+        let is_complete = current >= expected && !self.has_offline_dir && !is_zookeeper_older;
+        let is_complete = is_complete && !mutants::is_active(Mutant::SuspectNewPartition);
+        Survey { disks, run, is_zookeeper_older, is_complete }
+    }
+
+    /// Records the result of a survey: the folders that are there, and the partitions that are `missing`. To be called once
+    /// the cluster knows which logs are not whole. Waits for the disk.
+    pub fn settle(&self, missing: BTreeSet<TopicPartition>) {
+        let mut disks = self.disks();
+        let mut by_disk = vec![BTreeSet::new(); disks.len()];
+        for partition in missing.iter().filter(|_| !mutants::is_active(Mutant::ForgetMissingLog)) {
+            let at = disks.iter().position(|disk| disk.listing.lists(partition)).unwrap_or(0);
+            if let Some(listed) = by_disk.get_mut(at) {
+                listed.insert(partition.clone());
+            }
+        }
+        for (disk, missing) in disks.iter_mut().zip(by_disk) {
+            let (broker, has) = (Some(self.id), disk.folders.clone());
+            let settled = Listing { broker, is_restored: false, has, missing, ..disk.listing };
+            (disk.facts.is_own, disk.facts.may_lack_records) = (true, false);
+            disk.synced.clear();
+            if disk.listing != settled || disk.lines.is_none() {
+                disk.listing = settled;
+                let result = disk.rewrite();
+                disk.warn_if_failed(result);
+            }
+        }
+        *self.missing() = missing;
+    }
+
+    /// Records the logs that were created for these partitions. To be called before they get a role. Waits for the disk.
+    pub fn add(&self, partitions: &[TopicPartition]) {
+        let mut disks = self.disks();
+        let mut lines = vec![String::new(); disks.len()];
+        for partition in partitions {
+            if disks.iter().any(|disk| disk.folders.contains(partition)) {
+                continue;
+            }
+            let is_in = |disk: &Disk| disk.facts.path.join(partition.to_string()).is_dir();
+            let Some(home) = disks.iter().position(is_in) else { continue };
+            self.missing().remove(partition);
+            for (at, disk) in disks.iter_mut().enumerate() {
+                if at == home {
+                    disk.folders.insert(partition.clone());
+                    lines[at] += &line_for("has", partition);
+                } else if disk.listing.lists(partition) {
+                    lines[at] += &line_for("gone", partition);
+                }
+            }
+        }
+        append_to_each(&mut disks, &lines);
+    }
+
+    /// Forgets partitions that the controller has taken from this broker. Waits for the disk.
+    pub fn remove(&self, partitions: &[TopicPartition]) {
+        let mut disks = self.disks();
+        let mut lines = vec![String::new(); disks.len()];
+        for partition in partitions {
+            self.missing().remove(partition);
+            for (disk, lines) in disks.iter_mut().zip(&mut lines) {
+                disk.folders.remove(partition);
+                if disk.listing.lists(partition) {
+                    *lines += &line_for("gone", partition);
+                }
+            }
+        }
+        append_to_each(&mut disks, &lines);
+    }
+
+    /// Whether a log directory has a folder of this partition. Waits for the disk.
+    pub fn has_folder(&self, partition: &TopicPartition) -> bool {
+        self.disks().iter().any(|disk| disk.folders.contains(partition))
+    }
+
+    /// Writes a run number above `known` and above all earlier ones to each disk. Returns the record for ZooKeeper. Waits for
+    /// the disk.
+    pub fn begin_run(&self, known: u64) -> io::Result<RunRecord> {
+        let mut disks = self.disks();
+        let used = disks.iter().map(|disk| disk.listing.run.max(disk.listing.next));
+        let run = used.fold(known, u64::max).saturating_add(1);
+        disks.iter_mut().try_for_each(|disk| disk.append(&format!("next {run}\n")))?;
+        let log_dirs = disks.iter().map(|disk| disk.facts.path.display().to_string()).collect();
+        Ok(RunRecord { run, log_dirs })
+    }
+
+    /// Notes that ZooKeeper has this run number. Waits for the disk.
+    pub fn confirm_run(&self, run: u64) {
+        self.run.store(run, Ordering::Relaxed);
+        let mut disks = self.disks();
+        let lines = vec![format!("run {run}\n"); disks.len()];
+        append_to_each(&mut disks, &lines);
+    }
+}
+
+fn append_to_each(disks: &mut [Disk], lines: &[String]) {
+    for (disk, lines) in disks.iter_mut().zip(lines).filter(|(_, lines)| !lines.is_empty()) {
+        let result = disk.append(lines);
+        disk.warn_if_failed(result);
+    }
+}
+
+/// The disks at one moment, next to ZooKeeper's record of them. Pure.
+#[derive(Debug)]
+pub struct Survey {
+    disks: Vec<Disk>,
+    /// ZooKeeper's run number, or 0 if it has none.
+    pub run: u64,
+    pub is_zookeeper_older: bool,
+    /// Every disk of the last run is there and is current, so their inventories list all that this broker has had.
+    is_complete: bool,
+}
+
+impl Survey {
+    /// Judges a partition. `missed_in` is the run that last had its log, if an earlier start has reported it as missing. `end` is
+    /// the end of its log, if that is known.
+    pub fn holding(
+        &self,
+        partition: &TopicPartition,
+        missed_in: Option<u64>,
+        end: Option<i64>,
+    ) -> Holding {
+        let Some(disk) = self.disks.iter().find(|disk| disk.folders.contains(partition)) else {
+            return if self.home_of(partition).is_some() {
+                Holding::Missing
+            } else if self.disks.iter().any(|disk| disk.listing.is_restored) {
+                Holding::Empty
+            } else if self.is_complete {
+                Holding::NeverHad
+            } else {
+                Holding::Missing
+            };
+        };
+        // The files of this log were removed or replaced, and the rest of its disk was not.
+        let has_shrunk = end.zip(disk.synced.get(partition)).is_some_and(|(end, was)| end < *was);
+        // An operator has put this folder here, from an unknown time.
+        let was_put_back = disk.listing.missing.contains(partition);
+        let is_current = disk.has_reached(missed_in.unwrap_or(self.run));
+        Holding::Log(if has_shrunk || was_put_back || !is_current || self.is_zookeeper_older {
+            Condition::Older
+        } else if disk.facts.may_lack_records {
+            Condition::Unsynced
+        } else {
+            Condition::Whole
+        })
+    }
+
+    /// The log directory whose inventory lists this partition.
+    pub fn home_of(&self, partition: &TopicPartition) -> Option<&Path> {
+        let disk = self.disks.iter().find(|disk| disk.listing.lists(partition))?;
+        Some(&disk.facts.path)
+    }
+
+    /// The partitions that an inventory lists and no disk has.
+    pub fn listed_without_folder(&self) -> impl Iterator<Item = &TopicPartition> {
+        let listed =
+            self.disks.iter().flat_map(|disk| disk.listing.has.union(&disk.listing.missing));
+        listed.filter(|partition| self.disks.iter().all(|disk| !disk.folders.contains(partition)))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,420 @@
+//! Disks that are absent, new or older, and a ZooKeeper that is older: the most complete log leads, or the partition waits and
+//! says for whom. Each remedy that a log line names is followed here.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use harness::broker::{BrokerConfig, RawKafka, create_on, metadata};
+use harness::java_or_skip;
+use harness::peers::{JavaBroker, first_or_all};
+use harness::proc::{Process, binary, run, wait_until};
+use harness::zk::{ZkConfig, ZkServer};
+use nix::sys::signal::Signal;
+use proto::kafka::ErrorCode;
+use proto::records::{BatchBuilder, BatchOptions};
+
+const TOPIC: &str = "orders";
+const LINES: [&str; 4] = [
+    "zookeeper.session.timeout.ms=4000",
+    "controlled.shutdown.retry.backoff.ms=100",
+    "log.retention.ms=-1",
+    "inter.broker.protocol.version=2.7",
+];
+const ACCEPT_LOSS: &str = "lost.partitions.start.empty=true";
+
+/// Brokers that are started one at a time, and one ZooKeeper server.
+struct Machines {
+    running: BTreeMap<i32, (BrokerConfig, Process)>,
+    zookeeper: Option<ZkServer>,
+    zookeeper_config: ZkConfig,
+    written: usize,
+    dir: tempfile::TempDir,
+}
+
+impl Machines {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let zookeeper_config = ZkConfig::new(&dir.path().join("zk")).line("tickTime=500");
+        let zookeeper = Some(zookeeper_config.start_ours());
+        Self { running: BTreeMap::new(), zookeeper, zookeeper_config, written: 0, dir }
+    }
+
+    /// Starts these brokers, and writes 10 records to a topic with a replica on each. The first one leads.
+    fn with_replicas(ids: &[i32]) -> Self {
+        let mut this = Self::new();
+        this.add_replicas(ids);
+        this
+    }
+
+    fn add_replicas(&mut self, ids: &[i32]) {
+        ids.iter().for_each(|id| self.start(*id, &[]));
+        wait_until("the topic to be created", || {
+            let mut create = Command::new(binary("kafka-tools"));
+            let replicas = ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(":");
+            create.args([
+                "kafka-topics",
+                "--create",
+                "--topic",
+                TOPIC,
+                "--replica-assignment",
+                &replicas,
+            ]);
+            create.args(["--bootstrap-server", &self.running[&ids[0]].0.bootstrap()]);
+            run(create, b"").status.success()
+        });
+        self.await_isr(ids);
+        self.write(10);
+    }
+
+    fn start(&mut self, id: i32, lines: &[&str]) {
+        let (dir, connect) =
+            (self.dir.path().join(id.to_string()), self.zookeeper_config.connect_string());
+        let config = BrokerConfig::new(&dir, id, &connect, &[&LINES, lines].concat());
+        let _ = fs::remove_file(dir.join("kafkaServer.out"));
+        let process = config.start();
+        self.running.insert(id, (config, process));
+    }
+
+    fn stop(&mut self, ids: &[i32]) {
+        for id in ids {
+            assert!(self.running.remove(id).unwrap().1.stop().success());
+        }
+    }
+
+    /// Ends all brokers at the same moment. Their next starts assume a power cut.
+    fn cut_power(&mut self) {
+        self.running.values().for_each(|(_, process)| process.signal(Signal::SIGSTOP));
+        for (id, (_, mut process)) in std::mem::take(&mut self.running) {
+            process.kill();
+            fs::remove_file(self.disk(id).join(".boot-id")).unwrap();
+        }
+    }
+
+    fn disk(&self, id: i32) -> PathBuf {
+        self.dir.path().join(format!("{id}/logs"))
+    }
+
+    fn aside(&self) -> PathBuf {
+        self.dir.path().join("aside")
+    }
+
+    /// Removes the last `count` records from the file of a stopped broker.
+    fn lose_tail(&self, id: i32, count: u64) {
+        let path = self.disk(id).join(format!("{TOPIC}-0/00000000000000000000.log"));
+        let file = fs::OpenOptions::new().write(true).open(path).unwrap();
+        let length = file.metadata().unwrap().len();
+        file.set_len(length - length / self.written as u64 * count).unwrap();
+    }
+
+    fn client(&self, id: i32) -> RawKafka {
+        RawKafka::connect(self.running[&id].0.addr()).unwrap()
+    }
+
+    /// The leader and the ISR, if all running brokers agree on them.
+    fn state(&self) -> Option<(i32, Vec<i32>)> {
+        let mut states = self.running.keys().map(|id| {
+            let known = self.client(*id).call(5, &metadata(TOPIC, false)).ok()?;
+            let partition = known.topics.first()?.partitions.first()?;
+            let mut isr = partition.isr_nodes.clone();
+            isr.sort_unstable();
+            Some((partition.leader_id, isr))
+        });
+        let first = states.next()?;
+        first.clone().filter(|_| states.all(|other| other == first))
+    }
+
+    /// Returns the leader.
+    fn await_isr(&self, wanted: &[i32]) -> i32 {
+        let mut leader = -1;
+        wait_until(&format!("replicas {wanted:?} to be in sync"), || {
+            let Some((found, isr)) = self.state() else { return false };
+            leader = found;
+            leader >= 0 && isr.len() == wanted.len() && wanted.iter().all(|id| isr.contains(id))
+        });
+        leader
+    }
+
+    fn await_line(&self, id: i32, text: &str) -> String {
+        let find = || {
+            self.running[&id].1.log().lines().find(|line| line.contains(text)).map(str::to_owned)
+        };
+        wait_until(&format!("broker {id} to log {text:?}"), || find().is_some());
+        find().unwrap()
+    }
+
+    /// Waits until broker `id` says that the partition waits for broker `awaited` alone. Returns that line.
+    fn await_wait(&self, id: i32, awaited: i32) -> String {
+        let line = self.await_line(id, &format!("waits for the log of broker {awaited}."));
+        wait_until("the partition to have no leader", || {
+            self.state().is_some_and(|(leader, _)| leader < 0)
+        });
+        line
+    }
+
+    /// Writes records of equal size with acks=all, one in each batch.
+    fn write(&mut self, count: usize) {
+        for _ in 0..count {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            let value = format!("order-{:04}", self.written);
+            batch.append(1_700_000_000_000, None, Some(value.as_bytes()), std::iter::empty());
+            let batch = batch.build().unwrap();
+            wait_until("a record to be acknowledged", || {
+                let leader = self
+                    .state()
+                    .map(|(leader, _)| leader)
+                    .filter(|id| self.running.contains_key(id));
+                leader.is_some_and(|id| {
+                    self.client(id).append(TOPIC, batch.clone()).error_code == ErrorCode::NONE
+                })
+            });
+            self.written += 1;
+        }
+    }
+
+    /// Waits until these replicas are in sync, and checks that consumers get the first `count` records and no others.
+    fn assert_records(&self, isr: &[i32], count: usize) {
+        let leader = self.await_isr(isr);
+        let mut found = Vec::new();
+        wait_until("the records to be committed", || {
+            found = self.client(leader).read_to_end(TOPIC, 0);
+            found.len() >= count
+        });
+        let wanted: Vec<_> = (0..count).map(|n| (n as i64, format!("order-{n:04}"))).collect();
+        assert_eq!(found, wanted);
+    }
+}
+
+fn replace(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    fs::rename(from, to).unwrap();
+}
+
+fn copy(from: &Path, to: &Path) {
+    let mut command = Command::new("cp");
+    command.arg("-a").args([from, to]);
+    run(command, b"").success();
+}
+
+/// Whether a file below `dir` has this text.
+fn is_kept_below(dir: &Path, text: &str) -> bool {
+    let mut command = Command::new("grep");
+    command.args(["-rqsa", text]).arg(dir);
+    run(command, b"").status.success()
+}
+
+#[test]
+fn older_card_does_not_decide_after_a_power_cut() {
+    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    copy(&machines.disk(3), &machines.aside());
+    machines.write(10);
+    machines.cut_power();
+    machines.lose_tail(1, 3);
+    replace(&machines.aside(), &machines.disk(3));
+    [1, 2, 3].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.assert_records(&[1, 2, 3], 20);
+}
+
+#[test]
+fn new_card_after_a_power_cut_catches_up() {
+    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    machines.cut_power();
+    machines.lose_tail(1, 3);
+    fs::remove_dir_all(machines.disk(3)).unwrap();
+    [1, 2, 3].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.assert_records(&[1, 2, 3], 10);
+}
+
+#[test]
+fn two_of_three_continue_when_a_card_has_died_in_the_power_cut() {
+    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    machines.cut_power();
+    machines.lose_tail(1, 3);
+    [1, 2].into_iter().for_each(|id| machines.start(id, &["unclean.recovery.timeout.ms=1000"]));
+    machines.assert_records(&[1, 2], 10);
+    machines.await_line(2, "The log of broker 3 was not compared");
+}
+
+#[test]
+fn unclean_election_that_the_log_names_takes_the_most_complete_log() {
+    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    machines.cut_power();
+    machines.lose_tail(1, 3);
+    [1, 2].into_iter().for_each(|id| machines.start(id, &["unclean.recovery.timeout.ms=-1"]));
+    let line = machines.await_wait(2, 3);
+    let (_, arguments) = line.split_once("kafka-leader-election.sh ").unwrap();
+    let arguments = arguments.replace("HOST:PORT", &machines.running[&1].0.bootstrap());
+    wait_until("the election to succeed", || {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.arg("kafka-leader-election").args(arguments.split(' ').take(8));
+        run(command, b"").status.success()
+    });
+    machines.assert_records(&[1, 2], 10);
+}
+
+/// Returns machines that are off, of which broker 1 has 20 records and broker 2 only the first 10.
+fn stopped_with_a_stale_follower(mut machines: Machines) -> Machines {
+    machines.stop(&[2]);
+    machines.await_isr(&[1]);
+    machines.write(10);
+    machines.stop(&[1]);
+    machines
+}
+
+#[test]
+fn partition_waits_for_an_absent_disk_through_two_starts() {
+    let mut machines = stopped_with_a_stale_follower(Machines::with_replicas(&[1, 2]));
+    replace(&machines.disk(1), &machines.aside());
+    machines.start(2, &[]);
+    for _ in 0..2 {
+        machines.start(1, &[]);
+        machines
+            .await_line(1, "partitions that ZooKeeper knows on broker 1 are not there (orders-0)");
+        machines.await_wait(2, 1);
+        machines.stop(&[1]);
+    }
+    machines.stop(&[2]);
+    replace(&machines.aside(), &machines.disk(1));
+    machines.start(1, &[]);
+    machines.assert_records(&[1], 20);
+}
+
+#[test]
+fn lost_folder_is_given_up_only_by_the_key_and_then_follows() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.stop(&[2, 1]);
+    fs::remove_dir_all(machines.disk(1).join("orders-0")).unwrap();
+    [2, 1].into_iter().for_each(|id| machines.start(id, &[]));
+    assert!(machines.await_wait(2, 1).contains(ACCEPT_LOSS));
+    machines.stop(&[1]);
+    machines.start(1, &[ACCEPT_LOSS]);
+    machines.assert_records(&[1, 2], 10);
+}
+
+#[test]
+fn log_whose_segments_were_removed_does_not_lead() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.stop(&[2, 1]);
+    for file in fs::read_dir(machines.disk(1).join("orders-0")).unwrap() {
+        fs::remove_file(file.unwrap().path()).unwrap();
+    }
+    [1, 2].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.assert_records(&[1, 2], 10);
+}
+
+#[test]
+fn disk_that_was_given_up_by_mistake_keeps_its_records() {
+    let mut machines = stopped_with_a_stale_follower(Machines::with_replicas(&[1, 2]));
+    replace(&machines.disk(1), &machines.aside());
+    machines.start(2, &[]);
+    machines.start(1, &[ACCEPT_LOSS]);
+    machines.assert_records(&[1, 2], 10);
+    machines.stop(&[1]);
+    replace(&machines.aside(), &machines.disk(1));
+    machines.start(1, &[]);
+    machines.assert_records(&[1, 2], 10);
+    assert!(is_kept_below(&machines.disk(1), "order-0019"));
+}
+
+/// Stops both brokers, and gives broker 1, which stops last, an older copy of its disk.
+fn put_back_an_older_card(machines: &mut Machines) {
+    machines.stop(&[2, 1]);
+    copy(&machines.disk(1), &machines.aside());
+    [1, 2].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.await_isr(&[1, 2]);
+    machines.write(10);
+    machines.stop(&[2, 1]);
+    replace(&machines.aside(), &machines.disk(1));
+}
+
+#[test]
+fn older_card_waits_for_the_other_replica() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    put_back_an_older_card(&mut machines);
+    machines.start(1, &[]);
+    machines.await_wait(1, 2);
+    machines.start(2, &[]);
+    machines.assert_records(&[1, 2], 20);
+}
+
+#[test]
+fn most_complete_log_leads_under_apaches_controller() {
+    let java = java_or_skip!();
+    for version in first_or_all(["3.9.2", "2.7.0"]) {
+        let mut machines = Machines::new();
+        let (dir, connect) =
+            (machines.dir.path().join("java"), machines.zookeeper_config.connect_string());
+        // Its session must not end on a busy machine, or one of ours becomes the controller.
+        let _controller = JavaBroker::start(java, version, &dir, 9, &connect, &LINES[1..]);
+        machines.add_replicas(&[1, 2]);
+        put_back_an_older_card(&mut machines);
+        // Broker 2 is registered when it is elected, so no registration makes the controller act.
+        [2, 1].into_iter().for_each(|id| machines.start(id, &[]));
+        machines.assert_records(&[1, 2], 20);
+        machines.write(5);
+
+        machines.stop(&[2, 1]);
+        replace(&machines.disk(1), &machines.aside());
+        [1, 2].into_iter().for_each(|id| machines.start(id, &[]));
+        machines.await_wait(2, 1);
+        machines.stop(&[1]);
+        machines.start(1, &[ACCEPT_LOSS]);
+        machines.assert_records(&[1, 2], 25);
+        let known = machines.client(1).call(5, &metadata(TOPIC, false)).unwrap();
+        assert_eq!(known.controller_id, 9);
+    }
+}
+
+#[test]
+fn isr_of_an_older_zookeeper_does_not_decide() {
+    let mut machines = Machines::with_replicas(&[2, 1]);
+    copy(&machines.zookeeper_config.data_dir(), &machines.aside());
+    let mut machines = stopped_with_a_stale_follower(machines);
+    drop(machines.zookeeper.take());
+    replace(&machines.aside(), &machines.zookeeper_config.data_dir());
+    machines.zookeeper = Some(machines.zookeeper_config.start_ours());
+    machines.start(2, &[]);
+    machines.await_line(2, "is older than the logs of this broker");
+    machines.await_wait(2, 1);
+    machines.start(1, &[]);
+    machines.assert_records(&[1, 2], 20);
+    machines.write(1);
+    machines.assert_records(&[1, 2], 21);
+}
+
+#[test]
+fn topic_that_was_created_while_a_machine_hung_is_not_missing() {
+    let mut machines = Machines::new();
+    let disks = format!("log.dirs={0}/a,{0}/b", machines.dir.path().display());
+    machines.start(1, &[]);
+    machines.start(2, &[&disks]);
+    wait_until("both brokers to be known", || {
+        machines.client(1).call(5, &metadata(TOPIC, false)).unwrap().brokers.len() == 2
+    });
+    let (_, mut hung) = machines.running.remove(&2).unwrap();
+    hung.signal(Signal::SIGSTOP);
+    let mut create = create_on(TOPIC, [vec![2]]);
+    create.timeout_ms = 0;
+    machines.client(1).call(4, &create).unwrap();
+    wait_until("the partition to have a state", || machines.state().is_some());
+    hung.kill();
+    machines.start(2, &[&disks]);
+    machines.write(1);
+    machines.assert_records(&[2], 1);
+}
+
+#[test]
+fn first_broker_to_start_is_not_taken_for_a_cluster_of_one() {
+    let mut machines = Machines::with_replicas(&[1]);
+    machines.start(2, &[]);
+    machines.stop(&[1, 2]);
+    replace(&machines.disk(1), &machines.aside());
+    machines.start(1, &[]);
+    machines.await_line(1, "This broker does not lead them");
+    wait_until("the partition to have no leader", || {
+        machines.state().is_some_and(|(leader, _)| leader < 0)
+    });
+    assert!(!machines.disk(1).join("orders-0").exists());
+}

@@ -320,7 +320,7 @@ impl LogDirs {
     pub fn partition_count(&self) -> usize {
         let count = |p: &Path| {
             file::list(p, true)
-                .map_or(0, |names| names.iter().filter(|n| parse_dir(n).is_some()).count())
+                .map_or(0, |names| names.iter().filter(|name| is_partition(name)).count())
         };
         self.paths().map(count).sum()
     }
@@ -379,8 +379,11 @@ impl IdNotes {
 
 /// One that cannot be read may have some.
 fn has_partitions(dir: &Path) -> bool {
-    let is_partition = |name: &String| matches!(parse_dir(name), Some(DirKind::Partition(_)));
-    file::list(dir, true).map_or(true, |names| names.iter().any(is_partition))
+    file::list(dir, true).map_or(true, |names| names.iter().any(|name| is_partition(name)))
+}
+
+fn is_partition(name: &str) -> bool {
+    matches!(parse_dir(name), Some(DirKind::Partition(_)))
 }
 
 fn modified_ms(path: &Path) -> Option<i64> {
@@ -432,41 +435,60 @@ pub(super) enum DirKind {
     Deleted,
     /// `-future`: a copy on its way, which an end of the broker has interrupted
     Future(TopicPartition),
-    /// `-stray` and a partition's number in another form: left alone
+    /// `-stray`: set aside, and never removed
+    Stray,
+    /// a name that only resembles one of these: left alone
     Other,
 }
 
 /// Parses the name of a partition's directory. Returns `None` for any other name.
 pub(super) fn parse_dir(name: &str) -> Option<DirKind> {
-    if name.ends_with("-delete") {
-        return Some(DirKind::Deleted);
-    }
-    if let Some((partition, _)) = name.strip_suffix("-future").and_then(|n| n.rsplit_once('.')) {
-        return match parse_dir(partition) {
-            Some(DirKind::Partition(partition)) => Some(DirKind::Future(partition)),
-            _ => Some(DirKind::Other),
-        };
-    }
-    if name.ends_with("-future") || name.ends_with("-stray") {
-        return Some(DirKind::Other);
-    }
-    let (topic, partition) = name.rsplit_once('-')?;
-    let number: i32 = partition.parse().ok().filter(|p| *p >= 0)?;
-    if topic.is_empty() {
-        return None;
-    }
-    // "t-00" must not take the place of "t-0".
-    if number.to_string() != partition {
-        return Some(DirKind::Other);
-    }
-    Some(DirKind::Partition(TopicPartition::new(topic, number)))
+    let (start, end) = name.rsplit_once('-')?;
+    let kind = match end {
+        "delete" => parse_with_unique_id(start).map(|_| DirKind::Deleted),
+        "future" => parse_with_unique_id(start).map(DirKind::Future),
+        "stray" => parse_with_unique_id(start).map(|_| DirKind::Stray),
+        _ if !start.is_empty() && end.parse::<i32>().is_ok() => {
+            parse_partition(name).map(DirKind::Partition)
+        }
+        _ => return None,
+    };
+    Some(kind.unwrap_or(DirKind::Other))
 }
 
-/// The name under which a partition's directory waits for its removal; at most 255 bytes.
-pub(super) fn delete_name(partition: &TopicPartition) -> String {
-    let suffix = format!("-{}.{}-delete", partition.partition, uuid::Uuid::new_v4().simple());
+/// Parses `TOPIC-PARTITION`.
+fn parse_partition(name: &str) -> Option<TopicPartition> {
+    let (topic, number) = name.rsplit_once('-')?;
+    let partition = TopicPartition::new(topic, number.parse().ok()?);
+    // "t-00" must not take the place of "t-0".
+    (partition.is_valid_folder_name() && partition.to_string() == name).then_some(partition)
+}
+
+/// Parses `TOPIC-PARTITION.ID`, where the id has 32 hexadecimal digits.
+fn parse_with_unique_id(name: &str) -> Option<TopicPartition> {
+    let (partition, id) = name.rsplit_once('.')?;
+    let is_id =
+        id.len() == 32 && id.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+    parse_partition(partition).filter(|_| is_id)
+}
+
+/// Builds `TOPIC-PARTITION.ID-SUFFIX`, with the topic cut so that the name has at most 255 bytes.
+fn name_with_suffix(partition: &TopicPartition, id: uuid::Uuid, suffix: &str) -> String {
+    let suffix = format!("-{}.{}-{suffix}", partition.partition, id.simple());
     let keep = partition.topic.len().min(255 - suffix.len());
     format!("{}{suffix}", &partition.topic[..keep])
+}
+
+/// The name under which a partition's directory waits for its removal.
+pub(super) fn delete_name(partition: &TopicPartition) -> String {
+    name_with_suffix(partition, uuid::Uuid::new_v4(), "delete")
+}
+
+/// The name of a folder that is set aside. With a topic id, the same name is built each time. Without one it is random.
+pub(super) fn stray_name(partition: &TopicPartition, topic_id: Option<&str>) -> String {
+    let id = topic_id.and_then(|id| id.parse::<proto::kafka::Uuid>().ok());
+    let id = id.map_or_else(uuid::Uuid::new_v4, |id| uuid::Uuid::from_bytes(id.0));
+    name_with_suffix(partition, id, "stray")
 }
 
 /// The name under which a partition's copy grows (Java: `UnifiedLog.logFutureDirName`).

@@ -15,9 +15,11 @@ use proto_runtime::process::clock::now_ms;
 use super::boot;
 use super::command::{Command, LogCheckpoint};
 use super::control::Event;
-use super::dirs::{DirKind, StartError, advice_for, delete_name, parse_dir};
+use super::dirs::{DirKind, StartError, advice_for, parse_dir};
+use super::folders;
 use super::manager::Dirs;
 use super::moves::REPLACED_BY;
+use super::retirement::Fate;
 use super::settings::LogManagerSettings;
 use super::shards::Shards;
 use crate::log::checkpoint::{self, Offsets};
@@ -40,6 +42,8 @@ pub(super) struct Job {
     sole_isr_epoch: Option<LeaderEpoch>,
     clean: bool,
     whole: bool,
+    /// the folder that a move was about to put in its place
+    replaced_by: Option<PathBuf>,
 }
 
 impl Job {
@@ -91,16 +95,13 @@ fn read_checkpoint(dir: &Path, name: &str, otherwise: &str) -> std::io::Result<O
 pub(super) type InterruptedMove = (TopicPartition, PathBuf);
 
 /// Finds the partitions of all directories. One that cannot be read is left out from here on.
-fn find_jobs(
-    dirs: &Dirs,
-    events: &mpsc::Sender<Event>,
-) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
+fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
     let mut jobs: Vec<Job> = Vec::new();
     let mut interrupted = Vec::new();
     for dir in dirs.log_dirs.paths() {
-        match jobs_for_dir(dir, events, &mut interrupted) {
+        match jobs_for_dir(dir, &dirs.events, &mut interrupted) {
             Ok(found) => {
-                found.iter().for_each(|job| dirs.count(&job.dir, 1));
+                found.iter().for_each(|job| dirs.add_folder(&job.dir));
                 jobs.extend(found);
             }
             Err(error) => {
@@ -109,49 +110,31 @@ fn find_jobs(
             }
         }
     }
-    remove_replaced(&mut jobs, &interrupted, dirs, events)?;
+    remove_replaced(&mut jobs, dirs)?;
     refuse_duplicates(&jobs)?;
     Ok((jobs, interrupted))
 }
 
-/// A broker that stopped between the last two steps of a move has left both the old log and the new one. A note of a move
-/// that did not get so far must not stay: another folder may have its name one day.
-fn remove_replaced(
-    jobs: &mut Vec<Job>,
-    interrupted: &[InterruptedMove],
-    dirs: &Dirs,
-    events: &mpsc::Sender<Event>,
-) -> std::io::Result<()> {
-    let all: HashSet<PathBuf> = jobs.iter().map(|job| job.dir.clone()).collect();
-    let mut count: HashMap<TopicPartition, usize> = HashMap::new();
-    let moved = interrupted.iter().map(|(partition, _)| partition);
-    for partition in jobs.iter().map(|job| &job.partition).chain(moved) {
-        *count.entry(partition.clone()).or_default() += 1;
-    }
-    let mut left = Vec::with_capacity(jobs.len());
-    for job in jobs.drain(..) {
-        if count.get(&job.partition) == Some(&1) {
-            left.push(job);
-            continue;
+/// A broker that stopped between the last two steps of a move has left both the old log and the new one. Any other note of a
+/// move must not stay: the old log is used again, and another folder may get the noted name one day.
+fn remove_replaced(jobs: &mut Vec<Job>, dirs: &Dirs) -> std::io::Result<()> {
+    let mut replaced = HashSet::new();
+    for job in jobs.iter() {
+        let Some(by) = &job.replaced_by else { continue };
+        let is_other_log =
+            *by != job.dir && by.file_name() == job.dir.file_name() && dirs.folders().contains(by);
+        // Premise: the new folder has the records of the old one. It has not if the partition was created again there while
+        // the old disk was away. Both folders then stay, and the operator decides.
+        if is_other_log && folders::has_records_of(by, &job.dir)? {
+            tracing::info!("Log of {} has moved to {}", job.partition, by.display());
+            dirs.retire_folder(&job.partition, &job.dir, Fate::Moved)?;
+            file::sync_dir(job.log_dir())?;
+            replaced.insert(job.dir.clone());
+        } else {
+            file::remove_if_exists(&job.dir.join(REPLACED_BY))?;
         }
-        let note = job.dir.join(REPLACED_BY);
-        let Some(by) = file::read_if_exists(&note)? else {
-            left.push(job);
-            continue;
-        };
-        let by = String::from_utf8(by).map(PathBuf::from).unwrap_or_default();
-        if !all.contains(&by) {
-            file::remove_if_exists(&note)?;
-            left.push(job);
-            continue;
-        }
-        tracing::info!("Log of {} has moved to {}", job.partition, by.display());
-        let to = job.dir.with_file_name(delete_name(&job.partition));
-        file::rename_dir(&job.dir, &to)?;
-        dirs.count(&job.dir, -1);
-        let _ = events.send(Event::RemoveDir(to));
     }
-    *jobs = left;
+    jobs.retain(|job| !replaced.contains(&job.dir));
     Ok(())
 }
 
@@ -215,14 +198,20 @@ fn jobs_for_dir(
         "after a power cut, brokers that were in sync before this one was alone may lead",
     )?;
     for name in file::list(dir, true)? {
+        let folder = dir.join(&name);
         match parse_dir(&name) {
+            Some(DirKind::Partition(_)) if !folders::is_log(&folder)? => tracing::warn!(
+                "Leaving {} alone: it is named like a partition, but holds other files. Move it out of log.dirs",
+                folder.display()
+            ),
             Some(DirKind::Partition(partition)) => {
                 let of = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
                 let (log_start, recovery_point) = (of(&starts), of(&recovery));
                 let high_watermark = of(&marks);
                 let cleaned_to = cleaned.get(&partition).copied();
                 let sole_isr_epoch = alone.get(&partition).map(|epoch| LeaderEpoch(*epoch as i32));
-                let folder = dir.join(&name);
+                let note = file::read_if_exists(&folder.join(REPLACED_BY))?;
+                let replaced_by = note.map(|by| String::from_utf8(by).unwrap_or_default().into());
                 let to_check = match clean {
                     true => 0,
                     false => file::size_of_logs(&folder, recovery_point)?,
@@ -238,15 +227,23 @@ fn jobs_for_dir(
                     sole_isr_epoch,
                     clean,
                     whole,
+                    replaced_by,
                 });
             }
             Some(DirKind::Deleted) => {
-                let _ = events.send(Event::RemoveDir(dir.join(&name)));
+                let _ = events.send(Event::RemoveDir(folder));
             }
-            Some(DirKind::Future(partition)) => {
-                interrupted.push((partition, dir.join(&name)));
+            Some(DirKind::Future(partition)) if !folder.is_symlink() => {
+                interrupted.push((partition, folder));
             }
-            Some(DirKind::Other) => tracing::warn!("Leaving {} alone", dir.join(&name).display()),
+            Some(DirKind::Stray) => tracing::warn!(
+                "{} was set aside, and the broker never removes it. Move it out of log.dirs once its partition has the \
+                 right records. Apache Kafka 2.7 does not start while it is there",
+                folder.display()
+            ),
+            Some(DirKind::Future(_) | DirKind::Other) => {
+                tracing::warn!("Leaving {} alone", folder.display());
+            }
             None => {}
         }
     }
@@ -297,12 +294,11 @@ impl Progress {
 pub(super) fn load_all(
     dirs: &Dirs,
     shards: &Shards,
-    events: &mpsc::Sender<Event>,
     config: &(impl Fn(&str) -> LogConfig + Sync),
     settings: &LogManagerSettings,
 ) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
     let start = Instant::now();
-    let (found, interrupted) = find_jobs(dirs, events)?;
+    let (found, interrupted) = find_jobs(dirs)?;
     let (jobs, later) = split_deferred(found, settings.checked_before);
     let finished = AtomicUsize::new(0);
     let progress = Progress::new(jobs.len());

@@ -2,7 +2,7 @@
 //!
 //! The one owner of the log directories' checkpoint files; the logs themselves belong to the shards.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
@@ -22,7 +22,7 @@ use super::control::{
     Event, Written, collect_checkpoints, query_shards, run_control_loop, spawn_follower_checks,
     write_checkpoints,
 };
-use super::dirs::{LogDirs, StartError, delete_name};
+use super::dirs::{LogDirs, StartError};
 use super::flusher;
 use super::load::load_all;
 use super::moves::Moves;
@@ -78,8 +78,8 @@ pub enum MoveRefused {
 /// All logs of this broker.
 pub struct LogManager {
     shards: Shards,
-    dirs: Arc<Dirs>,
-    moves: Moves,
+    pub(super) dirs: Arc<Dirs>,
+    pub(super) moves: Moves,
     events: mpsc::Sender<Event>,
     control: Option<JoinHandle<()>>,
     flusher: Option<JoinHandle<()>>,
@@ -90,6 +90,12 @@ pub struct LogManager {
 pub(super) struct Dirs {
     pub(super) log_dirs: LogDirs,
     counts: Mutex<BTreeMap<PathBuf, usize>>,
+    /// Folders of the partitions, as the start has listed them or this broker has named them. A path alone does not show
+    /// whose folder it leads to: some file systems ignore case, and users keep folders such as `photos-1` here.
+    folders: Mutex<HashSet<PathBuf>>,
+    /// held from the check that a name is free until a folder has it
+    naming: Mutex<()>,
+    pub(super) events: mpsc::Sender<Event>,
     /// where operators want logs that are not there yet
     preferred: Mutex<HashMap<String, PathBuf>>,
     /// logs that the start has opened and no request has claimed yet, with the ids of their topics
@@ -140,20 +146,23 @@ impl LogManager {
         let dirs = Arc::new(Dirs {
             log_dirs,
             counts: Mutex::new(counts),
+            folders: Mutex::default(),
+            naming: Mutex::default(),
+            events: events.clone(),
             preferred: Mutex::default(),
             loaded: Mutex::default(),
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
         let shards = Shards::new(senders, inline, threads, flush_times, context);
-        let (later, interrupted) = load_all(&dirs, &shards, &events, &config, settings)?;
+        let (later, interrupted) = load_all(&dirs, &shards, &config, settings)?;
         let later = later.into_iter().map(|job| {
             let config = config(&job.partition.topic);
             (job, config)
         });
         recovery::recover(later.collect(), &dirs, &shards, settings.recovery_threads)?;
         let threads = settings.move_threads.unwrap_or(dirs.log_dirs.count());
-        let moves = Moves::new(shards.clone(), dirs.clone(), events.clone(), threads);
+        let moves = Moves::new(shards.clone(), dirs.clone(), threads);
         let control = {
             let (dirs, shards, settings) = (dirs.clone(), shards.clone(), settings.clone());
             let thread = std::thread::Builder::new().name("log-control".into());
@@ -166,14 +175,9 @@ impl LogManager {
         spawn_follower_checks(&shards, settings.replica_lag_max)?;
         shards.configure_cleaner(settings.cleaner)?;
         for (partition, copy) in interrupted {
-            let source = dirs.dir_of(&partition.to_string());
-            let to = copy.parent().filter(|to| !dirs.has_failed(to));
-            let to = to.filter(|to| source.is_some_and(|source| source.parent() != Some(to)));
-            if let Some(Err(error)) = to.map(|to| moves.begin(&partition, to)) {
+            if let Err(error) = moves.resume(&partition, copy) {
                 tracing::error!("{partition} cannot be moved: {error}; the next start tries again");
-                continue;
             }
-            let _ = events.send(Event::RemoveCopy(copy));
         }
         Ok(Self {
             shards,
@@ -278,12 +282,10 @@ impl LogManager {
         // two would write to its folder
         self.shards.recovery().wait_for(&partition).await;
         let prepared = {
-            let (dirs, events) = (self.dirs.clone(), self.events.clone());
+            let dirs = self.dirs.clone();
             let (name, topic_id) = (partition.to_string(), topic_id.map(str::to_owned));
-            run_blocking(move || {
-                dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new, &events)
-            })
-            .await?
+            run_blocking(move || dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new))
+                .await?
         };
         let dir = match prepared {
             Ok(dir) => dir,
@@ -336,60 +338,6 @@ impl LogManager {
     /// The topic id stored with a partition's log. Waits for the disk.
     pub fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {
         self.dirs.stored_topic_id(partition)
-    }
-
-    /// Reads a topic id without blocking this thread.
-    pub async fn read_topic_id(
-        &self,
-        partition: &TopicPartition,
-    ) -> Result<Option<String>, ShardGone> {
-        let (dirs, partition) = (self.dirs.clone(), partition.clone());
-        run_blocking(move || dirs.stored_topic_id(&partition)).await
-    }
-
-    /// Takes a partition's log away: its directory is renamed at once and removed after
-    /// `file.delete.delay.ms`. False if there was none. It is durable after [`Self::forget_deleted`].
-    pub async fn delete(
-        &self,
-        partition: TopicPartition,
-    ) -> Result<Result<bool, LogError>, ShardGone> {
-        self.moves.cancel(&partition);
-        self.shards.recovery().cancel(&partition).await;
-        self.dirs.loaded().remove(&partition);
-        let (reply, answer) = oneshot::channel();
-        let shard = self.shards.shard_index(&partition);
-        self.shards.send(shard, Command::Evict { partition: partition.clone(), reply }).await?;
-        let log = answer.await.map_err(|_| ShardGone)?;
-        // an earlier caller may have been cancelled after the log was closed, and before its folder was removed
-        let left = || {
-            let parent_is_fine =
-                |dir: &PathBuf| dir.parent().is_some_and(|p| !self.dirs.has_failed(p));
-            let dir = self.dirs.dir_of(&partition.to_string());
-            dir.filter(parent_is_fine)
-        };
-        let Some(dir) = log.map(|log| log.dir().to_owned()).or_else(left) else {
-            // it may lie where the disk has failed, and would be back with it
-            return Ok(match self.dirs.any_has_failed() {
-                true => Err(LogError::Offline { partition: partition.to_string() }),
-                false => Ok(false),
-            });
-        };
-        let (dirs, events) = (self.dirs.clone(), self.events.clone());
-        let away = move || {
-            let to = dir.with_file_name(delete_name(&partition));
-            // an earlier, cancelled caller has requested the same rename
-            if !file::rename_if_exists(&dir, &to)? {
-                return Ok(false);
-            }
-            dirs.count(&to, -1);
-            tracing::info!(
-                "Log for partition {partition} is renamed to {} and is scheduled for deletion",
-                to.display()
-            );
-            let _ = events.send(Event::RemoveDir(to));
-            Ok(true)
-        };
-        run_blocking(away).await
     }
 
     /// Takes logs that were deleted out of the checkpoints, which know them by their names: after a crash others of
@@ -447,7 +395,7 @@ impl LogManager {
 }
 
 /// Waits for the disk on a thread that may: the threads of connections and of the session with ZooKeeper continue.
-async fn run_blocking<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ShardGone> {
     let work = tokio::task::spawn_blocking(work);
@@ -461,7 +409,6 @@ impl Dirs {
         name: &str,
         topic_id: Option<&str>,
         is_new: bool,
-        events: &mpsc::Sender<Event>,
     ) -> Result<PathBuf, LogError> {
         let existing = self.dir_of(name);
         let offline = || LogError::Offline { partition: name.to_owned() };
@@ -471,7 +418,7 @@ impl Dirs {
             }
             Some(dir) => dir,
             None if !is_new && self.any_has_failed() => return Err(offline()),
-            None => self.make_dir(name, events)?.ok_or_else(offline)?,
+            None => self.make_dir(name)?.ok_or_else(offline)?,
         };
         let stored = checkpoint::read_partition_metadata(&dir)?.unwrap_or_else(|what| {
             // A power cut may leave it empty. The records are more than their topic's id, which is known.
@@ -552,18 +499,71 @@ impl Dirs {
         checkpoint::read_partition_metadata(&dir).ok()?.ok()?
     }
 
+    /// Returns the folder that has exactly this partition's name.
     pub(super) fn dir_of(&self, partition: &str) -> Option<PathBuf> {
-        let mut dirs = self.log_dirs.paths().map(|p| p.join(partition));
-        dirs.find(|d| d.is_dir())
+        let paths = self.log_dirs.paths().map(|dir| dir.join(partition));
+        let mut known = paths.filter(|path| self.folders().contains(path));
+        known.find(|path| path.is_dir())
+    }
+
+    /// Returns a partition's folder, unless its disk has failed.
+    pub(super) fn usable_dir_of(&self, partition: &TopicPartition) -> Option<PathBuf> {
+        let folder = self.dir_of(&partition.to_string());
+        folder.filter(|folder| folder.parent().is_some_and(|dir| !self.has_failed(dir)))
+    }
+
+    /// Returns the log directories that have not failed.
+    pub(super) fn usable(&self) -> impl Iterator<Item = &Path> {
+        self.log_dirs.paths().filter(|dir| !self.has_failed(dir))
+    }
+
+    pub(super) fn folders(&self) -> MutexGuard<'_, HashSet<PathBuf>> {
+        self.folders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that an existing folder holds the log of the partition whose name it has.
+    pub(super) fn add_folder(&self, folder: &Path) {
+        self.folders().insert(folder.to_owned());
+        self.count(folder, 1);
+    }
+
+    pub(super) fn lock_naming(&self) -> MutexGuard<'_, ()> {
+        self.naming.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Fails if this name leads to anything in a log directory. Nothing is wrong with the disk then (Java gives the log
+    /// directory up, and ends without another).
+    pub(super) fn check_name_is_free(&self, name: &str) -> Result<(), LogError> {
+        let mut paths = self.log_dirs.paths().map(|dir| dir.join(name));
+        let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) else {
+            return Ok(());
+        };
+        let is_twin = |folder: &&PathBuf| {
+            **folder != path && folder.as_os_str().eq_ignore_ascii_case(path.as_os_str())
+        };
+        Err(LogError::Damaged(match self.folders().iter().find(is_twin) {
+            Some(twin) => format!(
+                "the file system ignores case, so {name} would share the folder {} with another topic: delete the topic of \
+                 {name}, and create it with another name",
+                twin.display()
+            ),
+            None => format!(
+                "{} is in the way of the partition's folder: move it out of log.dirs unless it is this partition's log, and \
+                 restart the broker",
+                path.display()
+            ),
+        }))
     }
 
     /// Makes a partition's directory where an operator wants it, or where there are the fewest; where that fails, in
     /// another one (Java: `LogManager.createLogDirectory`).
-    fn make_dir(
-        &self,
-        name: &str,
-        events: &mpsc::Sender<Event>,
-    ) -> Result<Option<PathBuf>, LogError> {
+    fn make_dir(&self, name: &str) -> Result<Option<PathBuf>, LogError> {
+        let _naming = self.lock_naming();
+        // an earlier, cancelled caller has created it meanwhile
+        if let Some(dir) = self.dir_of(name) {
+            return Ok(Some(dir));
+        }
+        self.check_name_is_free(name)?;
         let preferred = self.preferred().remove(name);
         let preferred = preferred.filter(|dir| !self.has_failed(dir));
         let mut preferred = preferred.inspect(|dir| self.count(&dir.join(name), 1));
@@ -575,22 +575,16 @@ impl Dirs {
             }
             match made {
                 Ok(()) => {
+                    self.folders().insert(dir.clone());
                     tracing::info!("Created log for partition {name} in {}", parent.display());
                     return Ok(Some(dir));
-                }
-                // Nothing is wrong with the disk (Java gives the log directory up, and ends without another).
-                Err(e) if e.kind() == std::io::ErrorKind::AlreadyExists => {
-                    return Err(LogError::Damaged(format!(
-                        "the file {} is in the way of the partition's folder: move it away and restart the broker",
-                        dir.display()
-                    )));
                 }
                 Err(e) if file::is_full(&e) && self.full.broker().is_some() => return Err(e.into()),
                 Err(e) => {
                     tracing::error!("Error while creating log for {name}: {e}");
                     // The control thread takes its logs out of use.
                     self.exclude_dir(&parent);
-                    let _ = events.send(Event::DirFailed(parent));
+                    let _ = self.events.send(Event::DirFailed(parent));
                 }
             }
         }
@@ -599,8 +593,7 @@ impl Dirs {
 
     /// Makes names that were given and taken durable.
     pub(super) fn sync(&self) -> std::io::Result<()> {
-        let mut usable = self.log_dirs.paths().filter(|dir| !self.has_failed(dir));
-        usable.try_for_each(file::sync_dir)
+        self.usable().try_for_each(file::sync_dir)
     }
 
     /// A directory has failed; whether that is new.
@@ -617,7 +610,7 @@ impl Dirs {
         self.failed.borrow().contains(dir)
     }
 
-    fn any_has_failed(&self) -> bool {
+    pub(super) fn any_has_failed(&self) -> bool {
         !self.failed.borrow().is_empty()
     }
 

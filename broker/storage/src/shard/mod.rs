@@ -17,7 +17,8 @@
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
 //! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
 //! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
-//! full, `room` a partition on one, `cleaner` compaction, `sim` a shard for simulators.
+//! full, `room` a partition on one, `cleaner` compaction, `sim` a shard for simulators, `folders` what a folder contains,
+//! `retirement` folders that are deleted or set aside.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"
@@ -34,12 +35,14 @@ mod dirs;
 mod each_partition;
 mod fetch_wait;
 mod flusher;
+mod folders;
 mod load;
 mod manager;
 mod moves;
 mod partition;
 mod recovery;
 mod removal;
+mod retirement;
 mod room;
 mod runner;
 mod settings;
@@ -63,6 +66,7 @@ pub use command::{
 pub use context::{IsrEvent, RequestedIsrChange};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
 pub use each_partition::RunBy;
+pub use folders::StoredLog;
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use recovery::Recovery;

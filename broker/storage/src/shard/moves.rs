@@ -3,13 +3,13 @@
 //! kafka.server.ReplicaAlterLogDirsThread and the future logs of kafka.log.LogManager.
 //!
 //! The folder is there before the move is acknowledged, however many wait. What ends a broker before a move is over leaves
-//! it, and the next start begins the move again.
+//! it, and the next start begins the move again. A copy is removed only while its source is usable and has its records.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -20,9 +20,11 @@ use tokio::sync::oneshot;
 
 use super::command::{Command, ReadItem, Tries};
 use super::control::Event;
-use super::dirs::{delete_name, future_name};
+use super::dirs::{delete_name, future_name, stray_name};
+use super::folders;
 use super::manager::Dirs;
 use super::partition::Partition;
+use super::retirement::Fate;
 use super::shards::Shards;
 use super::worker::not_here_error;
 use crate::log::{
@@ -61,7 +63,6 @@ pub(super) struct Moves(Arc<Shared>);
 struct Shared {
     shards: Shards,
     dirs: Arc<Dirs>,
-    events: mpsc::Sender<Event>,
     /// `num.replica.alter.log.dirs.threads`
     most_threads: usize,
     state: Mutex<State>,
@@ -84,6 +85,8 @@ struct Entry {
     is_begun: bool,
     /// of the copy
     folder: PathBuf,
+    /// the start has found the copy, and it is not compared with the log yet
+    is_inherited: bool,
     moving: MoveProgress,
 }
 
@@ -94,6 +97,9 @@ enum MoveError {
     CalledOff,
     #[error("this broker stops")]
     Over,
+    /// the log that is copied cannot be read
+    #[error(transparent)]
+    Source(LogError),
     #[error(transparent)]
     Log(#[from] LogError),
 }
@@ -105,16 +111,10 @@ impl From<io::Error> for MoveError {
 }
 
 impl Moves {
-    pub(super) fn new(
-        shards: Shards,
-        dirs: Arc<Dirs>,
-        events: mpsc::Sender<Event>,
-        most_threads: usize,
-    ) -> Self {
+    pub(super) fn new(shards: Shards, dirs: Arc<Dirs>, most_threads: usize) -> Self {
         Self(Arc::new(Shared {
             shards,
             dirs,
-            events,
             most_threads: most_threads.max(1),
             state: Mutex::default(),
             changed: Condvar::new(),
@@ -131,11 +131,37 @@ impl Moves {
         }
         let folder = to.join(future_name(partition));
         file::create_dir(&folder)?;
+        self.enqueue(&mut state, partition, (to, folder), false)
+    }
+
+    /// Begins a move again whose copy the start has found.
+    pub(super) fn resume(&self, partition: &TopicPartition, copy: PathBuf) -> io::Result<()> {
+        let dirs = &self.0.dirs;
+        let Some(to) = copy.parent().filter(|to| !dirs.has_failed(to)) else {
+            return Ok(());
+        };
+        match dirs.usable_dir_of(partition).filter(|source| source.parent() != Some(to)) {
+            Some(_) => self.enqueue(&mut self.0.lock(), partition, (to, copy.clone()), true),
+            None => {
+                self.0.discard_copy(partition, &copy, false);
+                Ok(())
+            }
+        }
+    }
+
+    fn enqueue(
+        &self,
+        state: &mut State,
+        partition: &TopicPartition,
+        (to, folder): (&Path, PathBuf),
+        is_inherited: bool,
+    ) -> io::Result<()> {
         state.next_id += 1;
         let entry = Entry {
             id: state.next_id,
             is_begun: false,
             folder,
+            is_inherited,
             moving: MoveProgress {
                 partition: partition.clone(),
                 to: to.to_owned(),
@@ -144,7 +170,7 @@ impl Moves {
             },
         };
         if let Some(former) = state.moves.insert(partition.clone(), entry) {
-            self.0.discard_copy(&former);
+            self.0.discard_copy(partition, &former.folder, !former.is_inherited);
         }
         self.0.changed.notify_all();
         state.threads.retain(|thread| !thread.is_finished());
@@ -161,7 +187,7 @@ impl Moves {
     pub(super) fn cancel(&self, partition: &TopicPartition) {
         let removed = self.0.lock().moves.remove(partition);
         if let Some(entry) = removed {
-            self.0.discard_copy(&entry);
+            self.0.discard_copy(partition, &entry.folder, !entry.is_inherited);
             self.0.changed.notify_all();
         }
     }
@@ -193,12 +219,12 @@ impl Shared {
 
     /// Moves one log after the other until there are none.
     fn run_moves(&self) {
-        while let Some((id, moving, folder)) = self.next_move() {
+        while let Some((id, moving)) = self.next_move() {
             let MoveProgress { partition, to, .. } = &moving;
             let place = to.display();
-            match self.run_move(id, partition, to, &folder) {
+            match self.run_move(id, partition, to) {
                 Ok(()) => tracing::info!("Log of {partition} has moved to {place}"),
-                Err(MoveError::Log(error)) => tracing::error!(
+                Err(MoveError::Log(error) | MoveError::Source(error)) => tracing::error!(
                     "Log of {partition} cannot be moved to {place} and stays where it is: {error}"
                 ),
                 Err(why) => tracing::info!("Log of {partition} is not moved to {place}: {why}"),
@@ -210,18 +236,75 @@ impl Shared {
         }
     }
 
-    /// A start that finds the copy's folder would begin the move again.
-    fn discard_copy(&self, entry: &Entry) {
-        let to = entry.folder.with_file_name(delete_name(&entry.moving.partition));
-        match file::rename_if_exists(&entry.folder, &to) {
-            Ok(true) => drop(self.events.send(Event::RemoveCopy(to))),
+    /// Gives up a copy. A start that finds its folder would begin the move again. `is_in_source`: the partition's log is
+    /// known to have the copy's records.
+    fn discard_copy(&self, partition: &TopicPartition, copy: &Path, is_in_source: bool) {
+        if !copy.is_dir() {
             // the copy has become the log
-            Ok(false) => {}
-            Err(error) => tracing::warn!("{error}: the next start removes it"),
+            return;
+        }
+        let is_empty = folders::has_records(copy).is_ok_and(|has| !has);
+        let has_source = self.dirs.usable_dir_of(partition).is_some();
+        let (from, log) = (copy.display(), copy.with_file_name(partition.to_string()));
+        // Premise: the copy is empty, or its source is on a working disk and has its records. Operators move logs off disks
+        // that are about to fail, so the copy may be all that is left.
+        let renamed = if is_empty || has_source && is_in_source {
+            let to = copy.with_file_name(delete_name(partition));
+            file::rename_dir(copy, &to).map(|()| drop(self.dirs.events.send(Event::RemoveCopy(to))))
+        } else if has_source {
+            let to = copy.with_file_name(stray_name(partition, None));
+            file::rename_dir(copy, &to).map(|()| {
+                tracing::error!(
+                    "The copy of an unfinished move may have records that the log of {partition} does not have, so it is set \
+                     aside as {}. If no other broker has a replica and you want the copy instead, stop the broker, move the \
+                     folder {partition} out of log.dirs, and rename the copy to {}",
+                    to.display(),
+                    log.display()
+                );
+            })
+        } else {
+            tracing::error!(
+                "The log of {partition} is missing or on a failed disk, so {from}, the copy of an unfinished move, is kept. \
+                 Bring that disk back: the copy has only the older records. If the disk is lost and no other broker has a \
+                 replica, stop the broker and rename the copy to {}",
+                log.display()
+            );
+            Ok(())
+        };
+        if let Err(error) = renamed {
+            tracing::warn!("{error}: the next start tries again");
         }
     }
 
-    fn next_move(&self) -> Option<(u64, MoveProgress, PathBuf)> {
+    /// Returns the empty folder for a move's copy. A copy that the start has found is compared with the loaded log, and
+    /// replaced.
+    fn prepare_folder(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        source: &Path,
+    ) -> Result<PathBuf, MoveError> {
+        let wanted = |entry: &&mut Entry| entry.id == id;
+        let found = {
+            let mut state = self.lock();
+            let entry =
+                state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::CalledOff)?;
+            if !entry.is_inherited {
+                return Ok(entry.folder.clone());
+            }
+            entry.folder.clone()
+        };
+        let is_in_source = folders::has_records_of(source, &found).unwrap_or(false);
+        let mut state = self.lock();
+        let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::CalledOff)?;
+        let folder = found.with_file_name(future_name(partition));
+        file::create_dir(&folder)?;
+        (entry.folder, entry.is_inherited) = (folder.clone(), false);
+        self.discard_copy(partition, &found, is_in_source);
+        Ok(folder)
+    }
+
+    fn next_move(&self) -> Option<(u64, MoveProgress)> {
         let mut state = self.lock();
         let waits = |entry: &&mut Entry| !entry.is_begun;
         let next = match state.is_over {
@@ -230,7 +313,7 @@ impl Shared {
         };
         let next = next.map(|entry| {
             entry.is_begun = true;
-            (entry.id, entry.moving.clone(), entry.folder.clone())
+            (entry.id, entry.moving.clone())
         });
         if next.is_none() {
             state.copying -= 1;
@@ -274,14 +357,8 @@ impl Shared {
         Ok(())
     }
 
-    fn run_move(
-        &self,
-        id: u64,
-        partition: &TopicPartition,
-        to: &Path,
-        folder: &Path,
-    ) -> Result<(), MoveError> {
-        let why = match self.copy_and_replace(id, partition, to, folder) {
+    fn run_move(&self, id: u64, partition: &TopicPartition, to: &Path) -> Result<(), MoveError> {
+        let mut why = match self.copy_and_replace(id, partition, to) {
             Ok(old) => {
                 if let Err(error) = self.remove(partition, &old) {
                     tracing::warn!("{error}: the next start removes {}", old.dir().display());
@@ -294,14 +371,22 @@ impl Shared {
             // the next start finds the folder, and starts the move over
             return Err(why);
         }
-        if let Some(source) = self.dirs.dir_of(&partition.to_string()) {
+        let is_readable = !matches!(why, MoveError::Source(_))
+            && self.shards.blocking_run_on(partition, |hosted| hosted.log.check_usable()).is_ok();
+        {
+            let mut state = self.lock();
+            if state.moves.get(partition).is_some_and(|entry| entry.id == id) {
+                if let Some(entry) = state.moves.remove(partition) {
+                    self.discard_copy(partition, &entry.folder, is_readable && !entry.is_inherited);
+                }
+            } else {
+                // its partition may have gone, which is no fault
+                why = MoveError::CalledOff;
+            }
+        }
+        if let Some(source) = self.dirs.usable_dir_of(partition) {
             file::remove_if_exists(&source.join(REPLACED_BY))?;
         }
-        if folder.is_dir() {
-            file::remove_dir(folder)?;
-        }
-        // its partition may have gone, which is no fault
-        self.check_wanted(&self.lock(), id, partition)?;
         Err(why)
     }
 
@@ -311,9 +396,8 @@ impl Shared {
         id: u64,
         partition: &TopicPartition,
         to: &Path,
-        folder: &Path,
     ) -> Result<Box<Log>, MoveError> {
-        let (copy, cleaned_to) = self.begin_copy(id, partition, folder)?;
+        let (copy, cleaned_to) = self.begin_copy(id, partition)?;
         let mut copy = Box::new(copy);
         loop {
             self.record_progress(id, partition, &copy)?;
@@ -330,7 +414,8 @@ impl Shared {
                     }
                 }
                 Ok(plan) => {
-                    let copied = apply_to_copy(&mut copy, &plan)?;
+                    let records = read_planned(&plan).map_err(MoveError::Source)?;
+                    let copied = apply_to_copy(&mut copy, &plan, &records)?;
                     self.shards.throttles().log_dirs.record(copied);
                 }
                 // it was deleted from the log's start, or cut to less than the copy has
@@ -339,7 +424,7 @@ impl Shared {
                 }
                 // nothing is assigned to this broker yet
                 Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(MoveError::Source(error)),
             }
         }
     }
@@ -349,7 +434,6 @@ impl Shared {
         &self,
         id: u64,
         partition: &TopicPartition,
-        folder: &Path,
     ) -> Result<(Log, Option<i64>), MoveError> {
         let (start, cleaned_to, config, source) = loop {
             let asked = self.shards.blocking_run_on(partition, |hosted| {
@@ -357,13 +441,14 @@ impl Shared {
                 let (config, dir) = (log.config().clone(), log.dir().to_owned());
                 Ok((log.log_start(), log.cleaned_to(), config, dir))
             });
-            let is_there = || self.dirs.dir_of(&partition.to_string()).is_some();
+            let is_there = || self.dirs.usable_dir_of(partition).is_some();
             match asked {
                 // it is just being opened
                 Err(LogError::NotHere { .. }) if is_there() => self.pause(id, partition)?,
                 asked => break asked?,
             }
         };
+        let folder = &self.prepare_folder(id, partition, &source)?;
         // a move that was called off meanwhile has no folder, and gets none
         if let Ok(Some(topic_id)) = checkpoint::read_partition_metadata(&source)? {
             checkpoint::write_partition_metadata(folder, &topic_id)?;
@@ -412,22 +497,19 @@ impl Shared {
             swap_on_shard(hosted, copy, cleaned_to, &place)
         })?;
         if matches!(replaced, Replaced::Done(_)) {
-            self.dirs.count(to, 1);
+            self.dirs.add_folder(to);
         }
         Ok(replaced)
     }
 
     /// The old log is of no use any more.
     fn remove(&self, partition: &TopicPartition, old: &Log) -> io::Result<()> {
-        self.dirs.count(old.dir(), -1);
-        let to = old.dir().with_file_name(delete_name(partition));
         // after a crash the new place has to know where the log starts, and what of it is on the disk
         let (done, written) = oneshot::channel();
-        let _ = self.events.send(Event::Deleted(done));
+        let _ = self.dirs.events.send(Event::Deleted(done));
         let _ = written.blocking_recv();
-        file::rename_dir(old.dir(), &to)?;
-        let _ = self.events.send(Event::RemoveDir(to));
-        Ok(())
+        self.dirs.retire_folder(partition, old.dir(), Fate::Moved)?;
+        old.dir().parent().map_or(Ok(()), file::sync_dir)
     }
 }
 
@@ -443,8 +525,18 @@ fn empty_log_options(partition: &TopicPartition, config: LogConfig) -> LoadOptio
     }
 }
 
+/// Reads the valid batches that a plan names.
+fn read_planned(plan: &ReadPlan) -> Result<Bytes, LogError> {
+    let Some(source) = &plan.file else {
+        return Ok(Bytes::new());
+    };
+    let mut bytes = vec![0; plan.len];
+    source.read_exact_at(&mut bytes, plan.position)?;
+    Ok(valid_batch_prefix(&Bytes::from(bytes))?)
+}
+
 /// Does to a copy what its log has had: more records, or a cut. Gives the bytes that were copied.
-fn apply_to_copy(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
+fn apply_to_copy(copy: &mut Log, plan: &ReadPlan, records: &Bytes) -> Result<usize, LogError> {
     if let Some(end) = plan.diverging {
         let end = EpochEnd::from_wire(end.epoch.get(), end.end_offset);
         let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
@@ -452,13 +544,9 @@ fn apply_to_copy(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
         copy.truncate_to(cut.offset, now_ms())?;
         return Ok(0);
     }
-    let Some(source) = &plan.file else {
-        return Ok(0);
-    };
-    let mut bytes = vec![0; plan.len];
-    source.read_exact_at(&mut bytes, plan.position)?;
-    let records = valid_batch_prefix(&Bytes::from(bytes))?;
-    copy.append_as_follower(&records, now_ms())?;
+    if !records.is_empty() {
+        copy.append_as_follower(records, now_ms())?;
+    }
     Ok(records.len())
 }
 
@@ -480,10 +568,12 @@ fn swap_on_shard(
     log.check_usable()?;
     if copy.log_end() < log.log_end() {
         match log.read(copy.log_end(), COPY_CHUNK_BYTES, Isolation::LogEnd, true, Disk::Never) {
-            Ok(plan) => apply_to_copy(&mut copy, &plan)?,
+            Ok(plan) => apply_to_copy(&mut copy, &plan, &read_planned(&plan)?)?,
             Err(_) => return Ok(Replaced::NotYet(copy)),
         };
+        copy.flush(now_ms())?;
     }
+    // Premise: the copy has every record of the log on its disk, so the log's folder can be removed.
     if copy.log_end() != log.log_end() || has_diverged(log, &copy)? {
         return Ok(Replaced::NotYet(copy));
     }

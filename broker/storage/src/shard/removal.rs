@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Instant;
 
+use super::dirs::{DirKind, parse_dir};
 use crate::log::{FileToDelete, file};
 
 /// Data that is deleted for clients and still on the disk.
@@ -19,11 +20,28 @@ impl Removal {
     fn delete(&self) {
         match self {
             Self::File(file) => file.remove(),
-            Self::Dir(dir) => match file::remove_dir(dir) {
-                Ok(()) => tracing::info!("Deleted log directory {}", dir.display()),
-                Err(e) => tracing::error!("{e}; it stays until the next start"),
-            },
+            Self::Dir(dir) => remove_deleted_folder(dir),
         }
+    }
+}
+
+fn remove_deleted_folder(dir: &Path) {
+    // Premise: only a broker names a folder TOPIC-PARTITION.ID-delete, and only after its log was deleted or has moved. A
+    // link is removed, and what it leads to stays.
+    let kind = dir.file_name().and_then(|name| parse_dir(name.to_str()?));
+    if kind != Some(DirKind::Deleted) {
+        tracing::error!("{} is not the folder of a deleted log, so it stays", dir.display());
+        return;
+    }
+    let target = std::fs::read_link(dir).ok();
+    match (file::remove_dir(dir), target) {
+        (Ok(()), None) => tracing::info!("Deleted log directory {}", dir.display()),
+        (Ok(()), Some(target)) => tracing::warn!(
+            "Deleted the link {}. The files in {} stay: remove them if you do not need them",
+            dir.display(),
+            target.display()
+        ),
+        (Err(e), _) => tracing::error!("{e}; it stays until the next start"),
     }
 }
 

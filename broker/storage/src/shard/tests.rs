@@ -14,6 +14,7 @@ use super::*;
 use crate::log::{Isolation, LogConfig, LogError};
 use crate::partition::Assignment;
 
+mod folders;
 mod moves;
 mod recovery;
 
@@ -440,12 +441,16 @@ fn names_of_directories() {
     use super::dirs::{DirKind, delete_name, parse_dir};
     assert_eq!(parse_dir("a-b-12"), Some(DirKind::Partition(TopicPartition::new("a-b", 12))));
     assert_eq!(parse_dir("lost+found"), None);
-    for other in ["t-00", "t-012", "t-+0", "t-0-stray"] {
+    for other in ["t-00", "t-012", "t-+0", "t-0-stray", "t-0.f9a1-delete", "do-not-delete", "a b-1"]
+    {
         assert_eq!(parse_dir(other), Some(DirKind::Other), "{other}");
     }
-    assert_eq!(parse_dir("t-0.f9a1-delete"), Some(DirKind::Deleted));
+    let id = "0123456789abcdef".repeat(2);
+    assert_eq!(parse_dir(&format!("t-0.{id}-delete")), Some(DirKind::Deleted));
+    assert_eq!(parse_dir(&format!("t-0.{id}-stray")), Some(DirKind::Stray));
+    assert_eq!(parse_dir(&format!("t.{id}-delete")), Some(DirKind::Other));
     let future = Some(DirKind::Future(TopicPartition::new("t.u", 0)));
-    assert_eq!(parse_dir("t.u-0.f9a1-future"), future);
+    assert_eq!(parse_dir(&format!("t.u-0.{id}-future")), future);
     let long = TopicPartition::new(&"x".repeat(249), 0);
     assert_eq!(delete_name(&long).len(), 255);
     assert_eq!(parse_dir(&delete_name(&long)), Some(DirKind::Deleted));

@@ -50,7 +50,7 @@ impl Pair {
     }
 }
 
-async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
+pub(super) async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(60);
     while !done().await {
         assert!(Instant::now() < end, "{what} within a minute");
@@ -321,4 +321,114 @@ fn a_log_that_is_to_come_begins_where_it_is_wanted() {
         }
     });
     manager.close(BrokerEpoch(1));
+}
+
+/// Stops a broker whose move has copied ten records. Returns the log's folder and the copy's.
+fn interrupt_move(pair: &Pair) -> (PathBuf, PathBuf) {
+    let manager = pair.start();
+    run(with_ten_records(&manager));
+    manager.close(BrokerEpoch(1));
+    let (old, new) = pair.places();
+    let folders = (old.join("t-0"), new.join(dirs::future_name(&tp(0))));
+    copy(&folders.0, &folders.1);
+    folders
+}
+
+#[test]
+fn copy_without_its_source_is_kept_and_can_become_the_log() {
+    let pair = Pair::new();
+    let (source, future) = interrupt_move(&pair);
+    let disk = source.parent().unwrap();
+    fs::rename(disk, pair.dir("away")).unwrap();
+    fs::write(disk, "a failed disk").unwrap();
+    pair.start().close(BrokerEpoch(2));
+    // the advice of the log line
+    fs::rename(&future, future.with_file_name("t-0")).unwrap();
+    let manager = pair.start();
+    run(async {
+        lead(&manager, 0).await;
+        assert_eq!(read_all(manager.shards()).await.len(), 10);
+    });
+    manager.close(BrokerEpoch(3));
+    // it was the wrong situation: the disk returns
+    fs::remove_file(disk).unwrap();
+    fs::rename(pair.dir("away"), disk).unwrap();
+    assert!(refusal(&pair).contains("Duplicate log directories"));
+}
+
+fn refusal(pair: &Pair) -> String {
+    let dirs = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
+    let started = LogManager::start(dirs, &Default::default(), |_| LogConfig::default());
+    started.err().unwrap().to_string()
+}
+
+#[test]
+fn copy_is_removed_only_if_its_source_has_its_records() {
+    // the log is the same, was created again, or was created again and has grown past the copy
+    for written_again in [None, Some(0), Some(20)] {
+        let pair = Pair::new();
+        let (source, future) = interrupt_move(&pair);
+        if let Some(count) = written_again {
+            let other = tempfile::tempdir().unwrap();
+            let manager = start(other.path());
+            run(async {
+                lead(&manager, 0).await;
+                for _ in 0..count {
+                    append(manager.shards(), 0, b"y").await;
+                }
+            });
+            manager.close(BrokerEpoch(1));
+            fs::remove_dir_all(&source).unwrap();
+            copy(&other.path().join("t-0"), &source);
+        }
+        let manager = pair.start();
+        run(async {
+            lead(&manager, 0).await;
+            let to = future.parent().unwrap();
+            until("the log to move", async || has_moved(&manager, to).await).await;
+        });
+        manager.close(BrokerEpoch(2));
+        let strays = pair.temporary().into_iter().filter(|name| name.ends_with("-stray"));
+        let sizes =
+            strays.map(|name| crate::log::file::size_of_logs(&future.with_file_name(name), 0));
+        let sizes: Vec<u64> = sizes.map(Result::unwrap).collect();
+        assert_eq!(sizes, Vec::from_iter(written_again.map(|_| 690)));
+        assert!(!future.exists());
+    }
+}
+
+#[test]
+fn copy_stays_when_the_source_fails_during_the_move() {
+    let pair = Pair::new();
+    let manager = pair.start();
+    run(async {
+        lead(&manager, 0).await;
+        for _ in 0..100 {
+            append(manager.shards(), 0, &[b'x'; 20_000]).await;
+        }
+        let (source, to) = pair.places();
+        let segment = source.join("t-0/00000000000000000000.log");
+        let segment = fs::OpenOptions::new().write(true).open(segment).unwrap();
+        segment.write_all_at(b"a bad sector", 1_900_000).unwrap();
+        begin(&manager, &to).await;
+        until("the move to fail", async || logs_in(&manager, &to).await.is_empty()).await;
+        let kept = pair.temporary();
+        assert!(kept.len() == 1 && kept[0].ends_with("-stray"), "{kept:?}");
+    });
+    manager.close(BrokerEpoch(1));
+}
+
+/// The broker was killed before the copy took the log's place, and created the partition again while the old disk was away.
+#[test]
+fn old_log_stays_if_the_new_folder_does_not_have_its_records() {
+    let pair = Pair::new();
+    let manager = pair.start();
+    run(with_ten_records(&manager));
+    manager.close(BrokerEpoch(1));
+    let (old, new) = pair.places();
+    fs::create_dir(new.join("t-0")).unwrap();
+    let note = new.join("t-0").canonicalize().unwrap();
+    fs::write(old.join("t-0/replaced-by"), note.to_str().unwrap()).unwrap();
+    assert!(refusal(&pair).contains("(690 bytes of records)"));
+    assert!(pair.temporary().is_empty());
 }

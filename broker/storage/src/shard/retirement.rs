@@ -1,0 +1,178 @@
+//! Takes a partition's name away from its folder: the log is deleted, has moved, or is set aside. A folder that is set aside
+//! ends in `-stray`, as with Apache's brokers in KRaft mode. The broker never removes it, and takes it back when the
+//! controller asks for its topic again.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use broker_common::names::TopicPartition;
+use proto_runtime::process::clock::now_ms;
+use tokio::sync::oneshot;
+
+use super::command::Command;
+use super::control::Event;
+use super::dirs::{delete_name, stray_name};
+use super::folders::StoredLog;
+use super::manager::{Dirs, LogManager, run_blocking};
+use super::shards::ShardGone;
+use crate::log::{LogError, checkpoint, file};
+
+/// The reason why a folder loses its partition's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Deleted,
+    /// another log directory has the log
+    Moved,
+    SetAside,
+}
+
+impl LogManager {
+    /// Reads the facts about a partition's log. Returns `None` if this broker has none.
+    pub async fn read_stored_log(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<io::Result<Option<StoredLog>>, ShardGone> {
+        let (dirs, name) = (self.dirs.clone(), partition.to_string());
+        let stored = run_blocking(move || dirs.dir_of(&name).map(StoredLog::read).transpose());
+        let mut stored = stored.await?;
+        if let Ok(Some(stored)) = &mut stored {
+            // the file gets an epoch with the next flush
+            let open = self.shards().run_on(partition.clone(), |one| Ok(one.log.latest_epoch()));
+            stored.latest_epoch = stored.latest_epoch.max(open.await?.unwrap_or_default());
+        }
+        Ok(stored)
+    }
+
+    /// Takes a partition's log away: its directory is renamed at once and removed after
+    /// `file.delete.delay.ms`. False if there was none. It is durable after [`Self::forget_deleted`].
+    pub async fn delete(
+        &self,
+        partition: TopicPartition,
+    ) -> Result<Result<bool, LogError>, ShardGone> {
+        let renamed = self.close_and_retire(&partition, Fate::Deleted).await?;
+        Ok(renamed.map(|renamed| {
+            let Some(to) = renamed else { return false };
+            tracing::info!(
+                "Log for partition {partition} is renamed to {} and is scheduled for deletion",
+                to.display()
+            );
+            true
+        }))
+    }
+
+    /// Closes a partition's log and keeps it under another name. Returns that folder, or `None` if there was no log. It is
+    /// durable after [`Self::forget_deleted`].
+    pub async fn set_aside(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<Result<Option<PathBuf>, LogError>, ShardGone> {
+        self.close_and_retire(partition, Fate::SetAside).await
+    }
+
+    /// Finds the folder that was set aside with this partition's log of this topic.
+    pub async fn find_set_aside(
+        &self,
+        partition: &TopicPartition,
+        topic_id: &str,
+    ) -> Result<Option<PathBuf>, ShardGone> {
+        let (dirs, name) = (self.dirs.clone(), stray_name(partition, Some(topic_id)));
+        run_blocking(move || dirs.usable().map(|dir| dir.join(&name)).find(|path| path.is_dir()))
+            .await
+    }
+
+    /// Gives a folder that was set aside its partition's name again. [`Self::create`] then opens it.
+    pub async fn take_back(
+        &self,
+        partition: &TopicPartition,
+        stray: PathBuf,
+    ) -> Result<Result<(), LogError>, ShardGone> {
+        let (dirs, name) = (self.dirs.clone(), partition.to_string());
+        run_blocking(move || {
+            let _naming = dirs.lock_naming();
+            dirs.check_name_is_free(&name)?;
+            let folder = stray.with_file_name(&name);
+            file::rename_dir(&stray, &folder)?;
+            dirs.add_folder(&folder);
+            tracing::warn!(
+                "The controller asks for the log in {} again, so it is renamed to {name}",
+                stray.display()
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    async fn close_and_retire(
+        &self,
+        partition: &TopicPartition,
+        fate: Fate,
+    ) -> Result<Result<Option<PathBuf>, LogError>, ShardGone> {
+        let shards = self.shards();
+        self.moves.cancel(partition);
+        shards.recovery().cancel(partition).await;
+        self.dirs.loaded().remove(partition);
+        let (reply, answer) = oneshot::channel();
+        let evict = Command::Evict { partition: partition.clone(), reply };
+        shards.send(shards.shard_index(partition), evict).await?;
+        let log = answer.await.map_err(|_| ShardGone)?;
+        let (dirs, partition) = (self.dirs.clone(), partition.clone());
+        run_blocking(move || {
+            let folder = match log {
+                Some(mut log) => {
+                    if let Some(Err(error)) = (fate == Fate::SetAside).then(|| log.flush(now_ms()))
+                    {
+                        tracing::warn!("The last records of {partition} may be missing: {error}");
+                    }
+                    Some(log.dir().to_owned())
+                }
+                // an earlier caller may have been cancelled after the log was closed, and before its folder was renamed
+                None => dirs.usable_dir_of(&partition),
+            };
+            match folder {
+                Some(folder) => Ok(dirs.retire_folder(&partition, &folder, fate)?),
+                // it may lie where the disk has failed, and would be back with it
+                None if dirs.any_has_failed() => {
+                    Err(LogError::Offline { partition: partition.to_string() })
+                }
+                None => Ok(None),
+            }
+        })
+        .await
+    }
+}
+
+impl Dirs {
+    /// Renames the folder of a partition whose log is closed. Every folder loses its partition's name here. Returns its new
+    /// path, or `None` if an earlier caller has renamed it.
+    pub(super) fn retire_folder(
+        &self,
+        partition: &TopicPartition,
+        folder: &Path,
+        fate: Fate,
+    ) -> io::Result<Option<PathBuf>> {
+        // Premise: this broker has loaded or created the folder under exactly this name. On a file system that ignores
+        // case, the path `Orders-0` leads to the folder of `orders`.
+        if !self.folders().contains(folder) {
+            return Ok(None);
+        }
+        let to = folder.with_file_name(match fate {
+            Fate::Deleted | Fate::Moved => delete_name(partition),
+            Fate::SetAside => {
+                let topic_id = checkpoint::read_partition_metadata(folder)?.unwrap_or_default();
+                stray_name(partition, topic_id.as_deref())
+            }
+        });
+        if fate == Fate::SetAside {
+            // the latest log of a topic gets the name by which it is found again
+            file::rename_if_exists(&to, &to.with_file_name(stray_name(partition, None)))?;
+        }
+        let is_renamed = file::rename_if_exists(folder, &to)?;
+        if self.folders().remove(folder) {
+            self.count(folder, -1);
+        }
+        if is_renamed && fate != Fate::SetAside {
+            let _ = self.events.send(Event::RemoveDir(to.clone()));
+        }
+        Ok(is_renamed.then_some(to))
+    }
+}

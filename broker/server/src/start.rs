@@ -485,10 +485,11 @@ async fn resolve_identity(
         return Err(StartError(format!(
             "{}: zookeeper.connect={}: there is no cluster at all (no /cluster/id), but log.dirs hold \
              {} partitions of cluster {known}. The new side is ZooKeeper: was its data folder emptied, \
-             or does zookeeper.connect name another ensemble or chroot? (If new members of the ensemble elected one of \
-             themselves, dropped.* in the old one's dataDir has what was there.) If what \
-             ZooKeeper had is lost for good, copy log.dirs to a safe place first. Without meta.properties in them and \
-             partition.metadata in their folders they begin a new cluster, in which topics have to be created again",
+             or does zookeeper.connect name another ensemble or chroot? Bring ZooKeeper's data back: correct \
+             zookeeper.connect, mount its disk, or restore its backup. (If new members of the ensemble elected one of \
+             themselves, dropped.* in the old one's dataDir has what was there.) Only if that data is lost for good, rename \
+             meta.properties to meta.properties.old in each of log.dirs, and change nothing else. The broker then joins a \
+             new cluster and keeps the old logs. When you create a topic again, its log says how to get the records back",
             config.settings.location_of("zookeeper.connect"),
             config.zookeeper_connect,
             log_dirs.partition_count(),

@@ -10,8 +10,9 @@ use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::Assignment;
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrPartitionState, LeaderAndIsrRequest};
 use proto::kafka::messages::stop_replica::StopReplicaRequest;
+use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{ErrorCode, Uuid};
-use tracing::{error, warn};
+use tracing::warn;
 
 /// Whether a request was meant for this broker's former registration (KIP-380). Versions without an epoch have -1.
 pub fn is_for_former_run(broker_epoch: BrokerEpoch, current: BrokerEpoch) -> bool {
@@ -127,8 +128,11 @@ pub struct Fence {
     waiting: HashMap<TopicPartition, AssignedRole>,
     /// leader epochs of those whose logs a full disk has refused
     refused_logs: HashMap<TopicPartition, LeaderEpoch>,
-    /// leader epochs of those that were stopped and keep their logs: an older assignment may still be on its way
-    stopped: HashMap<TopicPartition, LeaderEpoch>,
+    /// leader epochs and topic ids of those that were stopped and keep their logs: an older assignment may still be on its way
+    stopped: HashMap<TopicPartition, (LeaderEpoch, Uuid)>,
+    /// Topic ids of the partitions that the controller has listed with a replica here, or zero if it gave no id. A
+    /// StopReplica has no topic ids.
+    listed: HashMap<TopicPartition, Uuid>,
     /// of the last controller that was obeyed
     controller_epoch: ControllerEpoch,
 }
@@ -142,13 +146,18 @@ impl Fence {
             waiting: HashMap::new(),
             refused_logs: HashMap::new(),
             stopped: HashMap::new(),
+            listed: HashMap::new(),
             controller_epoch: ControllerEpoch(0),
         }
     }
 
     /// Whether a controller of this epoch is to be obeyed.
     pub fn accept_controller(&mut self, epoch: ControllerEpoch) -> bool {
-        self.controller_epoch = epoch.max(self.controller_epoch);
+        if epoch > self.controller_epoch {
+            self.controller_epoch = epoch;
+            // the new controller lists its partitions again
+            self.listed.retain(|partition, _| self.hosted.contains_key(partition));
+        }
         epoch >= self.controller_epoch || mutants::is_active(Mutant::ObeyFormerController)
     }
 
@@ -169,9 +178,11 @@ impl Fence {
         }
         let Some(known) = self.hosted.get(partition) else {
             let waiting = self.waiting.get(partition);
-            let last = waiting.map(|last| last.state.leader_epoch);
+            let last = waiting.map(|last| (last.state.leader_epoch, last.topic_id));
             let last = last.or_else(|| self.stopped.get(partition).copied());
-            if last.is_some_and(|last| state.leader_epoch < last) {
+            // the epochs of a topic that was created again start at 0
+            let last = last.filter(|(_, id)| id.is_zero() || topic_id.is_zero() || id == topic_id);
+            if last.is_some_and(|(last, _)| state.leader_epoch < last) {
                 return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
             }
             let is_here = state.replicas.contains(&self.id);
@@ -181,7 +192,6 @@ impl Fence {
         };
         let gives_id = !topic_id.is_zero() && known.topic_id.is_zero();
         if !topic_id.is_zero() && !gives_id && *topic_id != known.topic_id {
-            log_other_topic(partition, topic_id, &known.topic_id);
             return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
         }
         if state.leader_epoch < known.leader_epoch {
@@ -217,6 +227,7 @@ impl Fence {
         self.stopped.remove(&assigned.partition);
         self.refused_logs.remove(&assigned.partition);
         self.hosted.insert(assigned.partition.clone(), hosted);
+        self.listed.insert(assigned.partition.clone(), assigned.topic_id);
         let Assignment { adding, removing, .. } = &assigned.state;
         if !adding.is_empty() || !removing.is_empty() {
             let reassigned = Arc::make_mut(&mut self.reassigned);
@@ -238,6 +249,7 @@ impl Fence {
 
     /// A partition takes its role once its log is ready.
     pub fn defer(&mut self, assigned: AssignedRole) {
+        self.listed.insert(assigned.partition.clone(), assigned.topic_id);
         self.waiting.insert(assigned.partition.clone(), assigned);
     }
 
@@ -261,6 +273,33 @@ impl Fence {
         due.into_iter().map(|(_, assigned)| assigned).collect()
     }
 
+    /// Records the topic ids of the partitions that have a replica here. A controller lists a topic before it deletes it.
+    pub fn record_topic_ids(&mut self, request: &UpdateMetadataRequest) {
+        let ungrouped = request.ungrouped_partition_states.iter();
+        let ungrouped =
+            ungrouped.map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
+        let grouped = request.topic_states.iter();
+        let grouped = grouped.map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
+        for (name, topic_id, states) in ungrouped.chain(grouped) {
+            let topic: Arc<str> = (**name).into();
+            for state in states.iter().filter(|state| state.replicas.contains(&self.id.get())) {
+                let partition =
+                    TopicPartition { topic: topic.clone(), partition: state.partition_index };
+                self.listed.insert(partition, topic_id);
+            }
+        }
+    }
+
+    /// Returns the id of the topic that the controller means by this partition, if it has listed a replica here.
+    pub fn listed_topic_id(&self, partition: &TopicPartition) -> Option<Uuid> {
+        self.listed.get(partition).copied()
+    }
+
+    /// Forgets a partition whose folder has lost its name.
+    pub fn record_deleted(&mut self, partition: &TopicPartition) {
+        self.listed.remove(partition);
+    }
+
     /// Returns the state of a partition that is to stop, or the reason why it continues.
     pub fn check_stop(&self, stopped: &StopOrder) -> Result<Option<HostedReplica>, ErrorCode> {
         let StopOrder { partition, leader_epoch, .. } = stopped;
@@ -281,27 +320,16 @@ impl Fence {
     pub fn record_stopped(&mut self, stopped: &StopOrder) {
         let partition = &stopped.partition;
         self.forget_reassignment(partition);
-        let known = self.hosted.remove(partition).map(|one| one.leader_epoch);
+        let known = self.hosted.remove(partition).map(|one| (one.leader_epoch, one.topic_id));
         let waiting = self.waiting.remove(partition);
         self.refused_logs.remove(partition);
-        let last = known.or_else(|| Some(waiting?.state.leader_epoch));
+        let last = known.or_else(|| waiting.map(|one| (one.state.leader_epoch, one.topic_id)));
         if stopped.delete {
             self.stopped.remove(partition);
-        } else if let Some(epoch) = last {
-            self.stopped.insert(partition.clone(), epoch);
+        } else if let Some(last) = last {
+            self.stopped.insert(partition.clone(), last);
         }
     }
-}
-
-pub(super) fn log_other_topic(
-    partition: &TopicPartition,
-    sent: &dyn std::fmt::Display,
-    has: &dyn std::fmt::Display,
-) {
-    error!(
-        "{partition}: the controller says topic id {sent}, the log has {has}: the topic was recreated, or ZooKeeper lost it. To go on with this log, stop the broker, remove \
-         partition.metadata from the partition's folder and start it again"
-    );
 }
 
 #[cfg(test)]

@@ -49,6 +49,7 @@ pub(crate) mod missing_logs;
 mod offset_queries;
 pub mod replica_manager;
 pub mod sim;
+mod strays;
 #[cfg(test)]
 mod tests;
 pub(crate) mod versions;

@@ -21,9 +21,9 @@ use proto::kafka::messages::stop_replica::{
 use proto::kafka::{ErrorCode, Str, Uuid};
 use proto_runtime::join_bounded::join_bounded;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard};
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
-use super::fence::{AssignedRole, AssignmentAction, Fence, Reassigned, StopOrder, log_other_topic};
+use super::fence::{AssignedRole, AssignmentAction, Fence, HostedReplica, Reassigned, StopOrder};
 use super::fetchers::{Fetchers, Following};
 
 /// Notified when this broker begins or ceases to lead a partition, for the coordinators.
@@ -238,6 +238,12 @@ impl ReplicaManager {
                 Ok(AssignmentAction::Opens) => to_open.push((at, assigned)),
                 Ok(AssignmentAction::Changes) => taken.push((at, assigned)),
                 Ok(AssignmentAction::Repeats) => repeated.push((at, assigned.partition)),
+                // the topic may have been created again while this broker was cut off
+                Err(ErrorCode::INCONSISTENT_TOPIC_ID)
+                    if assigned.state.replicas.contains(&self.id) =>
+                {
+                    to_open.push((at, assigned));
+                }
                 Err(code) => codes[at] = code,
             }
         }
@@ -320,11 +326,7 @@ impl ReplicaManager {
             return Ok(true);
         }
         if let Some(id) = &id {
-            let stored = logs.read_topic_id(partition).await.ok().flatten();
-            if let Some(stored) = stored.filter(|stored| stored != id) {
-                log_other_topic(partition, id, &stored);
-                return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
-            }
+            self.select_folder(logs, assigned, id).await?;
         }
         if self.shards.recovery().is_pending(partition) {
             return Ok(false);
@@ -401,15 +403,7 @@ impl ReplicaManager {
             Ok(known) => known,
             Err(code) => return code,
         };
-        if let Some(fetchers) = self.fetchers.get() {
-            fetchers.leave([partition]);
-        }
-        if let Some(known) = known.filter(|known| known.leads) {
-            for listener in self.listeners.get().into_iter().flatten() {
-                listener.leadership_lost(&partition.topic, partition.partition, known.leader_epoch);
-            }
-        }
-        self.lock().record_stopped(stopped);
+        self.end_role(stopped, known);
         if !delete {
             let nobody = Assignment {
                 leader: BrokerId::NONE,
@@ -430,17 +424,21 @@ impl ReplicaManager {
         let Some(logs) = logs.as_ref() else {
             return ErrorCode::KAFKA_STORAGE_ERROR;
         };
-        match logs.delete(partition.clone()).await {
-            Ok(Ok(_)) => {
-                info!("{partition} is deleted");
-                ErrorCode::NONE
-            }
-            Ok(Err(e)) => {
-                error!("{partition} cannot be deleted: {e}");
-                ErrorCode::KAFKA_STORAGE_ERROR
-            }
-            Err(ShardGone) => ErrorCode::KAFKA_STORAGE_ERROR,
+        self.delete_or_set_aside(logs, stopped).await.err().unwrap_or(ErrorCode::NONE)
+    }
+
+    /// Stops fetching or coordinating for a partition, and forgets its role.
+    pub(super) fn end_role(&self, stopped: &StopOrder, known: Option<HostedReplica>) {
+        let partition = &stopped.partition;
+        if let Some(fetchers) = self.fetchers.get() {
+            fetchers.leave([partition]);
         }
+        if let Some(known) = known.filter(|known| known.leads) {
+            for listener in self.listeners.get().into_iter().flatten() {
+                listener.leadership_lost(&partition.topic, partition.partition, known.leader_epoch);
+            }
+        }
+        self.lock().record_stopped(stopped);
     }
 }
 

@@ -400,6 +400,7 @@ impl Broker {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return UpdateMetadataResponse { error_code, ..UpdateMetadataResponse::default() };
         }
+        self.replicas.record_topic_ids(request);
         let before = self.metadata.load_full();
         let deleted = self.metadata.update(request);
         let image = self.metadata.load_full();

@@ -38,6 +38,7 @@ mod secured;
 mod security;
 mod slow_disk;
 mod start;
+mod strays;
 mod streams;
 mod tls;
 mod tls_stores;

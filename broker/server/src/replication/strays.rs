@@ -1,0 +1,189 @@
+//! Decides whether the folder with a partition's name holds the log that the controller means. Names are reused, and
+//! ZooKeeper may be older than the logs, so either side can be wrong. A folder in doubt is never served and never deleted.
+
+use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::names::TopicPartition;
+use broker_storage::partition::Assignment;
+use broker_storage::shard::{LogManager, ShardGone, StoredLog};
+use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::{ErrorCode, Uuid};
+use tracing::{error, info};
+
+use super::fence::{AssignedRole, StopOrder};
+use super::replica_manager::ReplicaManager;
+
+/// Whether ZooKeeper relies on this broker for the partition's committed records.
+fn is_relied_on(state: &Assignment, broker: BrokerId) -> bool {
+    !state.is_new && state.isr.contains(&broker)
+}
+
+/// Returns why a log that has no role yet is not the log of an assigned topic, if it is not.
+fn find_mismatch(
+    stored: &StoredLog,
+    topic_id: &str,
+    state: &Assignment,
+    broker: BrokerId,
+) -> Option<String> {
+    match &stored.topic_id {
+        Some(id) if id == topic_id => None,
+        Some(id) => Some(format!("has topic id {id}, but the controller says {topic_id}")),
+        // A replica that is added fetches everything from its leader. Any other one adopts a log without an id: it was
+        // written under a controller of 2.7.
+        None => {
+            let is_added = state.is_new || state.adding.contains(&broker);
+            (is_added && !state.isr.contains(&broker) && stored.latest_epoch.is_some())
+                .then(|| "has no topic id, and is older than this new replica".to_owned())
+        }
+    }
+}
+
+/// Returns why a log may not be the one that the controller deletes. `listed`: the topic id that the controller gave.
+fn find_doubt(stored: &StoredLog, listed: Option<Uuid>, epoch: LeaderEpoch) -> Option<String> {
+    match (&stored.topic_id, listed) {
+        (Some(id), Some(listed)) if !listed.is_zero() && *id != listed.to_string() => {
+            Some(format!("has topic id {id}, but the controller deletes {listed}"))
+        }
+        (Some(id), None) => {
+            Some(format!("has topic id {id}, and the controller deletes a topic of unknown id"))
+        }
+        _ => {
+            let (epoch, latest) = (epoch.known()?, stored.latest_epoch?);
+            (latest > epoch).then(|| {
+                format!("has leader epoch {latest}, but the controller deletes it in epoch {epoch}")
+            })
+        }
+    }
+}
+
+/// Advice that makes ZooKeeper name a log's topic again. In the wrong situation it changes no log: the brokers then
+/// refuse the other topic's folders, or set them aside.
+fn restore_advice(partition: &TopicPartition, stored: &StoredLog) -> String {
+    match &stored.topic_id {
+        Some(id) => format!(
+            "stop all brokers, bring back ZooKeeper's latest data or set topic_id to {id} in /brokers/topics/{}, and start them",
+            partition.topic
+        ),
+        None => format!(
+            "stop the broker, bring back ZooKeeper's latest data, move the folder {partition} out of log.dirs if there is \
+             one, and give this folder that name"
+        ),
+    }
+}
+
+/// Logs the failure of a step, and returns the code for the controller.
+fn or_storage_error<T>(
+    partition: &TopicPartition,
+    step: &str,
+    result: Result<Result<T, impl std::fmt::Display>, ShardGone>,
+) -> Result<T, ErrorCode> {
+    result.map_err(|ShardGone| ErrorCode::KAFKA_STORAGE_ERROR)?.map_err(|error| {
+        error!("{partition} cannot be {step}: {error}");
+        ErrorCode::KAFKA_STORAGE_ERROR
+    })
+}
+
+async fn set_aside(
+    logs: &LogManager,
+    partition: &TopicPartition,
+    stored: &StoredLog,
+    why: &str,
+) -> Result<(), ErrorCode> {
+    if let Some(stray) = or_storage_error(partition, "set aside", logs.set_aside(partition).await)?
+    {
+        error!(
+            "The log of {partition} {why}, so it is set aside as {}. If its topic was deleted, move that folder out of \
+             log.dirs. If ZooKeeper has lost data and you want these records back, {}",
+            stray.display(),
+            restore_advice(partition, stored)
+        );
+    }
+    Ok(())
+}
+
+impl ReplicaManager {
+    pub(crate) fn record_topic_ids(&self, request: &UpdateMetadataRequest) {
+        self.lock().record_topic_ids(request);
+    }
+
+    /// Ensures that the folder with the partition's name, if there is one, belongs to the assigned topic.
+    pub(super) async fn select_folder(
+        &self,
+        logs: &LogManager,
+        assigned: &AssignedRole,
+        topic_id: &str,
+    ) -> Result<(), ErrorCode> {
+        let AssignedRole { partition, state, .. } = assigned;
+        let stored = or_storage_error(partition, "read", logs.read_stored_log(partition).await)?;
+        let hosted = self.lock().get(partition).copied();
+        let hosted_id = hosted.map(|one| one.topic_id).filter(|id| !id.is_zero());
+        let other = match stored {
+            Some(mut stored) => {
+                stored.topic_id = hosted_id.map(|id| id.to_string()).or(stored.topic_id);
+                let why = find_mismatch(&stored, topic_id, state, self.id());
+                match why.filter(|_| hosted.is_none() || stored.topic_id.is_some()) {
+                    Some(why) => Some((stored, why)),
+                    None => return Ok(()),
+                }
+            }
+            // the folder of an open log was removed by hand
+            None if hosted_id.is_some() => return Err(ErrorCode::INCONSISTENT_TOPIC_ID),
+            None => None,
+        };
+        // Any other replica starts empty: its leader may have written another history since.
+        let is_relied_on = is_relied_on(state, self.id());
+        let former = match is_relied_on {
+            true => logs.find_set_aside(partition, topic_id).await.unwrap_or_default(),
+            false => None,
+        };
+        if let Some((stored, why)) = other {
+            // An empty log must not stand in for committed records. A controller of 2.7 drops topic ids from ZooKeeper, and
+            // a later one gives the same topic a new id.
+            if is_relied_on && former.is_none() {
+                error!(
+                    "The log in {} {why}, so the broker leaves it unchanged and refuses the replica. If it has the topic's \
+                     records, {}. If its topic was deleted, stop the broker and move the folder out of log.dirs",
+                    stored.folder.display(),
+                    restore_advice(partition, &stored)
+                );
+                return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
+            }
+            let leader_epoch = LeaderEpoch::DURING_DELETE;
+            let order = StopOrder { partition: partition.clone(), leader_epoch, delete: true };
+            self.end_role(&order, hosted);
+            set_aside(logs, partition, &stored, &why).await?;
+            logs.forget_deleted().await;
+        }
+        match former {
+            Some(stray) => {
+                or_storage_error(partition, "taken back", logs.take_back(partition, stray).await)
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes the log of a stopped replica.
+    pub(super) async fn delete_or_set_aside(
+        &self,
+        logs: &LogManager,
+        order: &StopOrder,
+    ) -> Result<(), ErrorCode> {
+        let partition = &order.partition;
+        let stored = or_storage_error(partition, "deleted", logs.read_stored_log(partition).await)?;
+        let listed = self.lock().listed_topic_id(partition);
+        // Premise: the controller means this log. With an older ZooKeeper, it may repeat the deletion or the reassignment of
+        // a former topic with this name. The log then has another topic id, or a later leader epoch.
+        let doubt = stored.as_ref().and_then(|log| find_doubt(log, listed, order.leader_epoch));
+        match stored.zip(doubt) {
+            Some((stored, why)) => set_aside(logs, partition, &stored, &why).await?,
+            None => {
+                or_storage_error(partition, "deleted", logs.delete(partition.clone()).await)?;
+                info!("{partition} is deleted");
+            }
+        }
+        self.lock().record_deleted(partition);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,174 @@
+//! ZooKeeper is older than the logs, or has lost its data. The broker sets logs aside, and its advice brings them back.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use harness::broker::{BrokerConfig, RawKafka};
+use harness::java_or_skip;
+use harness::peers::JavaBroker;
+use harness::proc::{Process, run, wait_until};
+use harness::zk::{ZkClient, ZkConfig};
+use proto::kafka::ErrorCode;
+use proto::records::{BatchBuilder, BatchOptions};
+use proto::zk::OpCode;
+use proto::zk::request::SetDataRequest;
+
+const TOPIC: &str = "orders";
+const TOPIC_ZNODE: &str = "/brokers/topics/orders";
+
+/// Appends a record. The topic is created if it does not exist.
+fn write(config: &BrokerConfig, value: &str) {
+    let mut broker = RawKafka::connect(config.addr()).unwrap();
+    broker.await_leaders(TOPIC);
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(
+        proto_runtime::process::clock::now_ms(),
+        None,
+        Some(value.as_bytes()),
+        std::iter::empty(),
+    );
+    let batch = builder.build().unwrap();
+    wait_until("the append", || broker.append(TOPIC, batch.clone()).error_code == ErrorCode::NONE);
+}
+
+fn read(addr: std::net::SocketAddr) -> Vec<String> {
+    let mut broker = RawKafka::connect(addr).unwrap();
+    broker.await_leaders(TOPIC);
+    broker.read_to_end(TOPIC, 0).into_iter().map(|(_, value)| value).collect()
+}
+
+fn stop(mut broker: Process) -> String {
+    assert!(broker.stop().success());
+    broker.log()
+}
+
+fn strays(config: &BrokerConfig) -> Vec<PathBuf> {
+    let paths = fs::read_dir(config.log_dir()).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.to_str().unwrap().ends_with("-stray")).collect()
+}
+
+/// Replaces a folder with a copy of another one.
+fn replace(folder: &Path, with: &Path) {
+    let _ = fs::remove_dir_all(folder);
+    let mut copy = Command::new("cp");
+    copy.arg("-a").arg(with).arg(folder);
+    run(copy, b"").success();
+}
+
+fn connect(zk: &ZkConfig) -> ZkClient {
+    ZkClient::connect(zk.addr(), 30_000).unwrap()
+}
+
+fn wait_for_deletion(zk: &ZkConfig) {
+    let mut client = connect(zk);
+    wait_until("the deletion", || client.synced(TOPIC_ZNODE).unwrap().is_none());
+}
+
+#[test]
+fn repeated_deletion_keeps_the_topic_that_was_created_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let [older, latest] = ["older", "latest"].map(|name| dir.path().join(name));
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &[]);
+    let (zookeeper, broker) = (zk.start_ours(), config.start());
+    write(&config, "deleted");
+    stop(broker);
+    assert_eq!(connect(&zk).create("/admin/delete_topics/orders", 0).unwrap(), 0);
+    drop(zookeeper);
+    replace(&older, &zk.data_dir());
+
+    let (zookeeper, broker) = (zk.start_ours(), config.start());
+    wait_for_deletion(&zk);
+    assert!(strays(&config).is_empty());
+    write(&config, "kept");
+    stop(broker);
+    drop(zookeeper);
+    replace(&latest, &zk.data_dir());
+
+    replace(&zk.data_dir(), &older);
+    let (zookeeper, broker) = (zk.start_ours(), config.start());
+    wait_for_deletion(&zk);
+    assert!(stop(broker).contains("bring back ZooKeeper's latest data"));
+    assert_eq!(strays(&config).len(), 1);
+    drop(zookeeper);
+
+    replace(&zk.data_dir(), &latest);
+    let _running = (zk.start_ours(), config.start());
+    assert_eq!(read(config.addr()), ["kept"]);
+    assert!(strays(&config).is_empty());
+}
+
+#[test]
+fn advice_for_an_emptied_zookeeper_keeps_the_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let found_later = dir.path().join("found-later");
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &[]);
+    let (zookeeper, broker) = (zk.start_ours(), config.start());
+    write(&config, "old");
+    stop(broker);
+    drop(zookeeper);
+    fs::rename(zk.data_dir(), &found_later).unwrap();
+
+    let zookeeper = zk.start_ours();
+    let mut refused = config.spawn();
+    assert!(!refused.wait().success());
+    assert!(refused.log().contains("rename meta.properties to meta.properties.old"));
+    let [meta, old_meta] =
+        ["meta.properties", "meta.properties.old"].map(|name| config.log_dir().join(name));
+    fs::rename(&meta, &old_meta).unwrap();
+    let broker = config.start();
+    write(&config, "new");
+    assert_eq!(read(config.addr()), ["new"]);
+    let log = stop(broker);
+    let old_id = &log.split_once("set topic_id to ").unwrap().1[..22];
+    let mut client = connect(&zk);
+    let znode = String::from_utf8(client.synced(TOPIC_ZNODE).unwrap().unwrap()).unwrap();
+    let new_id = &znode.split_once("\"topic_id\":\"").unwrap().1[..22];
+    // The second round undoes the advice, as after a mistake.
+    for (id, records) in [(old_id, ["old"]), (new_id, ["new"])] {
+        let data = znode.replace(new_id, id);
+        let request =
+            SetDataRequest { path: TOPIC_ZNODE, data: Some(data.as_bytes()), version: -1 };
+        client.must(OpCode::SetData, &request);
+        let broker = config.start();
+        assert_eq!(read(config.addr()), records);
+        stop(broker);
+    }
+
+    // It was the wrong situation: ZooKeeper's data was not lost.
+    drop(zookeeper);
+    replace(&zk.data_dir(), &found_later);
+    fs::rename(&old_meta, &meta).unwrap();
+    let _running = (zk.start_ours(), config.start());
+    assert_eq!(read(config.addr()), ["old"]);
+}
+
+#[test]
+fn apaches_broker_starts_next_to_a_folder_that_is_set_aside() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &[]);
+    let _zookeeper = zk.start_ours();
+    let broker = config.start();
+    write(&config, "old");
+    stop(broker);
+    let mut client = connect(&zk);
+    for znode in client.below(TOPIC_ZNODE).iter().rev() {
+        let request = proto::zk::request::DeleteRequest { path: &znode.path, version: -1 };
+        client.must(OpCode::Delete, &request);
+    }
+    let broker = config.start();
+    write(&config, "new");
+    stop(broker);
+    let stray = strays(&config).remove(0);
+
+    let logs = format!("log.dirs={}", config.log_dir().display());
+    let folder = dir.path().join("apache");
+    let theirs = JavaBroker::start(java, "3.9.2", &folder, 0, &zk.connect_string(), &[&logs]);
+    assert_eq!(read(theirs.addr()), ["new"]);
+    assert!(fs::read(stray.join(format!("{:020}.log", 0))).unwrap().ends_with(b"old\0"));
+}

@@ -39,6 +39,7 @@ mod secured;
 mod security;
 mod slow_disk;
 mod start;
+mod strays;
 mod streams;
 mod tls;
 mod tls_stores;

@@ -1,9 +1,13 @@
 //! The clocks of the handlers and drivers: machines get time as an argument, and this is where it is from.
 #![allow(clippy::disallowed_methods, reason = "reads the clock")]
 
+mod guard;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
+
+pub use guard::{AgeClock, ClockChange, ClockGuard, STEP_DOUBT_MS};
 
 #[derive(Debug, Clone)]
 pub struct Clock(Source);

@@ -20,10 +20,13 @@ use broker_common::zk::{access, paths, quotas};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use broker_storage::metrics::BrokerState;
-use broker_storage::shard::{BootNotes, IdNotes, LogDirs, LogManager, LogManagerSettings};
+use broker_storage::shard::{
+    BootNotes, ClockNote, IdNotes, LogDirs, LogManager, LogManagerSettings,
+};
 use proto::escape;
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders::is_tmpfs;
 use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
@@ -36,7 +39,7 @@ use crate::addresses::{
 };
 use crate::membership::connect::{self, ConnectError};
 use crate::membership::session_task::ClusterMembership;
-use crate::membership::{acls, configs, former_id, tokens, users};
+use crate::membership::{acls, clock_check, configs, former_id, tokens, users};
 use crate::monitor;
 use crate::net::{Net, check_protection};
 use crate::replication::fetchers::Fetchers;
@@ -321,7 +324,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let Identity { cluster_id, id, ids, was_other } =
         resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     let of_file = config;
-    let config = stored::load(&of_file, &client, id).await?;
+    let (config, unknown_settings) = stored::load(&of_file, &client, id).await?;
     if config.listeners != of_file.listeners
         || config.advertised_listeners != of_file.advertised_listeners
     {
@@ -339,6 +342,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     if was_other {
         boot.assume_lost_records();
     }
+    let clock_note = ClockNote::read(&log_dirs.paths().collect::<Vec<_>>(), now_ms());
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
     proto_status::history::open(&first_dir, &format!("broker {id}"));
     let failures = logs.watch_failed_dirs();
@@ -350,6 +354,9 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     broker.metrics.handlers.set_runtimes(shards);
     let _ = broker.metrics.zookeeper_latency.set(client_config.latency.clone());
     broker.set_all_topic_overrides(overrides);
+    configs::follow(&broker, unknown_settings);
+    broker.shards().clock().restore(&clock_note, now_ms());
+    clock_check::start(&broker, &client).await;
     users::set_users(&broker, &quotas);
     if let Some(line) = open_secrets(&broker.config(), &client).await {
         warn!(target: proto_runtime::logging::STARTUP, "{line}");

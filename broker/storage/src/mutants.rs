@@ -78,6 +78,12 @@ pub enum Mutant {
     StoreLockedAsEnded,
     /// a leader does not call a share group's coordinator again after a failure
     NeverRetryStateCall,
+    /// retention and compaction work on a log that has no role
+    RetainWithoutRole,
+    /// deletion by age believes the time of day at once
+    TrustClockStep,
+    /// a log whose settings cannot be read deletes by the broker's defaults
+    UnreadableMeansDefault,
 }
 
 #[cfg(debug_assertions)]

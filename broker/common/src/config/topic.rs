@@ -85,7 +85,11 @@ pub(crate) fn broker_default(
 pub(crate) fn safe_retention_value(name: &str) -> Option<&'static str> {
     match name.strip_prefix("log.").unwrap_or(name) {
         "cleanup.policy" => Some(""),
-        "retention.bytes" | "retention.ms" => Some("-1"),
+        "retention.bytes" | "retention.ms" | "retention.minutes" | "retention.hours" => Some("-1"),
+        "delete.retention.ms"
+        | "cleaner.delete.retention.ms"
+        | "min.compaction.lag.ms"
+        | "cleaner.min.compaction.lag.ms" => Some("9223372036854775807"),
         _ => None,
     }
 }
@@ -311,6 +315,8 @@ mod tests {
         assert!(!kept.cleanup_delete && !kept.cleanup_compact);
         assert_eq!((kept.retention_bytes, kept.retention_ms), (-1, -1));
         assert_eq!(kept.segment_ms, 5);
+        let kept = topic("", &[("delete.retention.ms", "1y"), ("min.compaction.lag.ms", "1y")]);
+        assert_eq!([kept.delete_retention_ms, kept.min_compaction_lag_ms], [i64::MAX; 2]);
 
         let owned = |(k, v): &(&str, &str)| ((*k).to_owned(), (*v).to_owned());
         let lines = TopicConfig::invalid_override_warnings(&wrong.iter().map(owned).collect())

@@ -13,7 +13,7 @@ use proto_runtime::process::pause::pause;
 use tracing::error;
 
 use super::json::{self, TopicAssignment};
-use super::paths;
+use super::{paths, settings};
 use proto_runtime::join_bounded::try_join_bounded;
 
 /// Target of log lines: `logging.yaml` and the broker's table of loggers have this name.
@@ -40,6 +40,9 @@ pub enum ZkError {
          ({MOST_AT_ONCE} bytes where it is not set): ask for fewer partitions or replicas"
     )]
     TooLong(usize),
+    /// a change that would replace unreadable settings
+    #[error("{0}")]
+    UnknownSettings(String),
 }
 
 impl ZkError {
@@ -57,7 +60,7 @@ impl ZkError {
             Self::Client(error) => {
                 error.is_connection_loss() || error.code() == Some(ErrorCode::SessionExpired)
             }
-            Self::Json(_) | Self::TooLong(_) => false,
+            Self::Json(_) | Self::TooLong(_) | Self::UnknownSettings(_) => false,
         }
     }
 
@@ -95,7 +98,9 @@ impl ZkAccess {
         config: &BTreeMap<String, String>,
     ) -> Result<(), ZkError> {
         let client = self.client()?;
-        let (path, data) = (format!("/config/{entity}"), json::encode_config(config));
+        let config = settings::check_replacement(&client, entity, config).await?;
+        let config = config.map_err(ZkError::UnknownSettings)?;
+        let (path, data) = (format!("/config/{entity}"), json::encode_config(&config));
         let notification = config_change_op(entity);
         let set = Op::SetData { path: path.clone(), data: Some(data.clone().into()), version: -1 };
         let set = [set, notification.clone()];

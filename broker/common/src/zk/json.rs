@@ -386,12 +386,17 @@ pub fn encode_config(config: &BTreeMap<String, String>) -> Vec<u8> {
     to_bytes(&json!({ "version": 1, "config": config }))
 }
 
-/// Nothing and nonsense give no configuration, as in Java.
+/// Nothing and nonsense give no configuration, as in Java. Not for settings that decide what is deleted.
 pub fn decode_config(data: &[u8]) -> BTreeMap<String, String> {
-    let json: Value = serde_json::from_slice(data).unwrap_or_default();
-    let config = json.get("config").and_then(Value::as_object);
+    try_decode_config(data).unwrap_or_default()
+}
+
+/// Returns `None` for nothing and nonsense.
+pub fn try_decode_config(data: &[u8]) -> Option<BTreeMap<String, String>> {
+    let json: Value = serde_json::from_slice(data).ok()?;
+    let config = json.get("config")?.as_object()?;
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    config.into_iter().flatten().map(|(key, value)| (key.clone(), text(value))).collect()
+    Some(config.iter().map(|(key, value)| (key.clone(), text(value))).collect())
 }
 
 /// A sequence znode in /config/changes.

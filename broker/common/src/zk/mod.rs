@@ -8,5 +8,6 @@ pub mod json;
 pub mod paths;
 pub mod protection;
 pub mod quotas;
+pub mod settings;
 
 pub use access::{ZkAccess, ZkError};

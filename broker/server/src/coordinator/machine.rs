@@ -3,6 +3,7 @@
 
 use std::fmt::Debug;
 
+use broker_common::clock::AgeClock;
 use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -26,6 +27,9 @@ pub struct Now {
     /// milliseconds since 1970
     pub wall_ms: i64,
 }
+
+/// Turns the time of day into the clock by which offsets and transactional ids expire.
+pub type AgeSource = Box<dyn Fn(i64) -> AgeClock + Send>;
 
 /// A producer with an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

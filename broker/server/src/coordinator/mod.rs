@@ -19,7 +19,9 @@ pub mod runtime;
 pub mod storage;
 mod timers;
 
-pub use machine::{AppendId, Content, Effect, KeyValue, Machine, Now, Producer, Stored, Token};
+pub use machine::{
+    AgeSource, AppendId, Content, Effect, KeyValue, Machine, Now, Producer, Stored, Token,
+};
 pub(crate) use outbox::Outbox;
 pub(crate) use partitions::Partitions;
 pub use partitions::partition_for;

@@ -1,6 +1,7 @@
 //! Commits, reads and deletions of a group's offsets: commits, answers, and lets go of them (Java:
 //! `GroupMetadataManager`).
 
+use broker_common::clock::AgeClock;
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
 use indexmap::IndexMap;
@@ -146,17 +147,25 @@ impl Group {
     }
 
     /// Partitions whose offsets have outlived their retention (KIP-211).
-    pub(super) fn expired_offsets(&self, ctx: &GroupContext) -> Vec<TopicPartition> {
+    ///
+    /// Premise: the retention is over by the earliest time that may be right.
+    pub(super) fn expired_offsets(
+        &self,
+        ctx: &GroupContext,
+        clock: &AgeClock,
+    ) -> Vec<TopicPartition> {
         let (since_empty, spares_subscribed) = match self.retention() {
             Retention::Forever => return Vec::new(),
             Retention::SinceCommit => (None, false),
             Retention::SinceEmpty(since_ms) => (since_ms, false),
             Retention::UnlessSubscribed => (None, true),
         };
-        let (now, retention) = (ctx.now.wall_ms, ctx.config.offsets_retention_ms);
+        let retention = ctx.config.offsets_retention_ms;
         let expired = |value: &CommittedOffset| match value.expire_timestamp {
-            Some(at) => now >= at,
-            None => now - since_empty.unwrap_or(value.commit_timestamp) >= retention,
+            Some(at) => {
+                clock.age_ms(value.commit_timestamp) >= at.saturating_sub(value.commit_timestamp)
+            }
+            None => clock.age_ms(since_empty.unwrap_or(value.commit_timestamp)) >= retention,
         };
         self.offsets
             .committed

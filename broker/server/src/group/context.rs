@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use broker_common::clock::AgeClock;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::error::ErrorCode;
 use proto_runtime::format::text;
@@ -10,7 +11,7 @@ use proto_runtime::format::text;
 use super::coordinator::GroupCoordinator;
 use super::effect::{AppendId, Config, Content, JoinReply, Notice, Now, Record, Reply, Token};
 use super::timers::Timer;
-use crate::coordinator::{Outbox, Timers};
+use crate::coordinator::{AgeSource, Outbox, Timers};
 
 /// Makes the random part of a member id.
 pub(super) type RandomId = Box<dyn FnMut() -> String + Send>;
@@ -22,6 +23,7 @@ pub(super) struct GroupContext {
     pub(super) topics: Arc<ClusterImage>,
     pub(super) timers: Timers<Timer>,
     pub(super) out: Outbox<GroupCoordinator, Appended>,
+    pub(super) ages: AgeSource,
     random_id: RandomId,
 }
 
@@ -52,7 +54,16 @@ impl GroupContext {
     pub(super) fn new(config: Config, now: Now, random_id: RandomId) -> Self {
         let mut timers = Timers::default();
         timers.set(now.mono_ms + config.offsets_retention_check_interval_ms, Timer::Retention);
-        Self { now, config, topics: Arc::default(), timers, out: Outbox::default(), random_id }
+        let ages = Box::new(AgeClock::trusted);
+        Self {
+            now,
+            config,
+            ages,
+            topics: Arc::default(),
+            timers,
+            out: Outbox::default(),
+            random_id,
+        }
     }
 
     pub(super) fn reply(&mut self, token: Token, reply: Reply) {

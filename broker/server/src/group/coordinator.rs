@@ -66,6 +66,11 @@ impl GroupCoordinator {
         }
     }
 
+    /// Sets the clock by which offsets expire. Without it the time of day is believed.
+    pub fn set_age_source(&mut self, ages: crate::coordinator::AgeSource) {
+        self.ctx.ages = ages;
+    }
+
     /// The partition of `__consumer_offsets` that holds the group, once the topic exists.
     pub fn partition_for(&self, group_id: &str) -> Option<i32> {
         self.partitions.partition_for(group_id)
@@ -348,8 +353,9 @@ impl GroupCoordinator {
     fn expire_offsets(&mut self) {
         let interval = self.ctx.config.offsets_retention_check_interval_ms.max(1);
         self.ctx.timers.set(self.ctx.now.mono_ms + interval, Timer::Retention);
+        let clock = (self.ctx.ages)(self.ctx.now.wall_ms);
         self.forget_offsets(|group, ctx| {
-            let expired = group.expired_offsets(ctx);
+            let expired = group.expired_offsets(ctx, &clock);
             for at in &expired {
                 let message = format!("the offset of {}-{} expired", at.topic, at.partition);
                 ctx.log(&group.id, message);

@@ -41,6 +41,7 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
         migration_policy: config.migration_policy(),
     };
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));
+    let clock = shards.clock().clone();
     let log = ShardLog::new(GroupCoordinator::TOPIC, shards, limit);
     let random_id = Box::new(|| uuid::Uuid::new_v4().to_string());
     let groups = Coordinator::start(
@@ -50,7 +51,10 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
         Box::new(log_notice),
     );
     let count = config.offsets_topic_num_partitions;
-    groups.with_machine(|coordinator, _| coordinator.set_partition_count(count));
+    groups.with_machine(|coordinator, _| {
+        coordinator.set_partition_count(count);
+        coordinator.set_age_source(Box::new(move |wall_ms| clock.read(wall_ms)));
+    });
     groups
 }
 

@@ -610,3 +610,23 @@ fn offsets_of_an_open_transaction_wait_for_its_marker() {
     let groups = loading.into_groups(0, 0);
     assert_eq!(groups[0].offsets.committed[&at].log_offset, 1);
 }
+
+#[test]
+fn offsets_do_not_expire_by_a_jump_of_the_clock() {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    let mut w = World::quick();
+    assert_eq!(w.commit("", -1, 9), ErrorCode::NONE);
+    let mut guard = broker_common::clock::ClockGuard::default();
+    guard.observe(0, w.now.wall_ms);
+    let jumped_ms = w.now.wall_ms + 365 * DAY_MS as i64;
+    w.now.wall_ms = jumped_ms;
+    let guard = std::cell::RefCell::new(guard);
+    w.coordinator.set_age_source(Box::new(move |wall_ms| {
+        guard.borrow_mut().observe(wall_ms - jumped_ms, wall_ms);
+        guard.borrow().age_clock(wall_ms - jumped_ms, wall_ms)
+    }));
+    w.wait(6 * DAY_MS);
+    assert_eq!(w.committed(), Some(9));
+    w.wait(2 * DAY_MS);
+    assert_eq!(w.committed(), None);
+}

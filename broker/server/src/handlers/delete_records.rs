@@ -104,7 +104,8 @@ async fn delete(
     let shards = call.broker.shards();
     let work = shards.run_on(partition(topic, index), move |hosted| {
         hosted.check_leader(None)?;
-        if !hosted.log.config().delete {
+        // Premise: the topic is known to have `delete` in its cleanup.policy.
+        if !hosted.may_delete() {
             return Ok(Err(ErrorCode::POLICY_VIOLATION));
         }
         let to = match offset {

@@ -200,6 +200,7 @@ pub(super) async fn create(
 
 pub(super) fn zk_refusal(error: &ZkError) -> Refused {
     let code = match error {
+        ZkError::UnknownSettings(why) => return (ErrorCode::INVALID_CONFIG, why.clone()),
         // partitions or their replicas are too many
         ZkError::TooLong(_) => ErrorCode::INVALID_PARTITIONS,
         _ if error.is_unreachable() => ErrorCode::REQUEST_TIMED_OUT,

@@ -4,35 +4,42 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_common::config::{KafkaConfig, TopicOverrides};
 use broker_common::names::TopicPartition;
+use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
+use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use tracing::{info, warn};
 
 use super::groups;
 use super::users::{set_user, set_users};
 use crate::quota::CONNECTION_RATE;
 use crate::service::Broker;
+use crate::service::stored_settings::{broker_entities, topic_entity};
 
 /// Time for which notifications are kept for absent brokers.
 const KEEP_MS: i64 = 15 * 60 * 1000;
 
-/// The overrides of every topic that has some.
+/// Pause between two reads of the znodes whose settings are unknown. A correction by hand sends no notification.
+const REREAD_PAUSE: Duration = Duration::from_secs(2);
+
+/// Further pause for each of these znodes.
+const REREAD_PAUSE_PER_ZNODE: Duration = Duration::from_millis(10);
+
+/// The overrides of every topic that has some, for opening the logs. A log's settings are read again for its role.
 pub(crate) async fn load_topics(
     client: &ZkClient,
 ) -> Result<BTreeMap<String, TopicOverrides>, Error> {
     let names = access::children(client, "/config/topics", false).await?;
-    let nodes = access::get_all(
-        client,
-        names.iter().map(|name| paths::topic_config(name)).collect(),
-        false,
-    )
-    .await?;
-    let configs = names.into_iter().zip(nodes).filter_map(|(name, node)| {
-        let overrides = json::decode_config(&node?.0);
-        (!overrides.is_empty()).then_some((name, overrides))
+    let entities: Vec<String> = names.iter().map(|name| topic_entity(name)).collect();
+    let reads = entities.iter().map(|entity| settings::read(client, entity));
+    let stored = try_join_bounded(reads.collect()).await?;
+    let configs = names.into_iter().zip(stored).filter_map(|(name, stored)| {
+        Some((name, stored.ok().filter(|overrides| !overrides.is_empty())?))
     });
     Ok(configs.collect())
 }
@@ -40,17 +47,66 @@ pub(crate) async fn load_topics(
 /// Reads the configurations of all topics. A broker is notified only of changes, and only while it has a session. A
 /// controller needs the configurations to decide which replicas may lead.
 pub(crate) async fn reload_topics(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
-    let before = broker.all_topic_overrides();
-    let now = load_topics(client).await?;
-    let names: BTreeSet<&String> = before.keys().chain(now.keys()).collect();
-    for name in names {
-        // what has been set since the reading began is newer
-        let is_untouched = broker.all_topic_overrides().get(name) == before.get(name);
-        if is_untouched && before.get(name) != now.get(name) {
-            broker.set_topic_overrides(name, now.get(name).cloned().unwrap_or_default());
+    let stored = access::children(client, "/config/topics", false).await?;
+    let mut names: BTreeSet<String> = stored.into_iter().collect();
+    names.extend(broker.all_topic_overrides().keys().cloned());
+    names.extend(hosted_topics(broker).iter().map(|topic| (**topic).to_owned()));
+    let reads = names.iter().map(|name| broker.read_topic_settings(client, name));
+    try_join_bounded(reads.collect()).await.map(drop)
+}
+
+fn hosted_topics(broker: &Broker) -> BTreeSet<Arc<str>> {
+    broker.replicas.hosted_partitions().into_iter().map(|partition| partition.topic).collect()
+}
+
+/// Starts the tasks that give logs their changed settings, and that read unknown settings again. `unknown`: what the start
+/// has found of the settings of all brokers, and of this one.
+pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
+    for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
+        broker.stored_settings.set_unknown(entity, why);
+    }
+    let (updating, reading) = (broker.clone(), broker.clone());
+    tokio::spawn(async move {
+        loop {
+            let topics = updating.stored_settings.take_outdated().await;
+            update_logs(&updating, |topic| topics.contains(topic));
+        }
+    });
+    tokio::spawn(async move {
+        loop {
+            reading.stored_settings.wait_for_unknown().await;
+            let count = reading.stored_settings.unknown_entities().len();
+            let count = u32::try_from(count).unwrap_or(u32::MAX);
+            tokio::time::sleep(REREAD_PAUSE + REREAD_PAUSE_PER_ZNODE * count).await;
+            if let Ok(client) = reading.zk.client() {
+                // after an error they stay unknown until the next round
+                let _ = reread_unknown(&client, &reading).await;
+            }
+        }
+    });
+}
+
+async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
+    let known = &broker.stored_settings;
+    for entity in known.unknown_entities() {
+        if let Some(topic) = entity.strip_prefix("topics/") {
+            broker.read_topic_settings(client, topic).await?;
+        } else if settings::read(client, &entity).await?.err() != known.why_unknown(&entity) {
+            reload_broker(client, broker).await?;
         }
     }
-    update_logs(broker, None);
+    // a deleted topic is forgotten once its logs are gone
+    let hosted = hosted_topics(broker);
+    for entity in known.unknown_entities() {
+        let topic = entity.strip_prefix("topics/").filter(|topic| !hosted.contains(*topic));
+        let is_gone = |topic: &&str| {
+            known.why_unknown(&entity) == Some(Unknown::NoTopic)
+                && broker.metadata.load().topic(topic).is_none()
+        };
+        if let Some(topic) = topic.filter(is_gone) {
+            broker.adopt_topic_settings(topic, Ok(TopicOverrides::new()));
+        }
+    }
     Ok(())
 }
 
@@ -67,27 +123,33 @@ pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<()
     reload_topics(client, broker).await
 }
 
-/// The configuration of brokers.
+/// Reads the configuration of brokers. A layer that cannot be read keeps its values.
 async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
-    let layers = load_broker(client, broker.id).await?;
-    let next = with_dynamic(&broker.config(), layers);
-    for line in next.settings.deferred_change_notes(&broker.config().settings) {
+    let _reading = broker.stored_settings.reading_brokers.lock().await;
+    let [default, own] = load_broker(client, broker.id).await?;
+    let unknown = [default.as_ref().err().copied(), own.as_ref().err().copied()];
+    let before = Arc::clone(&broker.config());
+    let layers = [
+        default.unwrap_or_else(|_| before.settings.dynamic_default().clone()),
+        own.unwrap_or_else(|_| before.settings.dynamic_broker().clone()),
+    ];
+    let next = with_dynamic(&before, layers);
+    for line in next.settings.deferred_change_notes(&before.settings) {
         info!("{line}");
     }
     broker.set_config(next);
+    for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
+        broker.stored_settings.set_unknown(entity, why);
+    }
     resize_shards(broker);
-    update_logs(broker, None);
+    update_logs(broker, |_| true);
     Ok(())
 }
 
 /// The dynamic configuration of all brokers, and of this one.
-pub(crate) async fn load_broker(client: &ZkClient, id: i32) -> Result<[TopicOverrides; 2], Error> {
-    let mut layers = [TopicOverrides::new(), TopicOverrides::new()];
-    for (layer, name) in layers.iter_mut().zip([paths::DEFAULT_ENTITY.to_owned(), id.to_string()]) {
-        let node = access::get(client, &paths::broker_config(&name), false).await?;
-        *layer = node.map(|(data, _)| json::decode_config(&data)).unwrap_or_default();
-    }
-    Ok(layers)
+pub(crate) async fn load_broker(client: &ZkClient, id: i32) -> Result<[Stored; 2], Error> {
+    let [default, own] = broker_entities(id);
+    Ok([settings::read(client, &default).await?, settings::read(client, &own).await?])
 }
 
 /// The file's configuration with dynamic layers; a wrong value there is left out, with a warning.
@@ -134,6 +196,8 @@ pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOver
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     last: Option<String>,
+    /// notifications that had been created at the last look
+    created: Option<i64>,
 }
 
 impl Changes {
@@ -143,7 +207,14 @@ impl Changes {
         client: &ZkClient,
         broker: &Arc<Broker>,
     ) -> Result<(), Error> {
-        let mut names = access::children(client, paths::CONFIG_CHANGES, true).await?;
+        let listed = access::retry(|| client.get_children(paths::CONFIG_CHANGES, true)).await;
+        let (mut names, stat) = match listed {
+            Err(e) if e.code() == Some(ErrorCode::NoNode) => return Ok(()),
+            listed => listed?,
+        };
+        // `cversion` counts creations and deletions
+        let created = (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2;
+        let mut missed = self.created.map_or(0, |before| created - before);
         names.sort_unstable();
         let is_new = self.last.as_ref() < names.last();
         for name in &names {
@@ -152,6 +223,7 @@ impl Changes {
             }
             let path = format!("{}/{name}", paths::CONFIG_CHANGES);
             if let Some((data, _)) = access::get(client, &path, false).await? {
+                missed -= 1;
                 match json::decode_config_change(&data) {
                     Ok(entity) => apply(client, broker, &entity).await?,
                     Err(e) => warn!("{path}: {e}"),
@@ -159,6 +231,11 @@ impl Changes {
             }
             self.last = Some(name.clone());
         }
+        // a broker whose clock is ahead removes notifications before the others have read them
+        if missed > 0 {
+            reload(client, broker).await?;
+        }
+        self.created = Some(created);
         match is_new {
             true => purge(client, paths::CONFIG_CHANGES, &names).await,
             false => Ok(()),
@@ -183,11 +260,11 @@ pub(super) async fn purge(client: &ZkClient, folder: &str, names: &[String]) -> 
 async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<(), Error> {
     match entity.split_once('/') {
         Some(("topics", topic)) => {
-            let node = access::get(client, &paths::topic_config(topic), false).await?;
-            let overrides = node.map(|(data, _)| json::decode_config(&data)).unwrap_or_default();
-            info!("Processing override for entityPath: {entity} with config: {overrides:?}");
-            broker.set_topic_overrides(topic, overrides);
-            update_logs(broker, Some(topic));
+            let stored = settings::read(client, entity).await?;
+            if let Ok(overrides) = &stored {
+                info!("Processing override for entityPath: {entity} with config: {overrides:?}");
+            }
+            broker.adopt_topic_settings(topic, stored);
         }
         Some(("groups", name)) => groups::reload_group(client, broker, name).await?,
         Some(("brokers", _)) => {
@@ -226,9 +303,8 @@ fn resize_shards(broker: &Arc<Broker>) {
 
 /// Logs use the new values at once. In a task for each: a controller waits for no disk, not even this broker's, and no log for
 /// another one's disk.
-fn update_logs(broker: &Arc<Broker>, topic: Option<&str>) {
-    let of_topic =
-        |partition: &TopicPartition| topic.is_none_or(|topic| *topic == *partition.topic);
+fn update_logs(broker: &Arc<Broker>, is_wanted: impl Fn(&str) -> bool) {
+    let of_topic = |partition: &TopicPartition| is_wanted(&partition.topic);
     for partition in broker.replicas.hosted_partitions().into_iter().filter(of_topic) {
         let broker = broker.clone();
         tokio::spawn(async move {

@@ -6,9 +6,11 @@
 //! `connect` opens a session; `lease_keeper` renews this broker's lease;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
-//! delegation tokens; `groups` reads the settings of groups and the group protocols of all brokers.
+//! delegation tokens; `groups` reads the settings of groups and the group protocols of all brokers; `clock_check` compares this
+//! machine's clock with ZooKeeper's.
 
 pub(crate) mod acls;
+pub(crate) mod clock_check;
 pub(crate) mod configs;
 pub(crate) mod connect;
 pub mod controller_watch;

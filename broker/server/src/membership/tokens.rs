@@ -38,16 +38,22 @@ async fn remove_expired_loop(broker: Arc<Broker>) {
         let Some(client) = broker.zk.client().ok().filter(|_| is_controller) else {
             continue;
         };
-        if let Err(e) = delete_expired(store, &client).await {
+        let clock = broker.shards().clock().read(now_ms());
+        if let Err(e) = delete_expired(store, &client, clock.earliest_ms()).await {
             warn!("expired delegation tokens cannot be deleted: {e}");
         }
     }
 }
 
-async fn delete_expired(store: &TokenStore, client: &ZkClient) -> Result<(), Error> {
+/// Deletes the tokens that have expired by `earliest_ms`, the earliest time of day that may be right.
+async fn delete_expired(
+    store: &TokenStore,
+    client: &ZkClient,
+    earliest_ms: i64,
+) -> Result<(), Error> {
     for stored in store.all() {
         let token = &stored.token;
-        if token.is_expired(now_ms()) && store.update(client, &stored, None).await? {
+        if token.is_expired(earliest_ms) && store.update(client, &stored, None).await? {
             info!(
                 "Delegation token expired for token: {} for owner: {:?}",
                 token.id,

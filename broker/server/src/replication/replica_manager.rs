@@ -238,7 +238,16 @@ impl ReplicaManager {
                 Ok(AssignmentAction::Opens) => to_open.push((at, assigned)),
                 Ok(AssignmentAction::Changes) => taken.push((at, assigned)),
                 Ok(AssignmentAction::Repeats) => repeated.push((at, assigned.partition)),
-                Err(code) => codes[at] = code,
+                Err(code) => {
+                    codes[at] = code;
+                    if code == ErrorCode::INCONSISTENT_TOPIC_ID {
+                        let mark = self.shards.run_on(assigned.partition, |hosted| {
+                            hosted.mark_of_former_topic();
+                            Ok(())
+                        });
+                        let _ = mark.await;
+                    }
+                }
             }
         }
         self.answer_repeated(repeated, &mut codes).await;
@@ -252,12 +261,19 @@ impl ReplicaManager {
             }
         }
         taken.retain(|(_, assigned)| !self.lock().only_adds_topic_id(assigned));
-        let items = taken.iter();
-        let items = items.map(|(_, one)| (one.partition.clone(), one.state.clone()));
-        let id = self.id;
-        let became = self.shards.run_on_each(items.collect(), move |partition, state| {
-            apply_role(partition, id, &state)
+        let items = taken.iter().map(|(_, one)| {
+            // a log that the start has opened has the settings of that time
+            let settings = (!self.is_hosted(&one.partition)).then(|| config(&one.partition.topic));
+            (one.partition.clone(), (one.state.clone(), settings))
         });
+        let id = self.id;
+        let became =
+            self.shards.run_on_each(items.collect(), move |partition, (state, settings)| {
+                if let Some(settings) = settings {
+                    partition.log.set_config(settings);
+                }
+                apply_role(partition, id, &state)
+            });
         let Ok(became) = became.await else {
             taken.iter().for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
             return codes;

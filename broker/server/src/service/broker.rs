@@ -12,7 +12,8 @@ use broker_common::config::{KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOv
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::security::ScramUsers;
-use broker_common::zk::{ZkAccess, ZkError};
+use broker_common::zk::ZkAccess;
+use broker_common::zk::settings::Unknown;
 use broker_storage::fetch::convert::Conversions;
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::log::LogConfig;
@@ -33,6 +34,7 @@ use super::connections::Connections;
 use super::group_support::GroupSupport;
 use super::shared_lease::SharedLease;
 use super::shares::LazyShares;
+use super::stored_settings::StoredSettings;
 use super::token_store::TokenStore;
 use crate::controller::request::ControllerRequest;
 use crate::group::Groups;
@@ -52,6 +54,7 @@ pub struct Broker {
     /// notified at every change of `config`
     reconfigured: watch::Sender<()>,
     topic_overrides: ArcSwap<BTreeMap<String, TopicOverrides>>,
+    pub(crate) stored_settings: StoredSettings,
     pub(super) group_support: GroupSupport,
     /// czxid of the registration; -1 before the first
     epoch: AtomicI64,
@@ -132,6 +135,7 @@ impl Broker {
             config: ArcSwap::from_pointee(config),
             reconfigured: watch::Sender::new(()),
             topic_overrides: ArcSwap::default(),
+            stored_settings: StoredSettings::default(),
             epoch: AtomicI64::new(-1),
             first_epoch: OnceLock::new(),
             metadata: MetadataCache::default(),
@@ -300,10 +304,10 @@ impl Broker {
     }
 
     pub fn log_config(&self, topic: &str) -> LogConfig {
-        LogConfig::from_topic(
-            &self.topic_config(topic),
-            self.config().producer_id_expiration_ms.into(),
-        )
+        // read first: settings become known after their values are in force
+        let unknown = self.stored_settings.describe_unknown(self.id, topic);
+        let expiration_ms = self.config().producer_id_expiration_ms.into();
+        LogConfig { unknown, ..LogConfig::from_topic(&self.topic_config(topic), expiration_ms) }
     }
 
     /// The broker epoch (KIP-380).
@@ -343,16 +347,14 @@ impl Broker {
             tokio::time::sleep(std::time::Duration::from_millis(wait_ms)).await;
         }
         let missing = self.replicas.missing_logs(request).await;
-        // no request brings a new topic's configuration
-        let topics: BTreeSet<&Arc<str>> = missing.iter().map(|one| &one.partition.topic).collect();
-        for topic in topics {
-            self.read_topic_overrides(topic).await;
-        }
+        let topics = self.read_settings_for_roles(request).await;
         let lost = self.lost_logs(&missing).await;
         let response = self
             .replicas
             .apply_leader_and_isr(request, &lost, &|topic| self.log_config(topic))
             .await;
+        // a change of settings during the request has passed these logs by
+        topics.iter().for_each(|topic| self.stored_settings.mark_outdated(topic));
         self.report_missing_logs(&missing, &lost);
         if response.error_code == ErrorCode::NONE {
             lease.with(|lease, _| lease.on_leader_and_isr(BrokerEpoch(request.broker_epoch)));
@@ -373,23 +375,6 @@ impl Broker {
                 () = self.replicas.wait_for_refused_log() => tokio::time::sleep(RETRY_INTERVAL).await,
             }
         }
-    }
-
-    /// Reads a topic's configuration from ZooKeeper; without ZooKeeper the known one stays in force.
-    pub(crate) async fn read_topic_overrides(&self, topic: &str) {
-        if let Err(e) = self.try_read_topic_overrides(topic).await {
-            warn!("configuration of topic {topic}: {e}");
-        }
-    }
-
-    pub(crate) async fn try_read_topic_overrides(&self, topic: &str) -> Result<(), ZkError> {
-        let before = self.topic_overrides(topic);
-        let overrides = self.zk.read_config(&format!("topics/{topic}")).await?;
-        // another task may have set newer overrides meanwhile
-        if self.topic_overrides(topic) == before {
-            self.set_topic_overrides(topic, overrides);
-        }
-        Ok(())
     }
 
     pub(crate) fn update_metadata(
@@ -421,6 +406,8 @@ impl Broker {
         drop(logged);
         for (topic, _) in &deleted {
             if self.metadata.load().topic(topic).is_none() {
+                // a log that is still here must not get the defaults
+                self.adopt_topic_settings(topic, Err(Unknown::NoTopic));
                 self.set_topic_overrides(topic, TopicOverrides::new());
                 self.metrics.topics.remove(topic);
             }

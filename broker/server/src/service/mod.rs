@@ -37,6 +37,7 @@ mod metadata_report;
 pub(crate) mod share_states;
 pub(crate) mod shared_lease;
 pub(crate) mod shares;
+pub(crate) mod stored_settings;
 mod token_store;
 mod txn_markers;
 mod txn_verification;

@@ -82,7 +82,7 @@ async fn describe_topic(
         answer.add_note(&format!(
             "{tp} is led by {leader}, with replicas {replicas:?} and ISR {isr:?}."
         ));
-        let kept = broker.shards().run_on(tp, |hosted| hosted.log.explain_kept(now_ms()));
+        let kept = broker.shards().run_on(tp, |hosted| hosted.explain_kept(now_ms()));
         // Only a broker with a replica knows its segments.
         if let Ok(Ok(kept)) = kept.await {
             answer.add_note(&format!("On broker {}, {kept}", broker.id));

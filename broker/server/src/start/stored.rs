@@ -4,24 +4,36 @@ use std::time::Duration;
 
 use broker_common::config::{KafkaConfig, SecurityError, stored};
 use broker_common::zk::ZkAccess;
+use broker_common::zk::settings::Unknown;
 use proto_client::zk_client::ZkClient;
 use tracing::{info, warn};
 
 use crate::membership::configs;
 use crate::net::check_protection;
+use crate::service::stored_settings::broker_entities;
 use crate::start_error::{StartError, to_start_error};
 
 /// Time after which the key stores and users of the file are judged without ZooKeeper.
 const ZOOKEEPER_WAIT: Duration = Duration::from_secs(3);
 
-/// Returns the configuration with the stored settings, and with its protection of connections to other brokers.
+/// Returns the configuration with the stored settings, and with its protection of connections to other brokers. The second
+/// part has the reasons why the settings of all brokers, or of this one, are unknown.
 pub(super) async fn load(
     config: &KafkaConfig,
     client: &ZkClient,
     id: i32,
-) -> Result<KafkaConfig, StartError> {
-    let layers = configs::load_broker(client, id).await;
-    let [default, mut own] = layers.map_err(to_start_error)?;
+) -> Result<(KafkaConfig, [Option<Unknown>; 2]), StartError> {
+    let layers = configs::load_broker(client, id).await.map_err(to_start_error)?;
+    let unknown = layers.each_ref().map(|layer| layer.as_ref().err().copied());
+    // the znode may have listeners and passwords that admit fewer clients than the file does
+    if let Some(at) = unknown.iter().position(|why| *why == Some(Unknown::Refused)) {
+        return Err(StartError(format!(
+            "/config/{} {}: give the broker the right to read it (setAcl in zkCli.sh)",
+            broker_entities(id)[at],
+            Unknown::Refused
+        )));
+    }
+    let [default, mut own] = layers.map(Result::unwrap_or_default);
     let is_changed = config.settings.replace_old_secret(&mut own);
     if is_changed.map_err(to_start_error)? {
         let access = ZkAccess::default();
@@ -44,7 +56,7 @@ pub(super) async fn load(
     if let Some(tls) = &config.peer_security.tls {
         tls.live().spawn_reloader();
     }
-    Ok(config)
+    Ok((config, unknown))
 }
 
 /// Returns a mistake in the key stores or users of the file while ZooKeeper does not answer. Never returns for a file

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use broker_common::clock::AgeClock;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::TRANSACTIONS_TOPIC;
@@ -18,7 +19,7 @@ use super::effect::{
 };
 use super::records;
 use super::state::{Added, NO_EPOCH, Record, State, Status, Transaction};
-use crate::coordinator::{KeyValue, Machine, Outbox, Partitions, Stored, Timers};
+use crate::coordinator::{AgeSource, KeyValue, Machine, Outbox, Partitions, Stored, Timers};
 
 /// Transactional ids of one broker, and bytes of them where there are long ones.
 const MOST_IDS: usize = 1_000_000;
@@ -74,6 +75,7 @@ pub(super) enum Step {
 pub struct TransactionCoordinator {
     pub(super) now: Now,
     pub(super) config: Config,
+    pub(super) ages: AgeSource,
     pub(super) partitions: Partitions<Loading>,
     pub(super) transactions: BTreeMap<Arc<str>, Transaction>,
     pub(super) timers: Timers<Timer>,
@@ -91,6 +93,7 @@ impl TransactionCoordinator {
         let mut coordinator = Self {
             now,
             config,
+            ages: Box::new(AgeClock::trusted),
             partitions: Partitions::default(),
             transactions: BTreeMap::new(),
             timers: Timers::default(),

@@ -41,6 +41,7 @@ pub(crate) fn start(
         Order::Log(line) => info!("{line}"),
     };
     let limit = Duration::from_millis(u64::try_from(config.request_timeout_ms).unwrap_or(0));
+    let clock = shards.clock().clone();
     let log = ShardLog::new(TransactionCoordinator::TOPIC, shards, limit);
     let limits = coordinator_config(config);
     let transactions = Coordinator::start(
@@ -51,6 +52,9 @@ pub(crate) fn start(
         Box::new(others),
     );
     let count = config.transaction_state_log_num_partitions;
-    transactions.with_machine(|machine, _| machine.set_partition_count(count));
+    transactions.with_machine(|machine, _| {
+        machine.set_partition_count(count);
+        machine.set_age_source(Box::new(move |wall_ms| clock.read(wall_ms)));
+    });
     transactions
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::coordinator::{Asker, Then, Timer, TransactionCoordinator};
 use super::effect::Content;
 use super::state::{Record, Status, Transaction};
+use crate::coordinator::AgeSource;
 
 /// Bytes of names in one batch of tombstones, as in Java.
 const TOMBSTONES: usize = 16 << 10;
@@ -44,11 +45,18 @@ impl TransactionCoordinator {
         self.schedule_timeout_check();
     }
 
+    /// Sets the clock by which transactional ids expire. Without it the time of day is believed.
+    pub fn set_age_source(&mut self, ages: AgeSource) {
+        self.ages = ages;
+    }
+
+    /// Premise: an id has no open transaction, and has been unused for long enough by the earliest time that may be right.
     pub(super) fn remove_expired(&mut self) {
-        let oldest_ms = self.now.wall_ms - self.config.transactional_id_expiration_ms;
+        let (clock, kept_ms) =
+            ((self.ages)(self.now.wall_ms), self.config.transactional_id_expiration_ms);
         let expired = self.idle_ids(|transaction| {
             let state = &transaction.state;
-            state.status != Status::Ongoing && state.updated_ms <= oldest_ms
+            state.status != Status::Ongoing && clock.age_ms(state.updated_ms) >= kept_ms
         });
         let (mut batch, mut size) = (Vec::new(), 0);
         let mut of_partition = -1;

@@ -501,3 +501,23 @@ fn lists_are_filtered() {
     assert!(TransactionCoordinator::is_state("Dead"));
     assert!(!TransactionCoordinator::is_state("Broken"));
 }
+
+#[test]
+fn transactional_ids_do_not_expire_by_a_jump_of_the_clock() {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    let mut w = World::new();
+    w.init(None).unwrap();
+    let mut guard = broker_common::clock::ClockGuard::default();
+    guard.observe(0, w.now.wall_ms);
+    let jumped_ms = w.now.wall_ms + 365 * DAY_MS as i64;
+    w.now.wall_ms = jumped_ms;
+    let guard = std::cell::RefCell::new(guard);
+    w.coordinator.set_age_source(Box::new(move |wall_ms| {
+        guard.borrow_mut().observe(wall_ms - jumped_ms, wall_ms);
+        guard.borrow().age_clock(wall_ms - jumped_ms, wall_ms)
+    }));
+    for (days, left) in [(6, 1), (2, 0)] {
+        w.wait(days * DAY_MS);
+        assert_eq!(w.coordinator.list(w.now, &Filter::default()).unwrap().len(), left);
+    }
+}

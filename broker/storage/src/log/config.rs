@@ -4,6 +4,8 @@
 //! `message.format.version` is accepted and ignored, as by Java since 3.0: what is appended is
 //! stored in format v2; older batches that are there already stay and are read.
 
+use std::sync::Arc;
+
 use broker_common::config::TopicConfig;
 use broker_common::ids::LeaderEpoch;
 use proto::records::{Compression, Origin, TimestampType, Validator};
@@ -44,6 +46,8 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// bytes that one batch may decompress to while it is checked or converted
     pub decompressed_max: usize,
+    /// a znode whose settings are unknown, and why: the values above may not be the topic's
+    pub unknown: Option<Arc<str>>,
 }
 
 /// A batch that decompresses to more is refused (MESSAGE_TOO_LARGE). The limit is 128 times the default `max.message.bytes`,
@@ -87,6 +91,7 @@ impl Default for LogConfig {
             timestamp_after_max_ms: i64::MAX,
             producer_id_expiration_ms: 24 * 3_600_000,
             decompressed_max: DECOMPRESSED_MAX,
+            unknown: None,
         }
     }
 }
@@ -136,6 +141,7 @@ impl LogConfig {
             timestamp_after_max_ms: topic.message_timestamp_after_max_ms,
             producer_id_expiration_ms,
             decompressed_max: max_decompressed_bytes(topic.max_message_bytes as usize),
+            unknown: None,
         }
     }
 

@@ -6,6 +6,8 @@
 
 use std::io;
 
+use broker_common::clock::AgeClock;
+
 use super::error::LogError;
 use super::file::Disk;
 use super::partition_log::{FileToDelete, Log};
@@ -40,6 +42,8 @@ pub(super) enum Kept {
 
 impl Log {
     /// Moves the log's start up (DeleteRecords, retention, a follower after its leader).
+    ///
+    /// Premise: the records below `offset` are committed, so no replica still needs them from this log.
     pub fn advance_log_start(&mut self, offset: i64) -> Result<bool, LogError> {
         if offset > self.high_watermark {
             let (start, end) = (self.log_start, self.high_watermark);
@@ -60,14 +64,16 @@ impl Log {
         Ok(true)
     }
 
-    /// Applies retention; returns how many segments went.
+    /// Applies retention at a time that is known to be right; returns how many segments went.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        let limits = self.retention_limits().into_iter();
-        limits.map(|limit| self.delete_beyond(limit, now_ms)).sum()
+        let (limits, clock) = (self.retention_limits().into_iter(), AgeClock::trusted(now_ms));
+        limits.map(|limit| self.delete_beyond(limit, &clock)).sum()
     }
 
     /// Deletes all segments of a log whose records are all below its start. Java keeps the active one, which a full disk
     /// cannot afford.
+    ///
+    /// Premise: the log starts at its end, so no reader can get any of these records.
     pub fn delete_emptied_segments(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         if self.log_start == self.log_end && self.active_segment().size() > 0 {
@@ -87,12 +93,19 @@ impl Log {
         limits
     }
 
-    pub(super) fn delete_beyond(&mut self, limit: Limit, now_ms: i64) -> Result<usize, LogError> {
+    /// Deletes the oldest segments that are beyond a limit.
+    ///
+    /// Premise: each segment is committed as a whole, and is beyond the limit by the earliest time that may be right.
+    pub(super) fn delete_beyond(
+        &mut self,
+        limit: Limit,
+        clock: &AgeClock,
+    ) -> Result<usize, LogError> {
         self.check_usable()?;
         let (mut count, mut size) = (0, self.size());
         while count < self.segments.len()
             && self.is_replicated(count)
-            && self.is_beyond_limit(limit, (count, size), now_ms)?
+            && self.is_beyond_limit(limit, (count, size), clock)?
         {
             size -= self.segments[count].size();
             count += 1;
@@ -102,7 +115,7 @@ impl Log {
             Limit::Bytes(_) => "log retention size",
             Limit::Age(_) => "log retention time",
         };
-        self.delete_first(count, now_ms, reason)
+        self.delete_first(count, clock.wall_ms(), reason)
     }
 
     /// Whether segment `i` is beyond a limit. `size`: of the log from that segment on.
@@ -110,7 +123,7 @@ impl Log {
         &mut self,
         limit: Limit,
         (i, size): (usize, u64),
-        now_ms: i64,
+        clock: &AgeClock,
     ) -> Result<bool, LogError> {
         Ok(match limit {
             _ if self.is_last_and_empty(i) => false,
@@ -119,7 +132,7 @@ impl Log {
                 next.is_some_and(|next| next.base_offset <= self.log_start)
             }
             Limit::Bytes(max) => size - self.segments[i].size() >= max,
-            Limit::Age(ms) => now_ms.saturating_sub(self.newest_ms(i)?) > ms,
+            Limit::Age(ms) => clock.age_ms(self.newest_ms(i)?) > ms,
         })
     }
 
@@ -129,10 +142,10 @@ impl Log {
     }
 
     /// Judges the oldest segment by the rules of [`Self::delete_old_segments`].
-    pub(super) fn retention_reason(&mut self, now_ms: i64) -> Result<Kept, LogError> {
+    pub(super) fn retention_reason(&mut self, clock: &AgeClock) -> Result<Kept, LogError> {
         self.check_usable()?;
         for limit in self.retention_limits() {
-            if self.is_beyond_limit(limit, (0, self.size()), now_ms)? {
+            if self.is_beyond_limit(limit, (0, self.size()), clock)? {
                 let is_replicated = self.is_replicated(0);
                 return Ok(if is_replicated { Kept::Due } else { Kept::Unreplicated });
             }

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use broker_common::clock::AgeClock;
 use proto_runtime::format::text::{self, format_duration};
 use proto_status::history::{self, Event, Kind, Partitions};
 
@@ -28,10 +29,10 @@ struct Deleted {
 
 impl RetentionReport {
     /// Applies retention to a log.
-    pub fn apply(&self, log: &mut Log, now_ms: i64) -> Result<(), LogError> {
+    pub fn apply(&self, log: &mut Log, clock: &AgeClock) -> Result<(), LogError> {
         for limit in log.retention_limits() {
             let size = log.size();
-            let segments = log.delete_beyond(limit, now_ms)?;
+            let segments = log.delete_beyond(limit, clock)?;
             let name = log.name().rsplit_once('-').filter(|_| segments > 0);
             if let Some((topic, Ok(partition))) = name.map(|(topic, n)| (topic, n.parse())) {
                 let mut all = self.0.borrow_mut();
@@ -77,8 +78,8 @@ fn retention_ms(ms: i64) -> String {
 
 impl Log {
     /// Explains why the oldest segment is not deleted.
-    pub fn explain_kept(&mut self, now_ms: i64) -> Result<String, LogError> {
-        let kept = self.retention_reason(now_ms)?;
+    pub fn explain_kept(&mut self, clock: &AgeClock) -> Result<String, LogError> {
+        let (kept, now_ms) = (self.retention_reason(clock)?, clock.wall_ms());
         let (name, config) = (&self.name, &self.config);
         let by_size = match config.retention_bytes {
             ..0 => "retention.bytes sets no limit".to_owned(),
@@ -95,8 +96,16 @@ impl Log {
             Kept::Unlimited => format!("retention.ms sets no limit, and {by_size}"),
             Kept::Young { newest_ms } => {
                 let limit = retention_ms(config.retention_ms);
-                let (newest, due) = (text::format_time(newest_ms), newest_ms.saturating_add(config.retention_ms));
-                let remark = if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
+                let corrected_ms = clock.correct(newest_ms);
+                let (newest, due) = (text::format_time(newest_ms), corrected_ms.saturating_add(config.retention_ms));
+                if let Some(doubt) = clock.describe_doubt().filter(|_| due < now_ms) {
+                    return Ok(self.describe_kept(&format!(
+                        "its newest record is from {newest}, which is older than {limit}, but {doubt}"
+                    )));
+                }
+                let remark = if corrected_ms > newest_ms {
+                    ". The clock of this machine has jumped forward since that record, and the jump does not count"
+                } else if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
                     ". That timestamp is in the future: check the producer's clock, or set message.timestamp.type=LogAppendTime"
                 } else if self.segments.len() == 1 {
                     ". Each new record postpones that, until segment.bytes or segment.ms begins another segment"
@@ -109,11 +118,17 @@ impl Log {
                 )
             }
         };
-        Ok(format!(
-            "{name} has {} ({} bytes) from offset {}, and keeps the oldest: {why}.",
+        Ok(self.describe_kept(&why))
+    }
+
+    /// Describes the log, with a reason why it keeps its oldest segment.
+    pub(crate) fn describe_kept(&self, why: &str) -> String {
+        format!(
+            "{} has {} ({} bytes) from offset {}, and keeps the oldest: {why}.",
+            self.name,
             text::format_count(self.segments.len(), "segment"),
             self.size(),
             self.log_start
-        ))
+        )
     }
 }

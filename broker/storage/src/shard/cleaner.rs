@@ -315,11 +315,11 @@ impl Thread {
         }
         drop(reply);
         let logs: Vec<(TopicPartition, LogSummary)> = answers.into_iter().flatten().collect();
-        let now = now_ms();
+        let clock = self.shards.clock().read(now_ms());
         let mut found = Vec::new();
         for (partition, survey) in &logs {
             // an unreadable log is reported when it is compacted, or has just been deleted
-            if let Ok(dirt) = DirtyRange::from_summary(survey, now, &mut FromFiles(survey)) {
+            if let Ok(dirt) = DirtyRange::from_summary(survey, &clock, &mut FromFiles(survey)) {
                 found.push((partition, survey, dirt));
             }
         }
@@ -347,23 +347,22 @@ impl Thread {
     fn clean(&self, partition: &TopicPartition) -> bool {
         let asked = self.shards.blocking_run_on(partition, |hosted| {
             let log = &hosted.log;
-            log.check_usable()?;
-            Ok((log.summary(), log.last_of_producers()))
+            Ok(hosted.may_compact().then(|| (log.summary(), log.last_of_producers())))
         });
-        // it has gone, or its directory has
-        let Ok((survey, producers)) = asked else {
+        // it has gone, or its directory, its role or its settings have
+        let Ok(Some((survey, producers))) = asked else {
             return true;
         };
         let begun = Instant::now();
         let mut done_to = 0;
-        let now_ms = now_ms();
-        let cleaned = DirtyRange::from_summary(&survey, now_ms, &mut FromFiles(&survey))
+        let clock = self.shards.clock().read(now_ms());
+        let cleaned = DirtyRange::from_summary(&survey, &clock, &mut FromFiles(&survey))
             .map_err(CleanError::Io);
         let cleaned = cleaned.and_then(|dirt| {
-            if !survey.config.compact || !dirt.is_due(survey.config.min_cleanable_ratio) {
+            if !dirt.is_due(survey.config.min_cleanable_ratio) {
                 return Ok(None);
             }
-            let job = Job { survey: survey.clone(), dirt, producers, now_ms };
+            let job = Job { survey: survey.clone(), dirt, producers, clock };
             let means = self.cleaner().lock().settings.buffers_per_thread();
             let mut around = CompactionHost {
                 thread: self,
@@ -501,7 +500,8 @@ impl CleanerHost for CompactionHost<'_> {
     fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
         let (survey, end) = (self.survey.clone(), cleaned.end);
         let taken = self.thread.shards.blocking_run_on(self.partition, move |hosted| {
-            hosted.log.install_cleaned(&survey, cleaned)
+            // Premise: the log may still be compacted. Its role or its settings may have changed since it was read.
+            Ok(hosted.may_compact() && hosted.log.install_cleaned(&survey, cleaned)?)
         });
         match taken {
             Ok(true) => {

@@ -12,6 +12,7 @@ use broker_common::names::TopicPartition;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::cleaner::Cleaner;
+use super::clock_watch::ClockWatch;
 use super::recovery::Recovery;
 use super::space::FullDirs;
 use super::throttle::Throttles;
@@ -37,6 +38,7 @@ pub enum IsrEvent {
 #[derive(Debug)]
 pub(super) struct ShardContext {
     clock: Clock,
+    pub(super) clock_watch: Arc<ClockWatch>,
     /// replica.lag.time.max.ms
     pub(super) max_lag_ms: i64,
     /// `log.flush.before.ack`
@@ -69,6 +71,7 @@ impl ShardContext {
     ) -> Self {
         let (events, listener) = unbounded_channel();
         Self {
+            clock_watch: Arc::new(ClockWatch::new(clock.clone())),
             clock,
             max_lag_ms: i64::try_from(max_lag.as_millis()).unwrap_or(i64::MAX),
             syncs_first,

@@ -7,6 +7,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use proto_runtime::process::allocator::release_free_pages;
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::command::{Command, LogCheckpoint};
@@ -114,6 +115,16 @@ const BYTES_A_SECOND: usize = 16 << 10;
 /// Time after a deletion by which metadata and fetch sessions have let go of its partitions too.
 const TRIM_DELAY: Duration = Duration::from_secs(2);
 
+/// Interval at which the time of day is compared with the monotonic clock.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Looks for a step of the clock, and stores what the next start has to know.
+fn check_clock(dirs: &Dirs, shards: &Shards, is_stopping: bool) {
+    shards.clock().read(now_ms());
+    let usable: Vec<&Path> = dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir)).collect();
+    shards.clock().save(&usable, is_stopping);
+}
+
 /// A thing to do again and again.
 struct Timer {
     every: Duration,
@@ -184,11 +195,14 @@ pub(super) fn run_control_loop(
         false => again(Duration::MAX),
     };
     let mut trim = again(Duration::MAX);
+    let mut clock = Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL);
     let mut retained = None;
     let mut written = Written::new();
     loop {
-        let timers =
-            [&retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim];
+        let timers = [
+            &retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim,
+            &clock,
+        ];
         let next = timers.iter().filter_map(|t| t.due).chain(removals.next_deadline()).min();
         let wait = next
             .map_or(Duration::from_secs(60), |due| due.saturating_duration_since(Instant::now()));
@@ -234,8 +248,13 @@ pub(super) fn run_control_loop(
             }
             Ok(Event::DirFailed(dir)) => fail_dir(&dir, dirs, shards),
             Ok(Event::NoRoom(dir)) => space.mark_full(&dir, now),
-            Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => return,
+            Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => {
+                return check_clock(dirs, shards, true);
+            }
             Err(mpsc::RecvTimeoutError::Timeout) => {}
+        }
+        if clock.is_due(now) {
+            check_clock(dirs, shards, false);
         }
         let is_check_due = room.is_due(now);
         if is_check_due {

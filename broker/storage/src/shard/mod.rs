@@ -17,7 +17,8 @@
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
 //! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
 //! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
-//! full, `room` a partition on one, `cleaner` compaction, `sim` a shard for simulators.
+//! full, `room` a partition on one, `cleaner` compaction, `retention` which logs may delete records,
+//! `clock_watch` the time by which they do, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"
@@ -26,6 +27,7 @@
 mod append;
 mod boot;
 mod cleaner;
+mod clock_watch;
 mod command;
 mod commit_wait;
 mod context;
@@ -40,6 +42,7 @@ mod moves;
 mod partition;
 mod recovery;
 mod removal;
+mod retention;
 mod room;
 mod runner;
 mod settings;
@@ -56,6 +59,7 @@ mod worker;
 pub use boot::BootNotes;
 pub use boot::boot_id;
 pub use cleaner::{CleanerMetrics, CleanerSettings};
+pub use clock_watch::{ClockNote, ClockWatch};
 pub use command::{
     AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,
     ReadItem, ReadResults, ReadWait, WhenAppended,

@@ -69,6 +69,8 @@ pub struct Partition {
     /// the same of its directory's lack of room
     pub(super) lack_reported: bool,
     pub(super) room: ReplicaRoom,
+    /// since its last role, the controller has assigned another topic of this name
+    pub(super) is_of_former_topic: bool,
     shortage_logged_ms: Option<i64>,
     /// from a write until the waiting followers have it
     pub(super) last_write: Option<Box<LastWrite>>,
@@ -90,6 +92,7 @@ impl Partition {
             failure_reported: false,
             lack_reported: false,
             room: ReplicaRoom::default(),
+            is_of_former_topic: false,
             shortage_logged_ms: None,
             last_write: None,
         }
@@ -103,6 +106,7 @@ impl Partition {
     pub fn become_leader(&mut self, assigned: &Assignment) -> Result<(), LogError> {
         let (epoch, end) = (assigned.leader_epoch, self.log.log_end());
         let now_ms = self.context.now_ms();
+        self.is_of_former_topic = false;
         self.record_idle_followers();
         match &mut self.role {
             Role::Leader(leader) => {
@@ -140,6 +144,7 @@ impl Partition {
     pub fn become_follower(&mut self, assigned: &Assignment) {
         let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
         self.role = Role::Follower { leader, epoch };
+        self.is_of_former_topic = false;
         self.room.on_new_epoch();
         self.mark_changed(); // waiting requests must go elsewhere
     }
@@ -368,6 +373,7 @@ impl Partition {
             self.log.set_high_watermark(high_watermark);
             self.newly_committed = true;
         }
+        // Premise: the leader of the current epoch has deleted these records, and they are committed here.
         self.log.advance_log_start(log_start.min(self.log.high_watermark()))?;
         Ok(end)
     }

@@ -15,6 +15,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
 use super::cleaner::Cleaner;
+use super::clock_watch::ClockWatch;
 use super::command::{
     AppendCondition, AppendItem, AppendReply, Appended, Command, OffsetQuery, OffsetsFound,
     ReadItem, ReadResults, ReadWait, Tries, WhenAppended,
@@ -258,6 +259,11 @@ impl Shards {
     /// Durations of the logs' fsyncs.
     pub fn flush_times(&self) -> &Latency {
         &self.flush_times
+    }
+
+    /// The time by which old data is deleted.
+    pub fn clock(&self) -> &Arc<ClockWatch> {
+        &self.context.clock_watch
     }
 
     pub(super) fn context(&self) -> Arc<ShardContext> {

@@ -13,6 +13,7 @@ use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 
+use super::clock_watch::ClockWatch;
 use super::command::{
     AppendItem, AppendReply, Command, ReadItem, ReadResults, Tries, WhenAppended,
 };
@@ -178,6 +179,18 @@ impl SimShard {
         });
         self.handle(Command::Run { partition: partition.clone(), work });
         answer.try_recv().unwrap_or_else(|_| Err(not_here_error(partition)))
+    }
+
+    /// Applies retention to all logs at this time of day, as the control thread has it done.
+    pub fn retain(&mut self, wall_ms: i64) {
+        self.worker.retain(wall_ms);
+        self.worker.wake_waiters();
+        self.remove_files();
+    }
+
+    /// The time by which old data is deleted. Its first reading is believed.
+    pub fn clock(&self) -> &Arc<ClockWatch> {
+        &self.context.clock_watch
     }
 
     /// To be called each eighth of `max_lag`.

@@ -16,6 +16,7 @@ use crate::partition::Assignment;
 
 mod moves;
 mod recovery;
+mod retention;
 
 fn tp(partition: i32) -> TopicPartition {
     TopicPartition::new("t", partition)

@@ -22,7 +22,7 @@ use super::control::Event;
 use super::flusher::{DiskTask, FlushTask};
 use super::partition::{Partition, Role};
 use super::subscription::StandingRead;
-use crate::log::{Disk, LoadOptions, Log, LogError, NotCached};
+use crate::log::{Disk, LoadOptions, Log, LogError, NotCached, RetentionReport};
 use crate::threads::ThreadSlot;
 
 /// A larger decompression buffer is given back after use.
@@ -164,21 +164,13 @@ impl Worker {
                 }
             }
             Command::CheckFollowers => self.check_followers(),
-            Command::Retain => {
-                let report = crate::log::RetentionReport::default();
-                let full = self.context.full.clone();
-                self.for_each_log("retention", |log, now| {
-                    if full.contains_log(log.dir()) {
-                        log.delete_emptied_segments(now)?;
-                    }
-                    report.apply(log, now)
-                });
-                report.record();
+            Command::Retain => self.retain(now_ms()),
+            Command::FlushDue => {
+                self.for_each_partition("flush", |hosted| hosted.log.queue_due_flush(now_ms()));
             }
-            Command::FlushDue => self.for_each_log("flush", Log::queue_due_flush),
             Command::ExpireProducers => {
-                let set_by = self.take_clock_jump_ms();
-                self.for_each_log("expiry of producers", |log, now| {
+                let (set_by, now) = (self.take_clock_jump_ms(), now_ms());
+                self.for_each_partition("expiry of producers", |Partition { log, .. }| {
                     if set_by != 0 {
                         log.on_clock_jump(set_by, now);
                     }
@@ -187,9 +179,8 @@ impl Worker {
                 });
             }
             Command::LogSummary { reply } => {
-                let logs = self.partitions.values().map(|hosted| (hosted, &hosted.log));
-                let compacted = logs.filter(|(_, log)| log.config().compact && !log.is_poisoned());
-                let surveys = compacted.map(|(hosted, log)| (hosted.name.clone(), log.summary()));
+                let compacted = self.partitions.values().filter(|hosted| hosted.may_compact());
+                let surveys = compacted.map(|hosted| (hosted.name.clone(), hosted.log.summary()));
                 let _ = reply.send(surveys.collect());
             }
             Command::Collect { reply } => {
@@ -359,15 +350,25 @@ impl Worker {
         if set_by.abs() > DRIFT_MS { set_by } else { 0 }
     }
 
-    fn for_each_log(&mut self, what: &str, act: impl Fn(&mut Log, i64) -> Result<(), LogError>) {
-        let now = now_ms();
+    /// Applies retention to all logs at this time of day.
+    pub(super) fn retain(&mut self, wall_ms: i64) {
+        let (report, clock) = (RetentionReport::default(), self.context.clock_watch.read(wall_ms));
+        self.for_each_partition("retention", |hosted| hosted.retain(&report, &clock));
+        report.record();
+    }
+
+    fn for_each_partition(
+        &mut self,
+        what: &str,
+        act: impl Fn(&mut Partition) -> Result<(), LogError>,
+    ) {
         for hosted in self.partitions.values_mut() {
             if hosted.log.is_poisoned() {
                 continue;
             }
             let before = hosted.log.offsets();
             // A bad partition is set aside, not the thread.
-            if let Err(e) = act(&mut hosted.log, now) {
+            if let Err(e) = act(hosted) {
                 tracing::error!("[{}] {what} failed: {e}", hosted.name);
             }
             if hosted.log.offsets() != before {

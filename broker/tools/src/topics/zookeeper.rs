@@ -12,9 +12,8 @@ use broker_common::names::is_internal;
 use broker_common::zk::access::topic_write_error;
 use broker_common::zk::json::{
     Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment, decode_config, encode_config,
-    encode_config_change,
 };
-use broker_common::zk::paths;
+use broker_common::zk::{ZkAccess, paths};
 use proto::zk::ErrorCode;
 use proto::zk::client::{Error, OwnedAcl};
 use proto::zk::request::CreateMode;
@@ -304,11 +303,10 @@ impl ZooKeeper {
             configs.remove(name.trim());
         }
         validate(&configs)?;
-        self.write_config(topic, &configs).await?;
-        let change = encode_config_change(&format!("topics/{topic}"));
-        let path = format!("{}/config_change_", paths::CONFIG_CHANGES);
-        let mode = CreateMode::PersistentSequential;
-        self.client.create(&path, Some(&change), &[OwnedAcl::OPEN], mode).await?;
+        let access = ZkAccess::default();
+        access.set(Some(self.client.clone()));
+        let stored = access.set_config(&format!("topics/{topic}"), &configs).await;
+        stored.map_err(|error| Failure::new(error.to_string()))?;
         println!("Updated config for topic {topic}.");
         Ok(())
     }

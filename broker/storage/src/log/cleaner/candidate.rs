@@ -5,6 +5,8 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use broker_common::clock::AgeClock;
+
 use crate::log::config::LogConfig;
 use crate::log::partition_log::Lineage;
 
@@ -77,7 +79,7 @@ pub struct DirtyRange {
 impl DirtyRange {
     pub fn from_summary(
         survey: &LogSummary,
-        now_ms: i64,
+        clock: &AgeClock,
         times: &mut impl Times,
     ) -> io::Result<Self> {
         let first = survey.first_dirty;
@@ -90,7 +92,7 @@ impl DirtyRange {
                     0.. => segment.newest_timestamp,
                     _ => times.modified(segment)?,
                 };
-                if newest > now_ms.saturating_sub(least_lag) {
+                if clock.age_ms(newest) < least_lag {
                     bound = bound.min(segment.base_offset);
                     break;
                 }
@@ -117,7 +119,7 @@ impl DirtyRange {
             end,
             bytes: size(survey.segments_between(first.min(end), end)),
             clean_bytes: size(0..survey.segments.partition_point(|s| s.base_offset < first)),
-            overdue_ms: now_ms.saturating_sub(most_lag.max(0)).saturating_sub(oldest).max(0),
+            overdue_ms: clock.age_ms(oldest).saturating_sub(most_lag.max(0)).max(0),
         })
     }
 
@@ -200,7 +202,7 @@ mod tests {
     }
 
     fn dirt(survey: &LogSummary, now_ms: i64) -> DirtyRange {
-        DirtyRange::from_summary(survey, now_ms, &mut ByOffset).unwrap()
+        DirtyRange::from_summary(survey, &AgeClock::trusted(now_ms), &mut ByOffset).unwrap()
     }
 
     #[test]

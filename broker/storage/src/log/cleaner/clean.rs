@@ -9,6 +9,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use broker_common::clock::AgeClock;
 use bytes::Bytes;
 use proto::records::{Batch, BatchHeader, Counts, Filter, Filtered, Record, RecordsError};
 
@@ -42,7 +43,7 @@ pub struct Job {
     pub survey: LogSummary,
     pub dirt: DirtyRange,
     pub producers: HashMap<i64, LastOf>,
-    pub now_ms: i64,
+    pub clock: AgeClock,
 }
 
 /// Buffers of a compaction.
@@ -180,7 +181,7 @@ impl Job {
         let clean = survey.segments.iter();
         let last = clean.take_while(|s| s.base_offset < self.dirt.first).last();
         last.map_or(Ok(0), |last| {
-            let modified = FromFiles(survey).modified(last)?;
+            let modified = FromFiles(survey).modified(last)?.min(self.clock.earliest_ms());
             Ok(modified.saturating_sub(survey.config.delete_retention_ms))
         })
     }
@@ -334,14 +335,14 @@ impl<A: CleanerHost> Round<'_, A> {
         let end = survey.end_of(group.end - 1);
         let replaces = &survey.segments[group];
         let first = replaces.first().map_or(0, |s| s.base_offset);
-        let segment = Segment::create_cleaned(&survey.dir, first, self.job.now_ms)?;
+        let segment = Segment::create_cleaned(&survey.dir, first, self.job.clock.wall_ms())?;
         let mut output = Output::new(segment, survey.config.index_interval_bytes);
         let last = replaces.iter().rposition(|s| s.size > 0);
         let mut modified = 0;
         for (at, sealed) in replaces.iter().enumerate() {
             let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
             modified = segment.modified_ms();
-            let keeps_tombstones = modified > self.legacy_horizon;
+            let keeps_tombstones = self.job.clock.correct(modified) > self.legacy_horizon;
             let mut batches = segment.scan(0).with_read_size(self.means.buffer);
             loop {
                 let position = batches.position();
@@ -397,9 +398,11 @@ impl<A: CleanerHost> Round<'_, A> {
         place: Place,
         aborted: &mut Vec<AbortedTxn>,
     ) -> Result<Filtered, RecordsError> {
-        let (header, now_ms) = (&batch.header, self.job.now_ms);
+        let (header, clock) = (&batch.header, &self.job.clock);
+        let kept_ms = self.job.survey.config.delete_retention_ms;
         let horizon = header.has_delete_horizon().then_some(header.base_timestamp);
-        let is_over = horizon.is_some_and(|horizon| horizon <= now_ms);
+        // Premise: readers have had delete.retention.ms to see a tombstone or a marker, by the earliest time that may be right.
+        let is_over = horizon.is_some_and(|at| clock.age_ms(at.saturating_sub(kept_ms)) >= kept_ms);
         let mut marker_may_go = false;
         let goes = if header.is_control() {
             let marker = marker_of(batch)?.map(|(marker, _)| marker);
@@ -424,7 +427,7 @@ impl<A: CleanerHost> Round<'_, A> {
             return Ok(Filtered::Nothing);
         }
         let filter = Filter {
-            delete_horizon: now_ms.saturating_add(self.job.survey.config.delete_retention_ms),
+            delete_horizon: clock.wall_ms().saturating_add(kept_ms),
             marker_may_go,
             keep_empty,
             limit: DECOMPRESSED_LIMIT,

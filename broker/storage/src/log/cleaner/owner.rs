@@ -81,6 +81,8 @@ impl Log {
 
     /// Takes a segment in the place of those that it was made of. False if they are not there any more, or if another
     /// log or another end is.
+    ///
+    /// Premise: the log still has the segments that the compaction has read, with the newer records that replace the removed ones.
     pub fn install_cleaned(
         &mut self,
         survey: &LogSummary,

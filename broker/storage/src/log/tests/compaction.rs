@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use broker_common::clock::AgeClock;
 use proto::records::{EndTxnMarker, MessageSetBuilder, control_batch, set_base_offset};
 
 use super::*;
@@ -44,12 +45,12 @@ impl CleanerHost for Here<'_> {
 }
 
 fn job(log: &Log, now_ms: i64) -> Job {
-    let survey = log.summary();
+    let (survey, clock) = (log.summary(), AgeClock::trusted(now_ms));
     Job {
-        dirt: DirtyRange::from_summary(&survey, now_ms, &mut FromFiles(&survey)).unwrap(),
+        dirt: DirtyRange::from_summary(&survey, &clock, &mut FromFiles(&survey)).unwrap(),
         survey,
         producers: log.last_of_producers(),
-        now_ms,
+        clock,
     }
 }
 
@@ -462,9 +463,13 @@ fn many_segments_become_one() {
     let snapshots = names.iter().filter(|name| name.ends_with(".snapshot"));
     assert!(snapshots.count() <= 2);
     assert!(
-        !DirtyRange::from_summary(&log.summary(), NOW, &mut FromFiles(&log.summary()))
-            .unwrap()
-            .is_due(0.0)
+        !DirtyRange::from_summary(
+            &log.summary(),
+            &AgeClock::trusted(NOW),
+            &mut FromFiles(&log.summary())
+        )
+        .unwrap()
+        .is_due(0.0)
     );
 }
 
@@ -504,6 +509,28 @@ fn tombstones_go_when_their_time_is_over() {
         assert_eq!(has(&mut log, 3), vec![false; left], "{now}");
         assert_eq!(has(&mut log, 4), [true]);
     }
+}
+
+#[test]
+fn jump_of_the_clock_expires_no_tombstone_and_no_compaction_lag() {
+    let (_dir, mut log) = filled(100);
+    put(&mut log, 3, None, NOW);
+    let tombstone = log.log_end() - 1;
+    while log.summary().active <= tombstone {
+        put(&mut log, 200, Some(&[0; 100]), NOW);
+    }
+    compact(&mut log, means(100), NOW).unwrap();
+    log.set_cleaned_to(None);
+    let mut guard = broker_common::clock::ClockGuard::default();
+    guard.observe(0, NOW);
+    guard.observe(0, 2 * NOW);
+    let job = Job { clock: guard.age_clock(0, 2 * NOW), ..job(&log, NOW) };
+    let mut survey = job.survey.clone();
+    job.run(means(100), &mut Here { log: &mut log, survey: survey.clone() }).unwrap();
+    assert!(committed(&mut log).iter().any(|row| row.1 == Some(vec![3])));
+    survey.config.min_compaction_lag_ms = NOW / 2;
+    let dirt = DirtyRange::from_summary(&survey, &job.clock, &mut FromFiles(&survey)).unwrap();
+    assert_eq!(dirt.bytes, 0);
 }
 
 #[test]

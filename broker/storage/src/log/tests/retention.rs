@@ -1,5 +1,7 @@
 //! Reasons why segments are kept, against what retention deletes.
 
+use broker_common::clock::AgeClock;
+
 use super::super::retention::Kept;
 use super::*;
 
@@ -20,7 +22,7 @@ proptest! {
         }
         log.high_watermark = high_watermark.min(log.log_end());
         log.advance_log_start(start.min(log.high_watermark)).unwrap();
-        let kept = log.retention_reason(NOW).unwrap();
+        let kept = log.retention_reason(&AgeClock::trusted(NOW)).unwrap();
         prop_assert_eq!(kept == Kept::Due, log.delete_old_segments(NOW).unwrap() > 0);
         if kept == Kept::Unreplicated {
             log.high_watermark = log.log_end();
@@ -32,12 +34,12 @@ proptest! {
 #[test]
 fn kept_segment_names_the_setting_that_keeps_it() {
     let (_dir, mut log) = fresh(config());
-    assert_eq!(log.explain_kept(NOW).unwrap(), "t-0 has no records.");
+    assert_eq!(log.explain_kept(&AgeClock::trusted(NOW)).unwrap(), "t-0 has no records.");
     append(&mut log, &[vec![1; 10]], NOW - 1000);
     let mut assert_reason = |delete, retention_ms, high_watermark, reason: &str| {
         log.set_config(LogConfig { delete, retention_ms, ..config() });
         log.high_watermark = high_watermark;
-        let sentence = log.explain_kept(NOW).unwrap();
+        let sentence = log.explain_kept(&AgeClock::trusted(NOW)).unwrap();
         assert!(sentence.contains(reason), "{sentence}");
     };
     assert_reason(false, 5, 1, "cleanup.policy does not contain delete");

@@ -1,0 +1,44 @@
+//! Compares this machine's clock with ZooKeeper's: at the start, and for as long as the clock is doubted.
+#![allow(clippy::disallowed_methods, reason = "starts a task")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
+use proto_runtime::process::clock::now_ms;
+
+use crate::service::Broker;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Compares the clocks, and starts the task that repeats it. To be called before any log gets a role.
+pub(crate) async fn start(broker: &Arc<Broker>, client: &ZkClient) {
+    compare(broker, client).await;
+    let broker = broker.clone();
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let has_doubts = broker.shards().clock().has_doubts();
+            if let Some(client) = broker.zk.client().ok().filter(|_| has_doubts) {
+                compare(&broker, &client).await;
+            }
+        }
+    });
+}
+
+/// ZooKeeper shows its time only in what it writes. Without an answer the other guards remain: a new cluster has no
+/// `/brokers` yet.
+async fn compare(broker: &Broker, client: &ZkClient) {
+    let prefix = format!("/brokers/clock-{}-", broker.id);
+    // read first, so that a slow answer does not look like a clock that is behind
+    let wall_ms = now_ms();
+    let created = client.create2(&prefix, None, &[OwnedAcl::OPEN], CreateMode::EphemeralSequential);
+    let Ok((path, stat)) = created.await else {
+        return;
+    };
+    // otherwise it goes with the session
+    let _ = client.delete(&path, -1).await;
+    let later_ms = now_ms();
+    let zookeeper_ms = stat.ctime.saturating_add(later_ms - wall_ms);
+    broker.shards().clock().compare_with_zookeeper(later_ms, zookeeper_ms);
+}

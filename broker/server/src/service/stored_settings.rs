@@ -1,0 +1,182 @@
+//! The broker's knowledge of stored settings: which of them are unknown, and which logs have to get new ones. While the
+//! settings of a topic or of this broker are unknown, the last known ones stay in force, and the logs delete nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use broker_common::config::TopicOverrides;
+use broker_common::zk::settings::{self, Stored, Unknown};
+use broker_common::zk::{ZkError, paths};
+use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
+use proto_runtime::join_bounded::join_bounded;
+use tokio::sync::Notify;
+use tracing::{info, warn};
+
+use super::Broker;
+use crate::replication::fence::AssignedRole;
+
+#[derive(Debug, Default)]
+pub(crate) struct StoredSettings {
+    /// by entity, such as `topics/NAME`
+    unknown: Mutex<BTreeMap<String, Unknown>>,
+    /// topics whose logs may have older settings than the broker
+    outdated: Mutex<BTreeSet<String>>,
+    has_outdated: Notify,
+    has_unknown: Notify,
+    /// held from reading the settings of brokers until they are in force
+    pub(crate) reading_brokers: tokio::sync::Mutex<()>,
+}
+
+pub(crate) fn topic_entity(topic: &str) -> String {
+    format!("topics/{topic}")
+}
+
+/// The entities of all brokers, and of one.
+pub(crate) fn broker_entities(id: i32) -> [String; 2] {
+    [format!("brokers/{}", paths::DEFAULT_ENTITY), format!("brokers/{id}")]
+}
+
+impl StoredSettings {
+    fn unknown(&self) -> MutexGuard<'_, BTreeMap<String, Unknown>> {
+        self.unknown.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn outdated(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.outdated.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn why_unknown(&self, entity: &str) -> Option<Unknown> {
+        self.unknown().get(entity).copied()
+    }
+
+    /// Records why an entity's settings are unknown, or that they are known. Logs each change once.
+    pub(crate) fn set_unknown(&self, entity: &str, why: Option<Unknown>) {
+        let before = match why {
+            Some(why) => self.unknown().insert(entity.to_owned(), why),
+            None => self.unknown().remove(entity),
+        };
+        if before == why {
+            return;
+        }
+        let Some(why) = why else {
+            if before.is_some_and(|why| settings::remedy(entity, why).is_some()) {
+                info!("/config/{entity} can be read again, and its settings apply");
+            }
+            return;
+        };
+        self.has_unknown.notify_one();
+        if let Some(remedy) = settings::remedy(entity, why) {
+            let whose = if entity.starts_with("topics/") { "this topic" } else { "any topic" };
+            warn!(
+                "/config/{entity} {why}, so this broker deletes and compacts nothing of {whose} until it is corrected. {remedy}"
+            );
+        }
+    }
+
+    /// Describes the first znode with unknown settings that a topic's logs on broker `id` depend on.
+    pub(super) fn describe_unknown(&self, id: i32, topic: &str) -> Option<Arc<str>> {
+        let unknown = self.unknown();
+        if unknown.is_empty() {
+            return None;
+        }
+        let mut entities = broker_entities(id).into_iter().chain([topic_entity(topic)]);
+        entities
+            .find_map(|entity| Some(format!("/config/{entity} {}", unknown.get(&entity)?).into()))
+    }
+
+    pub(crate) fn unknown_entities(&self) -> Vec<String> {
+        self.unknown().keys().cloned().collect()
+    }
+
+    /// Returns once any settings are unknown.
+    pub(crate) async fn wait_for_unknown(&self) {
+        while self.unknown_entities().is_empty() {
+            self.has_unknown.notified().await;
+        }
+    }
+
+    pub(super) fn mark_outdated(&self, topic: &str) {
+        self.outdated().insert(topic.to_owned());
+        self.has_outdated.notify_one();
+    }
+
+    /// Waits for topics whose logs have to get their settings again.
+    pub(crate) async fn take_outdated(&self) -> BTreeSet<String> {
+        self.has_outdated.notified().await;
+        std::mem::take(&mut *self.outdated())
+    }
+}
+
+impl Broker {
+    /// Puts what was read from a topic's znode in force.
+    pub(crate) fn adopt_topic_settings(&self, topic: &str, stored: Stored) {
+        let (overrides, unknown) = self.topic_settings(topic);
+        let why = stored.as_ref().err().copied();
+        let next = stored.ok().filter(|next| *next != overrides);
+        if next.is_none() && why == unknown {
+            return;
+        }
+        // first the values, so that no log deletes by the former ones
+        if let Some(next) = next {
+            self.set_topic_overrides(topic, next);
+        }
+        self.stored_settings.set_unknown(&topic_entity(topic), why);
+        self.stored_settings.mark_outdated(topic);
+    }
+
+    fn topic_settings(&self, topic: &str) -> (TopicOverrides, Option<Unknown>) {
+        (self.topic_overrides(topic), self.stored_settings.why_unknown(&topic_entity(topic)))
+    }
+
+    /// Reads a topic's configuration from ZooKeeper; without ZooKeeper the known one stays in force.
+    pub(crate) async fn read_topic_overrides(&self, topic: &str) {
+        if let Err(e) = self.try_read_topic_overrides(topic).await {
+            warn!("configuration of topic {topic}: {e}");
+        }
+    }
+
+    pub(crate) async fn try_read_topic_overrides(&self, topic: &str) -> Result<(), ZkError> {
+        Ok(self.read_topic_settings(&self.zk.client()?, topic).await?)
+    }
+
+    pub(crate) async fn read_topic_settings(
+        &self,
+        client: &proto_client::zk_client::ZkClient,
+        topic: &str,
+    ) -> Result<(), proto_client::zk_client::Error> {
+        let before = self.topic_settings(topic);
+        let stored = settings::read(client, &topic_entity(topic)).await?;
+        // another task may have set newer settings meanwhile
+        if self.topic_settings(topic) == before {
+            self.adopt_topic_settings(topic, stored);
+        }
+        Ok(())
+    }
+
+    /// Reads the settings of the topics in which a request gives a log its first role, and returns these topics. No request
+    /// and no notification brings the settings of a new topic, and its logs may be there from an earlier one.
+    pub(super) async fn read_settings_for_roles(
+        &self,
+        request: &LeaderAndIsrRequest,
+    ) -> BTreeSet<Arc<str>> {
+        let all = AssignedRole::from_request(request).into_iter().map(|one| one.partition);
+        let new = all.filter(|partition| !self.replicas.is_hosted(partition));
+        let new = new.filter(|partition| partition.is_valid_folder_name());
+        let topics: BTreeSet<Arc<str>> = new.map(|partition| partition.topic).collect();
+        let reads = topics.iter().map(|topic| self.read_settings_for_role(topic));
+        join_bounded(reads.collect()).await;
+        topics
+    }
+
+    async fn read_settings_for_role(&self, topic: &str) {
+        let Err(e) = self.try_read_topic_overrides(topic).await else {
+            return;
+        };
+        if !e.is_unreachable() {
+            warn!("configuration of topic {topic}: {e}");
+        }
+        if self.stored_settings.why_unknown(&topic_entity(topic)).is_none() {
+            self.adopt_topic_settings(topic, Err(Unknown::NotRead));
+        }
+    }
+}

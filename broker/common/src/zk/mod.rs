@@ -9,5 +9,6 @@ pub mod log_reports;
 pub mod paths;
 pub mod protection;
 pub mod quotas;
+pub mod settings;
 
 pub use access::{ZkAccess, ZkError};

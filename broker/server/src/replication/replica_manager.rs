@@ -275,10 +275,16 @@ impl ReplicaManager {
                 Ok(AssignmentAction::Changes) => taken.push((at, assigned)),
                 Ok(AssignmentAction::Repeats) => repeated.push((at, assigned.partition)),
                 // the topic may have been created again while this broker was cut off
-                Err(ErrorCode::INCONSISTENT_TOPIC_ID)
-                    if assigned.state.replicas.contains(&self.id) =>
-                {
-                    to_open.push((at, assigned));
+                Err(code @ ErrorCode::INCONSISTENT_TOPIC_ID) => {
+                    let mark = self.shards.run_on(assigned.partition.clone(), |hosted| {
+                        hosted.mark_of_former_topic();
+                        Ok(())
+                    });
+                    let _ = mark.await;
+                    match assigned.state.replicas.contains(&self.id) {
+                        true => to_open.push((at, assigned)),
+                        false => codes[at] = code,
+                    }
                 }
                 Err(code) => codes[at] = code,
             }
@@ -296,12 +302,19 @@ impl ReplicaManager {
             }
         }
         taken.retain(|(_, assigned)| !self.lock().only_adds_topic_id(assigned));
-        let items = taken.iter();
-        let items = items.map(|(_, one)| (one.partition.clone(), one.state.clone()));
-        let id = self.id;
-        let became = self.shards.run_on_each(items.collect(), move |partition, state| {
-            apply_role(partition, id, &state)
+        let items = taken.iter().map(|(_, one)| {
+            // a log that the start has opened has the settings of that time
+            let settings = (!self.is_hosted(&one.partition)).then(|| config(&one.partition.topic));
+            (one.partition.clone(), (one.state.clone(), settings))
         });
+        let id = self.id;
+        let became =
+            self.shards.run_on_each(items.collect(), move |partition, (state, settings)| {
+                if let Some(settings) = settings {
+                    partition.log.set_config(settings);
+                }
+                apply_role(partition, id, &state)
+            });
         let Ok(became) = became.await else {
             taken.iter().for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
             return codes;

@@ -17,6 +17,7 @@ use crate::partition::Assignment;
 mod folders;
 mod moves;
 mod recovery;
+mod retention;
 
 fn tp(partition: i32) -> TopicPartition {
     TopicPartition::new("t", partition)

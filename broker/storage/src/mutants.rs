@@ -8,6 +8,10 @@ pub enum Mutant {
     CutToHighWatermark,
     /// a follower takes the end of an epoch that it does not have for the place where the logs part (KIP-279)
     TrustOtherEpoch,
+    /// a follower cuts its log and keeps no copy of the records
+    CutWithoutCopy,
+    /// a follower cuts records of later leader epochs than that of its role
+    CutLaterEpochs,
     /// a follower that is about to cut its log counts as having what is in it (KAFKA-13141)
     CountDiverging,
     /// a follower joins the ISR before it has what was there when the leader's epoch began

@@ -16,7 +16,7 @@ use broker_storage::shard::Throttle;
 use proto::kafka::messages::fetch::{FetchPartition, PartitionData};
 use proto::kafka::{ErrorCode, Uuid};
 use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
 use super::apply::{Done, Work};
 use super::fetch_session::{Changes, FetchSession};
@@ -57,6 +57,8 @@ struct FollowedPartition {
     is_room_check_due: bool,
     /// the leader has sent records that are not in the log
     is_missing_records: bool,
+    /// its log has records of a later leader epoch, so it waits for another role
+    is_ahead: bool,
 }
 
 impl FollowedPartition {
@@ -160,6 +162,7 @@ impl Followers {
             has_room: true,
             is_room_check_due: false,
             is_missing_records: false,
+            is_ahead: false,
         };
         self.partitions.insert(partition.clone(), followed);
         self.due.push(partition);
@@ -265,7 +268,7 @@ impl Followers {
             let Some((_, partition)) = self.paused.pop_first() else {
                 return;
             };
-            if let Some(followed) = self.partitions.get_mut(&partition) {
+            if let Some(followed) = self.partitions.get_mut(&partition).filter(|f| !f.is_ahead) {
                 followed.paused = false;
                 self.due.push(partition);
             }
@@ -487,6 +490,18 @@ impl Followers {
                 return self.pause(&partition, &error, now);
             }
         };
+        if let Some(later) = done.later_epoch {
+            error!(
+                "{} partition {partition} is not fetched and keeps its records: its log has the leader epoch {later}, and \
+                 ZooKeeper has only {}. ZooKeeper's state is older than this log: restart this broker, and the replicas \
+                 compare their logs. If the folder is left over from a deleted topic, stop the broker and move the folder \
+                 out of log.dirs",
+                self.name, followed.leader_epoch
+            );
+            (followed.is_ahead, followed.paused, followed.follower) = (true, true, None);
+            followed.failures = PERSISTENT_FAILURES;
+            return self.remove_from_session(&partition);
+        }
         (followed.has_room, followed.is_room_check_due) = (done.has_room, false);
         followed.is_missing_records &= !done.has_room;
         match (step, &mut followed.follower) {
@@ -563,7 +578,7 @@ mod tests {
 
     fn ends_at(end: i64) -> Result<Done, LogError> {
         let log = OwnLog { end, ..OwnLog::default() };
-        Ok(Done { log, compared: true, has_room: true })
+        Ok(Done { log, compared: true, has_room: true, later_epoch: None })
     }
 
     #[test]

@@ -247,7 +247,7 @@ impl Log {
     }
 
     /// The epoch that wrote the last record: a leader that has written nothing leaves none here.
-    pub(super) fn last_record_epoch(&self) -> Option<LeaderEpoch> {
+    pub fn last_record_epoch(&self) -> Option<LeaderEpoch> {
         (self.log_end > self.log_start).then(|| self.epochs.epoch_for(self.log_end - 1))?
     }
 

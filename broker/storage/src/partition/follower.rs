@@ -179,24 +179,23 @@ pub enum Range {
     Keep,
 }
 
-/// Compares the own log with the start and the end of the leader's. `own_end` is where it ends for the leader's epoch.
-///
-/// Different from Java on purpose: records of later epochs than the leader's go, or the leader would refuse them for
-/// ever. They are there after ZooKeeper has lost its state.
-pub fn cut_to_bounds(
-    leader_start: i64,
-    leader_end: i64,
-    log_end: i64,
-    own_end: Option<(LeaderEpoch, i64)>,
-) -> Range {
-    let foreign = own_end.map(|(_, end)| end).filter(|end| *end < log_end);
+/// Compares the end of the own log with the start and the end of the leader's.
+pub fn cut_to_bounds(leader_start: i64, leader_end: i64, log_end: i64) -> Range {
     if log_end > leader_end {
-        Range::Cut(foreign.map_or(leader_end, |end| end.min(leader_end)))
+        Range::Cut(leader_end)
     } else if log_end < leader_start {
         Range::BeginAt(leader_start)
     } else {
-        foreign.map_or(Range::Keep, Range::Cut)
+        Range::Keep
     }
+}
+
+/// Returns the epoch of a log's last record if it is later than the epoch of the follower's role. The role then comes from
+/// an older state of ZooKeeper or from another topic, and its leader proves nothing about this log.
+///
+/// Different from Java on purpose, which cuts such a log to the leader's end or to the high watermark.
+pub fn later_epoch(last_record: Option<LeaderEpoch>, role: LeaderEpoch) -> Option<LeaderEpoch> {
+    last_record.filter(|last| *last > role && !mutants::is_active(Mutant::CutLaterEpochs))
 }
 
 #[cfg(test)]

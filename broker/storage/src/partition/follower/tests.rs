@@ -279,7 +279,7 @@ impl World {
             }
             Next::AskBounds => {
                 let own = &self.replicas[id].log;
-                match cut_to_bounds(start, end, own.end, own.end_of(epoch)) {
+                match cut_to_bounds(start, end, own.end) {
                     Range::Keep => {}
                     Range::BeginAt(offset) => self.replicas[id].log.begin_at(offset),
                     Range::Cut(offset) => self.cut(id, offset),
@@ -462,9 +462,7 @@ fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
 
 #[test]
 fn out_of_range_follower_keeps_truncates_or_restarts() {
-    assert_eq!(cut_to_bounds(10, 50, 5, None), Range::BeginAt(10));
-    assert_eq!(cut_to_bounds(10, 50, 60, None), Range::Cut(50));
-    assert_eq!(cut_to_bounds(10, 50, 50, Some((LeaderEpoch(3), 50))), Range::Keep);
-    // 30 and later are of an epoch that this leader has not reached
-    assert_eq!(cut_to_bounds(10, 50, 40, Some((LeaderEpoch(3), 30))), Range::Cut(30));
+    assert_eq!(cut_to_bounds(10, 50, 5), Range::BeginAt(10));
+    assert_eq!(cut_to_bounds(10, 50, 60), Range::Cut(50));
+    assert_eq!(cut_to_bounds(10, 50, 50), Range::Keep);
 }

@@ -12,5 +12,6 @@ pub mod log_files;
 pub mod names;
 pub mod quota;
 pub mod security;
+pub mod set_aside;
 pub mod share_state;
 pub mod zk;

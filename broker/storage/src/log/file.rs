@@ -6,7 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "the log's file layer")]
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice, IoSliceMut, Seek, SeekFrom, Write};
+use std::io::{self, IoSlice, IoSliceMut, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use nix::libc::off_t;
 use proto::records::V2_OVERHEAD;
 use proto_runtime::process::disk_space::Volume;
-use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
+use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ResolveFlags, openat2, renameat_with};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 /// Whether a read may wait for the disk.
@@ -369,16 +369,38 @@ impl DataFile {
         io::Error::new(io::ErrorKind::WouldBlock, NotCached { path, position, len })
     }
 
-    /// Copies everything from `position` on into a file of its own; durable when it returns.
-    pub(super) fn copy_end(&mut self, position: u64, to: &Path) -> io::Result<()> {
+    /// Copies a range into a new file, without waiting for the disk.
+    pub(super) fn copy_range(&mut self, range: Range<u64>, to: &Path) -> io::Result<()> {
         let file = self.handle()?;
         let mut from = &*file;
-        let mut copy = File::create(to).map_err(|e| with_path_context(to, "create", e))?;
-        from.seek(SeekFrom::Start(position))
-            .and_then(|_| io::copy(&mut from, &mut copy))
-            .and_then(|_| copy.sync_all())
+        let mut copy = File::create_new(to).map_err(|e| with_path_context(to, "create", e))?;
+        let len = range.end - range.start;
+        let copied = from
+            .seek(SeekFrom::Start(range.start))
+            .and_then(|_| io::copy(&mut from.take(len), &mut copy))
             .map_err(|e| with_path_context(to, "write", e))?;
-        to.parent().map_or(Ok(()), sync_dir)
+        match copied == len {
+            true => Ok(()),
+            false => {
+                Err(with_path_context(&self.path, "read", io::ErrorKind::UnexpectedEof.into()))
+            }
+        }
+    }
+
+    /// Truncates by an exchange with `head`, a durable copy of the first `len` bytes. That path then has the whole file.
+    pub(super) fn truncate_by_exchange(&mut self, len: u64, head: &Path) -> io::Result<()> {
+        #[cfg(test)]
+        crash::step()?;
+        match exchange(&self.path, head) {
+            Ok(()) => {
+                (self.file, self.len) = (None, len);
+                self.written_back = len - len % WRITE_BACK_BYTES;
+                Ok(())
+            }
+            // the limits have removed that cut already
+            Err(Errno::NOENT) => self.truncate(len),
+            Err(e) => Err(with_path_context(&self.path, "rename", e.into())),
+        }
     }
 
     pub(super) fn truncate(&mut self, len: u64) -> io::Result<()> {
@@ -424,6 +446,44 @@ impl DataFile {
             self.path = dir.join(name);
         }
     }
+}
+
+fn exchange(a: &Path, b: &Path) -> Result<(), Errno> {
+    renameat_with(CWD, a, CWD, b, RenameFlags::EXCHANGE)
+}
+
+/// Whether the file system of a folder exchanges two files atomically.
+pub(super) fn can_exchange(dir: &Path) -> io::Result<bool> {
+    let probes = [dir.join("probe-a.tmp"), dir.join("probe-b.tmp")];
+    probes.iter().try_for_each(|path| write_plain(path, &[]))?;
+    let is_supported = exchange(&probes[0], &probes[1]).is_ok();
+    probes.iter().try_for_each(|path| remove_if_exists(path).map(drop))?;
+    Ok(is_supported)
+}
+
+/// Fails as a write to a full disk does, if the disk of a folder has fewer free bytes.
+pub(super) fn require_space(dir: &Path, bytes: u64) -> io::Result<()> {
+    let (total, free) = volume_space(dir)?;
+    #[cfg(test)]
+    let free = if crash::is_disk_full() { 0 } else { free };
+    // some file systems report no size
+    if total == 0 || free >= bytes {
+        return Ok(());
+    }
+    let why = format!("{bytes} bytes are needed in {}, and {free} are free", dir.display());
+    Err(io::Error::new(io::ErrorKind::StorageFull, why))
+}
+
+/// Copies a file if it exists, and syncs the copy. A copy that has the right size is not written again.
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let size = |path: &Path| fs::metadata(path).map(|found| found.len()).ok();
+    if size(to).is_none() || size(from) != size(to) {
+        match fs::copy(from, to) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound && !from.exists() => {}
+            copied => drop(copied.map_err(|e| with_path_context(to, "write", e))?),
+        }
+    }
+    sync_path(to)
 }
 
 /// Returns `len` bytes from `position` if all of them are in memory.
@@ -496,7 +556,7 @@ pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
 }
 
 /// Writes a small file in one go, without waiting for the disk.
-pub(super) fn write_plain(path: &Path, contents: &[u8]) -> io::Result<()> {
+pub(crate) fn write_plain(path: &Path, contents: &[u8]) -> io::Result<()> {
     fs::write(path, contents).map_err(|e| with_path_context(path, "write", e))
 }
 
@@ -592,6 +652,16 @@ pub(super) mod crash {
 
     thread_local! {
         static LEFT: Cell<Option<u32>> = const { Cell::new(None) };
+        static IS_DISK_FULL: Cell<bool> = const { Cell::new(false) };
+    }
+
+    /// Has checks of the free space find none.
+    pub(in crate::log) fn set_disk_full(is_full: bool) {
+        IS_DISK_FULL.set(is_full);
+    }
+
+    pub(super) fn is_disk_full() -> bool {
+        IS_DISK_FULL.get()
     }
 
     /// From now on; whether the one before was reached.

@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::ids::LeaderEpoch;
+use broker_common::set_aside::DAMAGED;
 use proto::records::{BatchHeader, EndTxnMarker, RecordsError};
 
 use super::AbortedTxn;
@@ -20,7 +21,8 @@ use super::partition_log::{Lineage, Log};
 use super::producer::ProducerState;
 use super::room::Room;
 use super::scan::{ScanError, Scanner};
-use super::segment::{Segment, to_io_error};
+use super::segment::{Segment, damaged_path, to_io_error};
+use super::set_aside::{SetAsideState, remove_unfinished_cut};
 use super::sole_isr::Alone;
 
 /// Options for opening a log.
@@ -173,6 +175,7 @@ impl Log {
             recovery_point,
             poisoned: false,
             room: Room::default(),
+            set_aside: SetAsideState::default(),
             last_flush_ms: now_ms,
             files_to_delete: Vec::new(),
             dir_changed: true,
@@ -185,6 +188,7 @@ impl Log {
         };
         log.open_segments(&names, clean, now_ms, observer)?;
         if !clean {
+            remove_unfinished_cut(dir);
             log.recover_unflushed(whole, now_ms, observer)?;
         }
         let log_end = log.recover_log_end(clean, now_ms)?;
@@ -355,6 +359,7 @@ impl Log {
     /// write is saved in a separate file.
     fn cut_damaged_tail(&self, segment: &mut Segment, end: SoundEnd) -> Result<u64, LogError> {
         let cut = segment.size() - end.position;
+        // Premise: the bytes are of an interrupted write, so they were never flushed and no sound batch follows.
         let is_loss = cut > 0
             && (end.offset < self.recovery_point
                 || segment.scan(end.position).seek_valid_after(end.position, end.offset)?);
@@ -406,6 +411,10 @@ impl Log {
             } else {
                 segment.finish_reindex()?;
             }
+            if end.position < segment.size() {
+                // The later segments go first: after a crash in between, the damage still shows where the log ends.
+                rest.drain(..).rev().try_for_each(|later| self.remove_behind_gap(later))?;
+            }
             let cut = self.cut_damaged_tail(&mut segment, end)?;
             done += 1;
             if cut > 0 {
@@ -415,22 +424,24 @@ impl Log {
                     segment.base_offset,
                     end.offset
                 );
-                for later in rest.drain(..) {
-                    if later.size() == 0 {
-                        later.remove()?;
-                        continue;
-                    }
-                    let base = later.base_offset;
-                    let kept = later.set_aside()?;
-                    tracing::warn!(
-                        "[{}] Removing segment {base}, which follows the gap; its batches are kept in {}",
-                        self.name,
-                        kept.display()
-                    );
-                }
             }
             self.segments.push_back(segment);
         }
+        Ok(())
+    }
+
+    fn remove_behind_gap(&self, segment: Segment) -> io::Result<()> {
+        // Premise: the segment is empty. Any other one is kept.
+        if segment.size() == 0 {
+            return segment.remove();
+        }
+        let base = segment.base_offset;
+        let kept = segment.keep_as_damaged()?;
+        tracing::warn!(
+            "[{}] Removing segment {base}, which follows the gap; its batches are kept in {}",
+            self.name,
+            kept.display()
+        );
         Ok(())
     }
 
@@ -476,8 +487,9 @@ impl Log {
                 self.name,
                 self.log_start
             );
+            // Premise: the records below the checkpointed start are deleted. The checkpoint may be wrong, so they are kept.
             for segment in self.segments.drain(..) {
-                segment.set_aside()?;
+                segment.keep_as_damaged()?;
             }
             self.epochs.clear();
         }
@@ -575,6 +587,7 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     let first_cleaned =
         names.iter().filter(|n| n.ends_with(".cleaned")).filter_map(|n| base_offset_of(n)).min();
     for name in &names {
+        // Premise: a file with such a name was deleted before, or its records are still in the segments that it was made of.
         // A swap that follows an unfinished cleaning was never complete (KAFKA-6264).
         let unfinished = name.ends_with(".swap")
             && first_cleaned.is_some_and(|c| base_offset_of(name).is_some_and(|o| o >= c));
@@ -594,10 +607,29 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
         .filter_map(|n| base_offset_of(n))
         .collect();
     if let (Some(first), Some(last)) = (logs.iter().min(), logs.iter().max()) {
-        let end = swap_file_end_offset(dir, *last)?;
-        for name in &names {
-            let replaced = base_offset_of(name).is_some_and(|o| o >= *first && o < end);
-            if replaced && !name.ends_with(".swap") {
+        // Premise: the new segments have all that compaction keeps of the old ones, so each ends in a whole batch.
+        let (mut end, mut are_whole) = (*last, true);
+        for base in &logs {
+            let (next, is_whole) = swap_file_end_offset(dir, *base)?;
+            end = if is_whole { next } else { next.max(base + 1) };
+            are_whole &= is_whole;
+        }
+        for name in names.iter().filter(|name| !name.ends_with(".swap") && !name.ends_with(DAMAGED))
+        {
+            let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base))
+            else {
+                continue;
+            };
+            if !are_whole && name.ends_with(".log") {
+                let path = dir.join(name);
+                let kept = damaged_path(&path, base, 0);
+                tracing::error!(
+                    "The segment that compaction has made of {} is damaged; the former records are kept in {}",
+                    path.display(),
+                    kept.display()
+                );
+                file::rename_if_exists(&path, &kept)?;
+            } else {
                 tracing::info!(
                     "Removing {}, which compaction has replaced",
                     dir.join(name).display()
@@ -613,13 +645,14 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     file::list(dir, false)
 }
 
-/// The offset after the last batch in a `.log.swap` file.
-fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<i64> {
+/// The offset after the last batch in a `.log.swap` file, and whether the file ends there.
+fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<(i64, bool)> {
     let mut data = file::DataFile::at_path(dir.join(format!("{base:020}.log.swap")))?;
     let mut scanner = super::scan::Scanner::new(&mut data, 0, Disk::Wait);
     let mut end = base;
     while let Some((_, header)) = scanner.next_header().map_err(to_io_error)? {
         end = header.next_offset();
     }
-    Ok(end)
+    let position = scanner.position();
+    Ok((end, position == data.len()))
 }

@@ -14,6 +14,7 @@
 //!   while the flush ran.
 //! - Leader epochs and their first offsets both grow. A flush writes their file before the recovery point passes them, and
 //!   recovery reads the later ones from the batches.
+//! - A truncation sets its records aside before it removes them (`set_aside.rs`).
 //! - After a failed write or fsync the log takes no append until it is opened again: the content of the disk is unknown.
 //!   A write that only finds the disk full is cut off, and appends resume when there is room (`room.rs`).
 //!
@@ -55,6 +56,7 @@ mod retention_report;
 mod room;
 mod scan;
 mod segment;
+mod set_aside;
 mod sole_isr;
 #[cfg(test)]
 mod tests;
@@ -78,3 +80,4 @@ pub use load::{LoadOptions, Observer};
 pub use partition_log::{FileToDelete, FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};
 pub use read::{EpochEnd, Isolation, LastWrite, ReadPlan, TimestampAndOffset};
 pub use retention_report::RetentionReport;
+pub(crate) use set_aside::{copy_cuts, record_set_aside_event};

@@ -24,6 +24,7 @@ use super::known_producers::KnownProducers;
 use super::producer::{Producer, ProducerState};
 use super::room::Room;
 use super::segment::{Segment, file_name};
+use super::set_aside::SetAsideState;
 use super::sole_isr::Alone;
 use crate::mutants::{self, Mutant};
 
@@ -74,6 +75,7 @@ pub struct Log {
     pub(super) recovery_point: i64,
     pub(super) poisoned: bool,
     pub(super) room: Room,
+    pub(super) set_aside: SetAsideState,
     pub(super) last_flush_ms: i64,
     /// renamed to `.deleted`, to be removed by others
     pub(super) files_to_delete: Vec<FileToDelete>,
@@ -580,6 +582,7 @@ impl Log {
         self.config = other.config.clone();
         self.flush_times = other.flush_times.clone();
         self.alone = other.alone;
+        self.set_aside = other.set_aside;
         self.producers.count_as(&other.producers);
         for entry in other.epochs.entries() {
             // a leader that wrote nothing in its epoch has left an entry

@@ -78,7 +78,7 @@ impl Log {
         self.active_segment().drop_unwritten();
         // a segment may have been rolled without its flush
         self.flush_asked = self.flush_asked.min(self.recovery_point);
-        self.truncate_to(self.room.written_end, now_ms)?;
+        self.discard_unwritten(now_ms)?;
         Err(LogError::DiskFull { broker })
     }
 

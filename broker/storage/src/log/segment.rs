@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use broker_common::set_aside::DAMAGED;
 use bytes::Bytes;
 use proto::records::{BatchHeader, NO_TIMESTAMP, V2_OVERHEAD};
 
@@ -63,6 +64,18 @@ pub(super) struct Segment {
 
 pub(super) fn file_name(base_offset: i64, suffix: &str) -> String {
     format!("{base_offset:020}{suffix}")
+}
+
+/// Returns an unused path next to `data` for what recovery removes from it at `position`.
+pub(super) fn damaged_path(data: &Path, base_offset: i64, position: u64) -> PathBuf {
+    let mut path = data.with_file_name(format!("{base_offset:020}-{position}{DAMAGED}"));
+    // Premise: no earlier recovery has kept records under that name.
+    let mut repeat = 1;
+    while path.exists() {
+        repeat += 1;
+        path.set_file_name(format!("{base_offset:020}-{position}-{repeat}{DAMAGED}"));
+    }
+    path
 }
 
 impl Segment {
@@ -444,36 +457,52 @@ impl Segment {
 
     /// Copies the bytes from `position` on into a file in the same folder, under a name that no log loads.
     pub(super) fn save_tail_copy(&mut self, position: u64) -> io::Result<PathBuf> {
-        let to = self.kept_path(position);
-        self.log.copy_end(position, &to)?;
+        let to = damaged_path(self.log.path(), self.base_offset, position);
+        self.log.copy_range(position..self.log.len(), &to)?;
+        file::sync_path(&to)?;
+        to.parent().map_or(Ok(()), file::sync_dir)?;
         Ok(to)
-    }
-
-    fn kept_path(&self, position: u64) -> PathBuf {
-        let name = format!("{:020}-{position}.damaged", self.base_offset);
-        self.log.path().with_file_name(name)
     }
 
     /// Removes the indexes, and gives the data the name that `save_tail_copy` gives to a copy.
-    pub(super) fn set_aside(self) -> io::Result<PathBuf> {
-        let to = self.kept_path(0);
+    pub(super) fn keep_as_damaged(self) -> io::Result<PathBuf> {
+        let to = damaged_path(self.log.path(), self.base_offset, 0);
         file::rename_if_exists(self.log.path(), &to)?;
         self.remove()?;
         Ok(to)
+    }
+
+    /// Copies a range of the data into a new file.
+    pub(super) fn copy_data(&mut self, range: Range<u64>, to: &Path) -> io::Result<()> {
+        self.log.copy_range(range, to)
+    }
+
+    /// Moves the data into another folder, if that exists. The segment is then to be deleted.
+    pub(super) fn move_data_to(&self, dir: &Path) -> io::Result<()> {
+        let to = dir.join(file_name(self.base_offset, ".log"));
+        file::rename_if_exists(self.log.path(), &to).map(drop)
     }
 
     pub(super) fn scan(&mut self, position: u64) -> Scanner<'_> {
         Scanner::new(&mut self.log, position, Disk::Wait)
     }
 
-    /// Removes every batch that holds or follows `offset`; returns where the log ends then.
-    pub(super) fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<i64, ScanError> {
+    /// Removes every batch that holds or follows `offset`; returns where the log ends then. `head` is a copy of the data that
+    /// stays, and gets the former data in exchange.
+    pub(super) fn truncate_to(
+        &mut self,
+        offset: i64,
+        head: Option<&Path>,
+        now_ms: i64,
+    ) -> Result<i64, ScanError> {
         let cut = self.locate(offset, Disk::Wait)?;
         self.offsets.truncate_to(offset)?;
         self.times.truncate_to(offset)?;
         self.txns.truncate_to(offset)?;
-        if let Some(cut) = cut {
-            self.log.truncate(cut.position)?;
+        match (cut, head) {
+            (Some(cut), Some(head)) => self.log.truncate_by_exchange(cut.position, head)?,
+            (Some(cut), None) => self.log.truncate(cut.position)?,
+            (None, _) => {}
         }
         if self.log.len() == 0 {
             self.created_ms = now_ms;

@@ -19,6 +19,7 @@ mod files;
 mod kills;
 mod producers;
 mod retention;
+mod set_aside;
 
 const NOW: i64 = 1_700_000_000_000;
 

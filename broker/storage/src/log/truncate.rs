@@ -1,12 +1,15 @@
 //! Cutting a log's end off, or all of it. Mirrors `truncateTo` and `truncateFullyAndStartAt` of
 //! Java's `UnifiedLog`.
 
+use std::io;
+
 use super::error::LogError;
 use super::partition_log::Log;
 use super::segment::{Segment, to_io_error};
+use super::set_aside::Prepared;
 
 impl Log {
-    /// Removes everything from `offset` on; true if that changed the log.
+    /// Sets everything from `offset` on aside, and removes it; true if that changed the log.
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<bool, LogError> {
         self.check_usable()?;
         if offset >= self.log_end {
@@ -14,13 +17,37 @@ impl Log {
             self.epochs.truncate_from_end(self.log_end);
             return Ok(false);
         }
-        tracing::info!("[{}] Truncating to offset {offset}", self.name);
-        self.lineage.truncations += 1;
-        self.dir_changed = true;
         if self.segments[0].base_offset > offset {
             self.truncate_fully(offset, now_ms)?;
             return Ok(true);
         }
+        // Premise: the records are of no use to the partition. Only the caller's leader says so, so they are kept.
+        let aside = self.prepare_set_aside(offset, false, now_ms)?;
+        self.remove_from(offset, aside, now_ms)?;
+        Ok(true)
+    }
+
+    /// Removes the records of an append that has found no room.
+    pub(super) fn discard_unwritten(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.check_usable()?;
+        // Premise: no client and no leader was sent an acknowledgement beyond `written_end`.
+        let offset = self.room.written_end;
+        if offset >= self.log_end {
+            return self.truncate_to(offset, now_ms).map(drop);
+        }
+        self.remove_from(offset, None, now_ms)
+    }
+
+    /// Removes everything from `offset` on, which is not before the first segment.
+    fn remove_from(
+        &mut self,
+        offset: i64,
+        aside: Option<Prepared>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        tracing::info!("[{}] Truncating to offset {offset}", self.name);
+        self.lineage.truncations += 1;
+        self.dir_changed = true;
         let mut removed = Vec::new();
         while self.segments.len() > 1 && self.segments[self.segments.len() - 1].base_offset > offset
         {
@@ -29,11 +56,15 @@ impl Log {
         for segment in removed {
             let base = segment.base_offset;
             let done = self
-                .schedule_deletion(segment)
+                .remove_segment(segment, aside.as_ref())
                 .and_then(|()| self.producers.remove_snapshots(|o| o == base));
             self.poison_on_error(done)?;
         }
-        let cut = self.active_segment().truncate_to(offset, now_ms).map_err(to_io_error);
+        // A power cut must not bring later segments back behind a shortened one.
+        let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.dir));
+        self.poison_on_error(synced)?;
+        let head = aside.as_ref().and_then(Prepared::head);
+        let cut = self.active_segment().truncate_to(offset, head, now_ms).map_err(to_io_error);
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
         let offset = self.poison_on_error(cut)?;
@@ -51,12 +82,19 @@ impl Log {
         self.rebuild_producers(self.log_start, offset, false, now_ms)?;
         // transactions that ended below it are over, and are known again by their records only
         self.set_high_watermark(self.high_watermark.min(offset));
-        Ok(true)
+        self.finish_set_aside(aside)
     }
 
-    /// Removes everything; the log continues at `offset`.
+    fn remove_segment(&mut self, segment: Segment, aside: Option<&Prepared>) -> io::Result<()> {
+        aside.map_or(Ok(()), |aside| aside.take(&segment))?;
+        self.schedule_deletion(segment)
+    }
+
+    /// Removes everything; the log continues at `offset`. Records from there on are set aside.
     pub fn truncate_fully(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
+        // Premise: the partition has deleted the records below `offset`. All others are kept.
+        let aside = self.prepare_set_aside(offset, true, now_ms)?;
         tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
         self.lineage.truncations += 1;
         self.dir_changed = true;
@@ -64,7 +102,7 @@ impl Log {
         // An old segment may have the new one's name, so that one goes first.
         let mut result = Ok(());
         for segment in old {
-            result = result.and_then(|()| self.schedule_deletion(segment));
+            result = result.and_then(|()| self.remove_segment(segment, aside.as_ref()));
         }
         let opened = result.and_then(|()| {
             let created = Segment::create(&self.dir, offset, now_ms);
@@ -97,6 +135,7 @@ impl Log {
         self.assert_offsets();
         self.write_epochs_after_cut()?;
         let done = self.producers.truncate_fully(offset);
-        self.poison_on_error(done)
+        self.poison_on_error(done)?;
+        self.finish_set_aside(aside)
     }
 }

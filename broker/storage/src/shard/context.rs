@@ -52,6 +52,8 @@ pub(super) struct ShardContext {
     pub(super) cleaner: Cleaner,
     pub(super) recovery: Recovery,
     pub(super) full: Arc<FullDirs>,
+    /// truncations set their records aside
+    keeps_cuts: AtomicBool,
     /// of all partitions
     pub(super) producers: Arc<KnownProducers>,
     /// a high watermark may have moved since the last checkpoint
@@ -80,10 +82,20 @@ impl ShardContext {
             cleaner: Cleaner::default(),
             recovery: Recovery::default(),
             full: Arc::default(),
+            keeps_cuts: AtomicBool::new(true),
             producers: Arc::default(),
             has_commits: AtomicBool::new(true),
             pause_logged_ms: AtomicI64::new(i64::MIN / 2),
         }
+    }
+
+    /// Sets whether the logs that are added from now on keep what they cut.
+    pub(super) fn set_keeps_cuts(&self, keeps: bool) {
+        self.keeps_cuts.store(keeps, Ordering::Relaxed);
+    }
+
+    pub(super) fn keeps_cuts(&self) -> bool {
+        self.keeps_cuts.load(Ordering::Relaxed)
     }
 
     /// Makes the next checkpoint of high watermarks due.

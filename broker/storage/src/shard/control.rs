@@ -13,6 +13,7 @@ use super::command::{Command, LogCheckpoint};
 use super::manager::Dirs;
 use super::partition::Partition;
 use super::removal::{Removal, Removals};
+use super::set_aside::SetAsideWatch;
 use super::settings::LogManagerSettings;
 use super::shards::Shards;
 use super::space::{self, SpaceWatch};
@@ -184,6 +185,7 @@ pub(super) fn run_control_loop(
         false => again(Duration::MAX),
     };
     let mut trim = again(Duration::MAX);
+    let set_aside = SetAsideWatch::new(settings.set_aside);
     let mut retained = None;
     let mut written = Written::new();
     loop {
@@ -256,6 +258,7 @@ pub(super) fn run_control_loop(
         let is_urgent = space.is_any_full() && retained.is_none_or(rested);
         if retention.is_due(now) || is_urgent {
             retained = Some(now);
+            set_aside.begin_pass(dirs);
             send_to_all(shards, || Command::Retain);
         }
         if flush.is_due(now) {

@@ -120,6 +120,7 @@ impl LogManager {
             Clock::start(),
             throttles,
         ));
+        context.set_keeps_cuts(!settings.set_aside.is_off());
         let full = context.full.clone();
         if let Some(broker) = settings.broker_id {
             full.enable(broker);

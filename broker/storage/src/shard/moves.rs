@@ -405,6 +405,7 @@ impl Shared {
         copy.flush(now_ms())?;
         let source =
             self.shards.blocking_run_on(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
+        crate::log::copy_cuts(&source, copy.dir())?;
         let text = to.display().to_string();
         file::write_atomically(&source.join(REPLACED_BY), text.as_bytes())?;
         let place = to.to_owned();

@@ -7,6 +7,7 @@ use broker_common::ids::BrokerId;
 
 use super::cleaner::CleanerSettings;
 use super::load::CHECKED_BEFORE;
+use super::set_aside::SetAsideLimits;
 use super::throttle::Window;
 
 /// From the broker's configuration.
@@ -36,6 +37,7 @@ pub struct LogManagerSettings {
     /// `alter.log.dirs.replication.quota.window...`
     pub log_dirs_window: Window,
     pub cleaner: CleanerSettings,
+    pub set_aside: SetAsideLimits,
     /// `log.flush.before.ack`
     pub syncs_first: bool,
     /// `log.dir.min.free.bytes`
@@ -63,6 +65,7 @@ impl Default for LogManagerSettings {
             replication_window: Window::default(),
             log_dirs_window: Window::default(),
             cleaner: CleanerSettings::default(),
+            set_aside: SetAsideLimits::default(),
             syncs_first: false,
             min_free_bytes: None,
             broker_id: None,
@@ -105,6 +108,10 @@ impl LogManagerSettings {
                 config.alter_log_dirs_replication_quota_window_size_seconds,
             ),
             cleaner: CleanerSettings::from_config(config),
+            set_aside: SetAsideLimits {
+                max_age_ms: config.log_set_aside_ms,
+                max_bytes: config.log_set_aside_bytes,
+            },
             syncs_first: config.log_flush_before_ack,
             min_free_bytes: config.log_dir_min_free_bytes,
             broker_id: (config.log_dir_min_free_bytes != Some(0)).then_some(broker_id),

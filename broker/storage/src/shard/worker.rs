@@ -327,6 +327,7 @@ impl Worker {
         high_watermark: i64,
     ) {
         log.set_high_watermark(high_watermark);
+        log.set_keeps_cuts(self.context.keeps_cuts());
         log.set_flush_metric(self.flush_times.clone());
         log.set_producer_counter(self.context.producers.clone());
         if let Some(broker) = self.context.full.broker() {

@@ -38,6 +38,8 @@ pub enum Kind {
     Deletion,
     /// a disk became full, or has room again
     Disk,
+    /// committed records were cut from a log and kept, or their copy was removed
+    SetAside,
     /// a kind of a later version
     #[serde(other)]
     Other,

@@ -32,6 +32,8 @@ const OWN: &[&str] = &[
     "failover.lease.ms",
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
+    "log.set.aside.bytes",
+    "log.set.aside.ms",
     "lost.partitions.start.empty",
     "new.group.protocols.enable",
     "authorizer.dry.run",

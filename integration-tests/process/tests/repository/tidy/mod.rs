@@ -226,7 +226,7 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 13] = [
+const BROKER_COMMON_LAYERS: [&str; 14] = [
     "ids",
     "names",
     "clock",
@@ -234,6 +234,7 @@ const BROKER_COMMON_LAYERS: [&str; 13] = [
     "flags",
     "arguments",
     "log_files",
+    "set_aside",
     "share_state",
     "security",
     "quota",

@@ -14,7 +14,7 @@ use crate::errors::{self, Failure};
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BackupError {
     // The command line.
-    #[error("Name one of --to, --list, --verify, --restore and --restore-logs")]
+    #[error("Name one of --to, --list, --verify, --restore, --restore-logs and --set-aside")]
     NoAction,
     #[error("--{action} needs --{option}")]
     MissingOption { action: &'static str, option: String },
@@ -118,6 +118,14 @@ pub(super) enum BackupError {
     /// Failure of a restore that can be continued.
     #[error("{error}\n{advice}")]
     Interrupted { error: Box<Self>, advice: String },
+
+    // Records that are set aside.
+    #[error("{} is not a cut. With --list, this command prints the cuts that it has", .0.display())]
+    NotACut(PathBuf),
+    #[error("--set-aside with --execute needs --as with a topic, and takes no --list")]
+    ExecuteWithoutTopic,
+    #[error("Cannot write the records: {0}")]
+    Output(io::Error),
 
     // The restore of a log directory.
     #[error("--restore-logs takes one folder of log.dirs")]

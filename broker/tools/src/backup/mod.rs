@@ -16,6 +16,7 @@
 //! | `resume` | the check of a half-restored topic |
 //! | `restore` | the plan to restore a topic, and its execution |
 //! | `log_dir` | the restore into a broker's log directory |
+//! | `set_aside` | the records that a broker has cut from a log and has kept |
 
 mod brokers;
 mod committed;
@@ -27,13 +28,14 @@ mod reader;
 mod restore;
 mod resume;
 mod segments;
+mod set_aside;
 mod suspended;
 #[cfg(test)]
 mod tests;
 mod topic_list;
 mod verify;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use broker_common::arguments::{own_command, parse_own};
@@ -55,7 +57,9 @@ const USAGE: &str = "kafka-backup.sh --bootstrap-server HOST:9092 --to DIR
        kafka-backup.sh --from DIR --list
        kafka-backup.sh --from DIR --verify
        kafka-backup.sh --bootstrap-server HOST:9092 --from DIR --restore TOPIC [--as NAME] [--execute]
-       kafka-backup.sh --from DIR --restore-logs LOG_DIR [--broker-id ID] [--execute]";
+       kafka-backup.sh --from DIR --restore-logs LOG_DIR [--broker-id ID] [--execute]
+       kafka-backup.sh --set-aside PATH [--list]
+       kafka-backup.sh --bootstrap-server HOST:9092 --set-aside PATH --as TOPIC [--execute]";
 
 const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 const CONNECTING: &[&str] = &["to", "restore"];
@@ -74,7 +78,7 @@ options! {
         list: bool = flag("List the topics of the backup"),
         verify: bool = flag("Read the whole backup, and check that it is complete"),
         restore: Option<String> = takes_value("TOPIC", "Print the plan to restore this topic"),
-        new_name: Option<String> = takes_value("TOPIC", "Restore under this name").named("as").only_with(RESTORE),
+        new_name: Option<String> = takes_value("TOPIC", "Restore under this name").named("as").only_with(&["restore", "set-aside"]),
         generation: Option<u32> = takes_value(
             "NUMBER",
             "Generation to restore, for a topic that was deleted and created again",
@@ -99,7 +103,11 @@ options! {
         include_deleted: bool = flag(
             "Also restore the records and topics that the brokers have deleted since they were backed up",
         ).only_with(RESTORING),
-        execute: bool = flag("Carry out the restore").only_with(RESTORING),
+        set_aside: Option<String> = takes_value(
+            "PATH",
+            "Print the values of records that a broker has cut from a log and has kept. With --as: copy the records into a topic. With --list: list the cuts in a log directory",
+        ),
+        execute: bool = flag("Carry out the restore").only_with(&["restore", "restore-logs", "set-aside"]),
     }
 }
 
@@ -117,7 +125,9 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 }
 
 async fn execute(options: &Options) -> Result<i32, BackupError> {
-    let actions = ["to", "list", "verify", "restore", "restore-logs"].map(|name| (name, ()));
+    // With --set-aside, --list is no action of its own.
+    let listing = if options.set_aside.is_some() { "set-aside" } else { "list" };
+    let actions = ["to", listing, "verify", "restore", "restore-logs"].map(|name| (name, ()));
     let Some((action, ())) = options.action(&actions) else {
         return Err(BackupError::NoAction);
     };
@@ -137,6 +147,12 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         None => "This run has changed nothing. Run the same command again to start over.",
     };
     progress::start(advice).map_err(BackupError::Signals)?;
+    if let Some(path) = &options.set_aside {
+        if options.execute && (options.new_name.is_none() || options.list) {
+            return Err(BackupError::ExecuteWithoutTopic);
+        }
+        return set_aside::run(Path::new(path), options).await;
+    }
     if let Some(to) = to {
         // A wrong pattern fails before the folder is created.
         options.topic.as_deref().map(TopicFilter::new).transpose()?;

@@ -4,6 +4,7 @@ mod checks;
 mod deletions;
 mod group_protocols;
 mod servers;
+mod set_aside;
 mod stores;
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,7 @@ use proto::java::properties::Properties;
 use proto_client::zk_client::ClientConfig;
 use proto_status::doctor::certificates::Stores;
 use proto_status::doctor::checks::Check;
-use proto_status::doctor::facts::{ConfigFile, Deletion, Facts, Kind, Unanswered};
+use proto_status::doctor::facts::{ConfigFile, Deletion, Facts, Kind, SetAside, Unanswered};
 use proto_status::doctor::{self, KafkaSupport, Options, Pending};
 use proto_status::findings::Level;
 use proto_status::tool::Program;
@@ -61,6 +62,10 @@ impl KafkaSupport for Brokers {
 
     fn read_deletions<'a>(&'a self, file: &'a ConfigFile) -> Pending<'a, Vec<Deletion>> {
         Box::pin(deletions::read_pending_deletions(file))
+    }
+
+    fn read_set_aside(&self, file: &ConfigFile) -> Vec<SetAside> {
+        set_aside::read_set_aside(file)
     }
 
     fn ask_brokers<'a>(&'a self, facts: &'a mut Facts, options: &'a Options) -> Pending<'a, ()> {

@@ -36,6 +36,7 @@ mod restart;
 mod sasl;
 mod secured;
 mod security;
+mod set_aside;
 mod slow_disk;
 mod start;
 mod streams;

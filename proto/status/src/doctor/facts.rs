@@ -98,6 +98,25 @@ pub struct Deletion {
     pub absent_brokers: Vec<i64>,
 }
 
+/// Records that a broker has cut from a log and has kept.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SetAside {
+    pub log_dir: String,
+    /// the folder or file with the records
+    pub path: String,
+    pub topic: String,
+    pub partition: i32,
+    /// `offsets 5 to 9`
+    pub offsets: String,
+    pub time_ms: i64,
+    pub reason: String,
+    pub bytes: u64,
+    pub is_committed: bool,
+    /// the earliest time of its removal by age; `None`: the broker does not remove it
+    pub kept_until_ms: Option<i64>,
+}
+
 /// One machine and the files on it. The doctor of an older version sends fewer fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -133,6 +152,7 @@ pub struct Machine {
     pub certificates: BTreeSet<Certificate>,
     pub ensemble: Ensemble,
     pub deletions: Vec<Deletion>,
+    pub set_aside: Vec<SetAside>,
 }
 
 /// A ZooKeeper server that the configuration names, asked with `srvr`.

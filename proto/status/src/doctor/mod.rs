@@ -30,7 +30,7 @@ use crate::tool::remote::{self, Scripts};
 use crate::tool::{Error, NO_RESULT, Program};
 use certificates::Stores;
 use checks::Check;
-use facts::{ConfigFile, Deletion, Facts, Kind, Machine};
+use facts::{ConfigFile, Deletion, Facts, Kind, Machine, SetAside};
 
 pub use machine::read_config_file;
 pub use report::merge_equal;
@@ -52,6 +52,8 @@ pub trait KafkaSupport {
     fn protect_session(&self, config: &mut ClientConfig) -> Result<(), String>;
     /// Returns the topics that are marked for deletion in the ZooKeeper of a `server.properties`.
     fn read_deletions<'a>(&'a self, file: &'a ConfigFile) -> Pending<'a, Vec<Deletion>>;
+    /// Returns the records that are set aside in the log directories of a `server.properties`.
+    fn read_set_aside(&self, file: &ConfigFile) -> Vec<SetAside>;
     /// Sets [`Facts::kafka`].
     fn ask_brokers<'a>(&'a self, facts: &'a mut Facts, options: &'a Options) -> Pending<'a, ()>;
 }
@@ -153,7 +155,7 @@ async fn examine(options: &Options, kafka: Option<&dyn KafkaSupport>) -> Result<
         bundle::write(archive, &facts, kafka)?;
     }
     Ok(match findings.first().map(|worst| worst.level) {
-        None => 0,
+        None | Some(Level::Note) => 0,
         Some(Level::Error) => 2,
         Some(_) => 1,
     })

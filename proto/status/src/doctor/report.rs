@@ -88,7 +88,13 @@ pub(super) fn to_json(findings: &[Finding]) -> Value {
 
 pub(super) fn print(findings: &[Finding], as_json: bool) {
     if as_json {
-        let report = json!({ "version": 1, "findings": to_json(findings) });
+        // Scripts take any entry of `findings` for a problem.
+        let (notes, problems): (Vec<_>, Vec<_>) =
+            findings.iter().cloned().partition(|one| one.level == Level::Note);
+        let mut report = json!({ "version": 1, "findings": to_json(&problems) });
+        if !notes.is_empty() {
+            report["notes"] = to_json(&notes);
+        }
         println!("{}", escape::json(&report.to_string()));
         return;
     }
@@ -97,7 +103,7 @@ pub(super) fn print(findings: &[Finding], as_json: bool) {
         println!("{}", finding.text());
     }
     let count = |level| findings.iter().filter(|one| one.level == level).count();
-    match findings.len() {
+    match findings.len() - count(Level::Note) {
         0 => println!("Nothing found."),
         _ => println!("{} errors, {} warnings", count(Level::Error), count(Level::Warning)),
     }

@@ -9,12 +9,14 @@ pub use rules::Rule;
 
 use crate::history::Question;
 
-/// Severity of a finding, or the state of a cell of the page. A finding is a warning or an error.
+/// Severity of a finding, or the state of a cell of the page. A finding is a note, a warning or an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// neither good nor bad
     Neutral,
     Ok,
+    /// a finding of the doctor that needs no action
+    Note,
     Warning,
     Error,
 }
@@ -24,6 +26,7 @@ impl Level {
         match self {
             Self::Neutral => "neutral",
             Self::Ok => "ok",
+            Self::Note => "note",
             Self::Warning => "warning",
             Self::Error => "error",
         }

@@ -104,6 +104,7 @@ rules! {
     GroupProtocol: Some("group-protocol"), Some("group-protocol");
     FutureRecord: Some("future"), None;
     Deletion: Some("deletion"), None;
+    SetAside: Some("set-aside"), None;
     Restart: Some("restart"), None;
 }
 

@@ -116,7 +116,7 @@ fn render_branch(branch: &Branch) -> Markup {
 fn level_label(level: Level) -> &'static str {
     match level {
         Level::Neutral => "Status",
-        Level::Ok => "Healthy",
+        Level::Ok | Level::Note => "Healthy",
         Level::Warning => "Warning",
         Level::Error => "Error",
     }

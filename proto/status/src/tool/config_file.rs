@@ -13,7 +13,7 @@ use super::Error;
 use super::process::ServerProcess;
 
 /// Default of `log.dir`.
-pub(crate) const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
+pub const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {

@@ -19,7 +19,7 @@ use std::io;
 
 use proto::escape;
 
-pub use config_file::{ConfigFile, Kind};
+pub use config_file::{ConfigFile, DEFAULT_LOG_DIR, Kind};
 
 /// Exit code of a tool that has no result, which includes a wrong command line.
 pub(crate) const NO_RESULT: i32 = 3;

@@ -37,5 +37,6 @@ pub(super) const CHECKS: &[Check] = &[
     super::group_protocols::check_group_protocols,
     topics::check_future_timestamps,
     topics::check_stuck_deletions,
+    super::set_aside::check_set_aside,
     restart::check_restart,
 ];

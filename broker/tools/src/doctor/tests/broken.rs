@@ -349,6 +349,19 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "old has waited 6 minutes for broker 3",
     ),
     (
+        "set-aside",
+        |f| {
+            f.machines[0].set_aside = vec![proto_status::doctor::facts::SetAside {
+                path: "/data/old-0/set-aside/1".into(),
+                topic: "old".into(),
+                offsets: "offsets 5 to 9".into(),
+                is_committed: true,
+                ..Default::default()
+            }]
+        },
+        "offsets 5 to 9 of old-0",
+    ),
+    (
         "restart",
         |f| (f.restart, test_topic(f).partitions[0].in_sync) = (Some(2), vec![1, 2]),
         "stopping broker 2 now stops acks=all on test-0",

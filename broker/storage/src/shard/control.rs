@@ -14,6 +14,7 @@ use super::command::{Command, LogCheckpoint};
 use super::manager::Dirs;
 use super::partition::Partition;
 use super::removal::{Removal, Removals};
+use super::set_aside::SetAsideWatch;
 use super::settings::LogManagerSettings;
 use super::shards::Shards;
 use super::space::{self, SpaceWatch};
@@ -196,6 +197,7 @@ pub(super) fn run_control_loop(
     };
     let mut trim = again(Duration::MAX);
     let mut clock = Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL);
+    let set_aside = SetAsideWatch::new(settings.set_aside);
     let mut retained = None;
     let mut written = Written::new();
     loop {
@@ -275,6 +277,7 @@ pub(super) fn run_control_loop(
         let is_urgent = space.is_any_full() && retained.is_none_or(rested);
         if retention.is_due(now) || is_urgent {
             retained = Some(now);
+            set_aside.begin_pass(dirs);
             send_to_all(shards, || Command::Retain);
         }
         if flush.is_due(now) {

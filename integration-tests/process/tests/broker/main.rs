@@ -37,6 +37,7 @@ mod restart;
 mod sasl;
 mod secured;
 mod security;
+mod set_aside;
 mod slow_disk;
 mod start;
 mod strays;

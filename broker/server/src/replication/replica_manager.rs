@@ -95,19 +95,6 @@ impl ReplicaManager {
         self.withheld().iter().cloned().collect()
     }
 
-    /// Whether the start has opened the folder of a topic with another id for each of these partitions.
-    pub(crate) async fn are_of_other_topics(
-        &self,
-        partitions: &[(TopicPartition, Option<Uuid>)],
-    ) -> Vec<bool> {
-        let logs = self.logs.read().await;
-        let differs = |(partition, id): &(TopicPartition, Option<Uuid>)| {
-            let stored = logs.as_ref().and_then(|logs| logs.loaded_topic_id(partition)?);
-            stored.zip(*id).is_some_and(|(stored, id)| stored != id.to_string())
-        };
-        partitions.iter().map(differs).collect()
-    }
-
     /// None where this broker fetches nothing: in tests of other parts.
     pub(crate) fn fetchers(&self) -> Option<&Fetchers> {
         self.fetchers.get()

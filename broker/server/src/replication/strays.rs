@@ -105,6 +105,26 @@ impl ReplicaManager {
         self.lock().record_topic_ids(request);
     }
 
+    /// Whether [`Self::select_folder`] has yet to decide which folder is this partition's log: the one with its name is of
+    /// another topic, or its own was set aside.
+    pub(crate) async fn is_folder_in_doubt(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+    ) -> bool {
+        let logs = self.logs().await;
+        let Some(logs) = logs.as_ref().filter(|_| !self.is_hosted(partition)) else {
+            return false;
+        };
+        let topic_id = topic_id.to_string();
+        match logs.loaded_topic_id(partition) {
+            Some(stored) => stored.is_some_and(|stored| stored != topic_id),
+            None => {
+                logs.find_set_aside(partition, &topic_id).await.is_ok_and(|stray| stray.is_some())
+            }
+        }
+    }
+
     /// Ensures that the folder with the partition's name, if there is one, belongs to the assigned topic.
     pub(super) async fn select_folder(
         &self,

@@ -55,16 +55,21 @@ impl LocalLogs for BrokerLogs {
         let Ok(summaries) = summaries.await else {
             return vec![LocalLog::Failed; partitions.len()];
         };
-        let is_other_topic = self.broker.replicas.are_of_other_topics(&partitions).await;
-        let all = partitions.iter().zip(summaries).zip(is_other_topic);
-        all.map(|(((partition, _), summary), is_other_topic)| match summary {
-            Ok(_) if is_other_topic => LocalLog::OtherTopic,
-            Ok(summary) => LocalLog::Ready(summary),
-            Err(_) if recovering.contains(partition) => LocalLog::Recovering,
-            Err(LogError::NotHere { .. }) => LocalLog::Absent,
-            Err(_) => LocalLog::Failed,
-        })
-        .collect()
+        let mut described = Vec::with_capacity(partitions.len());
+        for ((partition, topic_id), summary) in partitions.iter().zip(summaries) {
+            let is_in_doubt = match topic_id {
+                Some(id) => self.broker.replicas.is_folder_in_doubt(partition, *id).await,
+                None => false,
+            };
+            described.push(match summary {
+                Err(_) if recovering.contains(partition) => LocalLog::Recovering,
+                _ if is_in_doubt => LocalLog::OtherTopic,
+                Ok(summary) => LocalLog::Ready(summary),
+                Err(LogError::NotHere { .. }) => LocalLog::Absent,
+                Err(_) => LocalLog::Failed,
+            });
+        }
+        described
     }
 
     fn has_failed_dir(&self) -> bool {

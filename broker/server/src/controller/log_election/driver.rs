@@ -51,7 +51,8 @@ const RUN_INTERVAL_MS: u64 = 10_000;
 pub enum LocalLog {
     /// No shard has a log.
     Absent,
-    /// The folder with the partition's name belongs to a topic with another id.
+    /// The folder with the partition's name belongs to a topic with another id, or the log was set aside for such a topic. The
+    /// assignment decides what becomes of these folders (`replication/strays.rs`), and no election uses them before.
     OtherTopic,
     Recovering,
     /// Its log directory has failed.
@@ -233,7 +234,8 @@ impl LogElections {
             };
             let position = match log {
                 LocalLog::Ready(log) => Some(log.position),
-                LocalLog::Absent | LocalLog::OtherTopic => Some(Position::EMPTY),
+                LocalLog::Absent => Some(Position::EMPTY),
+                LocalLog::OtherTopic => continue,
                 LocalLog::Recovering | LocalLog::Failed => None,
             };
             let end =
@@ -469,10 +471,10 @@ impl LogElections {
         match case.log {
             _ if is_missing => OwnLog::Missing { run },
             LocalLog::Ready(log) => OwnLog::Present(condition, Some(log)),
-            LocalLog::Absent | LocalLog::OtherTopic => {
-                OwnLog::Present(condition, Some(LogSummary::EMPTY))
+            LocalLog::Absent => OwnLog::Present(condition, Some(LogSummary::EMPTY)),
+            LocalLog::OtherTopic | LocalLog::Recovering | LocalLog::Failed => {
+                OwnLog::Present(condition, None)
             }
-            LocalLog::Recovering | LocalLog::Failed => OwnLog::Present(condition, None),
         }
     }
 

@@ -1,7 +1,6 @@
 //! Requests of a controller that means another log than the one in the folder.
 #![allow(clippy::disallowed_methods, reason = "tests look at folders")]
 
-use std::collections::HashSet;
 use std::path::Path;
 
 use broker_common::ids::BrokerEpoch;
@@ -64,8 +63,8 @@ impl Broker {
             ..Default::default()
         };
         let request = LeaderAndIsrRequest { topic_states: vec![topic], ..Default::default() };
-        let (lost, config) = (HashSet::new(), |_: &str| LogConfig::default());
-        let answer = self.0.apply_leader_and_isr(&request, &lost, &config).await;
+        let config = |_: &str| LogConfig::default();
+        let answer = self.0.apply_leader_and_isr(&request, &config).await;
         answer.topics[0].partition_errors[0].error_code
     }
 

@@ -1,4 +1,4 @@
-//! What brokers tell each other about their logs through ZooKeeper. Pure. Apache's brokers ignore both values.
+//! The facts about their logs that brokers keep in ZooKeeper. Pure. Apache's brokers ignore both values.
 
 use serde_json::{Value, json};
 
@@ -25,14 +25,14 @@ impl RunRecord {
     }
 }
 
-/// How much a log may have lost, from nothing to any amount.
+/// The amount that a log may have lost, from nothing to any amount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Condition {
-    /// It has every record that its broker wrote to it.
+    /// The log has every record that its broker wrote to it.
     Whole,
-    /// Its machine has lost power, so the records that were not synced may be gone.
+    /// The machine has lost power, so the records that were not synced may be gone.
     Unsynced,
-    /// It is an older copy, or it was begun again.
+    /// The log is an older copy, or it was begun again.
     Older,
 }
 
@@ -53,7 +53,7 @@ impl Position {
     pub const EMPTY: Self = Self { epoch: LeaderEpoch::NONE, end: 0 };
 }
 
-/// What one broker reports about its log of a partition.
+/// The report of one broker on its log of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Report {
     Present(Condition, Position),

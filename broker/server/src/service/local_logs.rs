@@ -1,4 +1,4 @@
-//! This broker's logs, as the elections by logs see them (`controller/log_election`), and the lines about missing ones.
+//! The logs of this broker, as the elections by logs see them (`controller/log_election`), and the lines about missing ones.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -38,21 +38,21 @@ use crate::mutants::{self, Mutant};
 /// A file with this many lines more than it needs is written again.
 const MAX_SPARE_LINES: usize = 1000;
 
-/// What a start knows of a log directory, apart from its inventory.
+/// The facts that a start knows of a log directory, apart from its inventory.
 #[derive(Debug, Clone)]
 pub struct DirFacts {
     pub path: PathBuf,
-    /// Its `meta.properties` has the id of this broker, or its former id.
+    /// The file `meta.properties` has the id of this broker, or its former id.
     pub is_own: bool,
-    /// Its machine has lost power, or its disk was unplugged.
+    /// The machine has lost power, or the disk was unplugged.
     pub may_lack_records: bool,
 }
 
-/// What this broker has of a partition that is assigned to it.
+/// The state of the log of a partition that is assigned to this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Holding {
     Log(Condition),
-    /// This broker has had a log, or may have had one, and no disk has it now.
+    /// The broker has had a log, or may have had one, and no disk has it now.
     Missing,
     /// There is no log, because the backup that this broker was restored from has none.
     Empty,
@@ -224,7 +224,7 @@ pub struct Inventory {
     owner: BrokerId,
     has_offline_dir: bool,
     disks: Mutex<Vec<Disk>>,
-    /// These two can be read while a disk stalls.
+    /// Unlike `disks`, this and `run` can be read while a disk stalls.
     missing: Mutex<BTreeSet<TopicPartition>>,
     run: AtomicU64,
 }

@@ -46,7 +46,7 @@ const MAX_LOOKS: u32 = MAX_LOOKS_FOR_CONTROLLER + 20;
 /// The shortest time between two run numbers. Each costs a write in ZooKeeper and two on each disk.
 const RUN_INTERVAL_MS: u64 = 10_000;
 
-/// This broker's log of a partition.
+/// The log of a partition on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LocalLog {
     /// No shard has a log.
@@ -55,7 +55,7 @@ pub enum LocalLog {
     /// assignment decides what becomes of these folders (`replication/strays.rs`), and no election uses them before.
     OtherTopic,
     Recovering,
-    /// Its log directory has failed.
+    /// The log directory has failed.
     Failed,
     Ready(LogSummary),
 }
@@ -108,14 +108,14 @@ pub enum Outcome {
     Taken(Bytes, i64),
     /// The broker may register. Both lists have partitions whose logs are on no disk here.
     Ready {
-        /// No other broker leads these, so they wait.
+        /// Partitions that no other broker leads, so that they wait.
         missing: Vec<TopicPartition>,
-        /// These start empty, as followers or because their loss is accepted.
+        /// Partitions that start empty, as followers or because their loss is accepted.
         begun: Vec<TopicPartition>,
     },
 }
 
-/// What a start has found out about a log that is not whole.
+/// The findings of a start about a log that is not whole.
 #[derive(Debug)]
 struct Doubt {
     /// A log that is created in the place of a missing one is `Older`.

@@ -16,7 +16,7 @@ use crate::controller::election::NO_LEADER;
 /// that are away may have later epochs than this broker, and so may clients.
 const EPOCH_JUMP: i32 = 1000;
 
-/// What the rules need to know of a log.
+/// The facts about a log that the rules need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogSummary {
     pub position: Position,
@@ -49,7 +49,7 @@ impl LogSummary {
     }
 }
 
-/// This broker's log of the partition.
+/// The log of the partition on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OwnLog {
     /// A disk that has reached this run number would have the log whole.
@@ -62,7 +62,7 @@ pub(super) enum OwnLog {
 #[derive(Debug, Default)]
 pub(super) struct Brokers {
     pub(super) registered: BTreeSet<BrokerId>,
-    /// Those that announce no lease. They are taken for Apache's, which never report.
+    /// Brokers that announce no lease. They are taken for Apache's, which never report.
     pub(super) apaches: BTreeSet<BrokerId>,
 }
 
@@ -100,7 +100,7 @@ pub(super) struct Step {
     pub(super) has_jumped: bool,
 }
 
-/// What an operator should know of a step.
+/// The outcome of a step, for the operator.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum News {
     Nothing,
@@ -109,7 +109,7 @@ pub(super) enum News {
         brokers: Vec<BrokerId>,
         is_limited: bool,
     },
-    /// This broker's log is elected. The replicas in `without` have not reported a log.
+    /// The log of this broker is elected. The replicas in `without` have not reported a log.
     Elected {
         without: Vec<BrokerId>,
     },

@@ -369,7 +369,7 @@ fn most_complete_log_leads_under_apaches_controller() {
 
 #[test]
 fn isr_of_an_older_zookeeper_does_not_decide() {
-    let mut machines = Machines::with_replicas(&[2, 1]);
+    let machines = Machines::with_replicas(&[2, 1]);
     copy(&machines.zookeeper_config.data_dir(), &machines.aside());
     let mut machines = stopped_with_a_stale_follower(machines);
     drop(machines.zookeeper.take());

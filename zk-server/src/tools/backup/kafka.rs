@@ -59,6 +59,8 @@ enum State {
     ProducerIds,
     Assignment,
     Leadership,
+    /// the number that a broker of ours has also written to its log directories
+    Run,
     Other,
 }
 
@@ -70,6 +72,7 @@ impl State {
             Self::ControllerEpoch => json.as_i64(),
             Self::ProducerIds => json["block_end"].as_str()?.parse().ok(),
             Self::Leadership => json["leader_epoch"].as_i64(),
+            Self::Run => json["run"].as_i64(),
             // A broker deletes the replicas that an older assignment does not give it.
             Self::Assignment => json["partitions"].is_object().then_some(0),
             Self::Other => None,
@@ -107,6 +110,7 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
     Some(match *names {
         ["controller_epoch"] => Role::Owned(State::ControllerEpoch),
         ["latest_producer_id_block"] => Role::Owned(State::ProducerIds),
+        ["brokers", "log_dirs", _] => Role::Owned(State::Run),
         ["brokers", "topics", _] => Role::Owned(State::Assignment),
         ["brokers", "topics", _, "partitions", _, "state"] => Role::Owned(State::Leadership),
         ["brokers", "topics", _, _, ..]

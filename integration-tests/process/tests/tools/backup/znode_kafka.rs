@@ -124,11 +124,18 @@ fn restore_never_sets_kafkas_counters_back() {
             ("/controller_epoch", number.to_string()),
             ("/latest_producer_id_block", format!(r#"{{"block_end":"{number}"}}"#)),
             (state, format!(r#"{{"leader_epoch":{number}}}"#)),
+            ("/brokers/log_dirs/1", format!(r#"{{"run":{number}}}"#)),
         ]
     };
     let request = "/admin/delete_topics/t";
     let parents = state.match_indices('/').skip(1).map(|(end, _)| &state[..end]);
-    for path in parents.chain(["/brokers/ids", "/admin", "/admin/delete_topics", request]) {
+    for path in parents.chain([
+        "/brokers/ids",
+        "/brokers/log_dirs",
+        "/admin",
+        "/admin/delete_topics",
+        request,
+    ]) {
         create(&mut setup.client, path, b"", Acl::OPEN, 0);
     }
     for (path, data) in owned(9) {

@@ -157,8 +157,14 @@ share "$kafka"
 
 if [ -n "$units" ]; then
   for unit in zookeeper kafka; do
-    sed -e "/@HARDENING@/{r $scripts/systemd/hardening" -e 'd}' "$scripts/systemd/$unit.service" |
-      sed "s#@PREFIX@#$prefix#g" > "$units/$unit.service"
+    file=$units/$unit.service
+    text=$(sed -e "/@HARDENING@/{r $scripts/systemd/hardening" -e 'd}' "$scripts/systemd/$unit.service" | sed "s#@PREFIX@#$prefix#g")
+    # Premise: a unit that is overwritten has the same text. Any other may be the user's, and is kept.
+    if [ -e "$file" ] && [ "$(cat "$file")" != "$text" ]; then
+      mv -T --backup=numbered "$file" "$file.before-install"
+      echo "The former $file is kept as $file.before-install."
+    fi
+    printf '%s\n' "$text" > "$file"
   done
   echo "Units are in $units; with conf/zoo.cfg in place start them with: systemctl daemon-reload && systemctl enable --now zookeeper kafka"
 fi

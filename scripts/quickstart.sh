@@ -151,6 +151,15 @@ case ${1:-} in
     ;;
 esac
 
+# Premise: the configuration that is overwritten below is that of an earlier run, which has also created these folders.
+for file in "$data"/{zoo.cfg,server.properties}; do
+  if [ -e "$file" ] && ! { [ -d "$data/zookeeper" ] && [ -d "$data/kafka" ] && [ -d "$data/logs" ]; } &&
+    ! grep -qsF -e "dataDir=$data/zookeeper" -e "log.dirs=$data/kafka" "$file"; then
+    echo "$file is not a file of the quick start. Name a new folder in QUICKSTART_DIR." >&2
+    exit 1
+  fi
+done
+
 need_rust
 free_port zk-server "$zk_port"
 free_port broker "$kafka_port"

@@ -134,6 +134,9 @@ issue() {
 # An authority that ends leaves every machine without a certificate: it lasts as long as the machines.
 # zk-server knows the certificates of this script by "authority of", and by the first two names of a machine.
 if [ ! -s "$folder/authority.pem" ]; then
+  # Premise: the folder has no authority yet. The key of an earlier one cannot be made again.
+  [ ! -s "$folder/authority.key" ] ||
+    fail 1 "$(shell_word "$folder") has authority.key, but no authority.pem: copy that file back from a machine, or name a new folder"
   name=${folder##*/}
   name=${name//[!A-Za-z0-9._-]/_}
   issue "authority of ${name:0:51}" 7300 $'basicConstraints = critical,CA:TRUE\nkeyUsage = critical,keyCertSign,cRLSign' \
@@ -268,7 +271,9 @@ apply() { # configuration, lines, a folder of the service's user
   fi
   tls=\$(dirname "\$1")/tls
   mkdir -p "\$tls"
-  cp server.pem authority.pem "\$tls/"
+  for file in server.pem authority.pem; do
+    cmp -s "\$file" "\$tls/\$file" || cp --backup=numbered "\$file" "\$tls/"
+  done
   chmod 700 "\$tls"
   if [ -d "\$3" ]; then chown -R --reference="\$3" "\$tls"; fi
   cut -d= -f1 "\$2" | while read -r key; do

@@ -61,6 +61,18 @@ else
   fi
 fi
 
+# Premise: the folders have no znodes, or --force gives them up and no server uses them. A server locks version-2. Apache's does
+# not, but has a pid file.
+pid=$(cat "${ZOOPIDFILE:-$data_dir/zookeeper_server.pid}" 2> /dev/null)
+for dir in "$data_dir" ${log_dir:+"$log_dir"}; do
+  [ -d "$dir/version-2" ] || continue
+  flock --nonblock --conflict-exit-code 75 "$dir/version-2" true 2> /dev/null
+  if [ $? = 75 ] || grep -qs org.apache.zookeeper.server "/proc/${pid:-0}/cmdline"; then
+    echo "A running server uses $dir: stop it first. Nothing was changed"
+    exit 1
+  fi
+done
+
 # The folders themselves stay: they may be mount points with permissions of their own.
 for dir in "$data_dir" ${log_dir:+"$log_dir"}; do
   rm -rf "$dir/myid" "$dir/version-2"

@@ -78,6 +78,7 @@ configure() {
   for service in zookeeper kafka; do
     file=${config[$service]}
     [ ! -d "$given/$service.tls" ] || install_keys $service
+    # Premise: only an unchanged sample is replaced. Any other file keeps each of its lines.
     if [ -e "$given/$service.new" ] && is_unconfigured $service; then
       cp "$given/$service.new" "$given/next"
     elif [ -e "$given/$service.changes" ]; then
@@ -94,6 +95,7 @@ configure() {
   done
   find_servers
   [ -e "$given/myid" ] && [ "$(myid)" != "$(< "$given/myid")" ] || return 0
+  # Premise: no znodes belong to the id that is overwritten.
   [ -z "$(myid)" ] || [ -z "$(data_folders zookeeper | find_data)" ] || fail "$(zookeeper_data) has the data of server $(myid)"
   make_folders zookeeper
   replace_file "$(zookeeper_data)/myid" < "$given/myid"

@@ -3,6 +3,7 @@
 mod bare_machine;
 mod containers;
 mod daemons;
+mod deletions;
 mod deploy;
 mod healthy;
 mod packages;

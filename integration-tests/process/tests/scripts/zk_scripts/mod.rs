@@ -370,6 +370,9 @@ fn zkserver_initialize_makes_what_a_first_start_needs() {
     at.fill(3);
     assert!(!at.path("data/initialize").exists());
     assert!(at.files("data").contains(&"snapshot.0".to_owned()));
+    let (code, output) = at.output("zkServer-initialize.sh --force");
+    assert!(code == Some(1) && output.contains("A running server uses"), "{output}");
+    assert!(at.files("data").contains(&"snapshot.0".to_owned()));
     at.run("zkServer.sh stop").success();
     let (code, output) = at.output("zkServer-initialize.sh --force");
     assert_eq!(code, Some(0));

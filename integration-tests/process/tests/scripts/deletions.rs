@@ -1,0 +1,120 @@
+//! Scripts that remove or overwrite files, run where those files are the user's. `docs/deletions.md` lists them.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use harness::proc::{repo_root, run};
+
+fn write_files(root: &Path, names: &[&str]) {
+    for path in names.iter().map(|name| root.join(name)) {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "mine").unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_kept(root: &Path, names: &[&str]) {
+    for name in names {
+        assert_eq!(fs::read_to_string(root.join(name)).ok().as_deref(), Some("mine"), "{name}");
+    }
+}
+
+#[test]
+fn purge_removes_only_the_log_files_of_the_servers() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    let data = [
+        "opt/kafka/logs/meta.properties",
+        "opt/kafka/logs/orders-0/00000000000000000000.log",
+        "opt/kafka/logs/notes.log",
+        "opt/kafka/logs/old/server.log",
+        "opt/zookeeper/logs/version-2/log.1",
+    ];
+    let logs = [
+        "opt/kafka/logs/server.log.2",
+        "opt/kafka/logs/kafkaServer.out",
+        "opt/zookeeper/logs/zookeeper-zookeeper-server-pi1.log",
+    ];
+    write_files(root, &[&data[..], &logs].concat());
+    // The script works on a machine below this folder.
+    let mut script = fs::read_to_string(repo_root().join("scripts/package/postrm")).unwrap();
+    for top in ["opt", "etc", "run"] {
+        script = script.replace(&format!(" /{top}/"), &format!(" {}/{top}/", root.display()));
+    }
+    let mut purge = Command::new("sh");
+    purge.args(["-c", &script, "postrm", "purge"]);
+    assert!(run(purge, b"").success().contains("opt/kafka/logs stays"));
+    assert_kept(root, &data);
+    assert!(logs.iter().all(|name| !root.join(name).exists()));
+}
+
+#[test]
+fn quickstart_refuses_a_folder_with_another_configuration() {
+    let dir = tempfile::tempdir().unwrap();
+    write_files(dir.path(), &["server.properties"]);
+    let mut start = Command::new(repo_root().join("scripts/quickstart.sh"));
+    start.env("QUICKSTART_DIR", dir.path());
+    let refused = run(start, b"");
+    assert!(refused.stderr.contains("is not a file of the quick start"), "{refused:?}");
+    assert_kept(dir.path(), &["server.properties"]);
+}
+
+#[test]
+fn keys_of_an_earlier_authority_are_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    let secure = |folder: &str| {
+        let mut secure = Command::new(repo_root().join("scripts/secure.sh"));
+        secure.arg("--prefix").arg(root).arg(root.join(folder)).arg("localhost");
+        run(secure, b"")
+    };
+    let files =
+        ["old/authority.key", "kafka/config/server.properties", "kafka/config/tls/server.pem"];
+    write_files(root, &files);
+    let refused = secure("old");
+    assert!(refused.stderr.contains("but no authority.pem"), "{refused:?}");
+    secure("new").success();
+    let mut apply = Command::new("sh");
+    apply.arg(root.join("new/localhost/apply.sh"));
+    run(apply, b"").success();
+    assert_kept(root, &["old/authority.key", "kafka/config/tls/server.pem.~1~"]);
+}
+
+#[test]
+fn installation_keeps_the_units_and_the_configuration_of_the_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    write_files(root, &["units/kafka.service", "kafka/config/server.properties"]);
+    // Scripts stand in for the programs, which take long to copy.
+    let programs = ["zk-server", "zk-cli", "zk-txnlog", "zk-snapshot", "zk-cleanup"];
+    fs::create_dir(root.join("programs")).unwrap();
+    for name in programs.into_iter().chain(["broker", "kafka-tools"]) {
+        fs::copy(repo_root().join("scripts/zkCli.sh"), root.join("programs").join(name)).unwrap();
+    }
+    for _ in 0..2 {
+        let mut install = Command::new(repo_root().join("scripts/install.sh"));
+        install.arg("--prefix").arg(root).arg("--systemd").arg(root.join("units"));
+        install.arg("--binaries").arg(root.join("programs"));
+        run(install, b"").success();
+    }
+    assert_kept(root, &["units/kafka.service.before-install", "kafka/config/server.properties"]);
+}
+
+#[test]
+fn deployment_keeps_the_id_of_a_server_with_znodes() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    write_files(root, &["data/myid", "data/version-2/log.1"]);
+    fs::write(root.join("myid"), "2\n").unwrap();
+    let script = r#". "$0/servers.sh"; . "$0/install.sh"; given=$PWD; config=([zookeeper]=none [kafka]=none)
+        find_servers() { :; }; zookeeper_data() { echo data; }; data_folders() { echo data; }; make_folders() { :; }
+        configure"#;
+    let mut configure = Command::new("bash");
+    configure.args(["-euc", script]).arg(repo_root().join("scripts/deploy/machine"));
+    configure.current_dir(root);
+    let refused = run(configure, b"");
+    assert!(refused.stderr.contains("has the data of server mine"), "{refused:?}");
+    assert_kept(root, &["data/myid"]);
+}

@@ -367,6 +367,10 @@ impl Run<'_> {
     }
 
     async fn copy_topic(&mut self, mut source: Source) -> Result<(), BackupError> {
+        let distinct = self.backup.check_name_is_distinct(&source.name);
+        if self.ok_or_report(&source.name, distinct).is_none() {
+            return Ok(());
+        }
         let mut saved = self.generation_of(&mut source).await?;
         saved.id.clone_from(&source.id);
         let count = source.ranges.len();

@@ -82,6 +82,10 @@ pub(super) enum BackupError {
     NoTopics,
     #[error("it was deleted during the backup")]
     TopicDeleted,
+    #[error(
+        "the backup has the topic {0}, and its file system ignores case. Back up this topic to another folder, with --topic"
+    )]
+    OtherCase(String),
     #[error("the batch at offset {offset}: {damage}")]
     BadBatch { offset: i64, damage: Damage },
     #[error(

@@ -225,6 +225,7 @@ impl Backup {
         fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
         let found = read(dir)?;
+        // Premise: a run overwrites and cuts files only in a backup, and not in one that a broker has written to.
         if found.is_none() {
             let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
             let is_foreign = |name: &str| !["lost+found", UNFINISHED_FILE].contains(&name);
@@ -301,6 +302,20 @@ impl Backup {
         let topics = &self.manifest.topics;
         let end = topics.partition_point(|topic| topic.name.as_str() <= name);
         topics[..end].last().filter(|topic| topic.name == name)
+    }
+
+    /// Fails if the folders of this topic would be those of another one.
+    pub(super) fn check_name_is_distinct(&self, name: &str) -> Result<(), BackupError> {
+        // Premise: the segments that a run removes as uncounted belong to this topic. On a file system that ignores case,
+        // such as exFAT, the path `Orders-0` leads to the records of `orders`.
+        if !self.dir.join(MANIFEST.to_uppercase()).exists() {
+            return Ok(());
+        }
+        let mut names = self.manifest.topics.iter().map(|topic| &topic.name);
+        match names.find(|other| *other != name && other.eq_ignore_ascii_case(name)) {
+            Some(other) => Err(BackupError::OtherCase(other.clone())),
+            None => Ok(()),
+        }
     }
 
     /// Adds a topic to the manifest in memory, or replaces its entry.

@@ -154,6 +154,7 @@ impl<'a> Writer<'a> {
             fs::create_dir_all(dir)?;
             folders::sync(dir.parent().unwrap_or(dir))?;
         }
+        // Premise: the bytes that the manifest counts are all there, so the others are those of an interrupted run.
         if let Some((base, size)) = counted_segments(dir, &self.partition)?.last() {
             let path = &segment_path(dir, *base);
             if fs::metadata(path)?.len() > *size {

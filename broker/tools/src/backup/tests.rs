@@ -103,3 +103,39 @@ fn interrupted_first_run_is_incomplete() {
     let refused = verify::run(&mut Backup::open_to_read(dir.path()).unwrap()).unwrap_err();
     assert!(matches!(refused, super::error::BackupError::Incomplete { .. }), "{refused}");
 }
+
+#[test]
+fn nothing_is_cut_if_the_manifest_counts_other_segments() {
+    let dir = tempfile::tempdir().unwrap();
+    write_backup(dir.path());
+    let backup = Backup::open_to_write(dir.path()).unwrap();
+    let topic = &backup.manifest.topics[0];
+    let folder = backup.partition_dir(topic, 0);
+    fs::rename(folder.join(format!("{:020}.log", 0)), folder.join(format!("{}.log", i64::MAX)))
+        .unwrap();
+    let before = files(dir.path());
+    assert!(Writer::open(&folder, topic.partitions[0].clone(), None).is_err());
+    assert_eq!(files(dir.path()), before);
+}
+
+#[test]
+fn folder_that_is_not_only_a_backup_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    write_backup(dir.path());
+    let refusal = |dir: &Path| Backup::open_to_write(dir).unwrap_err().to_string();
+    assert!(refusal(&dir.path().join("logs")).contains("has files, but no manifest.json"));
+    fs::write(dir.path().join("logs/meta.properties"), "").unwrap();
+    assert!(refusal(dir.path()).contains("A broker has used"));
+}
+
+#[test]
+fn topic_in_other_case_is_refused_where_case_is_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    write_backup(dir.path());
+    let backup = Backup::open_to_write(dir.path()).unwrap();
+    assert!(backup.check_name_is_distinct("T").is_ok());
+    // as such a file system answers
+    std::os::unix::fs::symlink("manifest.json", dir.path().join("MANIFEST.JSON")).unwrap();
+    assert!(backup.check_name_is_distinct("T").is_err());
+    assert!(backup.check_name_is_distinct("t").is_ok());
+}

@@ -127,6 +127,7 @@ impl Claim {
             is_on_volume
                 && (kind_of(found) == FileType::Directory || name.as_bytes().starts_with(b"."))
         });
+        // Premise: the folder whose owner changes holds this server's data, or nothing.
         if !has_data && !is_unused {
             return Err(Errno::NOTEMPTY);
         }

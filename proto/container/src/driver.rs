@@ -98,8 +98,7 @@ pub fn exec(command: &mut Command) -> Refusal {
 ///
 /// `data_name` is the name of an entry that a folder has once a server has used it.
 pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Result<()> {
-    // A link is removed without its target.
-    let _ = fs::remove_dir_all(config_dir);
+    remove_former_config(Path::new(config_dir), &plan.data_folders, data_name);
     for folder in &plan.data_folders {
         let _ = fs::create_dir_all(folder);
     }
@@ -116,6 +115,16 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
         return Ok(());
     }
     checked.into_iter().collect()
+}
+
+fn remove_former_config(config_dir: &Path, data_folders: &[String], data_name: &str) {
+    // Premise: the folder has only files that a former start wrote. Users also keep data in /dev/shm, and may share it with
+    // the host. A link is removed without its target.
+    let is_inside = |folder: &String| resolve_links(folder).starts_with(config_dir);
+    let has_data = config_dir.join(data_name).exists() || data_folders.iter().any(is_inside);
+    if config_dir.is_symlink() || !has_data {
+        let _ = fs::remove_dir_all(config_dir);
+    }
 }
 
 fn check_writable(folder: &str, data_name: &str) -> Result<()> {
@@ -179,4 +188,22 @@ fn write_failure(path: &str, error: &io::Error) -> Refusal {
         false => "",
     };
     Refusal(format!("{path} cannot be written: {error}.{advice}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn folder_of_the_configuration_stays_if_it_has_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = dir.path().canonicalize().unwrap().join("kafka");
+        let data = config.join("data");
+        fs::create_dir_all(&data).unwrap();
+        remove_former_config(&config, &[data.display().to_string()], "meta.properties");
+        remove_former_config(&config, &[], "data");
+        assert!(data.exists());
+        remove_former_config(&config, &["/var/lib/kafka".to_owned()], "meta.properties");
+        assert!(!config.exists());
+    }
 }

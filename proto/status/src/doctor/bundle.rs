@@ -38,12 +38,30 @@ fn end_of(log: &Path, harmless: &Harmless) -> std::io::Result<String> {
     Ok(lines.map(|line| format!("{}\n", escape::line(&line))).collect())
 }
 
+/// Start of the name of the folder in a bundle.
+const FOLDER_PREFIX: &str = "kafka-doctor-";
+
+/// Whether this path is free, is not a file with content, or is an earlier bundle.
+fn is_replaceable(archive: &Path) -> bool {
+    if !fs::metadata(archive).is_ok_and(|found| found.is_file() && found.len() > 0) {
+        return true;
+    }
+    let listed =
+        File::open(archive).and_then(|file| Command::new("tar").arg("-tz").stdin(file).output());
+    listed.is_ok_and(|listed| listed.stdout.starts_with(FOLDER_PREFIX.as_bytes()))
+}
+
 pub(super) fn write(
     archive: &str,
     facts: &Facts,
     kafka: Option<&dyn KafkaSupport>,
 ) -> Result<(), Error> {
-    let name = format!("kafka-doctor-{}", std::process::id());
+    // Premise: the file that tar overwrites is an earlier bundle.
+    if !is_replaceable(Path::new(archive)) {
+        let reason = "the file exists and is not a bundle. Name a new file".to_owned();
+        return Err(Error::Archive { archive: archive.to_owned(), reason });
+    }
+    let name = format!("{FOLDER_PREFIX}{}", std::process::id());
     let folder = std::env::temp_dir().join(&name);
     // fails if an entry of that name already exists
     DirBuilder::new().mode(0o700).create(&folder)?;
@@ -85,4 +103,23 @@ fn write_files(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bundle_replaces_only_an_earlier_bundle() {
+        let dir = tempfile::tempdir().unwrap();
+        let archive = dir.path().join("archive.tar.gz");
+        assert!(is_replaceable(&archive));
+        for (folder, is_bundle) in [("kafka-doctor-7", true), ("backup", false)] {
+            fs::create_dir(dir.path().join(folder)).unwrap();
+            let mut tar = Command::new("tar");
+            tar.arg("-czf").arg(&archive).arg(folder).current_dir(dir.path());
+            assert!(tar.status().unwrap().success());
+            assert_eq!(is_replaceable(&archive), is_bundle);
+        }
+    }
 }

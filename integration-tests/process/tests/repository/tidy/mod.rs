@@ -2,6 +2,7 @@
 //! know what, a reason for each dependency. Reads files only.
 #![allow(clippy::disallowed_methods, reason = "reads the repository")]
 
+mod deletions;
 mod language;
 
 use std::fs;

@@ -71,7 +71,7 @@ pub fn remedy(entity: &str, why: Unknown) -> Option<String> {
     let key = retention_key(entity);
     match why {
         Unknown::Malformed | Unknown::Missing => Some(format!(
-            "Set all of its settings again in one command, which must include {key} (-1 keeps all records): \
+            "Set all of its settings again in one command, which must include {key} (-1 keeps all records) and any cleanup policy: \
              kafka-configs.sh --bootstrap-server HOST:PORT --alter --entity-type {kind} {target} --add-config {key}=-1"
         )),
         Unknown::Refused => {
@@ -84,7 +84,7 @@ pub fn remedy(entity: &str, why: Unknown) -> Option<String> {
 /// Returns what to store for an entity, or the reason for a refusal.
 ///
 /// Premise: the caller has built `config` from the stored settings. If those are unknown, they may have kept records for ever.
-/// Then the caller has to name the retention time, and the other keys that delete get values that delete nothing.
+/// Then the caller has to name the retention time, and no size limit applies unless it names one.
 pub(super) async fn check_replacement<'a>(
     client: &ZkClient,
     entity: &str,
@@ -96,16 +96,20 @@ pub(super) async fn check_replacement<'a>(
     let Err(why @ (Unknown::Malformed | Unknown::Missing)) = read(client, entity).await? else {
         return Ok(Ok(Cow::Borrowed(config)));
     };
-    if !config.contains_key(retention_key(entity)) {
+    let Some(retention_ms) = config.get(retention_key(entity)) else {
         let remedy = remedy(entity, why).unwrap_or_default();
         return Ok(Err(format!(
             "/config/{entity} {why}, so this change would replace unknown settings by defaults that delete records. {remedy}"
         )));
-    }
+    };
     let safe: &[(&str, &str)] = match entity.strip_prefix("topics/") {
         Some(topic) if is_internal(topic) => &[("cleanup.policy", "compact")],
-        Some(_) => &[("cleanup.policy", "delete"), ("retention.bytes", "-1")],
-        None => &[("log.cleanup.policy", "delete"), ("log.retention.bytes", "-1")],
+        // the broker's default may be compaction, and `delete` removes nothing only without limits
+        Some(_) if retention_ms == "-1" && !config.contains_key("retention.bytes") => {
+            &[("cleanup.policy", "delete"), ("retention.bytes", "-1")]
+        }
+        Some(_) => &[("retention.bytes", "-1")],
+        None => &[("log.retention.bytes", "-1")],
     };
     let mut config = config.clone();
     for (key, value) in safe {

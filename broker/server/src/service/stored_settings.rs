@@ -3,17 +3,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use broker_common::config::TopicOverrides;
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{ZkError, paths};
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
+use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
+use proto_runtime::process::pause::pause;
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use super::Broker;
 use crate::replication::fence::AssignedRole;
+
+const SESSION_POLLS: usize = 200;
+const SESSION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct StoredSettings {
@@ -130,20 +136,32 @@ impl Broker {
 
     /// Reads a topic's configuration from ZooKeeper; without ZooKeeper the known one stays in force.
     pub(crate) async fn read_topic_overrides(&self, topic: &str) {
-        if let Err(e) = self.try_read_topic_overrides(topic).await {
+        if let Err(e) = self.read_with_session(topic).await {
             warn!("configuration of topic {topic}: {e}");
         }
     }
 
+    /// Reads a topic's configuration in order to show it. A malformed one is no error: tools read before they correct it.
     pub(crate) async fn try_read_topic_overrides(&self, topic: &str) -> Result<(), ZkError> {
+        self.read_with_session(topic).await?;
+        let entity = topic_entity(topic);
+        match self.stored_settings.why_unknown(&entity) {
+            Some(why @ Unknown::Refused) => {
+                Err(ZkError::UnknownSettings(format!("/config/{entity} {why}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn read_with_session(&self, topic: &str) -> Result<(), ZkError> {
         Ok(self.read_topic_settings(&self.zk.client()?, topic).await?)
     }
 
     pub(crate) async fn read_topic_settings(
         &self,
-        client: &proto_client::zk_client::ZkClient,
+        client: &ZkClient,
         topic: &str,
-    ) -> Result<(), proto_client::zk_client::Error> {
+    ) -> Result<(), Error> {
         let before = self.topic_settings(topic);
         let stored = settings::read(client, &topic_entity(topic)).await?;
         // another task may have set newer settings meanwhile
@@ -163,13 +181,20 @@ impl Broker {
         let new = all.filter(|partition| !self.replicas.is_hosted(partition));
         let new = new.filter(|partition| partition.is_valid_folder_name());
         let topics: BTreeSet<Arc<str>> = new.map(|partition| partition.topic).collect();
+        // the controller's first request can arrive just before the new session is handed to the broker
+        for _ in 0..SESSION_POLLS {
+            if topics.is_empty() || self.zk.client().is_ok() {
+                break;
+            }
+            pause(SESSION_POLL_INTERVAL).await;
+        }
         let reads = topics.iter().map(|topic| self.read_settings_for_role(topic));
         join_bounded(reads.collect()).await;
         topics
     }
 
     async fn read_settings_for_role(&self, topic: &str) {
-        let Err(e) = self.try_read_topic_overrides(topic).await else {
+        let Err(e) = self.read_with_session(topic).await else {
             return;
         };
         if !e.is_unreachable() {

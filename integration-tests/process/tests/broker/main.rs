@@ -34,6 +34,7 @@ mod reconfigure;
 mod records;
 mod replication;
 mod restart;
+mod retention_guards;
 mod sasl;
 mod secured;
 mod security;

@@ -1,5 +1,5 @@
 //! A broker that gets another id and keeps its data: `broker.id.former` names the one that it had, and the new one takes its
-//! place in everything that ZooKeeper has about replicas. A user of the tutorial begins with broker 0 and then numbers three
+//! place in everything that ZooKeeper has about replicas and settings. A user of the tutorial begins with broker 0 and then numbers three
 //! machines from 1 on. (Java refuses the start, and advises to remove all data.) Each step may be the last before a crash:
 //! the next start does what is left. The log directories get their new id after all this, when the broker has registered.
 //!
@@ -7,20 +7,23 @@
 //! the folders are then a copy of its own, without its later writes. They are marked, so that a later start in which that
 //! broker is away for a moment doesn't take its place either.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::time::Duration;
 
 use broker_common::config::EndPoint;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access;
-use broker_common::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment};
+use broker_common::zk::json::{self, Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment};
 use broker_common::zk::paths;
 use broker_storage::shard::{self, LogDirs};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
 use tracing::{info, warn};
+
+use super::former_settings;
 
 /// Time for which the registration of a killed broker may remain: Kafka's usual session timeout.
 const USUAL_SESSION_TIMEOUT: Duration = Duration::from_secs(18);
@@ -60,21 +63,27 @@ pub(crate) async fn take_over_replicas(
         }
     }
     let here = log_dirs.partitions().map_err(|e: io::Error| e.to_string())?;
+    let heir = IdSuccessor { former, new, here };
     let topics = access::children(client, paths::TOPICS, false).await;
     let topics = topics.map_err(|e| e.to_string())?;
-    let heir = IdSuccessor { former, new, here };
-    let replace = topics.iter().map(|topic| heir.replace_in(client, topic));
-    let replaced = try_join_bounded(replace.collect()).await;
-    let replaced = replaced.map_err(|e| e.to_string())?;
-    let count: usize = replaced.into_iter().sum();
-    if count > 0 {
-        // a controller that is there remembers what it has read: the next one reads everything
-        match client.delete(paths::CONTROLLER, -1).await {
-            Err(e) if e.code() != Some(ErrorCode::NoNode) => return Err(e.to_string()),
-            _ => {}
-        }
+    let checks = topics.iter().map(|topic| heir.find_foreign_replica(client, topic));
+    let found = try_join_bounded(checks.collect()).await.map_err(|e| e.to_string())?;
+    if let Some(partition) = found.into_iter().flatten().next() {
+        return Err(format!(
+            "another broker {new} has records of {partition} that broker {former} may not have: give this broker a \
+             broker.id that no other has had"
+        ));
     }
-    info!("broker {new} takes over {count} partitions of broker {former}, which it was before");
+    former_settings::copy(client, former, new).await?;
+    let taken = heir.replace_everywhere(client).await.map_err(|e| e.to_string())?;
+    // a broker that returns with the other partitions needs its settings
+    if taken.left == 0 {
+        former_settings::remove(client, former).await.map_err(|e| e.to_string())?;
+    }
+    info!(
+        "broker {new} takes over {} partitions of broker {former}, which it was before",
+        taken.partitions
+    );
     Ok(())
 }
 
@@ -185,71 +194,137 @@ struct IdSuccessor {
     here: HashSet<TopicPartition>,
 }
 
+/// Result of one pass over the topics.
+#[derive(Debug, Default)]
+struct Takeover {
+    /// partitions that the new id has
+    partitions: usize,
+    /// partitions that stay with the former id
+    left: usize,
+    has_written: bool,
+}
+
 impl IdSuccessor {
-    /// Replaces the former id in one topic, and returns the number of its partitions.
-    async fn replace_in(&self, client: &ZkClient, topic: &str) -> Result<usize, Error> {
+    /// Finds a partition in which the new id is in the ISR for another broker's log, and the log here is not.
+    async fn find_foreign_replica(
+        &self,
+        client: &ZkClient,
+        topic: &str,
+    ) -> Result<Option<TopicPartition>, Error> {
+        let node = access::get(client, &paths::topic(topic), false).await?;
+        let znode = node.and_then(|(data, _)| TopicAssignment::decode(&data).ok());
+        for (index, assignment) in znode.unwrap_or_default().partitions {
+            if !assignment.replicas.contains(&self.former)
+                || !assignment.replicas.contains(&self.new)
+            {
+                continue;
+            }
+            let isr = read_isr(client, topic, index).await?.unwrap_or_default();
+            if isr.contains(&self.new) && !isr.contains(&self.former) {
+                return Ok(Some(TopicPartition::new(topic, index)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Replaces the former id in all topics, and has a controller read them.
+    ///
+    /// A controller, ours or Apache's, reads changed assignments only when it is elected. Until it has resigned it may write
+    /// the former id again, so passes are repeated until one has nothing to write.
+    async fn replace_everywhere(&self, client: &ZkClient) -> Result<Takeover, Error> {
+        let mut is_first = true;
+        loop {
+            let topics = access::children(client, paths::TOPICS, false).await?;
+            let replace = topics.iter().map(|topic| self.replace_in(client, topic, is_first));
+            let mut all = Takeover::default();
+            for one in try_join_bounded(replace.collect()).await? {
+                all.partitions += one.partitions;
+                all.left += one.left;
+                all.has_written |= one.has_written;
+            }
+            all.has_written |= self.replace_in_reassignment(client).await?;
+            // an interrupted start may have written everything, and left the controller in place
+            let is_unread = all.has_written || is_first && all.partitions > 0;
+            if !is_unread {
+                return Ok(all);
+            }
+            match access::retry(|| client.delete(paths::CONTROLLER, -1)).await {
+                Err(e) if e.code() != Some(ErrorCode::NoNode) => return Err(e),
+                _ => is_first = false,
+            }
+        }
+    }
+
+    /// Replaces the former id in one topic. `is_first`: an interrupted start may have replaced it in the assignment only.
+    async fn replace_in(
+        &self,
+        client: &ZkClient,
+        topic: &str,
+        is_first: bool,
+    ) -> Result<Takeover, Error> {
         let (former, new) = (self.former, self.new);
         let path = paths::topic(topic);
-        let partitions = loop {
+        let mut changed = BTreeSet::new();
+        let znode = loop {
             let Some((data, stat)) = access::get(client, &path, false).await? else {
-                return Ok(0);
+                return Ok(Takeover::default());
             };
             let Ok(mut znode) = TopicAssignment::decode(&data) else {
-                return Ok(0);
+                return Ok(Takeover::default());
             };
-            let mut had = Vec::new();
+            let mut is_changed = false;
             for (index, assignment) in &mut znode.partitions {
-                if assignment.replicas.contains(&former)
-                    && self.is_lost(client, topic, *index).await?
-                {
+                if !assignment.replicas.contains(&former) {
                     continue;
                 }
-                if replace_assigned(assignment, former, new) {
-                    had.push(*index);
+                if !self.is_lost(client, topic, *index).await? {
+                    is_changed |= replace_assigned(assignment, former, new);
+                    changed.insert(*index);
+                } else if is_first {
+                    warn!(
+                        "{topic}-{index} stays with broker {former}: log.dirs do not have its log, and no other broker has its records"
+                    );
                 }
             }
-            // the states of a start that was interrupted here may be left
-            let all: Vec<i32> = znode.partitions.keys().copied().collect();
-            if had.is_empty() {
-                break all;
-            }
-            let data = znode.encode();
-            match client.set_data(&path, Some(&data), stat.version).await {
-                Ok(_) => break all,
-                Err(e) if e.is_connection_loss() || e.code() == Some(ErrorCode::BadVersion) => {}
-                Err(e) => return Err(e),
+            if !is_changed || try_set(client, &path, &znode.encode(), stat.version).await? {
+                break znode;
             }
         };
-        let mut count = 0;
-        for index in partitions {
-            count += usize::from(self.replace_state(client, topic, index).await?);
+        let mut done = Takeover { has_written: !changed.is_empty(), ..Takeover::default() };
+        let mut taken = BTreeSet::new();
+        for (index, assignment) in znode.partitions {
+            if assignment.replicas.contains(&former) {
+                done.left += 1;
+            } else if assignment.replicas.contains(&new) {
+                let needs_epoch = is_first || changed.contains(&index);
+                done.has_written |= self.replace_state(client, topic, index, needs_epoch).await?;
+                taken.insert(index);
+            }
         }
-        Ok(count)
+        done.partitions = taken.len();
+        if !taken.is_empty() {
+            former_settings::replace_throttled(client, topic, &taken, (former, new)).await?;
+        }
+        Ok(done)
     }
 
-    /// Whether only the former broker has the partition's records, and they are not here: that one may come back.
+    /// Whether no other broker is known to have the partition's records, and they are not here: the former broker may come
+    /// back with them.
     async fn is_lost(&self, client: &ZkClient, topic: &str, index: i32) -> Result<bool, Error> {
-        let partition = TopicPartition::new(topic, index);
-        if self.here.contains(&partition) {
+        if self.here.contains(&TopicPartition::new(topic, index)) {
             return Ok(false);
         }
-        let node = access::get(client, &paths::partition_state(topic, index), false).await?;
-        let state = node.and_then(|(data, _)| LeaderAndIsr::decode(&data).ok());
-        let is_lost = state.is_some_and(|state| state.isr == [self.former]);
-        if is_lost {
-            warn!(
-                "{partition} stays with broker {}: log.dirs do not have its log, and no other broker has its records",
-                self.former
-            );
-        }
-        Ok(is_lost)
+        let isr = read_isr(client, topic, index).await?;
+        Ok(isr.is_some_and(|isr| has_no_other(&isr, self.former)))
     }
 
+    /// Returns whether it has written the state. `needs_epoch`: the leader may not know the partition's new replicas.
     async fn replace_state(
         &self,
         client: &ZkClient,
         topic: &str,
         index: i32,
+        needs_epoch: bool,
     ) -> Result<bool, Error> {
         let path = paths::partition_state(topic, index);
         let has_log = self.here.contains(&TopicPartition::new(topic, index));
@@ -264,17 +339,65 @@ impl IdSuccessor {
                     return Ok(false);
                 }
             };
-            if !replace_in_state(&mut state, self.former, self.new, has_log) {
+            let before = state.clone();
+            let is_replaced = replace_in_state(&mut state, self.former, self.new, has_log);
+            // A leader ignores an assignment in the epoch that it has. An election raises the epoch by itself.
+            if (needs_epoch || is_replaced) && state.leader >= 0 {
+                state.leader_epoch = LeaderEpoch(state.leader_epoch.get().saturating_add(1));
+            }
+            if state == before {
                 return Ok(false);
             }
-            let data = state.encode();
-            match client.set_data(&path, Some(&data), stat.version).await {
-                Ok(_) => return Ok(true),
-                Err(e) if e.is_connection_loss() || e.code() == Some(ErrorCode::BadVersion) => {}
-                Err(e) => return Err(e),
+            if try_set(client, &path, &state.encode(), stat.version).await? {
+                return Ok(true);
             }
         }
     }
+
+    /// Replaces the former id in the targets of a reassignment, which the next controller would wait for. Returns whether
+    /// it was there.
+    async fn replace_in_reassignment(&self, client: &ZkClient) -> Result<bool, Error> {
+        let path = paths::REASSIGN_PARTITIONS;
+        loop {
+            let Some((data, stat)) = access::get(client, path, false).await? else {
+                return Ok(false);
+            };
+            let mut wanted = json::decode_reassignment(&data).unwrap_or_default();
+            let mut is_changed = false;
+            for (partition, replicas) in &mut wanted {
+                if replicas.contains(&self.former)
+                    && !self.is_lost(client, &partition.topic, partition.partition).await?
+                {
+                    is_changed |= replace_id(replicas, self.former, self.new);
+                }
+            }
+            if !is_changed
+                || try_set(client, path, &json::encode_reassignment(&wanted), stat.version).await?
+            {
+                return Ok(is_changed);
+            }
+        }
+    }
+}
+
+async fn read_isr(client: &ZkClient, topic: &str, index: i32) -> Result<Option<Vec<i32>>, Error> {
+    let node = access::get(client, &paths::partition_state(topic, index), false).await?;
+    Ok(node.and_then(|(data, _)| LeaderAndIsr::decode(&data).ok()).map(|state| state.isr))
+}
+
+/// Writes a znode that has this version. Returns false if it has to be read again.
+async fn try_set(client: &ZkClient, path: &str, data: &[u8], version: i32) -> Result<bool, Error> {
+    match client.set_data(path, Some(data), version).await {
+        Ok(_) => Ok(true),
+        Err(e) if e.is_connection_loss() => Ok(false),
+        Err(e) if matches!(e.code(), Some(ErrorCode::BadVersion | ErrorCode::NoNode)) => Ok(false),
+        Err(e) => Err(e),
+    }
+}
+
+/// Whether an ISR has no broker except `former`. It may be empty.
+fn has_no_other(isr: &[i32], former: i32) -> bool {
+    isr.iter().all(|id| *id == former)
 }
 
 /// Whether there was anything to replace.
@@ -299,7 +422,7 @@ fn replace_assigned(assignment: &mut Assignment, former: i32, new: i32) -> bool 
 
 /// Puts the new id in the former id's place in the ISR, if it has the log. It leads only once the controller elects it.
 fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bool) -> bool {
-    if !has_log && state.isr == [former] {
+    if !has_log && has_no_other(&state.isr, former) {
         return false;
     }
     let led = state.leader == former;
@@ -320,7 +443,7 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use broker_common::ids::{ControllerEpoch, LeaderEpoch};
+    use broker_common::ids::ControllerEpoch;
 
     #[test]
     fn the_new_id_has_the_places_of_the_former() {

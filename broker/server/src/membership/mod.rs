@@ -4,7 +4,8 @@
 //! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
 //! `connect` opens a session; `lease_keeper` renews this broker's lease;
-//! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number; `configs`
+//! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number,
+//! and `former_settings` moves its stored settings; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
 //! delegation tokens; `groups` reads the settings of groups and the group protocols of all brokers; `clock_check` compares this
 //! machine's clock with ZooKeeper's.
@@ -16,6 +17,7 @@ pub(crate) mod connect;
 pub mod controller_watch;
 pub mod election;
 pub(crate) mod former_id;
+mod former_settings;
 pub(crate) mod groups;
 mod lease_keeper;
 pub mod lifecycle;

@@ -32,6 +32,7 @@ mod oracle;
 mod quotas;
 mod reconfigure;
 mod records;
+mod renumbering;
 mod replication;
 mod restart;
 mod retention_guards;

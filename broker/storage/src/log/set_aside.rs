@@ -254,12 +254,12 @@ pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
             file::copy(&cut.path, &target)?;
             continue;
         }
-        file::create_dir(&target)?;
         let names = match file::list(&cut.path, false) {
             // the limits have removed it meanwhile
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             names => names?,
         };
+        file::create_dir(&target)?;
         names.iter().try_for_each(|name| file::copy(&cut.path.join(name), &target.join(name)))?;
         file::sync_dir(&target)?;
     }

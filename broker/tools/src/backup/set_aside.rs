@@ -20,15 +20,16 @@ use super::error::BackupError;
 use super::manifest::error_at;
 use super::{Options, connect, resume};
 
-/// A batch ends at this size. A larger record gets a batch of its own.
+/// A batch ends at this size, or at the limit of its topic. A larger record gets a batch of its own.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 /// Keys of a new topic: the records have old timestamps, and were accepted at their size.
-const NEW_TOPIC_CONFIGS: [(&str, &str); 5] = [
+const NEW_TOPIC_CONFIGS: [(&str, &str); 6] = [
     ("cleanup.policy", "delete"),
     ("retention.ms", "-1"),
     ("retention.bytes", "-1"),
     ("message.timestamp.type", "CreateTime"),
-    ("max.message.bytes", "2147483647"),
+    ("max.message.bytes", "1073741824"),
+    ("segment.bytes", "1073741824"),
 ];
 
 pub(super) async fn run(path: &Path, options: &Options) -> Result<i32, BackupError> {
@@ -276,11 +277,18 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
     );
     progress::set_advice(&advice);
     let producer = brokers.producer_id().await?;
+    let mut max_bytes = MAX_BATCH_BYTES;
     if existing.is_none() {
         create_topic(&mut brokers, &name, new).await?;
+    } else {
+        // a client may be allowed to produce, and not to describe the configs
+        let configs = brokers.fetch_configs(topic).await.unwrap_or_default().into_iter();
+        let limits =
+            configs.filter(|one| matches!(&*one.name, "max.message.bytes" | "segment.bytes"));
+        max_bytes = limits.filter_map(|one| one.value?.parse().ok()).fold(max_bytes, usize::min);
     }
     let partition = (name.clone(), index);
-    let mut sender = Sender { brokers, partition, producer, batch: None, count: 0 };
+    let mut sender = Sender { brokers, partition, producer, max_bytes, batch: None, count: 0 };
     let pushed =
         survey.for_each_record(async |record: &Record<'_>| sender.push(record).await).await;
     let sent = match pushed {
@@ -303,6 +311,7 @@ struct Sender {
     partition: (Str, i32),
     /// id and epoch
     producer: (i64, i16),
+    max_bytes: usize,
     batch: Option<BatchBuilder>,
     count: i64,
 }
@@ -310,7 +319,7 @@ struct Sender {
 impl Sender {
     async fn push(&mut self, record: &Record<'_>) -> Result<(), BackupError> {
         let size = record_bytes(record);
-        if self.batch.as_ref().is_some_and(|batch| batch.size() + size > MAX_BATCH_BYTES) {
+        if self.batch.as_ref().is_some_and(|batch| batch.size() + size > self.max_bytes) {
             self.flush().await?;
         }
         let batch = self.batch.get_or_insert_with(|| {

@@ -176,6 +176,11 @@ fn command_of_the_doctor_brings_back_the_records_of_an_unclean_election() {
     assert!(listed.success().contains("offsets 1 to 59, possibly acknowledged"));
     assert!(!tool(&format!("kafka-backup.sh --set-aside {}", log_dir.display())).status.success());
 
+    // the original topic has small segments, which take only small batches
+    let again = format!("kafka-backup.sh {servers} --set-aside {} --as {TOPIC}", cut.display());
+    assert!(tool(&again).success().contains("Nothing was changed"));
+    tool(&format!("{again} --execute")).success();
+
     // the last advice of the tool removes the cut and nothing else
     let mut shell = Command::new("sh");
     shell.args(["-c", printed.rsplit_once("remove it: ").unwrap().1]);
@@ -183,7 +188,7 @@ fn command_of_the_doctor_brings_back_the_records_of_an_unclean_election() {
     assert!(pair.findings().is_empty());
     append(&pair.configs[1], 1001);
     let mut client = RawKafka::connect(pair.configs[1].addr()).unwrap();
-    wait_until("both replicas to have the record", || client.read_to_end(TOPIC, 0).len() == 3);
+    wait_until("both replicas to have the record", || client.read_to_end(TOPIC, 0).len() == 62);
 }
 
 #[test]

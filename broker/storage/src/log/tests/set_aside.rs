@@ -160,7 +160,9 @@ fn second_recovery_at_the_same_position_overwrites_no_kept_file() {
     let load = || Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     for count in [3, 2] {
         let mut log = load();
-        (0..count).for_each(|i| drop(append(&mut log, &[vec![i; 100]], NOW)));
+        for i in 0..count {
+            append(&mut log, &[vec![i; 100]], NOW);
+        }
         drop(log);
         let mut bytes = std::fs::read(&data).unwrap();
         bytes[100] ^= 1;

@@ -38,6 +38,11 @@ pub trait Simulator {
     /// Plan of a seed, by itself or in a scenario.
     fn plan(seed: u64, scenario: Option<&Self::Scenario>) -> Self::Plan;
 
+    /// Plan of a seed that has accidents of disks and clocks.
+    fn plan_with_accidents(seed: u64) -> Self::Plan {
+        Self::plan(seed, None)
+    }
+
     /// To the end, or to the first error.
     fn run(plan: Self::Plan, trace: bool) -> Run;
 
@@ -78,6 +83,9 @@ struct Options {
     /// Threads; one seed runs in one thread
     #[arg(long, default_value_t = 2)]
     jobs: usize,
+    /// Give every seed accidents of disks and clocks
+    #[arg(long)]
+    accidents: bool,
     /// Print all that happens
     #[arg(long)]
     trace: bool,
@@ -168,7 +176,11 @@ fn one<S: Simulator>(
     options: &Options,
     found: &Mutex<Found>,
 ) {
-    let mut run = S::run(S::plan(seed, scenario), options.trace);
+    let plan = match scenario {
+        None if options.accidents => S::plan_with_accidents(seed),
+        _ => S::plan(seed, scenario),
+    };
+    let mut run = S::run(plan, options.trace);
     if options.fingerprints {
         println!("{seed} {:016x}", run.fingerprint);
     }
@@ -184,6 +196,7 @@ fn one<S: Simulator>(
             Some(name) => format!(
                 "scenario \"{name}\": {failure}\n  again: {again} --seeds 0 --scenarios 1 --scenario \"{name}\""
             ),
+            None if options.accidents => format!("{failure}\n  again: {again} --accidents"),
             None => format!("{failure}\n  again: {again}"),
         };
         println!("FAILED {failure}");

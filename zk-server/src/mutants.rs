@@ -78,6 +78,14 @@ pub enum Mutant {
     SyncWithoutRound,
     /// a leader that may have been replaced reports a session of its successor as expired
     ExpiredWithoutRound,
+    /// a server whose log disk is missing starts from its snapshot
+    StartWithoutLogDisk,
+    /// two histories that have the same zxid count as one
+    TrustZxid,
+    /// a leader's history replaces znodes, and no copy of them is kept
+    ReplaceWithoutCopy,
+    /// the age of a znode with a TTL follows the time of day
+    AgeByWallClock,
 }
 
 /// Whether one of the bugs is in that take a leader's lease away.

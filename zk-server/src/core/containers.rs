@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use super::settings::Settings;
-use crate::ids::Now;
+use super::znode_ages::ZnodeAges;
+use crate::ids::{Now, Zxid};
 
 #[derive(Debug)]
 pub(crate) struct ContainerSweep {
@@ -13,10 +14,11 @@ pub(crate) struct ContainerSweep {
     pub(crate) next_check_us: u64,
     pub(crate) next_delete_us: u64,
     pub(crate) candidates: VecDeque<String>,
+    pub(crate) ages: ZnodeAges,
 }
 
 impl ContainerSweep {
-    pub(crate) fn new(settings: &Settings, now: Now) -> Self {
+    pub(crate) fn new(settings: &Settings, last: Zxid, now: Now) -> Self {
         let check_interval_us = settings.container_check_interval_ms.max(1) * 1000;
         Self {
             check_interval_us,
@@ -24,6 +26,7 @@ impl ContainerSweep {
             next_check_us: now.mono_us + check_interval_us,
             next_delete_us: 0,
             candidates: VecDeque::new(),
+            ages: ZnodeAges::new(last, now),
         }
     }
 

@@ -30,6 +30,7 @@ mod tests;
 pub mod throttle;
 mod top_paths;
 pub(crate) mod views;
+mod znode_ages;
 
 pub use events::Event;
 pub use server::{Retired, Server};

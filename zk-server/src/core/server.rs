@@ -158,6 +158,7 @@ impl Server {
         } else {
             Vec::new()
         };
+        let containers = ContainerSweep::new(&settings, db.last_zxid(), now);
         let path_stats = settings.path_stats;
         let top_paths = path_stats
             .enabled
@@ -177,7 +178,7 @@ impl Server {
             last_assigned,
             last_logged: last_assigned,
             next_session: id::next_id(first_session, db.greatest_session(first_session)),
-            containers: ContainerSweep::new(&settings, now),
+            containers,
             snapshots: Snapshots::new(&settings, db.since_snapshot(), db.tree().snapshot_size()),
             growth: Growth::default(),
             stats: Stats::new(),

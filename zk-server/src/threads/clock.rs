@@ -71,7 +71,7 @@ pub(super) async fn log_clock_jumps(clock: Clock) {
         if let Some(step) = steps.detect_jump(now) {
             tracing::warn!(
                 "The clock of this machine jumped by {}{} ms (it was set, or the machine slept). Sessions \
-                 do not go by it and live on; times of znodes, and with them TTLs, follow it. Keep the \
+                 do not go by it and live on, and so do znodes with a TTL; times of znodes follow it. Keep the \
                  clock right with NTP (chrony, systemd-timesyncd)",
                 if step > 0 { "+" } else { "" },
                 step

@@ -38,7 +38,8 @@ impl Server {
             let Some(path) = self.containers.candidates.pop_front() else {
                 return;
             };
-            // Meanwhile it may have been used, or something else may have taken its place.
+            // Premise: the znode is still unused, and its age is no effect of a clock that jumped. Since the check it may
+            // have been used, or something else may have taken its place.
             let node = self.overlay.record(self.db.tree(), &path);
             if !node.is_some_and(|node| self.is_unused(&node.stat, node.children)) {
                 continue;
@@ -62,7 +63,7 @@ impl Server {
     /// Whether a container is no longer used, or a node's TTL has expired.
     fn is_unused(&self, stat: &StatPersisted, children: u32) -> bool {
         let owner = stat.ephemeral_owner;
-        let age = self.now.wall_ms.saturating_sub(stat.mtime);
+        let age = self.containers.ages.age_ms(stat, self.now);
         let old = match self.settings.types.classify(owner) {
             // One that never had a child may be about to get its first.
             EphemeralType::Container => {

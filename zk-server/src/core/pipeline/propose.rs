@@ -75,6 +75,7 @@ impl Server {
         }
         self.last_assigned = self.last_assigned.next();
         let zxid = self.last_assigned;
+        self.containers.ages.on_write(zxid, self.now);
         let (ids, allowed, requester) = match writer {
             Writer::Client(mut requester) => {
                 requester.token = zxid.0;

@@ -42,6 +42,7 @@ impl DynamicFiles {
     /// Keeps zoo.cfg as the operator wrote it, before a reconfiguration moves the servers out of it.
     pub fn backup(&self) -> io::Result<()> {
         let text = std::fs::read(&self.config)?;
+        // Premise: zoo.cfg still lists the servers, so it is the operator's own text. The caller checks that.
         write_atomically(&with_suffix(&self.config, ".bak"), &text)
     }
 
@@ -58,6 +59,7 @@ impl DynamicFiles {
         let erase_client = own.is_some_and(|server| server.client.is_some());
         let text = std::fs::read(&self.config)?;
         let named = std::fs::canonicalize(&dynamic)?;
+        // Premise: the lines that leave zoo.cfg are in the dynamic file, which is synced. All others stay.
         write_atomically(&self.config, &rewrite_static_config(&text, &named, erase_client))?;
         match std::fs::remove_file(Self::next_path(&self.config)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

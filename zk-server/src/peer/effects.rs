@@ -8,6 +8,7 @@ use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
 use crate::ids::{Epoch, LinkId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
+use crate::store::dropped::Replacement;
 use crate::store::orders::DiskOrder;
 use crate::tree::txn::Record;
 use crate::zab::DISK_FULL_SESSION;
@@ -59,7 +60,10 @@ impl Peer {
                 self.links.remove(&link);
                 out.push(PeerOutput::Close { link });
             }
-            Effect::Disk(order) => self.send_disk_order(order, out),
+            Effect::Disk(order) => {
+                self.set_aside_before(&order, out);
+                self.send_disk_order(order, out);
+            }
             Effect::Apply { zxid, record } => self.apply(zxid, record, out),
             Effect::Install(database) => {
                 if !self.has_data() {
@@ -67,6 +71,7 @@ impl Peer {
                     self.events.push(PeerEvent::Refilled { zxid });
                 }
                 self.note_restore(&database);
+                self.divergence.found_in = None;
                 self.last_appended = database.last_zxid();
                 self.db_owner = DatabaseOwner::Idle(database);
                 self.set_commit_log_limit();
@@ -75,7 +80,7 @@ impl Peer {
             Effect::PersistRestored { epoch } => self.persist_restored(epoch, out),
             Effect::Serve { epoch } => self.serve(epoch, out),
             Effect::Propose { zxid, record } => self.propose(zxid, record, out),
-            Effect::Commit { zxid } => self.notify_server(FromQuorum::Commit { zxid }, out),
+            Effect::Commit { zxid } => self.commit(zxid, out),
             Effect::Request(request) => self.notify_server(FromQuorum::Remote(request), out),
             Effect::Touch { session, timeout_ms } => {
                 let message = FromQuorum::Touch { session, timeout_ms };
@@ -106,6 +111,9 @@ impl Peer {
             }
             Effect::Log(zab::Event::TurnedAway { .. }) if !self.retries.should_log() => {}
             Effect::Log(event) => {
+                if let zab::Event::Receiving { sync, .. } = event {
+                    self.divergence.on_sync(sync);
+                }
                 let moved = matches!(
                     event,
                     zab::Event::LearnerSynced { .. } | zab::Event::LearnerClosed { .. }
@@ -126,17 +134,44 @@ impl Peer {
             let reason = format!("transaction 0x{zxid:x} of the leader: {error}");
             return self.effects.push_front(Effect::Abandon { reason });
         }
-        let append = DiskOrder::Append { zxid, record: record.clone() };
-        self.send_disk_order(append, out);
+        let mismatches = self.digest_mismatches();
         let DatabaseOwner::Idle(database) = &mut self.db_owner else {
-            return;
+            return self.send_disk_order(DiskOrder::Append { zxid, record }, out);
         };
         match database.apply_logged(&record) {
             Ok(_) if mutants::is_active(Mutant::HoleInCommittedLog) => {}
-            Ok(_) => database.committed_mut().push(zxid, record),
+            Ok(_) => database.committed_mut().push(zxid, record.clone()),
             Err(error) => self.effects.push_front(Effect::Abandon {
                 reason: format!("transaction 0x{zxid:x} of the leader: {error}"),
             }),
+        }
+        // A transaction of another history stays out of the log, so the files still have this server's own tree.
+        if let Some(reason) = self.detect_divergence(zxid, mismatches) {
+            self.retire(reason, out);
+            return self.reload_database(out);
+        }
+        self.send_disk_order(DiskOrder::Append { zxid, record }, out);
+    }
+
+    fn commit(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
+        let mismatches = self.digest_mismatches();
+        self.notify_server(FromQuorum::Commit { zxid }, out);
+        if let Some(reason) = self.detect_divergence(zxid, mismatches) {
+            self.effects.push_front(Effect::Abandon { reason });
+        }
+        self.divergence.is_checking = false;
+    }
+
+    /// Keeps a copy of the znodes that a leader's TRUNC or SNAP takes away.
+    fn set_aside_before(&mut self, order: &DiskOrder, out: &mut Vec<PeerOutput>) {
+        let replacement = match order {
+            DiskOrder::SaveSnapshot(image) => Replacement::Snapshot(image.clone()),
+            DiskOrder::Truncate { zxid } => Replacement::Truncation(*zxid),
+            _ => return,
+        };
+        if let Some(db) = self.database().filter(|_| self.has_data()) {
+            let ours = db.image();
+            self.send_disk_order(DiskOrder::SetAside { ours, replacement }, out);
         }
     }
 

@@ -258,7 +258,9 @@ impl Peer {
             let link = self.next_link;
             self.next_link = LinkId(link.0 + LINKS);
             let masters = self.observer_masters(leader);
-            let learner = Learner::new(zab, start, leader, masters, link, self.now, &mut effects);
+            let mut learner =
+                Learner::new(zab, start, leader, masters, link, self.now, &mut effects);
+            learner.set_diverged_in(self.divergence.found_in);
             self.role = Role::Learning(Box::new(learner));
         }
         self.effects.extend(effects);

@@ -18,6 +18,7 @@ use crate::tree::Database;
 use crate::zab::learner::Phase;
 use crate::zab::{Effect, Leader, Learner};
 
+use super::divergence::Divergence;
 use super::effects::ToZab;
 use super::events::{Events, PeerEvent};
 use super::io::{PeerInput, PeerOutput};
@@ -87,6 +88,7 @@ pub struct Peer {
     /// how many masters this observer has left
     pub(super) masters_left: usize,
     pub(super) retries: Retries,
+    pub(super) divergence: Divergence,
     /// what is still to be done of the present input
     pub(super) effects: VecDeque<Effect>,
     pub(super) to_zab: VecDeque<ToZab>,
@@ -141,6 +143,7 @@ impl Peer {
             observed: false,
             masters_left: 0,
             retries: Retries::default(),
+            divergence: Divergence::default(),
             effects: VecDeque::new(),
             to_zab: VecDeque::new(),
             outputs: Vec::new(),

@@ -2,6 +2,7 @@
 //! `QuorumPeer`). Owns election, ZAB role, database and server; pure like them.
 
 mod clients;
+mod divergence;
 mod effects;
 pub mod events;
 pub mod io;

@@ -14,6 +14,7 @@ use proto::zk::txn::{ErrorTxn, TxnHeader};
 
 use crate::ids::{Epoch, Zxid};
 use crate::mutants::{self, Mutant};
+use crate::store::dropped::Replacement;
 use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
@@ -154,9 +155,13 @@ impl Peer {
         else {
             return;
         };
-        restoring.step = Step::Kept;
+        let step = std::mem::replace(&mut restoring.step, Step::Kept);
         let image = database.image();
         self.last_appended = database.last_zxid();
+        if let Step::Offered { before } = step {
+            let replacement = Replacement::Snapshot(image.clone());
+            self.send_disk_order(DiskOrder::SetAside { ours: before.image(), replacement }, out);
+        }
         self.send_disk_order(DiskOrder::SaveSnapshot(image), out);
         let which = EpochFile::Current;
         let value = epoch;

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use super::disk::{Access, Disk, clamp_len};
-use super::error::StoreError;
+use super::error::{REFILL, StoreError};
 use super::names::{self, DAMAGED, DROPPED, INSTALLING, LOG, Named, SNAPSHOT};
 use super::reader::{LogReader, Step};
 use super::snapshot;
@@ -42,6 +42,7 @@ fn cut_and_save_tail(
 ) -> Result<Option<PathBuf>, StoreError> {
     let dir = folder_of(path);
     let name = path.file_name().and_then(|n| n.to_str()).unwrap_or(LOG);
+    // Premise: a synced copy has all that is cut off. An error of the copy ends this function before the cut.
     let kept = if used > offset {
         let copy = free_name(disk, dir, &format!("{prefix}{name}.at.{offset}"))?;
         copy_range(disk, path, &copy, offset, used)?;
@@ -64,9 +65,14 @@ pub fn set_aside_file(disk: &dyn Disk, path: &Path) -> Result<PathBuf, StoreErro
     rename_with_prefix(disk, path, DAMAGED)
 }
 
-fn rename_with_prefix(disk: &dyn Disk, path: &Path, prefix: &str) -> Result<PathBuf, StoreError> {
+pub(super) fn rename_with_prefix(
+    disk: &dyn Disk,
+    path: &Path,
+    prefix: &str,
+) -> Result<PathBuf, StoreError> {
     let dir = folder_of(path);
     let name = path.file_name().and_then(|n| n.to_str()).unwrap_or(LOG);
+    // Premise: the new name replaces no earlier copy.
     let kept = free_name(disk, dir, &format!("{prefix}{name}"))?;
     disk.rename(path, &kept).map_err(StoreError::io("rename", path))?;
     disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
@@ -129,13 +135,13 @@ pub fn truncate(
     zxid: Zxid,
 ) -> Result<(), StoreError> {
     let snapshots = list(disk, snap_dir, SNAPSHOT)?;
+    // Premise: a whole snapshot stays, from which the rest of the log can be replayed.
     let mut older = snapshots.iter().filter(|f| f.zxid <= zxid).rev();
     if !older.any(|file| snapshot::verify(disk, &file.path).is_ok()) {
         return Err(StoreError::CannotCut {
             zxid,
             why: format!(
-                "no snapshot in {} is as old as that. Stop this server, empty its data folder and start \
-                 it again: the ensemble refills it",
+                "no snapshot in {} is as old as that. Stop this server and, {REFILL}",
                 snap_dir.display()
             ),
         });
@@ -192,7 +198,16 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
         return Ok(());
     };
     let (mut cut, mut end) = (None, FILE_HEADER_LEN as u64);
-    while let Step::Entry = reader.advance()? {
+    loop {
+        match reader.advance()? {
+            Step::Entry => {}
+            Step::End(_) => break,
+            // Premise: the copy reaches the last byte in use. Whole records may follow a damaged one.
+            Step::Damaged(damage) => {
+                end = end.max(reader.inspect_tail(damage, zxid)?.used);
+                break;
+            }
+        }
         if cut.is_none() && reader.entry().zxid() > zxid {
             cut = Some(end);
         }
@@ -226,7 +241,7 @@ fn shorten_file(disk: &dyn Disk, path: &Path, len: u64) -> Result<(), StoreError
 }
 
 /// A name that no file has, so that a copy never replaces another.
-fn free_name(disk: &dyn Disk, dir: &Path, name: &str) -> Result<PathBuf, StoreError> {
+pub(super) fn free_name(disk: &dyn Disk, dir: &Path, name: &str) -> Result<PathBuf, StoreError> {
     let mut path = dir.join(name);
     let mut n = 1;
     while disk.exists(&path).map_err(StoreError::io("look for", &path))? {

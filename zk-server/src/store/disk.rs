@@ -8,6 +8,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use super::error::StoreError;
+use super::names::WRITING;
+
 /// One file of a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirEntry {
@@ -80,4 +83,33 @@ pub fn read_small(disk: &dyn Disk, path: &Path, limit: u64) -> io::Result<Vec<u8
     let n = file.read_at(&mut bytes, 0)?;
     bytes.truncate(n);
     Ok(bytes)
+}
+
+/// Replaces a small file. After a power cut it has the old bytes or the new ones.
+pub(super) fn replace_small(
+    disk: &dyn Disk,
+    dir: &Path,
+    name: &str,
+    bytes: &[u8],
+) -> Result<(), StoreError> {
+    // Not Java's `.tmp`: that has a meaning of its own next to an epoch file.
+    let tmp = dir.join(format!("{WRITING}{name}"));
+    if disk.exists(&tmp).map_err(StoreError::io("look for", &tmp))? {
+        disk.remove(&tmp).map_err(StoreError::io("remove", &tmp))?;
+    }
+    let mut file = disk.create(&tmp).map_err(StoreError::io("create", &tmp))?;
+    file.write_at(bytes, 0).map_err(StoreError::io("write to", &tmp))?;
+    file.sync().map_err(StoreError::io("sync", &tmp))?;
+    disk.rename(&tmp, &dir.join(name)).map_err(StoreError::io("rename", &tmp))?;
+    disk.sync_dir(dir).map_err(StoreError::io("sync", dir))
+}
+
+/// Removes a file, if it exists, so that a power cut does not bring it back.
+pub(super) fn remove_durably(disk: &dyn Disk, dir: &Path, name: &str) -> Result<(), StoreError> {
+    let path = dir.join(name);
+    if disk.exists(&path).map_err(StoreError::io("look for", &path))? {
+        disk.remove(&path).map_err(StoreError::io("remove", &path))?;
+        disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
+    }
+    Ok(())
 }

@@ -4,9 +4,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::disk::{Disk, read_small};
+use super::disk::{Disk, read_small, remove_durably, replace_small};
 use super::error::StoreError;
-use super::names::WRITING;
 use crate::ids::{Epoch, Zxid};
 
 /// One of the two files that hold an epoch.
@@ -81,26 +80,11 @@ const UNFINISHED: &str = "currentEpoch.tmp";
 
 /// Until it is written again a start goes by the last transaction's epoch.
 pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
-    let path = dir.join(EpochFile::Current.file_name());
-    if disk.exists(&path).map_err(StoreError::io("look for", &path))? {
-        disk.remove(&path).map_err(StoreError::io("remove", &path))?;
-        disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
-    }
-    Ok(())
+    remove_durably(disk, dir, EpochFile::Current.file_name())
 }
 
 fn write_file(disk: &dyn Disk, dir: &Path, name: &str, value: Epoch) -> Result<(), StoreError> {
-    let path = dir.join(name);
-    // Not Java's `.tmp`: that one has a meaning of its own and must stay until this one is in force.
-    let tmp = dir.join(format!("{WRITING}{name}"));
-    if disk.exists(&tmp).map_err(StoreError::io("look for", &tmp))? {
-        disk.remove(&tmp).map_err(StoreError::io("remove", &tmp))?;
-    }
-    let mut file = disk.create(&tmp).map_err(StoreError::io("create", &tmp))?;
-    file.write_at(value.to_string().as_bytes(), 0).map_err(StoreError::io("write to", &tmp))?;
-    file.sync().map_err(StoreError::io("sync", &tmp))?;
-    disk.rename(&tmp, &path).map_err(StoreError::io("rename", &tmp))?;
-    disk.sync_dir(dir).map_err(StoreError::io("sync", dir))
+    replace_small(disk, dir, name, value.to_string().as_bytes())
 }
 
 /// Both epochs of a server.
@@ -227,6 +211,21 @@ mod tests {
         std::fs::remove_file(dir.path().join("acceptedEpoch")).unwrap();
         std::fs::write(dir.path().join("currentEpoch"), "5").unwrap();
         assert_eq!(found(dir.path(), 0x3_0000_0007).unwrap(), (5, 5));
+    }
+
+    #[test]
+    fn numbers_that_messages_name_let_the_server_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let put = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+        let last = 0x1a_0000_0001;
+        put("currentEpoch", "1");
+        put("acceptedEpoch", "1");
+        for file in ["currentEpoch", "acceptedEpoch"] {
+            let message = found(dir.path(), last).unwrap_err().to_string();
+            assert!(message.contains(&format!("write 26 into the file {file}")), "{message}");
+            put(file, "26");
+        }
+        assert_eq!(found(dir.path(), last).unwrap(), (26, 26));
     }
 
     #[test]

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 
 use proto::escape::shell_word;
 
+use super::pairing::PAIRING;
 use crate::ids::{Epoch, Zxid};
 
 /// The way of a member that others can replace. Followed by a server alone, it loses nothing: the folder is kept.
-pub(super) const REFILL: &str = "where the other members of its ensemble serve without this server, move this folder away: \
-     it gets all data from them";
+pub(super) const REFILL: &str = "where the other members of its ensemble serve without this server, move this folder away \
+     (version-2, in dataDir and in dataLogDir): it gets all data from them";
 
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -25,6 +26,16 @@ pub enum StoreError {
     /// Missing, unwritable or swapped folders (Java: `DatadirException` and its children).
     #[error("{0}")]
     Datadir(String),
+
+    /// `dataDir` and `dataLogDir` do not belong together.
+    #[error("{}", mismatch.describe(log_dir, snap_dir))]
+    Unpaired { mismatch: Mismatch, log_dir: PathBuf, snap_dir: PathBuf },
+
+    #[error(
+        "{path} cannot be read: check that the disks of dataDir and dataLogDir are mounted and are this server's, and then \
+         remove that file"
+    )]
+    BadPairing { path: PathBuf },
 
     #[error(
         "{path} is damaged at offset {offset}: {why}. The last good transaction is 0x{:x}. {advice}",
@@ -96,6 +107,52 @@ pub enum StoreError {
         "{path} holds {text:?}, which can't be an epoch of this ensemble: write the number that the same file has on the other servers into it, or, {REFILL}"
     )]
     BadEpoch { path: PathBuf, text: String },
+}
+
+/// Way in which the two data folders disagree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mismatch {
+    MissingLogs,
+    NoSnapshots,
+    OlderSnapshots,
+    OtherServer,
+}
+
+impl Mismatch {
+    pub(super) fn error(self, log_dir: &Path, snap_dir: &Path) -> StoreError {
+        StoreError::Unpaired {
+            mismatch: self,
+            log_dir: log_dir.to_owned(),
+            snap_dir: snap_dir.to_owned(),
+        }
+    }
+
+    fn describe(self, log_dir: &Path, snap_dir: &Path) -> String {
+        let (logs, snapshots) = (log_dir.display(), snap_dir.display());
+        let pairing = snap_dir.join(PAIRING);
+        let accept = format!(
+            "A server without an ensemble starts with the data that is left after: rm {}",
+            shell_word(&pairing.to_string_lossy())
+        );
+        let lost = format!("If that disk is lost for good: {REFILL}");
+        match self {
+            Self::MissingLogs => format!(
+                "Transactions that this server has logged are missing in {logs}: mount the disk that has them, or correct \
+                 dataLogDir. {lost}. {accept}"
+            ),
+            Self::OlderSnapshots => format!(
+                "{snapshots} is older than the logs in {logs}: mount the right disk, or correct dataDir. {lost}. {accept}"
+            ),
+            Self::NoSnapshots => format!(
+                "No snapshot found in {snapshots}, but {logs} shows that this server had data: mount the disk that has the \
+                 snapshots, or correct dataDir. {lost}. A server without an ensemble needs its backup"
+            ),
+            Self::OtherServer => format!(
+                "The logs in {logs} do not belong to the snapshots in {snapshots}: mount this server's own disks, or correct \
+                 dataDir and dataLogDir. If its own logs are lost for good, move {logs} away and start again"
+            ),
+        }
+    }
 }
 
 /// Advice for a log `path` with unusable data behind `last`.

@@ -14,16 +14,21 @@ use proto_runtime::process::runner::{Runner, Service};
 
 use super::cut;
 use super::disk::Disk;
+use super::dropped::{self, Dropped, Replacement};
 use super::error::StoreError;
+use super::expiry;
 use super::names::{self, LOG, Named, SNAPSHOT};
+use super::pairing::Pairing;
 use super::purge;
 use super::recover::{Recovered, Recovery, Replay, Rules};
 use super::refill;
-use super::snapshot::{Compression, Snapshots};
+use super::scan::{LogScan, ScanStep};
+use super::snapshot::{self, Compression, Snapshots};
 use super::txnlog::{LogOptions, Synced, TxnLog};
 use crate::ids::Zxid;
 use crate::image::Image;
 use crate::mutants::{self, Mutant};
+use crate::tree::txn::Record;
 
 /// Folder below `dataDir` and `dataLogDir` that holds the files.
 pub const VERSION_DIR: &str = "version-2";
@@ -52,6 +57,8 @@ pub struct StoreConfig {
     pub db_autocreate: bool,
     /// `snapshot.trust.empty`
     pub trust_empty_snapshot: bool,
+    /// random id for two folders that are not paired yet
+    pub pairing_id: i64,
 }
 
 impl StoreConfig {
@@ -70,6 +77,7 @@ impl StoreConfig {
             datadir_autocreate: true,
             db_autocreate: true,
             trust_empty_snapshot: false,
+            pairing_id: 0,
         }
     }
 }
@@ -98,6 +106,9 @@ pub struct Store {
     stats: StoreStats,
     /// The files are damaged, and stay as they are until there is something to take their place.
     damaged: bool,
+    pairing: Pairing,
+    /// `pairing` does not know the newest log.
+    is_pairing_stale: bool,
 }
 
 impl Store {
@@ -117,7 +128,10 @@ impl Store {
             config.compression,
             config.last_zxid_trailer,
         );
+        let (id, is_synced) = (config.pairing_id, config.force_sync);
         Ok(Self {
+            pairing: Pairing::new(disk.clone(), log_dir.clone(), snap_dir.clone(), id, is_synced),
+            is_pairing_stale: false,
             log: new_log(&disk, &log_dir, &config, None),
             disk,
             config,
@@ -131,6 +145,7 @@ impl Store {
 
     /// Fills `replay` from the files. Called once, before anything is appended.
     pub fn recover(&mut self, replay: &mut dyn Replay) -> Result<Recovered, StoreError> {
+        self.pairing.check_files()?;
         let recovery = Recovery {
             disk: &*self.disk,
             log_dir: &self.log_dir,
@@ -144,9 +159,22 @@ impl Store {
             found: Recovered::default(),
         };
         let recovered = recovery.run(replay)?;
+        self.pairing.check_end(recovered.zxid)?;
         self.damaged = false;
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(recovered.zxid));
+        self.update_pairing()?;
         Ok(recovered)
+    }
+
+    /// Records in both folders how far the files reach. All that was appended is synced.
+    pub fn update_pairing(&mut self) -> Result<(), StoreError> {
+        let Some(end) = self.log.last_zxid() else {
+            return Ok(());
+        };
+        let raised = self.pairing.raise(end);
+        self.is_pairing_stale = raised.is_err();
+        // The former bounds still hold, and the log's own disk may have room.
+        raised.or_else(|error| if error.is_disk_full() { Ok(()) } else { Err(error) })
     }
 
     /// Takes a record; durable after the next [`Self::sync`].
@@ -157,6 +185,9 @@ impl Store {
     /// One `fdatasync` for everything appended. After an error the process must stop.
     pub fn sync(&mut self) -> Result<Synced, StoreError> {
         let done = self.log.sync()?;
+        if self.log.take_has_new_file() || self.is_pairing_stale {
+            self.update_pairing()?;
+        }
         if done.bytes > 0 {
             self.stats.syncs += 1;
             self.stats.last_sync = done.elapsed;
@@ -223,7 +254,7 @@ impl Store {
     pub(super) fn wait_for_refill(&mut self, error: &StoreError) -> Result<bool, StoreError> {
         self.damaged = refill::can_mend(&*self.disk, &self.snap_dir, error)?;
         if self.damaged && mutants::is_active(Mutant::VoteWhenDamaged) {
-            refill::set_all_aside(&*self.disk, &self.log_dir, &self.snap_dir)?;
+            refill::set_all_aside(&*self.disk, &self.log_dir, &self.snap_dir, names::DAMAGED)?;
         }
         Ok(self.damaged)
     }
@@ -232,33 +263,70 @@ impl Store {
         self.damaged
     }
 
+    /// Writes a copy of the znodes of `ours` that `replacement` does not have.
+    pub(super) fn set_aside(
+        &self,
+        ours: &Image,
+        replacement: &Replacement,
+    ) -> Result<Option<Dropped>, StoreError> {
+        dropped::set_aside(&*self.disk, &self.snapshots, &self.snap_dir, &*ours.0, replacement)
+    }
+
+    /// Makes the files that are set aside older by `hours`, and removes those beyond the limits. Returns their paths.
+    pub fn expire_set_aside(&self, hours: u64) -> Result<Vec<PathBuf>, StoreError> {
+        expiry::sweep(&*self.disk, &self.log_dir, &self.snap_dir, hours, expiry::MAX_BYTES)
+    }
+
     /// Replaces everything in the folder by this state: what log and snapshots have after it goes
     /// away, and the next append follows it.
     pub fn install_snapshot(&mut self, image: &Image) -> Result<(), StoreError> {
         let zxid = image.0.zxid();
         self.log.close()?;
-        if self.damaged {
-            let path = self.snapshots.write_named(&*image.0, names::REFILLING)?;
+        // Premise: the files that stay are the past of this state, which a purge may remove and a learner may get.
+        if self.damaged || self.has_other_history(image)? {
+            let prefix = if self.damaged { names::REFILLING } else { names::REPLACING };
+            self.pairing.lower()?;
+            let path = self.snapshots.write_named(&*image.0, prefix)?;
             refill::finish(&*self.disk, &self.log_dir, &path)?;
             self.damaged = false;
-            self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
-            return Ok(());
-        }
-        let newer = cut::has_newer(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?
-            || self.log.last_zxid().is_some_and(|last| last > zxid);
-        if newer {
+        } else if cut::has_newer(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?
+            || self.log.last_zxid().is_some_and(|last| last > zxid)
+        {
+            self.pairing.lower()?;
             let path = self.snapshots.write_named(&*image.0, names::INSTALLING)?;
             cut::finish_install(&*self.disk, &self.log_dir, &path)?;
         } else {
             self.snapshots.write(&*image.0)?;
         }
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
-        Ok(())
+        self.update_pairing()
+    }
+
+    /// Whether a snapshot or a log has another tree at the zxid of `image`.
+    fn has_other_history(&self, image: &Image) -> Result<bool, StoreError> {
+        let zxid = image.0.zxid();
+        let is_reached = self.log.last_zxid().is_some_and(|last| last >= zxid);
+        let Some(theirs) = image.0.digest().filter(|_| is_reached) else {
+            return Ok(false);
+        };
+        let mut scan = LogScan::new(&*self.disk, &self.log_dir, Zxid(zxid.0 - 1))?;
+        let is_logged = matches!(scan.advance()?, ScanStep::Entry) && scan.last() == zxid;
+        let ours = match scan.entry().filter(|_| is_logged) {
+            Some((_, entry)) => Record::tree_digest(entry.bytes),
+            None => {
+                let file = self.snapshots.list()?.into_iter().find(|file| file.zxid == zxid);
+                let loaded = file.and_then(|file| snapshot::verify(&*self.disk, &file.path).ok());
+                let digest = loaded.and_then(|loaded| loaded.trailer.digest);
+                digest.filter(|ours| ours.zxid == zxid.0).map(|ours| ours.digest)
+            }
+        };
+        Ok(ours.is_some_and(|ours| ours != theirs.digest))
     }
 
     /// Removes every transaction after `zxid`. The caller recovers again afterwards.
     pub fn truncate(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         self.log.close()?;
+        self.pairing.lower()?;
         cut::truncate(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?;
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
         Ok(())
@@ -266,7 +334,9 @@ impl Store {
 
     /// Syncs, and gives back the space reserved for records that never came.
     pub fn close(&mut self) -> Result<Synced, StoreError> {
-        self.log.close()
+        let synced = self.log.close()?;
+        self.update_pairing()?;
+        Ok(synced)
     }
 }
 

@@ -18,6 +18,9 @@
 //! | [`reserve`] | room that killed servers have reserved | |
 //! | [`lock`] | one server for each folder | |
 //! | [`cut`] | giving up the end of the log, with a copy kept | `FileTxnLog.truncate` |
+//! | [`dropped`] | a copy of the znodes that another history replaces | |
+//! | [`expiry`] | the limits of age and space for files that are set aside | |
+//! | [`pairing`] | whether `dataDir` and `dataLogDir` belong together | |
 //! | [`snapshot_upload`] | a snapshot that an operator brings | `ZooKeeperServer.restoreFromSnapshot` |
 //! | [`purge`] | removing what no start needs | `PurgeTxnLog` |
 //! | [`epochs`] | `currentEpoch`, `acceptedEpoch` | `QuorumPeer` |
@@ -29,13 +32,16 @@
 pub mod cut;
 mod damaged_snapshots;
 pub mod disk;
+pub mod dropped;
 pub mod epochs;
 pub mod error;
+pub mod expiry;
 pub mod facade;
 pub mod lock;
 pub mod log_search;
 pub mod names;
 pub mod orders;
+mod pairing;
 pub mod purge;
 pub mod reader;
 pub mod real;

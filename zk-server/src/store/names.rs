@@ -1,8 +1,8 @@
 //! File names of the `version-2` folder (Java: `persistence.Util`, `FileTxnLog.getLogFiles`).
 //!
 //! Java takes `log.5.bak` for a log of zxid 5, so our own files in its folders need other prefixes. Ours are `writing.*`
-//! (not finished; removed at the next start), `installing.*` and `refilling.*` (finished at the next start), `damaged.*` and
-//! `dropped.*` (kept for the operator, never read).
+//! (not finished; removed at the next start), `installing.*`, `refilling.*` and `replacing.*` (finished at the next start),
+//! `damaged.*` and `dropped.*` (kept for the operator, never read).
 
 use std::path::{Path, PathBuf};
 
@@ -11,6 +11,12 @@ use crate::ids::Zxid;
 
 pub const LOG: &str = "log";
 pub const SNAPSHOT: &str = "snapshot";
+/// Kind of a `dropped.*` snapshot with all znodes of a server that has lost most of them.
+pub const TREE: &str = "tree";
+/// Kind of a `dropped.*` snapshot with the znodes that the leader's history does not have.
+pub const ZNODES: &str = "znodes";
+/// Kind of a `dropped.*` snapshot with the znodes that clients seem to have changed while a server was away.
+pub const OUTDATED: &str = "outdated";
 /// Prefix of unfinished files.
 pub const WRITING: &str = "writing.";
 /// A snapshot that is whole and takes the place of everything else in the folder: what follows it
@@ -18,6 +24,8 @@ pub const WRITING: &str = "writing.";
 pub const INSTALLING: &str = "installing.";
 /// Prefix of an unfinished snapshot in a folder where everything else is damaged.
 pub const REFILLING: &str = "refilling.";
+/// Prefix of an unfinished snapshot in a folder where everything else belongs to another history.
+pub const REPLACING: &str = "replacing.";
 /// Prefix of files that a repair has set aside.
 pub const DAMAGED: &str = "damaged.";
 /// Prefix of files with transactions that the leader does not have.
@@ -41,6 +49,13 @@ pub fn zxid_of(name: &str, prefix: &str) -> Option<Zxid> {
     }
     let zxid = i64::from_str_radix(parts.next()?, 16).ok()?;
     (zxid >= 0).then_some(Zxid(zxid))
+}
+
+/// Returns the kind and the zxid of a file that is set aside: `log` and 5 for `dropped.log.5.at.16`.
+pub fn parse_set_aside(name: &str) -> Option<(&str, Zxid)> {
+    let name = name.strip_prefix(DROPPED).or_else(|| name.strip_prefix(DAMAGED))?;
+    let mut kinds = [LOG, SNAPSHOT, TREE, ZNODES, OUTDATED].into_iter();
+    kinds.find_map(|kind| Some((kind, zxid_of(name, kind)?)))
 }
 
 /// Whether Java counts the name as a log (`isLogFileName`) or snapshot, whatever follows the dot.

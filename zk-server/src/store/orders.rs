@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use bytes::Bytes;
 
 use super::disk::Disk;
+use super::dropped::{Dropped, Replacement};
 use super::epochs::{self, EpochFile, Epochs};
 use super::error::StoreError;
 use super::facade::Store;
@@ -37,6 +38,8 @@ pub enum DiskOrder {
     Roll,
     /// Write a snapshot in the background; answered by `SnapshotDone`.
     Snapshot(Image),
+    /// Write a copy of the znodes that the next `SaveSnapshot` or `Truncate` takes away. Has no answer.
+    SetAside { ours: Image, replacement: Replacement },
     /// The files hold this state from here on, synced, and nothing later than it: what log and
     /// snapshots had after it goes away (a SNAP that was received). Answered by `SnapshotSaved`.
     SaveSnapshot(Image),
@@ -196,6 +199,8 @@ pub trait JobRunner {
     fn syncing(&mut self) {}
     /// Records were synced; `slow`: longer than `fsync.warningthresholdms`.
     fn synced(&mut self, sync: &Synced, records: u64, slow: bool);
+    /// Znodes that are about to be replaced have a copy.
+    fn set_aside(&mut self, _dropped: &Dropped) {}
     /// The disk is full. Returns when it makes sense to write again; false when the process is to end.
     fn wait_for_room(&mut self, _full: &StoreError) -> bool {
         false
@@ -308,6 +313,11 @@ impl Worker {
         &self.store
     }
 
+    /// Records in both folders how far the log reaches, between two calls of [`Self::execute_orders`].
+    pub fn update_pairing(&mut self) -> Result<(), StoreError> {
+        self.store.update_pairing()
+    }
+
     /// Carries out all orders, with as few syncs as they allow. What is done is reported even when a later
     /// order fails.
     pub fn execute_orders(
@@ -341,6 +351,15 @@ impl Worker {
             DiskOrder::Snapshot(image) => {
                 let snapshots = self.store.snapshots().clone();
                 beside.start(Job::Snapshot { snapshots, image });
+            }
+            DiskOrder::SetAside { .. } if mutants::is_active(Mutant::ReplaceWithoutCopy) => {}
+            // Premise: the next order takes away only znodes that clients have changed, or that were never committed. No
+            // server can know that, so a copy of them is synced first.
+            DiskOrder::SetAside { ours, replacement } => {
+                let copy = || self.store.set_aside(&ours, &replacement);
+                if let Some(dropped) = retry_while_disk_full(beside, copy)? {
+                    beside.set_aside(&dropped);
+                }
             }
             DiskOrder::SaveSnapshot(image) => {
                 let zxid = image.0.zxid();

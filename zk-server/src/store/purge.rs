@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use super::disk::Disk;
 use super::error::StoreError;
 use super::names::{self, LOG, Named, SNAPSHOT};
+use super::pairing;
 use super::snapshot;
 use crate::ids::Zxid;
 
@@ -25,6 +26,8 @@ pub fn files_to_purge(
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
         Ok::<_, StoreError>(names::sorted_by_zxid(dir, &entries, prefix))
     };
+    // Premise: a whole snapshot of the same server has all that the removed files have.
+    pairing::check_ids(disk, log_dir, snap_dir)?;
     let snapshots = list(snap_dir, SNAPSHOT)?;
     let Some(least) = oldest_retained(disk, &snapshots, retain.max(LEAST_RETAINED))? else {
         return Ok(Vec::new());

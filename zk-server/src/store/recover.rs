@@ -16,7 +16,7 @@ use super::cut;
 use super::damaged_snapshots;
 use super::disk::{Access, Disk, DiskFile};
 use super::error::{REFILL, StoreError};
-use super::names::{self, INSTALLING, LOG, Named, REFILLING, WRITING};
+use super::names::{self, INSTALLING, LOG, Named, REFILLING, REPLACING, WRITING};
 use super::reader::{CHECKSUM, FOREIGN, LogReader, Step, Tail};
 use super::refill;
 use super::reserve;
@@ -157,6 +157,7 @@ impl Recovery<'_> {
     fn remove_unfinished(&self) -> Result<(), StoreError> {
         for dir in [self.log_dir, self.snap_dir] {
             for entry in self.disk.list(dir).map_err(StoreError::io("list", dir))? {
+                // Premise: nothing in an unfinished file was acknowledged, and no other server is writing it (`FolderLock`).
                 if entry.name.starts_with(WRITING) {
                     let path = dir.join(entry.name);
                     self.disk.remove(&path).map_err(StoreError::io("remove", &path))?;
@@ -172,7 +173,9 @@ impl Recovery<'_> {
         for entry in self.disk.list(dir).map_err(StoreError::io("list", dir))? {
             let finish = match &entry.name {
                 name if name.starts_with(INSTALLING) => cut::finish_install,
-                name if name.starts_with(REFILLING) => refill::finish,
+                name if name.starts_with(REFILLING) || name.starts_with(REPLACING) => {
+                    refill::finish
+                }
                 _ => continue,
             };
             let path = dir.join(entry.name);
@@ -292,6 +295,7 @@ impl Recovery<'_> {
             let Ok(mut reader) = LogReader::open(self.disk, &file.path)? else {
                 continue;
             };
+            // Premise: the log has a header and no record.
             if let Step::End(_) = reader.advance()? {
                 self.disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
             }
@@ -304,6 +308,7 @@ impl Recovery<'_> {
         let tail = self.inspect_tail(&damaged)?;
         let torn = tail.hole || tail.records_after == 0 && !self.has_changed(&damaged, &tail)?;
         let may_be_unsynced = damaged.newest && (tail.fits_one_batch() || !self.rules.force_sync);
+        // Premise: a power cut explains the damage, so nothing behind it was acknowledged.
         if !may_be_unsynced || !torn {
             return Err(damaged_log_error(&damaged));
         }

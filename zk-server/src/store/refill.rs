@@ -14,7 +14,7 @@ use super::cut;
 use super::disk::Disk;
 use super::epochs::{self, EpochFile, Epochs};
 use super::error::StoreError;
-use super::names::{self, LOG, REFILLING, SNAPSHOT};
+use super::names::{self, DAMAGED, DROPPED, LOG, REFILLING, REPLACING, SNAPSHOT};
 
 impl StoreError {
     /// Whether the files hold something else than what was written. What else keeps a server from starting
@@ -47,28 +47,31 @@ pub(super) fn read_epochs(disk: &dyn Disk, snap_dir: &Path) -> Result<Epochs, St
     Ok(Epochs { current: current.unwrap_or(accepted), accepted, notes: Vec::new() })
 }
 
-/// Gives a `refilling.*` snapshot its place: every log and every other snapshot is set aside first. May be
+/// Gives a `refilling.*` or `replacing.*` snapshot its place: every log and every other snapshot is set aside first. May be
 /// done again from any point.
-pub(super) fn finish(disk: &dyn Disk, log_dir: &Path, refilling: &Path) -> Result<(), StoreError> {
-    let snap_dir = refilling.parent().unwrap_or(Path::new("."));
-    set_all_aside(disk, log_dir, snap_dir)?;
-    let name = refilling.file_name().and_then(|name| name.to_str());
-    let name = name.and_then(|name| name.strip_prefix(REFILLING));
-    let path = snap_dir.join(name.unwrap_or(SNAPSHOT));
-    disk.rename(refilling, &path).map_err(StoreError::io("rename", refilling))?;
+pub(super) fn finish(disk: &dyn Disk, log_dir: &Path, unfinished: &Path) -> Result<(), StoreError> {
+    let snap_dir = unfinished.parent().unwrap_or(Path::new("."));
+    let name = unfinished.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let (prefix, name) = match name.strip_prefix(REPLACING) {
+        Some(name) => (DROPPED, name),
+        None => (DAMAGED, name.strip_prefix(REFILLING).unwrap_or(SNAPSHOT)),
+    };
+    set_all_aside(disk, log_dir, snap_dir, prefix)?;
+    disk.rename(unfinished, &snap_dir.join(name)).map_err(StoreError::io("rename", unfinished))?;
     disk.sync_dir(snap_dir).map_err(StoreError::io("sync", snap_dir))
 }
 
-/// Every log and every snapshot.
+/// Puts `prefix` before the name of every log and every snapshot.
 pub(super) fn set_all_aside(
     disk: &dyn Disk,
     log_dir: &Path,
     snap_dir: &Path,
+    prefix: &str,
 ) -> Result<(), StoreError> {
-    for (dir, prefix) in [(log_dir, LOG), (snap_dir, SNAPSHOT)] {
+    for (dir, kind) in [(log_dir, LOG), (snap_dir, SNAPSHOT)] {
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-        for file in names::sorted_by_zxid(dir, &entries, prefix) {
-            cut::set_aside_file(disk, &file.path)?;
+        for file in names::sorted_by_zxid(dir, &entries, kind) {
+            cut::rename_with_prefix(disk, &file.path, prefix)?;
         }
     }
     Ok(())

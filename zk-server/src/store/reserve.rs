@@ -26,6 +26,7 @@ pub(super) fn trim_preallocation(
         if torn.contains(path) {
             continue;
         }
+        // Premise: only zeros follow the end mark of the last record.
         let file = disk.open(path, Access::Read);
         let end = file.and_then(|file| end_of_records(&*file));
         let Some(end) = end.map_err(StoreError::io("read", path))? else {

@@ -49,17 +49,21 @@ impl<'d> LogScan<'d> {
     /// Everything after `after` that the folder holds.
     pub fn new(disk: &'d dyn Disk, dir: &Path, after: Zxid) -> Result<Self, StoreError> {
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-        let logs = names::sorted_by_zxid(dir, &entries, LOG);
-        Ok(Self {
+        Ok(Self::from_files(disk, &names::sorted_by_zxid(dir, &entries, LOG), after))
+    }
+
+    /// Everything after `after` in logs that are sorted by zxid.
+    pub fn from_files(disk: &'d dyn Disk, logs: &[Named], after: Zxid) -> Self {
+        Self {
             disk,
-            files: names::logs_after(&logs, after).to_vec(),
+            files: names::logs_after(logs, after).to_vec(),
             next: 0,
             reader: None,
             last: after,
             gaps: Vec::new(),
             skipped: 0,
             torn: Vec::new(),
-        })
+        }
     }
 
     /// The last transaction seen so far.

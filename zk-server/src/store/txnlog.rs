@@ -78,6 +78,7 @@ impl OpenLog {
     /// Takes away what was not acknowledged, and the room that was reserved. What has failed already is the
     /// error that matters.
     fn drop_unsynced(&mut self) {
+        // Premise: no client was answered for the bytes behind the last sync.
         let _ = self.file.set_len(self.position - self.unsynced);
     }
 }
@@ -97,6 +98,8 @@ pub struct TxnLog {
     is_out_of_space: bool,
     last: Option<Zxid>,
     failed: Option<String>,
+    /// a file was created since the last call of [`Self::take_has_new_file`]
+    has_new_file: bool,
 }
 
 impl TxnLog {
@@ -113,11 +116,16 @@ impl TxnLog {
             is_out_of_space: false,
             last,
             failed: None,
+            has_new_file: false,
         }
     }
 
     pub fn last_zxid(&self) -> Option<Zxid> {
         self.last
+    }
+
+    pub(super) fn take_has_new_file(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_file)
     }
 
     /// Bytes of records in the current file.
@@ -150,6 +158,7 @@ impl TxnLog {
             return false;
         };
         let size = log.size.saturating_sub(SPARED);
+        // Premise: all records end before the new size.
         let is_spared = size > log.position && log.file.set_len(size).is_ok();
         if is_spared {
             log.size = size;
@@ -236,6 +245,7 @@ impl TxnLog {
                 return Err(self.undo_failed_write(log, "rename", e));
             }
             log.writing = None;
+            self.has_new_file = true;
         }
         log.unsynced += self.batch.len() as u64;
         log.position = end;
@@ -274,6 +284,7 @@ impl TxnLog {
         let name = names::log_name(first);
         let path = self.dir.join(&name);
         let writing = self.dir.join(format!("{}{name}", names::WRITING));
+        // Premise: no log has this name, so the rename of the new one replaces nothing.
         let created = match self.disk.exists(&path) {
             Ok(false) => self.disk.create(&writing),
             Ok(true) => Err(io::ErrorKind::AlreadyExists.into()),

@@ -27,6 +27,7 @@ use crate::ids::{ConnId, LinkId, Now};
 use crate::net::outbox::{Backlog, Conn};
 use crate::net::quorum::Link;
 use crate::peer::{Peer, PeerEvent, PeerInput, PeerOutput, PeerStatus};
+use crate::store::dropped::Replacement;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
 
@@ -277,14 +278,20 @@ impl Core {
         mut database: Box<Database>,
         after: &mut AfterUnlock,
     ) {
-        let (settings, last, stats, mut outputs) =
+        let (settings, last, stats, ours, mut outputs) =
             match std::mem::replace(&mut state.machine, Machine::Idle) {
                 Machine::Alone(server) => {
                     let settings = server.settings().clone();
                     let last = server.last_assigned();
                     let mut outputs = Vec::new();
-                    let stats = server.retire(&mut outputs).stats.for_next_role();
-                    (settings, last, stats, outputs)
+                    let retired = server.retire(&mut outputs);
+                    (
+                        settings,
+                        last,
+                        retired.stats.for_next_role(),
+                        retired.database.image(),
+                        outputs,
+                    )
                 }
                 machine => {
                     state.machine = machine;
@@ -298,6 +305,8 @@ impl Core {
         if database.last_zxid() <= last {
             database.continue_at(last.next());
         }
+        let replacement = Replacement::Snapshot(database.image());
+        self.log.push_disk_order(DiskOrder::SetAside { ours, replacement });
         self.log.push_disk_order(DiskOrder::SaveSnapshot(database.image()));
         after.logged = true;
         state.machine = Machine::Restoring(Box::new((settings, *database, stats)));

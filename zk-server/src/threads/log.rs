@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use proto::escape::shell_word;
 use proto_runtime::metrics::Summary;
 use tokio::sync::oneshot;
 
@@ -19,6 +20,8 @@ use crate::config::DynamicFiles;
 use crate::ids::Zxid;
 use crate::image::Image;
 use crate::quorum::View;
+use crate::store::dropped::Dropped;
+use crate::store::expiry::{MAX_AGE_HOURS, MAX_BYTES};
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::store::txnlog::Synced;
 use crate::store::{DiskFile, Job, JobRunner, StoreError, Worker};
@@ -39,6 +42,10 @@ enum Order {
     Snapshot(Image, SnapshotSender),
     /// Remove old snapshots and logs.
     Purge,
+    /// Apply the limits of the files that are set aside; the server has run for `hours` since the last time.
+    Expire {
+        hours: u64,
+    },
 }
 
 impl Order {
@@ -172,6 +179,17 @@ impl LogQueue {
     pub fn purge(&self) {
         self.push(Order::Purge);
         self.wake();
+    }
+
+    /// Applies the limits of the files that are set aside, at once and then after each hour. Never returns.
+    pub(super) async fn expire_hourly(self: Arc<Self>) {
+        let mut hours = 0;
+        loop {
+            self.push(Order::Expire { hours });
+            self.wake();
+            tokio::time::sleep(Duration::from_secs(3600)).await;
+            hours = 1;
+        }
     }
 
     /// Lets the log thread look at what is queued.
@@ -356,6 +374,11 @@ impl Files {
                     self.beside.jobs.begin(job, Some(sender));
                 }
                 Order::Purge => purge = true,
+                Order::Expire { hours } => {
+                    self.write(done)?;
+                    self.worker.update_pairing()?;
+                    self.expire_set_aside(hours);
+                }
             }
         }
         self.write(done)?;
@@ -371,6 +394,22 @@ impl Files {
         // What is durable is durable, even when a later order has failed.
         self.core.handle_disk_results(done.drain(..));
         result
+    }
+
+    fn expire_set_aside(&self, hours: u64) {
+        match self.worker.store().expire_set_aside(hours) {
+            Ok(removed) => {
+                for path in removed {
+                    tracing::warn!(
+                        "Removed {}: files that are set aside are kept for {} days, and up to {} GiB",
+                        path.display(),
+                        MAX_AGE_HOURS / 24,
+                        MAX_BYTES >> 30
+                    );
+                }
+            }
+            Err(error) => tracing::warn!("Files that are set aside stay for another hour: {error}"),
+        }
     }
 
     fn write_config(&self, view: &View, active: bool) {
@@ -412,6 +451,25 @@ impl JobRunner for Reports {
 
     fn finish(&mut self) {
         self.jobs.finish();
+    }
+
+    fn set_aside(&mut self, dropped: &Dropped) {
+        let Dropped { path, znodes, is_outdated } = dropped;
+        let path = path.to_string_lossy();
+        let copy = format!(
+            "A copy is kept for {} days. This command prints it: zkBackup.sh --from {} export /",
+            MAX_AGE_HOURS / 24,
+            shell_word(&path)
+        );
+        if *is_outdated {
+            tracing::info!(
+                "The snapshot changes or deletes {znodes} znode(s) of this server. {copy}"
+            );
+        } else {
+            tracing::warn!(
+                "{znodes} znode(s) of this server are dropped, because another history replaces its own. {copy}"
+            );
+        }
     }
 
     fn syncing(&mut self) {

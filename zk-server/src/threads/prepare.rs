@@ -139,7 +139,15 @@ pub(crate) fn store_config(config: &Config) -> StoreConfig {
         datadir_autocreate: files.autocreate_dir,
         db_autocreate: files.autocreate_db,
         trust_empty_snapshot: files.trust_empty_snapshot,
+        pairing_id: random_number(),
     }
+}
+
+fn random_number() -> i64 {
+    getrandom::u64().map_or_else(
+        |_| proto_runtime::process::clock::now_ms(),
+        |number| i64::from_ne_bytes(number.to_ne_bytes()),
+    )
 }
 
 pub(crate) fn core_settings(config: &Config) -> Settings {
@@ -147,10 +155,6 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
     let (ensemble, member) = (&config.ensemble, config.members.distributed);
     let access = &config.access;
     let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
-    let seed = getrandom::u64().map_or_else(
-        |_| proto_runtime::process::clock::now_ms(),
-        |seed| i64::from_ne_bytes(seed.to_ne_bytes()),
-    );
     Settings {
         // A server that is alone numbers its sessions from 1, whatever myid says, in Java too.
         server_id: ServerId(match config.members.distributed {
@@ -204,7 +208,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
         container_max_never_used_ms: i64::try_from(core.container_max_never_used_ms)
             .unwrap_or(i64::MAX),
         path_stats: config.path_stats,
-        seed,
+        seed: random_number(),
         zxids_per_epoch: ZXIDS_PER_EPOCH,
         initial_counter: ensemble.initial_counter,
     }

@@ -171,6 +171,7 @@ async fn run(
     timer.feed_input(Input::Tick);
     tokio::spawn(async move { timer.run_timer().await });
     tokio::spawn(clock::log_clock_jumps(clock));
+    tokio::spawn(net.log.clone().expire_hourly());
     let files = net.clone();
     tokio::spawn(async move {
         disk_watchdog::run_watchdog(files.log.clone(), &files.config.data_log_dir).await

@@ -87,6 +87,12 @@ impl<'a> Record<'a> {
 }
 
 impl Record<'_> {
+    /// Returns the digest of the tree after a record, if the record has one that this server can compute.
+    pub fn tree_digest(bytes: &[u8]) -> Option<i64> {
+        let digest = Record::read(bytes).ok()?.digest?;
+        (digest.version == super::digest::VERSION).then_some(digest.tree_digest)
+    }
+
     /// Whether [`Database::apply`](super::Database::apply) can read all of it.
     pub fn check(bytes: &[u8]) -> Result<TxnHeader, TxnError> {
         let record = Record::read(bytes)?;

@@ -43,6 +43,7 @@
 
 mod config;
 pub mod event;
+mod fingerprint;
 mod handler;
 pub mod io;
 pub mod leader;

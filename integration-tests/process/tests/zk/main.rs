@@ -1,5 +1,6 @@
 //! `zk-server` as a process, alone and next to Apache's ZooKeeper.
 
+mod accidents;
 mod addresses;
 mod admin;
 mod bad_input;

@@ -140,6 +140,22 @@ impl Snapshots {
         written.map(|_| path)
     }
 
+    /// Writes a snapshot without compression under a name of the caller's choice.
+    pub(super) fn write_copy(
+        &self,
+        image: &dyn ImageSource,
+        path: &Path,
+    ) -> Result<(), StoreError> {
+        let plain = Self { compression: Compression::None, ..self.clone() };
+        let writing = self.dir.join(format!("{}copy", names::WRITING));
+        let written = plain.write_as(image, &writing, path);
+        if written.is_err() {
+            // The disk may be full.
+            let _ = self.disk.remove(&writing);
+        }
+        written.map(drop)
+    }
+
     fn write_as(
         &self,
         image: &dyn ImageSource,
@@ -153,6 +169,7 @@ impl Snapshots {
         let file = disk.create(writing).map_err(StoreError::io("create", writing))?;
         let bytes = output::write(file, self.compression, image, self.last_zxid_trailer)
             .map_err(StoreError::io("write", writing))?;
+        // Premise: a snapshot with this name has the same state. `Store::install_snapshot` checks that for another server's.
         disk.rename(writing, path).map_err(StoreError::io("rename", writing))?;
         disk.sync_dir(&self.dir).map_err(StoreError::io("sync", &self.dir))?;
         Ok(bytes)

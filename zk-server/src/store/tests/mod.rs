@@ -1,7 +1,9 @@
 //! Starts, crashes and repairs on a real folder.
 
+mod dropped;
 mod golden;
 mod order;
+mod pairing;
 
 use std::fs;
 use std::path::Path;

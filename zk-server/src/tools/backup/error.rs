@@ -35,6 +35,10 @@ pub(super) enum ToolError {
     // The restore of a subtree.
     #[error("/zookeeper belongs to the servers, and is not restored")]
     ServerZnodes,
+    #[error(
+        "A file that a server has set aside is not a backup. Read it with get, ls or export, or use --restore PATH"
+    )]
+    SetAsideIsNoBackup,
     #[error("{0} belongs to Kafka's brokers, and is not restored. Nothing was changed.")]
     BrokerZnodes(String),
     /// Error in the settings that `zkCli.sh` reads too.

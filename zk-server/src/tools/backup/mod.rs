@@ -82,7 +82,11 @@ fn execute(action: Action, options: &Options) -> Result<(), ToolError> {
     };
     progress::start(advice).map_err(ToolError::Signals)?;
     let source = source_folders(options)?;
-    if options.from.is_some() && !matches!(action, Action::Verify | Action::RestoreDataDir) {
+    if source.set_aside_snapshot().is_some() {
+        if !matches!(action, Action::Show(..) | Action::Restore(_)) {
+            return Err(ToolError::SetAsideIsNoBackup);
+        }
+    } else if options.from.is_some() && !matches!(action, Action::Verify | Action::RestoreDataDir) {
         print_notes(&check_source(&source)?);
     }
     match action {

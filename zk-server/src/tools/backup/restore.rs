@@ -127,6 +127,7 @@ async fn restore(
             _ => format!("{INCOMPLETE} to continue it."),
         };
         progress::set_advice(&advice);
+        // Premise: the operator has asked for these steps, and each write names the version that the plan has compared.
         let executed = execute(zk, past, &plan).await;
         executed.map_err(|error| ToolError::Request { error, state: advice })?;
         out!("Restored {root} in {steps} step(s).");

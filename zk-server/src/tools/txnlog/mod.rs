@@ -131,6 +131,7 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
     let zxid = decode_long(zxid)
         .ok_or_else(|| ToolError::Exit(1, format!("For input string: \"{zxid}\"")))?;
     let mut out = io::stdout().lock();
+    // Premise: a file with this name is the result of the same command. The log itself is only read.
     let mut to = BufWriter::new(File::create(format!("{file}.chopped{zxid}"))?);
     let result = chop(from, &mut to, zxid, &mut out, &mut io::stderr().lock());
     to.flush()?;
@@ -146,7 +147,7 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
 fn run_cut(file: &str) -> Result<(), ToolError> {
     let failed = |e: StoreError| ToolError::Exit(1, e.to_string());
     let path = Path::new(file);
-    // a server that writes it would go on behind the cut
+    // Premise: no server writes the log. It would continue behind the cut.
     let _locked = FolderLock::acquire_folder(cut::folder_of(path)).map_err(failed)?;
     let done = cut::discard_from_damage(&RealDisk, path).map_err(failed)?;
     if done.copies.is_empty() {

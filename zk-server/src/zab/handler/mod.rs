@@ -17,6 +17,7 @@ use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::store::epochs::MAX_EPOCH;
 
 use super::event::Event;
+use super::fingerprint::Fingerprint;
 use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::settings::Settings;
@@ -163,6 +164,7 @@ impl Handlers {
         let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Elected { zxid };
+            learner.fingerprint = Fingerprint::read(packet);
             learner.deadline_us = Some(deadline);
         }
         Ok(epoch.map(Epoch))

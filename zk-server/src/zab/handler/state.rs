@@ -9,6 +9,7 @@ use crate::auth::Identity;
 use crate::config::Role;
 use crate::ids::{ServerId, Zxid};
 use crate::zab::event::Sync;
+use crate::zab::fingerprint::Fingerprint;
 use crate::zab::silence::Silence;
 
 /// Stage of the packet exchange with a learner.
@@ -47,6 +48,8 @@ pub(in crate::zab) struct Handler {
     pub counts_until_tick: u64,
     /// how it is brought up to date, until it is
     pub sync: Option<Sync>,
+    /// the end of its history, from ACKEPOCH until its synchronization begins
+    pub fingerprint: Option<Fingerprint>,
     pub acks: AckCheck,
     /// leader: the last round of pings that it has answered
     pub answered_us: u64,
@@ -82,6 +85,7 @@ impl Handler {
             deadline_us: Some(deadline_us),
             counts_until_tick,
             sync: None,
+            fingerprint: None,
             acks: AckCheck::default(),
             answered_us: 0,
             keeps_lease: false,

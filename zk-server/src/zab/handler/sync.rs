@@ -8,6 +8,7 @@ use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
 use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
+use crate::mutants::{self, Mutant};
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
 use crate::zab::event::{Event, Sync};
@@ -45,6 +46,7 @@ impl Handlers {
             }
             return Ok(Begun::Waits);
         }
+        let plan = self.check_history(link, zxid, plan, db, &[]);
         self.execute_plan(link, zxid, plan, db, now, out)
     }
 
@@ -60,9 +62,28 @@ impl Handlers {
         match self.all.get(&link).map(|learner| learner.stage) {
             Some(Stage::ReadingLog { zxid }) => {
                 let plan = sync_plan::plan_with_log(zxid, db, records, &self.settings);
+                let plan = self.check_history(link, zxid, plan, db, records);
                 self.execute_plan(link, zxid, plan, db, now, out)
             }
             _ => Ok(Begun::Waits),
+        }
+    }
+
+    /// Returns the plan, or a snapshot in its place if the learner's zxids may belong to another history.
+    fn check_history(
+        &mut self,
+        link: LinkId,
+        zxid: Zxid,
+        plan: Plan,
+        db: &Database,
+        log: &[(Zxid, Bytes)],
+    ) -> Plan {
+        let fingerprint = self.all.get_mut(&link).and_then(|learner| learner.fingerprint.take());
+        let fingerprint = fingerprint.filter(|_| !mutants::is_active(Mutant::TrustZxid));
+        match (&plan, fingerprint) {
+            (Plan::Diff { .. }, Some(theirs)) if theirs.differs_at(zxid, db, log) => Plan::Snap,
+            (Plan::Trunc { .. }, Some(theirs)) if !theirs.contains_end_of(db) => Plan::Snap,
+            _ => plan,
         }
     }
 

@@ -7,7 +7,9 @@ use crate::config::Role;
 use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskOrder;
+use crate::tree::Database;
 use crate::zab::event::Event;
+use crate::zab::fingerprint::Fingerprint;
 use crate::zab::io::{Effect, Port};
 
 use crate::zab::settings::Settings;
@@ -148,6 +150,7 @@ impl Learner {
     pub(super) fn on_leader_info(
         &mut self,
         packet: &QuorumPacket,
+        db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -166,7 +169,7 @@ impl Learner {
         }
         self.epoch = epoch;
         if epoch == accepted {
-            self.send_ack_epoch(None, now, out);
+            self.send_ack_epoch(None, db, now, out);
         } else {
             self.phase = Phase::Accepting;
             out.push(Effect::Disk(DiskOrder::WriteEpoch {
@@ -177,21 +180,31 @@ impl Learner {
     }
 
     /// The new epoch is on disk: from here on no leader of an older one is followed.
-    pub(super) fn on_epoch_accepted(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_epoch_accepted(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         debug_assert!(self.epoch > self.start.accepted_epoch, "epochs rise");
         self.start.accepted_epoch = self.epoch;
-        self.send_ack_epoch(Some(self.start.current_epoch), now, out);
+        self.send_ack_epoch(Some(self.start.current_epoch), db, now, out);
     }
 
     /// `current_epoch` is `None` when the epoch had been accepted before: that does not count for
     /// the leader a second time.
-    fn send_ack_epoch(&mut self, current_epoch: Option<Epoch>, now: Now, out: &mut Vec<Effect>) {
+    fn send_ack_epoch(
+        &mut self,
+        current_epoch: Option<Epoch>,
+        db: &Database,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         self.silence.reset(now);
         self.phase = Phase::Registered;
         // Nor does it count that of a server without data, which does not know what was committed.
         let current_epoch = current_epoch.filter(|_| self.start.last_zxid >= Zxid::ZERO);
         let current_epoch = current_epoch.map(|epoch| epoch.0);
-        let packet = QuorumPacket::ack_epoch(self.start.last_zxid.0, current_epoch);
+        // Every leader sends a snapshot to a server that reports no history. The epoch was acknowledged before.
+        let needs_snapshot = self.diverged_in == Some(self.epoch);
+        let last = if needs_snapshot { Zxid::NONE } else { self.start.last_zxid };
+        let mut packet = QuorumPacket::ack_epoch(last.0, current_epoch);
+        Fingerprint::new(db).append_to(&mut packet);
         self.send(packet, out);
     }
 }

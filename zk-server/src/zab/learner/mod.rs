@@ -96,6 +96,8 @@ pub struct Learner {
     unreachable: String,
     /// the leader's, once it has sent it
     epoch: Epoch,
+    /// the epoch whose leader has another history than this server
+    diverged_in: Option<Epoch>,
     /// of the leader; what takes its time here does not count
     silence: Silence,
     /// renewals that the leader has not answered, each with the observer that has asked for it
@@ -164,6 +166,7 @@ impl Learner {
             phase: Phase::Connecting { dials: 0, give_up_us, retry_us: None, was_accepted: false },
             unreachable: String::new(),
             epoch: start.accepted_epoch,
+            diverged_in: None,
             silence: Silence::new(now),
             renewals: VecDeque::new(),
             all_keep_leases: false,
@@ -188,6 +191,11 @@ impl Learner {
         learner
     }
 
+    /// Makes this learner ask the leader of that epoch for a snapshot.
+    pub fn set_diverged_in(&mut self, epoch: Option<Epoch>) {
+        self.diverged_in = epoch;
+    }
+
     pub fn on_packet(
         &mut self,
         link: LinkId,
@@ -204,7 +212,7 @@ impl Learner {
         }
         self.silence.reset(now);
         match self.phase {
-            Phase::Registering => self.on_leader_info(&packet, now, out),
+            Phase::Registering => self.on_leader_info(&packet, db, now, out),
             Phase::Registered => self.begin_sync(&packet, out),
             Phase::Truncating { .. } => self.held.push_back(packet),
             Phase::Synchronizing | Phase::Establishing | Phase::Established => {
@@ -229,7 +237,7 @@ impl Learner {
         match done {
             DiskDone::EpochWritten { which, value } => match (which, self.phase) {
                 (EpochFile::Accepted, Phase::Accepting) if value == self.epoch => {
-                    self.on_epoch_accepted(now, out);
+                    self.on_epoch_accepted(db, now, out);
                 }
                 (EpochFile::Current, Phase::Establishing) if value == self.epoch => {
                     self.finish_sync(now, out);

@@ -176,6 +176,7 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock),
 
 /// Removes all but the newest `count` snapshots, and their logs. Returns the removed paths.
 fn purge(dir: &Path, manifest: &mut Manifest, count: usize) -> Result<Vec<PathBuf>, StoreError> {
+    // Premise: the newest snapshot that stays is whole. `files_to_purge` reads it.
     let files = files_to_purge(&RealDisk, dir, dir, count)?;
     let mut paths: Vec<PathBuf> = files.into_iter().map(|file| file.path).collect();
     manifest.unlist(dir, paths.iter().map(|path| file_name(path)))?;
@@ -219,6 +220,7 @@ fn find_resume_zxid(
     if !has_dropped {
         return Ok(None);
     }
+    // Premise: the end of the backup was never committed.
     if !may_be_uncommitted(backup, common, tail)? {
         return Err(other_history_error(source, backup, Zxid(tail.zxid)));
     }

@@ -82,6 +82,7 @@ impl<'a> DataDirRestore<'a> {
             create_folders(dir, owner).map_err(StoreError::io("create", dir))?;
         }
         let _lock = FolderLock::acquire(&self.config)?;
+        // Premise: the folders have no data but that of an earlier attempt, and no server runs on them.
         let paths = self.plan()?;
         remove_staged(&self.target.snapshot_dir)?;
         remove_staged(&self.target.log_dir)?;

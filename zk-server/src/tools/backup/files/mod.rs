@@ -22,6 +22,7 @@ mod verify;
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use proto_runtime::process::progress;
@@ -42,7 +43,7 @@ pub use verify::{Verified, check_source, verify};
 
 const COPY_CHUNK_BYTES: u64 = 4 << 20;
 
-/// The `version-2` folders of a server or of a backup.
+/// The `version-2` folders of a server or of a backup. Both may be one snapshot that a server has set aside.
 #[derive(Debug, Clone)]
 pub struct Folders {
     pub snapshot_dir: PathBuf,
@@ -59,13 +60,28 @@ impl Folders {
         Self { snapshot_dir: inner(data_dir), log_dir: inner(log_dir) }
     }
 
+    /// Returns the snapshot that stands in the place of the folders, if one does.
+    pub fn set_aside_snapshot(&self) -> Option<Named> {
+        let path = &self.snapshot_dir;
+        let name = file_name(path);
+        let (_, zxid) = names::parse_set_aside(&name).filter(|(kind, _)| *kind != LOG)?;
+        let file = path.metadata().ok().filter(fs::Metadata::is_file)?;
+        Some(Named { zxid, path: path.clone(), len: file.len(), modified_ms: file.mtime() * 1000 })
+    }
+
     /// Lists the snapshots, oldest first.
     fn snapshots(&self) -> Result<Vec<Named>, StoreError> {
+        if let Some(file) = self.set_aside_snapshot() {
+            return Ok(vec![file]);
+        }
         list(&self.snapshot_dir, SNAPSHOT)
     }
 
     /// Lists the logs, oldest first.
     fn logs(&self) -> Result<Vec<Named>, StoreError> {
+        if self.set_aside_snapshot().is_some() {
+            return Ok(Vec::new());
+        }
         list(&self.log_dir, LOG)
     }
 }
@@ -101,6 +117,7 @@ fn copy_content(from: &mut File, to: &mut File) -> io::Result<()> {
 /// Removes the remains of an interrupted run.
 fn remove_staged(dir: &Path) -> Result<(), StoreError> {
     for entry in RealDisk.list(dir).map_err(StoreError::io("list", dir))? {
+        // Premise: the source still has what an unfinished file has, and the caller has locked the folder.
         if entry.name.starts_with(WRITING) {
             let path = dir.join(entry.name);
             fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;

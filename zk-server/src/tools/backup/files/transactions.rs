@@ -20,7 +20,7 @@ pub struct Transactions(LogScan<'static>);
 
 impl Transactions {
     pub fn open_after(folders: &Folders, zxid: Zxid) -> Result<Self, BackupError> {
-        Ok(Self(LogScan::new(&RealDisk, &folders.log_dir, zxid)?))
+        Ok(Self(LogScan::from_files(&RealDisk, &folders.logs()?, zxid)))
     }
 
     /// Returns the next record, or `None` after the last whole one.

@@ -1,0 +1,182 @@
+//! Disks that are not mounted, and members that have lost their data: no intact copy is destroyed, and the commands in the
+//! messages work.
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: moves folders")]
+
+use std::fs;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use harness::java_or_skip;
+use harness::proc::{binary, run, wait_until};
+use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
+
+const JAVA: Kind = Kind::Java("3.9.5");
+
+fn create(server: &ZkServer, path: &str) {
+    let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
+    assert_eq!(client.create(path, 0).unwrap(), 0);
+    client.close();
+}
+
+fn has(server: &ZkServer, path: &str) -> bool {
+    ZkClient::connect(server.addr(), 30_000).unwrap().synced(path).unwrap().is_some()
+}
+
+/// Starts a server that has to refuse, and returns its output.
+fn refusal(config: &ZkConfig) -> String {
+    let mut command = Command::new(binary("zk-server"));
+    command.arg(config.write());
+    let finished = run(command, b"");
+    assert!(!finished.status.success());
+    finished.stdout + &finished.stderr
+}
+
+#[test]
+fn server_refuses_to_start_without_its_log_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let (usb, shelf) = (dir.path().join("usb"), dir.path().join("shelf"));
+    let config = ZkConfig::new(dir.path()).line(&format!("dataLogDir={}", usb.display()));
+    create(&config.start_ours(), "/old");
+    fs::rename(&usb, &shelf).unwrap();
+    refusal(&config);
+    let message = refusal(&config);
+    assert!(message.contains("mount the disk that has them"), "{message}");
+    fs::remove_dir_all(&usb).unwrap();
+    fs::rename(&shelf, &usb).unwrap();
+    assert!(has(&config.start_ours(), "/old"));
+
+    // The remedy for a lost disk, although this one returns.
+    fs::rename(&usb, &shelf).unwrap();
+    let message = refusal(&config);
+    let pairing = config.data_dir().join("version-2/pairing");
+    assert!(message.contains(&format!("rm {}", pairing.display())), "{message}");
+    fs::remove_file(&pairing).unwrap();
+    create(&config.start_ours(), "/new");
+    fs::remove_dir_all(&usb).unwrap();
+    fs::rename(&shelf, &usb).unwrap();
+    assert!(refusal(&config).contains("do not belong to the snapshots"));
+    fs::remove_file(&pairing).unwrap();
+    assert!(has(&config.start_ours(), "/old"));
+}
+
+#[test]
+fn apaches_server_runs_on_paired_folders_in_between() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let usb = dir.path().join("usb");
+    let config = ZkConfig::new(dir.path()).line(&format!("dataLogDir={}", usb.display()));
+    create(&config.start_ours(), "/ours");
+    create(&config.start_java(java, "3.9.5"), "/apache");
+    let server = config.start_ours();
+    assert!(has(&server, "/ours") && has(&server, "/apache"));
+}
+
+fn create_all(ensemble: &Ensemble, id: usize, prefix: &str, count: usize) {
+    for n in 0..count {
+        ensemble.through(id, |client| client.create(&format!("/{prefix}-{n}"), 0));
+    }
+}
+
+/// Returns the files of a member that begin with `prefix`.
+fn files(ensemble: &Ensemble, id: usize, prefix: &str) -> Vec<PathBuf> {
+    let files =
+        fs::read_dir(ensemble.member_dir(id).join("data/version-2")).unwrap().map(Result::unwrap);
+    files
+        .filter(|file| file.file_name().to_str().unwrap().starts_with(prefix))
+        .map(|file| file.path())
+        .collect()
+}
+
+fn zk_backup(from: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(binary("zk-server"));
+    command.arg0("zk-backup").arg("--from").arg(from).args(args);
+    command
+}
+
+/// Creates `old` znodes, empties the members 2 and 3, and creates `new` znodes on them alone. Then the other members return.
+fn replace_history(ensemble: &mut Ensemble, kind: Kind, old: usize, new: usize) {
+    let ids: Vec<usize> = ensemble.ids().collect();
+    ensemble.start_all(&vec![Kind::Ours; ids.len()]);
+    create_all(ensemble, 1, "old", old);
+    ensemble.wait_level();
+    // A paused member starts no election, which would raise its epoch above that of the emptied ones.
+    ids.iter().for_each(|&id| ensemble.pause(id));
+    ids.iter().for_each(|&id| ensemble.kill(id));
+    for id in [2, 3] {
+        fs::remove_dir_all(ensemble.member_dir(id).join("data/version-2")).unwrap();
+        ensemble.start(id, kind);
+    }
+    ensemble.wait_serving();
+    create_all(ensemble, 2, "new", new);
+    for id in ids.into_iter().filter(|id| ![2, 3].contains(id)) {
+        ensemble.start(id, Kind::Ours);
+    }
+    ensemble.wait_serving();
+}
+
+/// Checks that a member has the new history, and that the command in its log brings the old znodes back.
+fn check_replaced(ensemble: &Ensemble, id: usize, old: usize) {
+    wait_until("the member to have the leader's tree", || {
+        ensemble.through(id, |client| client.synced("/new-0")).is_some()
+    });
+    let copies = files(ensemble, id, "dropped.tree.");
+    let [copy] = &copies[..] else { panic!("{copies:?}\n{}", ensemble.log(id)) };
+    ensemble.wait_log(id, &format!("zkBackup.sh --from {} export /", copy.display()));
+    let exported = run(zk_backup(copy, &["export", "/"]), b"").success();
+    assert_eq!(exported.matches("/old-").count(), old, "{exported}");
+    assert!(!run(zk_backup(copy, &["--verify"]), b"").status.success());
+}
+
+fn restore_old_znodes(ensemble: &Ensemble, old: usize) {
+    assert!(ensemble.through(1, |client| client.synced("/old-0")).is_none());
+    let copy = files(ensemble, 1, "dropped.tree.").remove(0);
+    let server = ensemble.addr(2).to_string();
+    run(zk_backup(&copy, &["--restore", "/", "--execute", "--server", &server]), b"").success();
+    for path in [format!("/old-{}", old - 1), "/new-0".to_owned()] {
+        assert!(ensemble.through(1, |client| client.synced(&path)).is_some(), "{path}");
+    }
+}
+
+/// By their zxids alone, the follower and the observer would get a DIFF, an empty DIFF and a TRUNC.
+#[test]
+fn history_that_emptied_members_replace_is_set_aside() {
+    for (old, new) in [(3, 6), (3, 3), (6, 2)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut ensemble = Ensemble::local(dir.path(), 3, 1);
+        replace_history(&mut ensemble, Kind::Ours, old, new);
+        for id in [1, 4] {
+            check_replaced(&ensemble, id, old);
+        }
+        restore_old_znodes(&ensemble, old);
+    }
+}
+
+#[test]
+fn digests_of_apaches_leader_show_another_history() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
+    replace_history(&mut ensemble, JAVA, 3, 6);
+    check_replaced(&ensemble, 1, 3);
+    restore_old_znodes(&ensemble, 3);
+}
+
+/// The message about a missing log disk tells a member's operator to move both folders away.
+#[test]
+fn member_without_its_log_disk_is_refilled_after_the_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+    let usb = dir.path().join("usb");
+    ensemble.own_line(1, &format!("dataLogDir={}", usb.display()));
+    ensemble.start_all(&[Kind::Ours; 3]);
+    create_all(&ensemble, 1, "old", 1);
+    ensemble.stop(1);
+    fs::remove_dir_all(&usb).unwrap();
+    ensemble.start(1, Kind::Ours);
+    assert!(!ensemble.take(1).wait().success());
+    assert!(ensemble.log(1).contains("move this folder away"));
+    fs::rename(ensemble.member_dir(1).join("data/version-2"), dir.path().join("away")).unwrap();
+    ensemble.start(1, Kind::Ours);
+    assert!(ensemble.through(1, |client| client.synced("/old-0")).is_some());
+}

@@ -1,0 +1,181 @@
+//! Keeps a copy of the znodes that a server loses when another history replaces its own.
+//!
+//! A server cannot tell a leader that has lost its data from one whose clients have deleted znodes. So each persistent znode that
+//! the new state does not have is written to a snapshot of its own first, which `zkBackup.sh --from FILE` reads.
+
+use std::collections::HashSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+
+use proto::zk::acl::Acl;
+
+use super::cut;
+use super::disk::Disk;
+use super::error::StoreError;
+use super::names::{DROPPED, OUTDATED, TREE, ZNODES};
+use super::snapshot::Snapshots;
+use crate::ids::Zxid;
+use crate::image::{Image, ImageNode, ImageSource, ZxidDigest};
+use crate::tree::quota;
+
+/// State that takes the place of a server's own.
+#[derive(Debug)]
+pub enum Replacement {
+    Snapshot(Image),
+    /// The server's history up to this transaction.
+    Truncation(Zxid),
+}
+
+/// A copy that was written.
+#[derive(Debug)]
+pub struct Dropped {
+    pub path: PathBuf,
+    /// number of znodes that the new state does not have as they were
+    pub znodes: usize,
+    /// the new state may be a continuation of the old one
+    pub is_outdated: bool,
+}
+
+/// Writes the znodes of `ours` that `replacement` does not have, if there are any.
+pub(super) fn set_aside(
+    disk: &dyn Disk,
+    snapshots: &Snapshots,
+    dir: &Path,
+    ours: &dyn ImageSource,
+    replacement: &Replacement,
+) -> Result<Option<Dropped>, StoreError> {
+    let loss = match replacement {
+        Replacement::Snapshot(theirs) => compare(ours, &*theirs.0),
+        Replacement::Truncation(end) => Loss::count(ours, |node| match node.stat {
+            stat if stat.czxid > end.0 => Fate::Missing,
+            stat if stat.mzxid > end.0 => Fate::Changed,
+            _ => Fate::Kept,
+        }),
+    };
+    if loss.lost == 0 {
+        return Ok(None);
+    }
+    let part = Part { whole: ours, paths: &loss.paths };
+    let (kind, image): (_, &dyn ImageSource) = match loss.missing * 2 >= loss.total {
+        true => (TREE, ours),
+        false if loss.may_be_outdated => (OUTDATED, &part),
+        false => (ZNODES, &part),
+    };
+    let path = cut::free_name(disk, dir, &format!("{DROPPED}{kind}.{:x}", ours.zxid()))?;
+    snapshots.write_copy(image, &path)?;
+    Ok(Some(Dropped { path, znodes: loss.lost, is_outdated: kind == OUTDATED }))
+}
+
+/// State of one of this server's znodes after the replacement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Kept,
+    Changed,
+    Missing,
+}
+
+#[derive(Debug, Default)]
+struct Loss {
+    total: usize,
+    lost: usize,
+    missing: usize,
+    /// hashes of the paths of lost znodes and of their ancestors
+    paths: HashSet<u64>,
+    may_be_outdated: bool,
+}
+
+impl Loss {
+    fn count(ours: &dyn ImageSource, mut fate: impl FnMut(&ImageNode<'_>) -> Fate) -> Self {
+        let mut loss = Self::default();
+        ours.nodes(&mut |node| {
+            if !is_user_data(&node) {
+                return;
+            }
+            loss.total += 1;
+            let fate = fate(&node);
+            if fate != Fate::Kept {
+                loss.lost += 1;
+                loss.missing += usize::from(fate == Fate::Missing);
+                let ancestors = node.path.match_indices('/').map(|(at, _)| &node.path[..at]);
+                loss.paths.extend(ancestors.chain([node.path]).map(hash));
+            }
+        });
+        loss
+    }
+}
+
+fn compare(ours: &dyn ImageSource, theirs: &dyn ImageSource) -> Loss {
+    let identity = |node: &ImageNode<'_>| hash((node.path, node.stat.czxid, node.stat.ctime));
+    let content = |node: &ImageNode<'_>| hash((node.stat.mzxid, node.stat.mtime, node.data));
+    let mut known = Vec::new();
+    // If their history continues ours, we have each of their znodes that has not changed since our end.
+    let (mut unchanged, mut shared) = (0_usize, 0);
+    theirs.nodes(&mut |node| {
+        if is_user_data(&node) {
+            known.push((identity(&node), content(&node), node.stat.aversion));
+            unchanged += usize::from(node.stat.mzxid <= ours.zxid().0);
+        }
+    });
+    known.sort_unstable();
+    let loss = Loss::count(ours, |node| {
+        let Ok(at) = known.binary_search_by_key(&identity(node), |entry| entry.0) else {
+            return Fate::Missing;
+        };
+        let (_, their_content, aversion) = known[at];
+        let is_shared = their_content == content(node);
+        shared += usize::from(is_shared);
+        if is_shared && aversion == node.stat.aversion { Fate::Kept } else { Fate::Changed }
+    });
+    Loss { may_be_outdated: theirs.zxid() > ours.zxid() && shared == unchanged, ..loss }
+}
+
+/// Whether a client has written the znode, and it outlives that client's session.
+fn is_user_data(node: &ImageNode<'_>) -> bool {
+    let is_own = node.path.starts_with("/zookeeper/") && !node.path.ends_with(quota::LIMITS_NODE);
+    let is_unused_root = node.path.is_empty() && node.stat.mzxid == 0;
+    !is_own && !is_unused_root && node.path != "/zookeeper" && node.stat.ephemeral_owner <= 0
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Some znodes of a state, without its sessions.
+struct Part<'a> {
+    whole: &'a dyn ImageSource,
+    paths: &'a HashSet<u64>,
+}
+
+impl ImageSource for Part<'_> {
+    fn zxid(&self) -> Zxid {
+        self.whole.zxid()
+    }
+
+    fn digest(&self) -> Option<ZxidDigest> {
+        None
+    }
+
+    fn sessions(&self, _: &mut dyn FnMut(i64, i32)) {}
+
+    fn session_count(&self) -> usize {
+        0
+    }
+
+    fn acls(&self, each: &mut dyn FnMut(i64, &[Acl<'_>])) {
+        self.whole.acls(each);
+    }
+
+    fn acl_count(&self) -> usize {
+        self.whole.acl_count()
+    }
+
+    fn nodes(&self, each: &mut dyn FnMut(ImageNode<'_>)) {
+        self.whole.nodes(&mut |node| {
+            if self.paths.contains(&hash(node.path)) {
+                each(node);
+            }
+        });
+    }
+}

@@ -1,0 +1,214 @@
+//! Checks that `dataDir` and `dataLogDir` belong together. Java starts from a snapshot whose log disk is not mounted.
+//!
+//! Where the two folders differ, each has a file `pairing` with one id, and with lower bounds for the files of both. Java's server
+//! ignores the file, and only adds to the history, so the bounds hold after it has run. The bounds rise after the files have, and
+//! fall before files are cut.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::disk::{DirEntry, Disk, read_small, remove_durably, replace_small};
+use super::error::{Mismatch, StoreError};
+use super::names::{self, DAMAGED, LOG, SNAPSHOT};
+use crate::ids::Zxid;
+use crate::mutants::{self, Mutant};
+
+pub(super) const PAIRING: &str = "pairing";
+const HEADER: &str = "version 1";
+
+/// Content of the file. A zxid is -1 where there is no such file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Mark {
+    id: i64,
+    /// the newest snapshot
+    snapshot: Zxid,
+    /// the first transaction of the newest log; 0 if it is only known that there was a log
+    log: Zxid,
+    /// a transaction that is durable
+    end: Zxid,
+}
+
+impl Mark {
+    fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, StoreError> {
+        let path = dir.join(PAIRING);
+        match read_small(disk, &path, 4096) {
+            Ok(bytes) => Self::parse(&bytes).map(Some).ok_or(StoreError::BadPairing { path }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(StoreError::io("read", &path)(error)),
+        }
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let mut lines = std::str::from_utf8(bytes).ok()?.lines();
+        lines.next().filter(|line| *line == HEADER)?;
+        let mut next = |key: &str| lines.next()?.strip_prefix(key)?.trim().parse::<i64>().ok();
+        let id = next("id")?;
+        Some(Self {
+            id,
+            snapshot: Zxid(next("snapshot")?),
+            log: Zxid(next("log")?),
+            end: Zxid(next("end")?),
+        })
+    }
+
+    fn text(&self) -> String {
+        let Self { id, snapshot, log, end } = self;
+        format!("{HEADER}\nid {id}\nsnapshot {}\nlog {}\nend {}\n", snapshot.0, log.0, end.0)
+    }
+
+    /// Returns the bounds that hold whatever is cut off the log.
+    fn without_log_bounds(self) -> Self {
+        Self { log: self.log.min(Zxid::ZERO), end: Zxid::ZERO, ..self }
+    }
+}
+
+/// The files of both folders.
+#[derive(Debug)]
+pub(super) struct Pairing {
+    disk: Arc<dyn Disk>,
+    log_dir: PathBuf,
+    snap_dir: PathBuf,
+    id: i64,
+    /// a power cut takes no synced transaction away (`forceSync`)
+    is_log_synced: bool,
+    /// the content of the files, `dataDir` first
+    marks: [Option<Mark>; 2],
+    /// the transaction that the logs have to reach
+    required_end: Zxid,
+}
+
+impl Pairing {
+    /// `id` is used if the folders have none yet.
+    pub(super) fn new(
+        disk: Arc<dyn Disk>,
+        log_dir: PathBuf,
+        snap_dir: PathBuf,
+        id: i64,
+        is_log_synced: bool,
+    ) -> Self {
+        Self {
+            disk,
+            log_dir,
+            snap_dir,
+            id,
+            is_log_synced,
+            marks: [None; 2],
+            required_end: Zxid::NONE,
+        }
+    }
+
+    /// Checks the names of the files, before a recovery changes anything.
+    pub(super) fn check_files(&mut self) -> Result<(), StoreError> {
+        let disk = &*self.disk;
+        let (of_data, of_logs) =
+            (Mark::read(disk, &self.snap_dir)?, Mark::read(disk, &self.log_dir)?);
+        let of_logs = of_logs.filter(|_| self.log_dir != self.snap_dir);
+        (self.marks, self.required_end) = ([of_data, of_logs], Zxid::NONE);
+        if self.marks == [None; 2] || mutants::is_active(Mutant::StartWithoutLogDisk) {
+            return Ok(());
+        }
+        let logs = self.list(&self.log_dir)?;
+        let (snapshot, log) = (newest(&self.list(&self.snap_dir)?, SNAPSHOT), newest(&logs, LOG));
+        let Some(mark) = of_data else {
+            let has_had_data = of_logs.is_some_and(|mark| mark.snapshot.max(log) > Zxid::ZERO);
+            return self.refuse_if(snapshot == Zxid::NONE && has_had_data, Mismatch::NoSnapshots);
+        };
+        self.refuse_if(of_logs.is_some_and(|other| other.id != mark.id), Mismatch::OtherServer)?;
+        // An operator has removed snapshots, or has restored older files.
+        if snapshot < mark.snapshot {
+            return Ok(());
+        }
+        self.id = mark.id;
+        self.refuse_if(
+            of_logs.is_some_and(|other| other.snapshot > snapshot),
+            Mismatch::OlderSnapshots,
+        )?;
+        // A repair has set the end of the log aside, or the log is being cut.
+        let is_cut = |entry: &DirEntry| {
+            entry.name.strip_prefix(DAMAGED).and_then(|name| names::zxid_of(name, LOG))
+                == Some(mark.log)
+        };
+        if of_logs.is_some() && (mark.log == Zxid::ZERO || logs.iter().any(is_cut)) {
+            return Ok(());
+        }
+        self.required_end = mark.end;
+        self.refuse_if(log < mark.log, Mismatch::MissingLogs)
+    }
+
+    /// Checks the last transaction that the recovery has found.
+    pub(super) fn check_end(&self, end: Zxid) -> Result<(), StoreError> {
+        self.refuse_if(end < self.required_end, Mismatch::MissingLogs)
+    }
+
+    /// Records the present files. All transactions up to `end` are synced.
+    pub(super) fn raise(&mut self, end: Zxid) -> Result<(), StoreError> {
+        if self.log_dir == self.snap_dir {
+            if std::mem::take(&mut self.marks) != [None; 2] {
+                remove_durably(&*self.disk, &self.snap_dir, PAIRING)?;
+            }
+            return Ok(());
+        }
+        let snapshot = newest(&self.list(&self.snap_dir)?, SNAPSHOT);
+        let log = newest(&self.list(&self.log_dir)?, LOG);
+        if snapshot == Zxid::NONE {
+            return Ok(());
+        }
+        let mark = Mark { id: self.id, snapshot, log, end };
+        self.write(if self.is_log_synced { mark } else { mark.without_log_bounds() })
+    }
+
+    /// Gives up the bounds, before logs or snapshots are cut.
+    pub(super) fn lower(&mut self) -> Result<(), StoreError> {
+        match self.marks[0] {
+            Some(mark) => self.write(Mark { snapshot: Zxid::ZERO, ..mark.without_log_bounds() }),
+            None => Ok(()),
+        }
+    }
+
+    fn write(&mut self, mark: Mark) -> Result<(), StoreError> {
+        // A power cut between the two files must not leave two ids.
+        if self.marks[1].is_some_and(|old| old.id != mark.id) {
+            remove_durably(&*self.disk, &self.log_dir, PAIRING)?;
+            self.marks[1] = None;
+        }
+        for (dir, written) in [&self.snap_dir, &self.log_dir].into_iter().zip(&mut self.marks) {
+            if *written != Some(mark) {
+                replace_small(&*self.disk, dir, PAIRING, mark.text().as_bytes())?;
+                *written = Some(mark);
+            }
+        }
+        Ok(())
+    }
+
+    fn list(&self, dir: &Path) -> Result<Vec<DirEntry>, StoreError> {
+        self.disk.list(dir).map_err(StoreError::io("list", dir))
+    }
+
+    fn refuse_if(&self, is_found: bool, mismatch: Mismatch) -> Result<(), StoreError> {
+        match is_found {
+            true => Err(mismatch.error(&self.log_dir, &self.snap_dir)),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Fails if the logs belong to another folder of snapshots.
+pub(super) fn check_ids(
+    disk: &dyn Disk,
+    log_dir: &Path,
+    snap_dir: &Path,
+) -> Result<(), StoreError> {
+    let id = |dir| Mark::read(disk, dir).map(|mark| mark.map(|mark| mark.id));
+    match id(log_dir)? {
+        Some(of_logs) if id(snap_dir)? != Some(of_logs) => {
+            Err(Mismatch::OtherServer.error(log_dir, snap_dir))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn newest(entries: &[DirEntry], prefix: &str) -> Zxid {
+    let zxids = entries.iter().filter_map(|entry| names::zxid_of(&entry.name, prefix));
+    zxids.max().unwrap_or(Zxid::NONE)
+}

@@ -40,6 +40,8 @@ pub struct Folder {
     pub card: Option<(String, u64)>,
     /// size of the newest snapshot, in a `dataDir`
     pub snapshot_bytes: Option<u64>,
+    /// files with znodes that another history has replaced, in a `dataDir`
+    pub dropped_znodes: Vec<String>,
     /// time by which the last change of its entries is ahead of the clock
     pub changed_ahead_ms: Option<i64>,
 }

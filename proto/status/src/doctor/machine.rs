@@ -134,6 +134,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
                 folder.foreign = None;
             }
             folder.snapshot_bytes = storage::snapshot_bytes(path);
+            folder.dropped_znodes = storage::dropped_znodes(path);
             folder.sync_ms = (key == log_key).then(|| storage::sync_ms(path)).flatten();
         }
         machine.folders.extend(folder);

@@ -65,6 +65,19 @@ pub(super) fn snapshot_bytes(data_dir: &Path) -> Option<u64> {
     snapshots.max().map(|(_, bytes)| bytes)
 }
 
+/// Paths of the files in a `dataDir` with znodes that another history has replaced.
+pub(super) fn dropped_znodes(data_dir: &Path) -> Vec<String> {
+    let files = fs::read_dir(data_dir.join("version-2")).into_iter().flatten().flatten();
+    let dropped = files.filter(|file| {
+        let name = file.file_name();
+        let name = name.to_string_lossy();
+        name.starts_with("dropped.tree.") || name.starts_with("dropped.znodes.")
+    });
+    let mut paths: Vec<String> = dropped.map(|file| file.path().display().to_string()).collect();
+    paths.sort();
+    paths
+}
+
 /// Megabits a second of the slowest network interface that reports its speed.
 pub(super) fn link_mbits(root: &Path) -> Option<u64> {
     let interfaces = fs::read_dir(root.join("sys/class/net")).ok()?.flatten();
@@ -115,6 +128,9 @@ mod tests {
         write("version-2/snapshot.10.gz", "new");
         write("version-2/log.11", "no snapshot");
         assert_eq!(snapshot_bytes(root), Some(3));
+        write("version-2/dropped.outdated.4", "");
+        write("version-2/dropped.tree.5", "");
+        assert_eq!(dropped_znodes(root), [format!("{}/version-2/dropped.tree.5", root.display())]);
     }
 
     #[test]

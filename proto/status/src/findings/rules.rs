@@ -71,6 +71,7 @@ rules! {
     EvenVoters: Some("even"), None;
     OneHost: Some("one-host"), None;
     Purge: Some("purge"), None;
+    DroppedZnodes: Some("dropped-znodes"), None;
     NoQuorum: None, Some("no-quorum");
     ServerDown: Some("quorum"), Some("server-down");
     ServerSilent: None, Some("server-silent");

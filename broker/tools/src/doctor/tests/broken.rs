@@ -287,6 +287,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     ("disk-plan", |f| settings(f).retention_ms = None, "needs 30 GiB more"),
     (
+        "dropped-znodes",
+        |f| f.machines[0].folders[0].dropped_znodes = vec!["/zk/version-2/dropped.tree.5".into()],
+        "dropped.tree.5 has a copy of them",
+    ),
+    (
         "wear",
         |f| f.machines[0].folders[1].card = Some(("mmcblk0p2".into(), 31 << 30)),
         "mmcblk0p2 takes 31 GiB a day",

@@ -55,6 +55,7 @@ const CHECKS: &[Check] = &[
     ensemble::check_even_voters,
     ensemble::check_single_host,
     ensemble::check_autopurge,
+    storage::check_dropped_znodes,
     ensemble::check_quorum,
     ensemble::check_lag,
     ensemble::check_init_limit,

@@ -29,6 +29,23 @@ pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
     })
 }
 
+pub(super) fn check_dropped_znodes(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
+        facts,
+        |machine| machine.folders.iter().flat_map(|folder| &folder.dropped_znodes).collect(),
+        |_, path| {
+            let sentence = format!(
+                "another history has replaced znodes of this server, and {path} has a copy of them"
+            );
+            let command = format!(
+                "zkBackup.sh --from {} export / prints them; move the file away when no znode is missing",
+                shell_word(path)
+            );
+            Some(Rule::DroppedZnodes.warning(sentence, command))
+        },
+    )
+}
+
 pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {

@@ -58,6 +58,9 @@ struct World {
     deeds: BTreeMap<&'static str, u64>,
 }
 
+/// Paths and bytes of the files in a folder.
+pub type Folder = Vec<(PathBuf, Vec<u8>)>;
+
 /// Handles share one disk.
 #[derive(Debug, Clone)]
 pub struct SimDisk(Arc<Mutex<World>>);
@@ -118,6 +121,32 @@ impl SimDisk {
         let live = |inode: &u64| world.inodes.get(inode).map(|i| i.live.to_vec());
         let files = world.live.iter();
         files.map(|(path, inode)| (path.into(), live(inode).unwrap_or_default())).collect()
+    }
+
+    /// Returns the names and bytes of the files in one folder.
+    pub fn folder(&self, dir: &Path) -> Folder {
+        let files = self.contents().into_iter().filter(|(path, _)| path.parent() == Some(dir));
+        files.collect()
+    }
+
+    /// Replaces the files of a folder, as another medium does. No change may be unsynced. Returns the former files.
+    pub fn replace_folder(&self, dir: &Path, files: Folder) -> Folder {
+        let former = self.folder(dir);
+        let mut world = self.world();
+        for (path, _) in &former {
+            world.live.remove(path.as_os_str());
+        }
+        for (path, bytes) in files {
+            world.operations += 1;
+            let number = world.operations;
+            let mut inode = Inode::default();
+            medium::Change::Write { offset: 0, bytes }.apply(&mut inode.durable);
+            inode.read_again();
+            world.inodes.insert(number, inode);
+            world.live.insert(path.into(), number);
+        }
+        world.durable = world.live.clone();
+        former
     }
 
     pub fn powered(&self) -> bool {

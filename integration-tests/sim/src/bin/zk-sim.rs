@@ -29,6 +29,10 @@ impl Simulator for Ensembles {
         scenario.map_or_else(|| Plan::random(seed), |scenario| scenario.plan(seed))
     }
 
+    fn plan_with_accidents(seed: u64) -> Plan {
+        Plan::with_accidents(seed)
+    }
+
     fn run(plan: Plan, trace: bool) -> Run {
         let seed = plan.seed;
         let mut world = World::new(plan);

@@ -4,6 +4,7 @@ use harness::zk::oracle::Acls;
 use proto::zk::request::CreateMode;
 
 use super::clients::Habit;
+use super::copies::KEPT_PREFIX;
 use super::history::WatchKind;
 use super::observe::HEALS_WITHIN;
 use super::operation::Operation;
@@ -109,6 +110,16 @@ impl World {
             Habit::Reads if self.rng.chance(30) => {
                 let (path, watch) = ("/a".to_owned(), false);
                 vec![Operation::Sync, Operation::Data { path, watch }]
+            }
+            Habit::Keeps => {
+                let path = format!("{KEPT_PREFIX}{index}-{}", client.made);
+                self.clients[index].made += 1;
+                vec![Operation::Create {
+                    path,
+                    data: Vec::new(),
+                    mode: CreateMode::Persistent,
+                    acl: Acls::Open,
+                }]
             }
             Habit::Holds | Habit::Reads => Vec::new(),
         }

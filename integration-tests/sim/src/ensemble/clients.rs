@@ -14,6 +14,7 @@ use proto::zk::response::{ConnectResponse, ReplyHeader};
 use zk_server::ids::{Epoch, SessionId};
 
 use super::connections::Conn;
+use super::copies::KEPT_PREFIX;
 use super::history::{self, EXPIRY_IS_REAL, History, Pending, SessionView, WatchKind};
 use super::operation::Operation;
 use super::plan::MS;
@@ -39,6 +40,8 @@ pub enum Habit {
     Holds,
     /// reads after `sync`
     Reads,
+    /// creates znodes that stay as they are
+    Keeps,
 }
 
 #[derive(Debug)]
@@ -153,6 +156,10 @@ impl World {
             _ => self.rng.below(servers),
         };
         client.view.read_only = false;
+        if self.copies.is_forked {
+            // No server takes a client that has seen a later zxid, so its user starts it again.
+            client.view.seen = 0;
+        }
         if client.view.cut_off {
             // A session of a server that was cut off is worth nothing elsewhere (Java's clients too
             // ask for a new one).
@@ -290,6 +297,9 @@ impl World {
             }
             Operation::Reconfig { .. } if err != 0 => {
                 self.coverage.happened("reconfiguration refused");
+            }
+            Operation::Create { path, .. } if err == 0 && path.starts_with(KEPT_PREFIX) => {
+                self.copies.acknowledged.insert(path.clone());
             }
             Operation::Check { .. } => self.coverage.happened("check outside a multi"),
             Operation::Unwatch { .. } if err == 0 => self.coverage.happened("watch given up"),

@@ -1,5 +1,7 @@
 //! Events that runs of ensembles have to exercise.
 
+use super::accidents::{IN_PAIR, IN_POWER_CUT, LOST_DATA, Mishap, REFUSED};
+use super::copies::{FORKED, FOUND_ASIDE, RULES};
 use super::faults::Kind;
 use super::history::PROPERTIES;
 use super::invariants::INVARIANTS;
@@ -11,9 +13,10 @@ use crate::disk::DEEDS;
 /// Every fault, deed of a disk, invariant, event and scenario.
 pub fn all() -> Coverage {
     let invariants = INVARIANTS.iter().map(|&(name, _)| name);
-    let checks = invariants.chain(PROPERTIES.iter().copied()).chain([SERVES_SOON]);
+    let checks = invariants.chain(PROPERTIES.iter().chain(RULES).copied()).chain([SERVES_SOON]);
+    let mishaps = Mishap::ALL.iter().map(|mishap| mishap.name());
     Coverage {
-        faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name())),
+        faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name()).chain(mishaps)),
         deeds: Coverage::names(DEEDS.iter().copied()),
         checks: Coverage::names(checks),
         happened: Coverage::names(REQUIRED_EVENTS.iter().copied()),
@@ -72,4 +75,10 @@ pub const REQUIRED_EVENTS: &[&str] = &[
     "retransmission lost",
     "log waited for room",
     "request waited in a paused connection",
+    IN_PAIR,
+    IN_POWER_CUT,
+    REFUSED,
+    LOST_DATA,
+    FORKED,
+    FOUND_ASIDE,
 ];

@@ -3,6 +3,7 @@
 
 use proto::quorum::PacketType;
 
+use super::accidents::{CLOCK_AHEAD, LOG_DISK_ABSENT, TWO_EMPTIED, TWO_OLDER};
 use super::faults::Kind;
 use super::lock_scenarios::{
     APACHE_LEADER_CUT, DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT, LEARNERS_CUT,
@@ -604,4 +605,8 @@ pub const SCENARIOS: &[Scenario] = &[
     LEADER_PAUSE,
     DARK_LEADER,
     PACKET_LOSS,
+    LOG_DISK_ABSENT,
+    TWO_EMPTIED,
+    TWO_OLDER,
+    CLOCK_AHEAD,
 ];

@@ -4,9 +4,11 @@
 //! seed. What happens is looked at by [`invariants`] (of the servers) and [`history`] (of what clients
 //! were sent). `coverage` names what runs exercise.
 
+pub mod accidents;
 mod choices;
 pub mod clients;
 mod connections;
+pub mod copies;
 pub mod coverage;
 pub mod facts;
 pub mod faults;

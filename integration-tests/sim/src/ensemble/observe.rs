@@ -40,12 +40,17 @@ impl World {
         live.status = Some(status);
         for event in events {
             self.log(|| format!("server {}: {event:?}", index + 1));
+            if matches!(event, PeerEvent::Serving { .. }) {
+                self.check_copy_is_kept(index);
+            }
             match event {
+                PeerEvent::Zab(zab::Event::Receiving { .. }) => self.note_owed(index),
                 PeerEvent::Serving { epoch } if leads => self.established(index, epoch, tail),
                 PeerEvent::Serving { .. } if self.facts.active().is_observer(id_of(index)) => {
                     self.coverage.happened("observer served");
                 }
                 PeerEvent::Zab(zab::Event::Synchronizing { server, leader_zxid, .. }) => {
+                    self.note_synchronizing(index, server);
                     let sync_target = self.facts.real(leader_zxid.0);
                     if let Some(server) = self.servers.get_mut(index_of(server)) {
                         server.sync_target = sync_target;
@@ -106,6 +111,7 @@ impl World {
         }
         self.led_since = self.now;
         self.renew_deadlines();
+        self.look_at_epoch(epoch);
         self.facts.leaders.entry(epoch).or_default().insert(node);
         self.facts.began.entry(epoch).or_insert(zxid);
         // As in Java, a server may have written a configuration to its file and lost the transaction in a power cut. It
@@ -138,6 +144,7 @@ impl World {
                 // The same input may have ended its role after the broadcast.
                 if live.leads || live.led && !self.facts.proposals.contains_key(&zxid) {
                     self.see(Seen::Broadcast { node, zxid, prev });
+                    self.copies.proposed_at.insert(zxid, self.now);
                     if let Err(why) = self.facts.propose(node, zxid, prev, record) {
                         self.fail("Integrity", why);
                     }
@@ -180,6 +187,9 @@ impl World {
     /// Records a peer's deliveries after an input.
     pub(super) fn observe(&mut self, index: usize) {
         let node = id_of(index);
+        if self.copies.is_forked {
+            return self.observe_after_fork(index);
+        }
         let Some(live) = &mut self.servers[index].live else {
             return;
         };
@@ -230,6 +240,18 @@ impl World {
         }
     }
 
+    /// Checks a server's tree when it begins to serve, and after each change.
+    fn observe_after_fork(&mut self, index: usize) {
+        let serves = self.servers[index].serves();
+        let Some(live) = &mut self.servers[index].live else {
+            return;
+        };
+        let zxid = live.peer.database().filter(|_| serves).map_or(-1, |db| db.last_zxid().0);
+        if std::mem::replace(&mut live.delivered, zxid) != zxid && serves {
+            self.check_one_tree(index);
+        }
+    }
+
     fn count_commit(&mut self, zxid: i64) {
         let Some(proposal) = self.facts.proposals.get(&zxid) else {
             return;
@@ -245,11 +267,13 @@ impl World {
             }
             Ok(Body::Delete { path }) => {
                 let was = self.facts.model.at(path, zxid - 1);
-                let what = match was.map(|znode| znode.owner) {
-                    Some(CONTAINER_OWNER) => "container removed",
-                    _ => "node with a TTL removed",
-                };
-                self.coverage.happened(what);
+                match was.map_or((0, 0), |znode| (znode.owner, znode.mzxid)) {
+                    (CONTAINER_OWNER, _) => self.coverage.happened("container removed"),
+                    (_, changed) => {
+                        self.coverage.happened("node with a TTL removed");
+                        self.check_ttl(changed, zxid);
+                    }
+                }
             }
             _ => {}
         }
@@ -303,6 +327,7 @@ impl World {
             client.silent_until = client.silent_until.min(self.now);
         }
         for index in 0..self.servers.len() {
+            self.return_disks(index);
             let now = self.now;
             let server = &mut self.servers[index];
             server.disk.calm();
@@ -326,7 +351,7 @@ impl World {
         let idle: Vec<ServerId> = self
             .servers
             .iter()
-            .filter(|s| !s.serves() && members.server(s.id()).is_some())
+            .filter(|s| !s.serves() && members.server(s.id()).is_some() && !self.refuses_leader(s))
             .map(|s| s.id())
             .collect();
         // Where epochs are short, an election may be under way at any moment.
@@ -380,7 +405,8 @@ impl World {
             self.look_at_ephemerals(index);
             let server = &self.servers[index];
             let node = server.id();
-            if self.facts.active().server(node).is_none() {
+            let is_excused = self.copies.is_forked || self.refuses_leader(server);
+            if self.facts.active().server(node).is_none() || is_excused {
                 continue;
             }
             let db = server.live.as_ref().and_then(|live| live.peer.database());
@@ -393,6 +419,9 @@ impl World {
             }
         }
         self.compare_trees();
+        if self.copies.is_forked {
+            return;
+        }
         self.look_at_what_is_left();
         for index in 0..self.clients.len() {
             let client = &self.clients[index];
@@ -421,7 +450,7 @@ impl World {
             let Some(db) = server.live.as_ref().and_then(|live| live.peer.database()) else {
                 continue;
             };
-            if self.facts.active().server(server.id()).is_none() {
+            if self.facts.active().server(server.id()).is_none() || self.refuses_leader(server) {
                 continue;
             }
             let (node, tree) = (server.id(), describe(db));

@@ -6,6 +6,7 @@ use zk_server::core::settings::ZXIDS_PER_EPOCH;
 use zk_server::ids::ServerId;
 use zk_server::quorum::View;
 
+use super::accidents::Accident;
 use super::faults::{Fault, Kind, Planned};
 use super::settings::Limit;
 use super::triggers::Trigger;
@@ -25,6 +26,8 @@ pub struct Plan {
     pub holders: usize,
     /// further clients that read after `sync`
     pub readers: usize,
+    /// further clients that create znodes which no client changes or deletes
+    pub keepers: usize,
     /// the timeout of all sessions
     pub session_ticks: u64,
     /// the faults leave every client a way to keep its session
@@ -49,6 +52,9 @@ pub struct Plan {
     pub think_us: u64,
     pub faults: Vec<Planned>,
     pub triggers: Vec<Trigger>,
+    pub accidents: Vec<Accident>,
+    /// `dataLogDir` is a folder of its own
+    pub has_log_disk: bool,
     /// `readonlymode.enabled`; some clients are content to read then
     pub read_only: bool,
     /// machines that are in no configuration at first
@@ -89,9 +95,16 @@ const GROUPS: &[(usize, &str)] = &[
 ];
 
 impl Plan {
-    /// The random run of a seed: 60 seconds, of which faults fill the first 40. In one of five a quorum is healthy at any time,
-    /// and one of five has long partial partitions.
+    /// The random run of a seed: 60 seconds, of which faults fill the first 40. One of four has accidents. Of the others, one
+    /// of five has a healthy quorum at any time, and one of five has long partial partitions.
     pub fn random(seed: u64) -> Self {
+        match seed % 4 {
+            2 => Self::with_accidents(seed),
+            _ => Self::without_accidents(seed),
+        }
+    }
+
+    pub fn without_accidents(seed: u64) -> Self {
         match seed % 5 {
             3 => return Self::partitioned(seed),
             4 => return Self::healthy_quorum(seed),
@@ -195,6 +208,7 @@ impl Plan {
             clients: 2,
             holders: 0,
             readers: 0,
+            keepers: 0,
             // Some expire during a fault, most do not.
             session_ticks: 8,
             keeps_sessions: false,
@@ -212,6 +226,8 @@ impl Plan {
             think_us: 100 * MS,
             faults: Vec::new(),
             triggers: Vec::new(),
+            accidents: Vec::new(),
+            has_log_disk: false,
             read_only: false,
             spares: 0,
             reconfig: false,

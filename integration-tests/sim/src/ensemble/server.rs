@@ -1,7 +1,7 @@
 //! One server of the world: the real peer on the real store, with its simulated disk, from start to
 //! crash and again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -13,9 +13,10 @@ use zk_server::peer::io::Port;
 use zk_server::peer::{Peer, PeerInput, PeerOutput, PeerStart, PeerStatus, ZabState};
 use zk_server::quorum::View;
 use zk_server::store::snapshot::wire;
-use zk_server::store::{Store, Worker};
+use zk_server::store::{Store, StoreConfig, Worker};
 use zk_server::tree::Database;
 
+use super::accidents::Aftermath;
 use super::files::Order;
 use super::history::START_IS_DURABLE;
 use super::plan::{MS, Plan, SECOND};
@@ -63,6 +64,9 @@ pub struct Server {
     pub damaged: bool,
     /// it has started without them, and waits for a snapshot
     pub refills: bool,
+    pub aftermath: Aftermath,
+    /// znodes that it had before its history was cut or replaced
+    pub owed: BTreeSet<String>,
     pub view: View,
     pub seen: Option<View>,
     /// the operator wants it to run
@@ -140,6 +144,8 @@ impl Server {
             received: Vec::new(),
             damaged: false,
             refills: false,
+            aftermath: Aftermath::default(),
+            owed: BTreeSet::new(),
             view: plan.view(),
             seen: None,
             enlisted: index < plan.members(),
@@ -263,7 +269,7 @@ impl World {
             let excused = server.damaged
                 || !server.disk.powered()
                 || server.disk.injected_errors() > injected_errors;
-            if !excused {
+            if !excused && !self.on_refused(index) {
                 self.fail("StartsAgain", format!("server {}: {why}", index + 1));
             }
             let at = self.now + SECOND;
@@ -274,8 +280,9 @@ impl World {
     fn open(&mut self, index: usize) -> Result<(), String> {
         let server = &mut self.servers[index];
         let text = |error: zk_server::store::StoreError| error.to_string();
-        let store =
-            Store::open(Arc::new(server.disk.clone()), self.plan.store_config()).map_err(text)?;
+        let pairing_id = (server.life << 8) as i64 + index as i64;
+        let config = StoreConfig { pairing_id, ..self.plan.store_config() };
+        let store = Store::open(Arc::new(server.disk.clone()), config).map_err(text)?;
         let id = server.id();
         let others = server.view.voters().iter().copied();
         let others: Vec<ServerId> = others.filter(|&other| other != id).collect();
@@ -339,6 +346,7 @@ impl World {
                 last.0, epochs.current, epochs.accepted
             )
         });
+        self.on_started(index, had, tail);
         self.try_port(index);
         self.report_disk_space(index);
         self.input(index, life, PeerInput::Tick);

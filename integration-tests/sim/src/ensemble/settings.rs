@@ -84,6 +84,9 @@ impl Plan {
 
     pub(super) fn store_config(&self) -> StoreConfig {
         let mut config = StoreConfig::new("/data");
+        if self.has_log_disk {
+            config.log_dir = "/logs".into();
+        }
         config.pre_alloc = if self.seed % 2 == 0 { 4096 } else { 1 << 16 };
         if self.smallest.contains(&Limit::LogSize) {
             (config.pre_alloc, config.log_size_limit) = (0, Some(1024));

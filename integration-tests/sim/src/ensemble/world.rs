@@ -12,8 +12,10 @@ use zk_server::peer::PeerInput;
 use zk_server::peer::io::Port;
 use zk_server::store::Job;
 
+use super::accidents::Step;
 use super::clients::{Client, Habit};
 use super::connections::Conn;
+use super::copies::Copies;
 use super::facts::{Facts, Seen};
 use super::faults::Fault;
 use super::history::{History, Judgement};
@@ -89,6 +91,7 @@ pub enum Event {
         turn: u64,
     },
     Fault(Fault),
+    Accident(Step),
     /// what a trigger does to that server
     Strike {
         server: usize,
@@ -180,6 +183,7 @@ pub struct World {
     pub(super) next_conn: u64,
     pub(super) facts: Facts,
     pub(super) history: History,
+    pub(super) copies: Copies,
     /// the operator's last snapshot
     pub(super) kept: Option<Kept>,
     /// when the operator last asked for other members
@@ -211,7 +215,8 @@ impl World {
         let n = plan.servers();
         let habits = repeat_n(Habit::Busy, plan.clients)
             .chain(repeat_n(Habit::Holds, plan.holders))
-            .chain(repeat_n(Habit::Reads, plan.readers));
+            .chain(repeat_n(Habit::Reads, plan.readers))
+            .chain(repeat_n(Habit::Keeps, plan.keepers));
         let mut world = Self {
             rng: Rng::new(plan.seed),
             now: 0,
@@ -230,6 +235,7 @@ impl World {
             next_conn: 1,
             facts: Facts { configs: BTreeMap::from([(0, plan.view())]), ..Facts::default() },
             history: History::default(),
+            copies: Copies::default(),
             kept: None,
             asked_at: None,
             led_since: 0,
@@ -257,6 +263,7 @@ impl World {
         for planned in world.plan.faults.clone() {
             world.schedule(planned.at, Event::Fault(planned.fault));
         }
+        world.schedule_accidents();
         world.schedule(world.plan.heal_at, Event::Heal);
         world.schedule(super::plan::SECOND, Event::Look);
         if world.plan.liveness {
@@ -342,6 +349,7 @@ impl World {
                     self.inject(fault);
                 }
             }
+            Event::Accident(step) => self.take_accident_step(step),
             Event::Strike { server, action } => self.strike(server, action),
             Event::Start { server } => self.start(server),
             Event::Resume { server } => self.resume(server),
@@ -404,6 +412,9 @@ impl World {
     /// Checks every invariant on this.
     pub(super) fn see(&mut self, seen: Seen) {
         for &(name, check) in INVARIANTS {
+            if !self.applies(name) {
+                continue;
+            }
             match check(&self.facts, &seen) {
                 Verdict::Silent => {}
                 Verdict::Holds => self.checked.count(name),
@@ -415,6 +426,7 @@ impl World {
     pub(super) fn judge(&mut self, judged: impl IntoIterator<Item = Judgement>) {
         for (name, result) in judged {
             match result {
+                _ if !self.applies(name) => {}
                 Ok(()) => self.checked.count(name),
                 Err(what) => self.fail(name, what),
             }
@@ -422,6 +434,10 @@ impl World {
     }
 
     pub(super) fn fail(&mut self, property: &'static str, what: String) {
+        self.note_broken(property);
+        if !self.applies(property) {
+            return;
+        }
         self.log(|| format!("FAILED {property}: {what}"));
         let (seed, at_us) = (self.plan.seed, self.now);
         self.failure.get_or_insert(Failure { seed, at_us, property, what });

@@ -75,7 +75,7 @@ fn a_hole_in_the_committed_log() {
 
 #[test]
 fn proposals_that_are_missed_during_a_sync() {
-    is_found(Mutant::MissProposalsInSync, "SyncIsWhole", Plan::random);
+    is_found(Mutant::MissProposalsInSync, "SyncIsWhole", Plan::without_accidents);
 }
 
 /// The leaders that come of it find out by themselves: the next phase looks at the histories.
@@ -91,17 +91,17 @@ fn a_follower_that_shows_what_is_only_proposed() {
 
 #[test]
 fn half_of_the_voters_as_a_quorum() {
-    is_found(Mutant::HalfIsQuorum, "Leadership1", Plan::random);
+    is_found(Mutant::HalfIsQuorum, "Leadership1", Plan::without_accidents);
 }
 
 #[test]
 fn a_log_that_a_start_has_read_and_not_synced() {
-    is_found(Mutant::TrustUnsyncedLog, "StartIsDurable", Plan::random);
+    is_found(Mutant::TrustUnsyncedLog, "StartIsDurable", Plan::without_accidents);
 }
 
 #[test]
 fn watch_events_that_are_never_sent() {
-    is_found(Mutant::LoseWatchEvents, "WatchBeforeData", Plan::random);
+    is_found(Mutant::LoseWatchEvents, "WatchBeforeData", Plan::without_accidents);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn sessions_that_expire_though_their_clients_are_there() {
 
 #[test]
 fn sessions_that_never_expire() {
-    is_found(Mutant::ForgetExpiry, "SessionsEnd", Plan::random);
+    is_found(Mutant::ForgetExpiry, "SessionsEnd", Plan::without_accidents);
 }
 
 #[test]
@@ -268,4 +268,33 @@ fn replaced_leader_refuses_session_of_successor() {
         "new sessions move to a replaced leader",
         "ExpiryIsReal",
     );
+}
+
+#[test]
+fn server_starts_without_its_log_disk() {
+    is_found_in(Mutant::StartWithoutLogDisk, "the log disk is not mounted", "StartsWhole");
+}
+
+#[test]
+fn member_serves_another_history_with_the_same_zxids() {
+    is_found_in(Mutant::TrustZxid, "two emptied members start first", "OneTree");
+}
+
+#[test]
+fn emptied_members_replace_the_only_copy() {
+    is_found_in(Mutant::ReplaceWithoutCopy, "two emptied members start first", "CopyIsKept");
+}
+
+#[test]
+fn older_members_replace_the_only_copy() {
+    is_found_in(
+        Mutant::ReplaceWithoutCopy,
+        "two members with older disks start first",
+        "CopyIsKept",
+    );
+}
+
+#[test]
+fn clock_that_jumps_ahead_deletes_znodes() {
+    is_found_in(Mutant::AgeByWallClock, "the leader's clock is a year ahead", "TtlIsKept");
 }

@@ -56,6 +56,12 @@ fn situations_of_known_bugs_break_nothing() {
 }
 
 #[test]
+fn accidents_destroy_no_copy() {
+    let first = seed() % 1_000_000_000;
+    simulate(&format!("--first {first} --seeds 20 --accidents --jobs 1"));
+}
+
+#[test]
 #[ignore = "further seeds"]
 fn many_seeds_exercise_every_fault_and_invariant() {
     simulate("--first 0 --seeds 2000 --scenarios 10 --all");

@@ -12,7 +12,7 @@ use std::io;
 use std::time::Duration;
 
 use broker_common::config::EndPoint;
-use broker_common::ids::LeaderEpoch;
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access;
 use broker_common::zk::json::{self, Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment};
@@ -432,6 +432,13 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
     if let Some(before) = &mut state.before {
         replace_id(&mut before.isr, former, new);
     }
+    // An election by logs waits for the new id as it did for the former one. The broker reports its log again.
+    let reports = &mut state.reports;
+    if reports.last_isr.contains(&BrokerId(former)) {
+        reports.last_isr.retain(|id| *id != BrokerId(former));
+        reports.extend_last_isr(&[BrokerId(new)]);
+    }
+    reports.set(BrokerId(former), None);
     if has_log {
         return replace_id(&mut state.isr, former, new) || led;
     }
@@ -473,5 +480,14 @@ mod tests {
         assert!(replace_in_state(&mut state, 0, 1, true));
         assert_eq!((state.leader, state.isr.as_slice()), (-1, &[1, 2][..]));
         assert!(!replace_in_state(&mut state, 0, 1, true));
+    }
+
+    #[test]
+    fn election_by_logs_waits_for_the_new_id() {
+        let text = r#"{"controller_epoch":2,"leader":-1,"version":1,"leader_epoch":5,"isr":[],"log_reports":{"last_isr":[0,2],"logs":[{"broker":0,"log":"unsynced","epoch":4,"end":90}]}}"#;
+        let mut state = LeaderAndIsr::decode(text.as_bytes()).unwrap();
+        replace_in_state(&mut state, 0, 1, true);
+        assert_eq!(state.reports.last_isr, [BrokerId(1), BrokerId(2)]);
+        assert_eq!(state.reports.logs, []);
     }
 }

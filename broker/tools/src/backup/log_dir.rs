@@ -47,8 +47,8 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
     let summary = format!("{} partition(s) with {bytes} bytes to {}", chosen.len(), to.display());
     if let Some(time_ms) = topics().map(|topic| topic.time_ms).max() {
         println!(
-            "The topics were backed up at {}. The backup of the znodes must have been made after that: with older znodes \
-             the cluster does not work.",
+            "The topics were backed up at {}. The backup of the znodes must have been made after that: older znodes \
+             lack the topics and settings of the time in between.",
             LocalTime::from_millis(time_ms)
         );
     }

@@ -73,6 +73,7 @@ const NO_KEYS: &[&str] = &[
     "dropped.",
     "writing.",
     "installing.",
+    "replacing.",
     "refilling.",
 ];
 

@@ -118,6 +118,16 @@ fn a_log_is_chopped_after_a_zxid() {
 }
 
 #[test]
+fn chop_keeps_an_earlier_result() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = dir.path().join("log.1d");
+    fs::copy(golden("zk-3.9.5").join("data/version-2/log.1d"), &log).unwrap();
+    fs::write(dir.path().join("log.1d.chopped32"), "earlier").unwrap();
+    stdout(TXNLOG, &["-c", log.to_str().unwrap(), "-z", "0x20"]);
+    assert_eq!(fs::read(dir.path().join("log.1d.chopped32.1")).unwrap(), b"earlier");
+}
+
+#[test]
 fn a_damaged_log_is_cut_with_copies() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["log.1", "log.1d", "log.3d"] {

@@ -429,6 +429,18 @@ mod tests {
         assert!(dir.path().join("log.3").exists());
     }
 
+    #[test]
+    fn reserve_is_given_back_only_behind_the_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = log(dir.path(), LogOptions { pre_alloc: 4 * SPARED, ..OPTIONS });
+        log.append(Zxid(1), &[7; 70_000]).unwrap();
+        log.sync().unwrap();
+        let releases = std::iter::repeat_with(|| log.release_preallocation());
+        assert_eq!(releases.take(10).filter(|is_spared| *is_spared).count(), 2);
+        let bytes = std::fs::read(dir.path().join("log.1")).unwrap();
+        assert!(bytes.iter().filter(|byte| **byte == 7).count() >= 70_000);
+    }
+
     /// A disk that is full while the flag is set. A write then fails halfway.
     #[derive(Debug, Clone, Default)]
     struct FullDisk(Arc<std::sync::atomic::AtomicBool>);

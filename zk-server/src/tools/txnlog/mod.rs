@@ -131,8 +131,15 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
     let zxid = decode_long(zxid)
         .ok_or_else(|| ToolError::Exit(1, format!("For input string: \"{zxid}\"")))?;
     let mut out = io::stdout().lock();
-    // Premise: a file with this name is the result of the same command. The log itself is only read.
-    let mut to = BufWriter::new(File::create(format!("{file}.chopped{zxid}"))?);
+    let target = format!("{file}.chopped{zxid}");
+    // Premise: no file has the name of the result. An earlier result may be all that is left of another log, so it is kept.
+    if Path::new(&target).exists() {
+        let mut names = (1..u32::MAX).map(|number| format!("{target}.{number}"));
+        let kept = names.find(|name| !Path::new(name).exists()).unwrap_or_default();
+        std::fs::rename(&target, &kept)?;
+        eprintln!("The former {target} is kept as {kept}");
+    }
+    let mut to = BufWriter::new(File::create(target)?);
     let result = chop(from, &mut to, zxid, &mut out, &mut io::stderr().lock());
     to.flush()?;
     // As in Java a failure is printed to standard output, and the exit code is 0 all the same.

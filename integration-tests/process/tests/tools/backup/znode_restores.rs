@@ -1,9 +1,10 @@
 //! `zkBackup.sh --restore` on a running server: protected data, sequence numbers, times, and an interruption.
 
 use std::fs;
+use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig, ZkServer};
@@ -85,6 +86,26 @@ fn znode_gets_its_acl_before_its_data() {
     let history = zk_backup(&setup.config.data_dir(), &["history", "/key"]).success();
     let changes: Vec<&str> = history.lines().map(|it| it.split(' ').nth(5).unwrap()).collect();
     assert!(changes.ends_with(&["create", "setAcl", "set", "setAcl"]), "{history}");
+}
+
+#[test]
+fn restore_overwrites_no_change_that_is_newer_than_its_plan() {
+    let mut setup = Setup::new();
+    // The plan is longer than a pipe, so the restore waits until the test has read it.
+    let paths = Vec::from_iter((0..100).map(|number| format!("/{number:02000}")));
+    for path in &paths {
+        create(&mut setup.client, path, b"old", Acl::OPEN, 0);
+    }
+    setup.back_up();
+    paths.iter().for_each(|path| set(&mut setup.client, path, "planned"));
+    let mut command = Command::new(binary("zk-server"));
+    command.arg0("zk-backup").arg("--from").arg(&setup.backup);
+    command.args(["--server", &setup.config.connect_string(), "--restore", "/", "--execute"]);
+    let mut restore = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    restore.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    set(&mut setup.client, &paths[0], "newer");
+    assert!(!restore.wait_with_output().unwrap().status.success());
+    assert_eq!(setup.client.synced(&paths[0]).unwrap().unwrap(), b"newer");
 }
 
 #[test]

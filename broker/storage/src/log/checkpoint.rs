@@ -21,7 +21,7 @@ pub(crate) const ALONE: &str = "alone-in-sync-checkpoint";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// The boot in which the logs were last known whole: ours alone, and no file that Java looks at.
 const BOOT: &str = ".boot-id";
-const PARTITION_METADATA: &str = "partition.metadata";
+pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// Offsets of partitions, as one of the checkpoint files of a log directory has them.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;

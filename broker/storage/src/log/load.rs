@@ -575,19 +575,27 @@ impl Log {
     }
 }
 
+/// Whether a broker gives this name to a file in the folder of a log.
+fn is_own(name: &str) -> bool {
+    let whole_files = [super::epoch::FILE, super::checkpoint::PARTITION_METADATA];
+    name.find('.') == Some(20) && base_offset_of(name).is_some()
+        || name.strip_suffix(".tmp").is_some_and(|stem| whole_files.contains(&stem))
+}
+
 /// Ends what a crash interrupted: deletions (`.deleted`), cleanings (`.cleaned`) and swaps (`.swap`)
 /// of compaction. Gives the names of the files that are there then.
 fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     let names = file::list(dir, false)?;
     let interrupted = [".deleted", ".cleaned", ".swap", ".tmp"];
-    let is_left = |name: &String| interrupted.iter().any(|end| name.ends_with(end));
+    let is_left = |name: &String| is_own(name) && interrupted.iter().any(|end| name.ends_with(end));
     if !names.iter().any(is_left) {
         return Ok(names);
     }
     let first_cleaned =
         names.iter().filter(|n| n.ends_with(".cleaned")).filter_map(|n| base_offset_of(n)).min();
-    for name in &names {
-        // Premise: a file with such a name was deleted before, or its records are still in the segments that it was made of.
+    for name in names.iter().filter(|name| is_own(name)) {
+        // Premise: a broker gave the file this name. It was deleted before, or its records are still in the segments that it was
+        // made of.
         // A swap that follows an unfinished cleaning was never complete (KAFKA-6264).
         let unfinished = name.ends_with(".swap")
             && first_cleaned.is_some_and(|c| base_offset_of(name).is_some_and(|o| o >= c));
@@ -600,7 +608,7 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
         }
     }
     let names = file::list(dir, false)?;
-    let swaps: Vec<&String> = names.iter().filter(|n| n.ends_with(".swap")).collect();
+    let swaps: Vec<&String> = names.iter().filter(|n| is_own(n) && n.ends_with(".swap")).collect();
     let logs: Vec<i64> = swaps
         .iter()
         .filter(|n| n.ends_with(".log.swap"))

@@ -175,6 +175,20 @@ fn second_recovery_at_the_same_position_overwrites_no_kept_file() {
 }
 
 #[test]
+fn start_removes_only_leftovers_of_a_broker() {
+    let (dir, mut log) = filled(8, 100);
+    log.close(NOW).unwrap();
+    let foreign = ["draft.tmp", "mail.deleted", "2024.cleaned", "memory.swap"];
+    let own = [segment::file_name(0, ".log.cleaned"), "leader-epoch-checkpoint.tmp".to_owned()];
+    for name in foreign.into_iter().chain(own.iter().map(String::as_str)) {
+        std::fs::write(dir.path().join(name), "text").unwrap();
+    }
+    Log::load(dir.path(), options(sized(100))).unwrap();
+    assert!(foreign.iter().all(|name| dir.path().join(name).exists()));
+    assert!(!own.iter().any(|name| dir.path().join(name).exists()));
+}
+
+#[test]
 fn swap_file_that_has_lost_its_end_destroys_no_segment() {
     let (dir, mut log) = filled(8, 100);
     log.close(NOW).unwrap();

@@ -48,6 +48,7 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
         timestamp_ms: now_ms(),
         lease: config.lease_ms().map(|ms| LeaseTerms { ms, mark: LeaseMark::Held }),
         group_protocols: config.group_protocols(),
+        reports_logs: true,
     })
 }
 

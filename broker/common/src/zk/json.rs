@@ -67,6 +67,8 @@ pub struct BrokerInfo {
     pub lease: Option<LeaseTerms>,
     /// the protocols of Kafka 4's groups that the broker serves. Java ignores this field
     pub group_protocols: Vec<GroupProtocol>,
+    /// The broker writes [`LogReports`]. Java ignores this field.
+    pub reports_logs: bool,
 }
 
 /// The lease that a broker announces in its registration.
@@ -121,6 +123,9 @@ impl BrokerInfo {
         if !self.group_protocols.is_empty() {
             json["group_protocols"] = self.group_protocols.iter().map(|p| p.name()).collect();
         }
+        if self.reports_logs {
+            json["reports_logs"] = true.into();
+        }
         if let Some(lease) = self.lease {
             json["lease_ms"] = lease.ms.into();
             match lease.mark {
@@ -162,6 +167,7 @@ impl BrokerInfo {
             timestamp_ms: timestamp,
             lease: lease_ms.map(|ms| LeaseTerms { ms, mark }),
             group_protocols: protocols.filter_map(GroupProtocol::from_name).collect(),
+            reports_logs: json.get("reports_logs") == Some(&Value::Bool(true)),
         })
     }
 

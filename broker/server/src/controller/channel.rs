@@ -182,6 +182,7 @@ mod tests {
                 timestamp_ms: 0,
                 lease: None,
                 group_protocols: Vec::new(),
+                reports_logs: true,
             },
         };
         (silent, broker)

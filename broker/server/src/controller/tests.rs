@@ -33,6 +33,7 @@ fn broker(id: i32) -> LiveBroker {
         timestamp_ms: 0,
         lease: Some(LeaseTerms { ms: 0, mark: LeaseMark::Held }),
         group_protocols: Vec::new(),
+        reports_logs: true,
     };
     LiveBroker { id: BrokerId(id), epoch: BrokerEpoch(100 + i64::from(id)), info }
 }

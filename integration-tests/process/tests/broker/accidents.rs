@@ -368,6 +368,44 @@ fn most_complete_log_leads_under_apaches_controller() {
 }
 
 #[test]
+fn apaches_replica_keeps_the_only_copy_in_an_unclean_election() {
+    let java = java_or_skip!();
+    let mut machines = Machines::new();
+    machines.start(1, &[]);
+    let (dir, connect) =
+        (machines.dir.path().join("java"), machines.zookeeper_config.connect_string());
+    let start_java = || JavaBroker::start(java, "3.9.2", &dir, 2, &connect, &LINES[1..]);
+    let mut apaches = start_java();
+    wait_until("the topic to be created", || {
+        machines.client(1).call(4, &create_on(TOPIC, [vec![1, 2]])).unwrap();
+        machines.state().is_some()
+    });
+    machines.await_isr(&[1, 2]);
+    machines.write(10);
+    apaches.process.stop();
+    machines.await_isr(&[1]);
+    machines.stop(&[1]);
+    fs::remove_dir_all(machines.disk(1)).unwrap();
+    machines.start(1, &[ACCEPT_LOSS]);
+    machines.await_wait(1, 2);
+    let _apaches = start_java();
+    machines.await_line(1, "do not report their logs (broker 2)");
+    wait_until("the election to succeed", || {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args(["kafka-leader-election", "--election-type", "unclean", "--topic", TOPIC]);
+        command.args([
+            "--partition",
+            "0",
+            "--bootstrap-server",
+            &machines.running[&1].0.bootstrap(),
+        ]);
+        run(command, b"").status.success()
+    });
+    assert_eq!(machines.await_isr(&[1, 2]), 2);
+    assert!(is_kept_below(&machines.disk(1), "order-0009"));
+}
+
+#[test]
 fn isr_of_an_older_zookeeper_does_not_decide() {
     let machines = Machines::with_replicas(&[2, 1]);
     copy(&machines.zookeeper_config.data_dir(), &machines.aside());

@@ -238,9 +238,10 @@ fn tools_of_every_age_on_apaches_zookeeper() {
 
 /// Masks the parts that differ between brokers.
 fn masked(text: &str, port: u16) -> String {
-    // only ours announces a lease and group protocols
+    // only ours announces a lease, group protocols and reports
     let mut out = name_port(text, port, "PORT").replace(",\"lease_ms\":0", "");
     out = out.replace(",\"group_protocols\":[\"consumer\",\"share\"]", "");
+    out = out.replace(",\"reports_logs\":true", "");
     for key in ["\"timestamp\":\"", "\"topic_id\":\"", "\"id\":\""] {
         if let Some(at) = out.find(key) {
             let start = at + key.len();

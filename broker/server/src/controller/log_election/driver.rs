@@ -571,7 +571,8 @@ impl LogElections {
         if !jumped.is_empty() {
             notices::warn_of_older_zookeeper(&jumped);
         }
-        self.notices.publish(&news, self.settings.timeout_ms, now_ms);
+        let silent = Vec::from_iter(brokers.silent.iter().copied());
+        self.notices.publish(&news, &silent, self.settings.timeout_ms, now_ms);
         if !to_announce.is_empty() {
             request_assignments(client, &to_announce).await?;
         }
@@ -644,8 +645,8 @@ async fn read_brokers(client: &ZkClient) -> Result<Brokers, Error> {
     for (id, node) in ids.into_iter().zip(nodes) {
         let Some((data, _)) = node else { continue };
         brokers.registered.insert(id);
-        if BrokerInfo::decode(&data).is_ok_and(|info| info.lease.is_none()) {
-            brokers.apaches.insert(id);
+        if BrokerInfo::decode(&data).is_ok_and(|info| !info.reports_logs) {
+            brokers.silent.insert(id);
         }
     }
     Ok(brokers)

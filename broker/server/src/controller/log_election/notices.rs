@@ -19,11 +19,22 @@ pub(super) type ByNews = BTreeMap<News, Vec<TopicPartition>>;
 #[derive(Debug, Default)]
 pub(super) struct Notices {
     logged_ms: BTreeMap<News, u64>,
+    /// The brokers that those lines have named as silent.
+    silent: Vec<BrokerId>,
 }
 
 impl Notices {
-    /// `timeout_ms` is `unclean.recovery.timeout.ms`.
-    pub(super) fn publish(&mut self, all: &ByNews, timeout_ms: Option<u64>, now_ms: u64) {
+    /// `silent` are the running brokers that never report. `timeout_ms` is `unclean.recovery.timeout.ms`.
+    pub(super) fn publish(
+        &mut self,
+        all: &ByNews,
+        silent: &[BrokerId],
+        timeout_ms: Option<u64>,
+        now_ms: u64,
+    ) {
+        if self.silent != silent {
+            *self = Self { logged_ms: BTreeMap::new(), silent: silent.to_vec() };
+        }
         self.logged_ms
             .retain(|news, at_ms| all.contains_key(news) && now_ms < *at_ms + REPEAT_INTERVAL_MS);
         for (news, partitions) in all {
@@ -42,6 +53,14 @@ impl Notices {
                         Some(ms) => warn!(
                             "{sentence} The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms)",
                             ms / 1000
+                        ),
+                        // Apache's controller elects the first running replica, and Apache's replicas keep nothing that they cut.
+                        None if !silent.is_empty() => warn!(
+                            "{sentence} Start each broker with its own disk. If a disk is lost for good, start its broker once \
+                             with lost.partitions.start.empty=true. Apache's brokers and earlier versions do not report their \
+                             logs ({}): start this version on their log.dirs, or follow \"A partition waits in a mixed \
+                             cluster\" in docs/troubleshoot.md",
+                            name_brokers(silent)
                         ),
                         None => warn!(
                             "{sentence} Start each broker with its own disk. If a disk is lost for good, start its broker once \

@@ -62,8 +62,8 @@ pub(super) enum OwnLog {
 #[derive(Debug, Default)]
 pub(super) struct Brokers {
     pub(super) registered: BTreeSet<BrokerId>,
-    /// Brokers that announce no lease. They are taken for Apache's, which never report.
-    pub(super) apaches: BTreeSet<BrokerId>,
+    /// Brokers that never report their logs: Apache's, and earlier versions of this one.
+    pub(super) silent: BTreeSet<BrokerId>,
 }
 
 /// Which of the waits for absent replicas have passed.
@@ -145,17 +145,22 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
     Step { state: next, news, has_jumped }
 }
 
-/// Orders replicas by their reports, the most complete log first. Replicas without a report follow in their order, and those
-/// with a missing log are left out.
+/// Orders replicas by their reports, the most complete log first. A replica without a report may have anything, so it comes
+/// before the logs that are older or empty. Those with a missing log are left out.
 pub(in crate::controller) fn by_completeness(
     replicas: &[BrokerId],
     reports: &LogReports,
 ) -> Vec<BrokerId> {
-    let is_missing = |id: &BrokerId| matches!(reports.of(*id), Some(Report::Missing { .. }));
-    let mut ordered: Vec<BrokerId> =
-        replicas.iter().copied().filter(|id| !is_missing(id)).collect();
     let rank = ranking(replicas, reports);
+    let mut ordered: Vec<BrokerId> =
+        replicas.iter().copied().filter(|id| rank(*id).is_some()).collect();
     ordered.sort_by_key(|id| std::cmp::Reverse(rank(*id)));
+    let is_recent = |id: &&BrokerId| {
+        matches!(reports.of(**id), Some(Report::Present(condition, position))
+            if condition < Condition::Older && position.end > 0)
+    };
+    let at = ordered.iter().take_while(is_recent).count();
+    ordered.splice(at..at, replicas.iter().copied().filter(|id| reports.of(*id).is_none()));
     ordered
 }
 
@@ -203,7 +208,7 @@ impl View<'_> {
         // A state that is far ahead has been repaired by another replica. Apache's leader could not take part in the repair.
         let is_unrepaired = now.leader_epoch.get()
             < log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2)
-            && !self.brokers.apaches.contains(&now.leader);
+            && !self.brokers.silent.contains(&now.leader);
         let is_ahead =
             log.latest_epoch > now.leader_epoch || self.is_zookeeper_older && is_unrepaired;
         is_ahead && !mutants::is_active(Mutant::TrustOlderZooKeeper)
@@ -297,7 +302,7 @@ impl View<'_> {
             return News::Nothing;
         }
         let (awaited, is_limited) = self.awaited(next);
-        if let Some(heir) = self.apaches_heir(next, &awaited) {
+        if let Some(heir) = self.silent_heir(next, &awaited) {
             (next.leader, next.isr, next.before) = (heir, vec![heir], None);
             next.reports = LogReports::default();
             return News::Nothing;
@@ -374,13 +379,13 @@ impl View<'_> {
         }
         // A replica that left the ISR just before a power cut may have records that the members had not synced.
         let is_silent =
-            |id: &BrokerId| reports.of(*id).is_none() && !self.brokers.apaches.contains(id);
+            |id: &BrokerId| reports.of(*id).is_none() && !self.brokers.silent.contains(id);
         (replicas().filter(is_silent).collect(), true)
     }
 
     /// Returns a previous member of the ISR that cannot report, if the last member lost power before it had anything that the
     /// previous members lack.
-    fn apaches_heir(&self, state: &LeaderAndIsr, awaited: &[BrokerId]) -> Option<BrokerId> {
+    fn silent_heir(&self, state: &LeaderAndIsr, awaited: &[BrokerId]) -> Option<BrokerId> {
         let before = &state.before.as_ref()?.isr;
         let has_lost_power =
             matches!(state.reports.of(self.id), Some(Report::Present(Condition::Unsynced, _)));
@@ -388,7 +393,7 @@ impl View<'_> {
             && state.reports.last_isr == [self.id]
             && state.isr.is_empty()
             && self.waited.grace;
-        let is_heir = |id: &BrokerId| before.contains(id) && self.brokers.apaches.contains(id);
+        let is_heir = |id: &BrokerId| before.contains(id) && self.brokers.silent.contains(id);
         awaited.iter().copied().find(is_heir).filter(|_| is_due)
     }
 }

@@ -216,7 +216,7 @@ fn last_member_waits_for_previous_ones_unless_it_has_lived_alone() {
 fn previous_member_of_apaches_takes_over_without_a_report() {
     let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
     partition.brokers.registered.insert(BrokerId(2));
-    partition.brokers.apaches.insert(BrokerId(2));
+    partition.brokers.silent.insert(BrokerId(2));
     partition.start(1, log(Unsynced, 4, 50));
     assert_eq!(partition.wait(true, false), 2);
 }
@@ -267,4 +267,15 @@ fn unclean_election_takes_the_most_complete_log_and_never_a_missing_one() {
     partition.start(2, log(Whole, 3, 10));
     partition.start(3, log(Whole, 4, 20));
     assert_eq!(elected(&partition), Some(3));
+}
+
+#[test]
+fn unclean_election_prefers_a_replica_without_a_report_to_an_older_log() {
+    for (own, leader) in [(log(Older, -1, 0), 2), (log(Older, 2, 10), 2), (log(Unsynced, 4, 10), 1)]
+    {
+        let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
+        partition.start(1, own);
+        let elected = elect_for_offline(&partition.replicas, &partition.state, |_| true, true);
+        assert_eq!(elected.unwrap().0, BrokerId(leader));
+    }
 }

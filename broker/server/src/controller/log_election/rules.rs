@@ -40,6 +40,9 @@ impl LogSummary {
         let log = &partition.log;
         // Retention may have deleted all records, and an empty log that never had any has no epoch to show.
         let epoch = log.last_record_epoch().or(log.latest_epoch()).filter(|_| log.log_end() > 0);
+        // A log that begins at its leader's start has no epoch yet. It must not pass for one in an old format.
+        let is_begun = log.log_end() > 0 && log.log_start() == log.log_end();
+        let epoch = epoch.or(is_begun.then_some(LeaderEpoch(0)));
         Self {
             position: Position { epoch: epoch.unwrap_or(LeaderEpoch::NONE), end: log.log_end() },
             latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),

@@ -178,7 +178,14 @@ impl LogElections {
             return Ok(Outcome::Taken(data, stat.ephemeral_owner));
         }
         let owner = if self.surveyed.is_some() { id } else { logs.inventory().owner() };
-        let record = read_record(client, owner).await?;
+        let mut record = read_record(client, owner).await?;
+        if owner != id {
+            // The new id has the record before any disk has the new id.
+            match &record {
+                Some(record) => write_record(client, id, record).await?,
+                None => record = read_record(client, id).await?,
+            }
+        }
         let run = record.as_ref().map_or(0, |record| record.run);
         // The logs of a broker that has only lost its session are as they were. It must not wait for a disk that stalls.
         if self.surveyed.is_some() && (0..=1).contains(&run.wrapping_sub(logs.inventory().run())) {
@@ -600,11 +607,7 @@ impl LogElections {
                     return Ok(());
                 }
             };
-            let data = record.encode();
-            if known.is_none() {
-                create_all(client, &path, Some(&data)).await?;
-            }
-            retry(|| client.set_data(&path, Some(&data), -1)).await?;
+            write_record(client, self.settings.id, &record).await?;
             logs.on_disk(move |inventory| inventory.confirm_run(record.run)).await;
             Ok::<_, Error>(())
         };
@@ -622,6 +625,16 @@ impl LogElections {
 async fn read_record(client: &ZkClient, id: BrokerId) -> Result<Option<RunRecord>, Error> {
     let node = get_all(client, vec![paths::run_record(id.get())], false).await?.pop().flatten();
     Ok(node.and_then(|(data, _)| RunRecord::decode(&data)))
+}
+
+async fn write_record(client: &ZkClient, id: BrokerId, record: &RunRecord) -> Result<(), Error> {
+    let (path, data) = (paths::run_record(id.get()), record.encode());
+    match retry(|| client.set_data(&path, Some(&data), -1)).await {
+        Err(error) if error.code() == Some(ErrorCode::NoNode) => {
+            create_all(client, &path, Some(&data)).await.map(drop)
+        }
+        written => written.map(drop),
+    }
 }
 
 /// Reads these topics, except for those that are being deleted and those that cannot be read. The controller logs the latter.

@@ -49,7 +49,7 @@ pub mod missing_logs;
 mod offset_queries;
 pub mod replica_manager;
 pub mod sim;
-mod strays;
+pub(crate) mod strays;
 #[cfg(test)]
 mod tests;
 pub(crate) mod versions;

@@ -12,6 +12,17 @@ use tracing::{error, info};
 use super::fence::{AssignedRole, StopOrder};
 use super::replica_manager::ReplicaManager;
 
+/// How the folder with a partition's name compares with the topic in ZooKeeper.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Identity {
+    /// The folder has the topic's id, or there is no folder.
+    Same,
+    WithoutId,
+    /// The assignment has yet to decide which folder is the log: the one with its name is of another topic, or its own was set
+    /// aside.
+    InDoubt,
+}
+
 /// Whether ZooKeeper relies on this broker for the partition's committed records.
 fn is_relied_on(state: &Assignment, broker: BrokerId) -> bool {
     !state.is_new && state.isr.contains(&broker)
@@ -27,6 +38,9 @@ fn find_mismatch(
     match &stored.topic_id {
         Some(id) if id == topic_id => None,
         Some(id) => Some(format!("has topic id {id}, but the controller says {topic_id}")),
+        None if stored.latest_epoch > Some(state.leader_epoch) => {
+            Some("has no topic id, and has a later leader epoch than this topic".to_owned())
+        }
         // A replica that is added fetches everything from its leader. Any other one adopts a log without an id: it was
         // written under a controller of 2.7.
         None => {
@@ -105,24 +119,24 @@ impl ReplicaManager {
         self.lock().record_topic_ids(request);
     }
 
-    /// Whether [`Self::select_folder`] has yet to decide which folder is this partition's log: the one with its name is of
-    /// another topic, or its own was set aside.
-    pub(crate) async fn is_folder_in_doubt(
+    pub(crate) async fn identify_folder(
         &self,
         partition: &TopicPartition,
         topic_id: Uuid,
-    ) -> bool {
+    ) -> Identity {
         let logs = self.logs().await;
         let Some(logs) = logs.as_ref().filter(|_| !self.is_hosted(partition)) else {
-            return false;
+            return Identity::Same;
         };
         let topic_id = topic_id.to_string();
-        match logs.loaded_topic_id(partition) {
-            Some(stored) => stored.is_some_and(|stored| stored != topic_id),
+        let is_in_doubt = match logs.loaded_topic_id(partition) {
+            Some(None) => return Identity::WithoutId,
+            Some(Some(stored)) => stored != topic_id,
             None => {
                 logs.find_set_aside(partition, &topic_id).await.is_ok_and(|stray| stray.is_some())
             }
-        }
+        };
+        if is_in_doubt { Identity::InDoubt } else { Identity::Same }
     }
 
     /// Ensures that the folder with the partition's name, if there is one, belongs to the assigned topic.

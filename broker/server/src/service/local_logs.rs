@@ -16,6 +16,7 @@ use tracing::{error, warn};
 
 use super::Broker;
 use crate::controller::log_election::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
+use crate::replication::strays::Identity;
 
 /// Partitions that a line of the log names.
 const MAX_NAMED: usize = 5;
@@ -57,13 +58,14 @@ impl LocalLogs for BrokerLogs {
         };
         let mut described = Vec::with_capacity(partitions.len());
         for ((partition, topic_id), summary) in partitions.iter().zip(summaries) {
-            let is_in_doubt = match topic_id {
-                Some(id) => self.broker.replicas.is_folder_in_doubt(partition, *id).await,
-                None => false,
+            let identity = match topic_id {
+                Some(id) => self.broker.replicas.identify_folder(partition, *id).await,
+                None => Identity::Same,
             };
             described.push(match summary {
                 Err(_) if recovering.contains(partition) => LocalLog::Recovering,
-                _ if is_in_doubt => LocalLog::OtherTopic,
+                _ if identity == Identity::InDoubt => LocalLog::OtherTopic,
+                Ok(summary) if identity == Identity::WithoutId => LocalLog::WithoutId(summary),
                 Ok(summary) => LocalLog::Ready(summary),
                 Err(LogError::NotHere { .. }) => LocalLog::Absent,
                 Err(_) => LocalLog::Failed,

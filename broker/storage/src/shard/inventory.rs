@@ -359,6 +359,11 @@ impl Inventory {
         self.disks().iter().any(|disk| disk.folders.contains(partition))
     }
 
+    /// Whether an inventory lists this partition. Waits for the disk.
+    pub fn lists(&self, partition: &TopicPartition) -> bool {
+        self.disks().iter().any(|disk| disk.listing.lists(partition))
+    }
+
     /// Writes a run number above `known` and above all earlier ones to each disk. Returns the record for ZooKeeper. Waits for
     /// the disk.
     pub fn begin_run(&self, known: u64) -> io::Result<RunRecord> {
@@ -429,6 +434,11 @@ impl Survey {
         } else {
             Condition::Whole
         })
+    }
+
+    /// Whether the disks show that their logs may be newer than ZooKeeper's states.
+    pub fn may_be_ahead(&self) -> bool {
+        self.is_zookeeper_older || self.disks.iter().any(|disk| disk.listing.is_restored)
     }
 
     /// The log directory whose inventory lists this partition.

@@ -13,7 +13,7 @@ use harness::peers::{JavaBroker, first_or_all};
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
-use proto::kafka::ErrorCode;
+use proto::kafka::{ErrorCode, Uuid};
 use proto::records::{BatchBuilder, BatchOptions};
 
 const TOPIC: &str = "orders";
@@ -50,7 +50,11 @@ impl Machines {
     }
 
     fn add_replicas(&mut self, ids: &[i32]) {
-        ids.iter().for_each(|id| self.start(*id, &[]));
+        for id in ids {
+            if !self.running.contains_key(id) {
+                self.start(*id, &[]);
+            }
+        }
         wait_until("the topic to be created", || {
             let mut create = Command::new(binary("kafka-tools"));
             let replicas = ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(":");
@@ -420,6 +424,59 @@ fn isr_of_an_older_zookeeper_does_not_decide() {
     machines.assert_records(&[1, 2], 20);
     machines.write(1);
     machines.assert_records(&[1, 2], 21);
+}
+
+#[test]
+fn folder_without_an_id_does_not_take_over_the_next_topic_of_its_name() {
+    // The folder of another cluster stands for that of a deleted topic. Each restart raises its epoch.
+    let mut former = Machines::with_replicas(&[2]);
+    for _ in 0..3 {
+        former.stop(&[2]);
+        former.start(2, &[]);
+        former.write(10);
+    }
+    former.stop(&[2]);
+    let folder = former.disk(2).join("orders-0");
+    let _ = fs::remove_file(folder.join("partition.metadata"));
+    for version in ["inter.broker.protocol.version=3.9", LINES[3]] {
+        let mut machines = Machines::new();
+        machines.start(1, &[version]);
+        machines.add_replicas(&[1, 2]);
+        machines.stop(&[2]);
+        machines.await_isr(&[1]);
+        fs::remove_dir_all(machines.disk(2).join("orders-0")).unwrap();
+        copy(&folder, &machines.disk(2));
+        machines.start(2, &[]);
+        if version == LINES[3] {
+            machines.await_line(2, "is not fetched and keeps its records");
+            machines.stop(&[2]);
+            replace(&machines.disk(2).join("orders-0"), &machines.aside());
+            machines.start(2, &[]);
+        }
+        machines.assert_records(&[1, 2], 10);
+        assert!(is_kept_below(machines.dir.path(), "order-0039"));
+    }
+}
+
+#[test]
+fn folder_that_was_set_aside_does_not_stand_in_for_a_missing_log() {
+    let mut machines = Machines::new();
+    machines.start(1, &["inter.broker.protocol.version=3.9"]);
+    machines.add_replicas(&[1, 2]);
+    let folder = machines.disk(1).join("orders-0");
+    copy(&folder, &machines.aside());
+    machines.write(10);
+    machines.stop(&[2, 1]);
+    let text = fs::read_to_string(folder.join("partition.metadata")).unwrap();
+    let id: Uuid = text.rsplit(' ').next().unwrap().trim().parse().unwrap();
+    let id: String = id.0.iter().map(|byte| format!("{byte:02x}")).collect();
+    replace(&machines.aside(), &machines.disk(1).join(format!("orders-0.{id}-stray")));
+    fs::remove_dir_all(folder).unwrap();
+    [1, 2].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.await_wait(2, 1);
+    machines.stop(&[1]);
+    machines.start(1, &[ACCEPT_LOSS]);
+    machines.assert_records(&[1, 2], 20);
 }
 
 #[test]

@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::access::{children, create_all, get, get_all, retry};
-use broker_common::zk::json::{BrokerInfo, TopicAssignment};
-use broker_common::zk::log_reports::{Condition, Position, Report, RunRecord};
+use broker_common::zk::access::{children, get, retry};
+use broker_common::zk::log_reports::{Condition, Position, Report};
 use broker_common::zk::paths;
 use broker_storage::metadata::{ClusterImage, PartitionImage};
 use broker_storage::shard::{Holding, Inventory, Survey};
@@ -24,6 +23,7 @@ use tracing::{debug, info, warn};
 
 use super::notices::{self, ByNews, Notices, to_partitions};
 use super::rules::{self, Brokers, LogSummary, News, OwnLog, View, Waited};
+use super::znodes::{Topics, is_only_broker, read_brokers, read_record, read_topics, write_record};
 use crate::controller::LeaderAndIsr;
 use crate::controller::election::NO_LEADER;
 use crate::controller::event::Write;
@@ -58,6 +58,8 @@ pub enum LocalLog {
     /// The log directory has failed.
     Failed,
     Ready(LogSummary),
+    /// The folder has no topic id, and ZooKeeper has one.
+    WithoutId(LogSummary),
 }
 
 /// The parts of a broker that the elections use. The simulator has its own.
@@ -132,11 +134,11 @@ struct Case {
     replicas: Vec<BrokerId>,
     state: LeaderAndIsr,
     version: PartitionEpoch,
+    /// Never [`LocalLog::WithoutId`].
     log: LocalLog,
+    /// See [`View::may_be_former_topic`].
+    may_be_former_topic: bool,
 }
-
-/// The assignments of some topics.
-type Topics = BTreeMap<String, TopicAssignment>;
 
 /// One broker's part in the elections by logs, for as long as its process runs.
 #[derive(Debug)]
@@ -144,6 +146,8 @@ pub struct LogElections {
     settings: Settings,
     /// ZooKeeper's run number at the last survey, and the time of that survey.
     surveyed: Option<(u64, u64)>,
+    /// See [`Survey::may_be_ahead`].
+    may_be_ahead: bool,
     /// An entry stays until this broker is in the partition's ISR again.
     doubts: BTreeMap<TopicPartition, Doubt>,
     /// Since when this broker has seen each partition without a leader.
@@ -156,6 +160,7 @@ impl LogElections {
         Self {
             settings,
             surveyed: None,
+            may_be_ahead: false,
             doubts: BTreeMap::new(),
             leaderless_since_ms: BTreeMap::new(),
             notices: Notices::default(),
@@ -192,6 +197,7 @@ impl LogElections {
             return Ok(Outcome::Ready { missing: Vec::new(), begun: Vec::new() });
         }
         let survey = logs.on_disk(move |inventory| inventory.survey(record.as_ref())).await;
+        self.may_be_ahead = survey.may_be_ahead();
         let names = children(client, paths::TOPICS, false).await?;
         let topics = read_topics(client, names.clone()).await?;
         let cases = self.read_cases(client, logs, &topics, |_| true).await?;
@@ -212,7 +218,7 @@ impl LogElections {
             cases.into_iter().partition(|case| brokers.registered.contains(&case.state.leader));
         begun.extend(led.into_iter().map(|case| case.partition));
         logs.on_disk(move |inventory| inventory.settle(missing)).await;
-        self.surveyed = Some((run, now_ms));
+        (self.surveyed, self.may_be_ahead) = (Some((run, now_ms)), false);
         self.advance_run(client, logs).await;
         if owner != id {
             let path = paths::run_record(owner.get());
@@ -242,7 +248,7 @@ impl LogElections {
             let position = match log {
                 LocalLog::Ready(log) => Some(log.position),
                 LocalLog::Absent => Some(Position::EMPTY),
-                LocalLog::OtherTopic => continue,
+                LocalLog::OtherTopic | LocalLog::WithoutId(_) => continue,
                 LocalLog::Recovering | LocalLog::Failed => None,
             };
             let end =
@@ -479,9 +485,10 @@ impl LogElections {
             _ if is_missing => OwnLog::Missing { run },
             LocalLog::Ready(log) => OwnLog::Present(condition, Some(log)),
             LocalLog::Absent => OwnLog::Present(condition, Some(LogSummary::EMPTY)),
-            LocalLog::OtherTopic | LocalLog::Recovering | LocalLog::Failed => {
-                OwnLog::Present(condition, None)
-            }
+            LocalLog::OtherTopic
+            | LocalLog::WithoutId(_)
+            | LocalLog::Recovering
+            | LocalLog::Failed => OwnLog::Present(condition, None),
         }
     }
 
@@ -492,6 +499,7 @@ impl LogElections {
             brokers,
             log,
             is_zookeeper_older: false,
+            may_be_former_topic: case.may_be_former_topic,
             witnessed_isr: self
                 .doubts
                 .get(&case.partition)
@@ -525,26 +533,31 @@ impl LogElections {
             own.iter().map(|(partition, _)| partition.clone()).collect();
         let mut described: BTreeMap<_, _> =
             partitions.into_iter().zip(logs.describe(own).await).collect();
-        // A log that has a folder and is in no shard is on a disk that has failed, or is just being created.
-        let absent = described.iter().filter(|(_, log)| **log == LocalLog::Absent);
-        let mut absent: Vec<TopicPartition> =
-            absent.map(|(partition, _)| partition.clone()).collect();
-        if !absent.is_empty() {
-            let look = move |inventory: &Inventory| {
-                absent.retain(|partition| inventory.has_folder(partition));
-                absent
-            };
-            described.extend(
-                logs.on_disk(look).await.into_iter().map(|partition| (partition, LocalLog::Failed)),
-            );
+        let unclear = described.iter().map(|(partition, log)| (partition.clone(), *log));
+        let unclear: Vec<_> = unclear
+            .filter(|(_, log)| matches!(log, LocalLog::Absent | LocalLog::OtherTopic))
+            .collect();
+        if !unclear.is_empty() {
+            described.extend(logs.on_disk(|inventory| look_at_folders(unclear, inventory)).await);
         }
         // The states are read after the logs, so a log is ahead of its state only if ZooKeeper has lost something.
         retry(|| client.sync(paths::TOPICS)).await?;
         let states = read_states(client, names).await?.into_iter();
         let cases = states.filter_map(|(partition, state, version)| {
-            let assigned = topics.get(&*partition.topic)?.partitions.get(&partition.partition)?;
-            let (replicas, log) = (BrokerId::list(&assigned.replicas), *described.get(&partition)?);
-            Some(Case { partition, replicas, state, version, log })
+            let topic = topics.get(&*partition.topic)?;
+            let replicas = BrokerId::list(&topic.partitions.get(&partition.partition)?.replicas);
+            let log = match *described.get(&partition)? {
+                // A later epoch alone does not show that ZooKeeper is older: a former topic of this name may have had it.
+                LocalLog::WithoutId(log)
+                    if log.latest_epoch > state.leader_epoch && !self.may_be_ahead =>
+                {
+                    LocalLog::OtherTopic
+                }
+                LocalLog::WithoutId(log) => LocalLog::Ready(log),
+                log => log,
+            };
+            let may_be_former_topic = topic.id.is_none() && !self.may_be_ahead;
+            Some(Case { partition, replicas, state, version, log, may_be_former_topic })
         });
         Ok(cases.collect())
     }
@@ -621,62 +634,21 @@ impl LogElections {
     }
 }
 
-/// A record that cannot be read counts as absent.
-async fn read_record(client: &ZkClient, id: BrokerId) -> Result<Option<RunRecord>, Error> {
-    let node = get_all(client, vec![paths::run_record(id.get())], false).await?.pop().flatten();
-    Ok(node.and_then(|(data, _)| RunRecord::decode(&data)))
-}
-
-async fn write_record(client: &ZkClient, id: BrokerId, record: &RunRecord) -> Result<(), Error> {
-    let (path, data) = (paths::run_record(id.get()), record.encode());
-    match retry(|| client.set_data(&path, Some(&data), -1)).await {
-        Err(error) if error.code() == Some(ErrorCode::NoNode) => {
-            create_all(client, &path, Some(&data)).await.map(drop)
-        }
-        written => written.map(drop),
+/// Corrects the descriptions of logs that no shard has. Waits for the disk.
+fn look_at_folders(
+    mut logs: Vec<(TopicPartition, LocalLog)>,
+    inventory: &Inventory,
+) -> Vec<(TopicPartition, LocalLog)> {
+    for (partition, log) in &mut logs {
+        *log = match (*log, inventory.has_folder(partition)) {
+            // The log is on a disk that has failed, or is just being created.
+            (LocalLog::Absent, true) => LocalLog::Failed,
+            // The broker has had a log since it set that one aside.
+            (LocalLog::OtherTopic, false) if inventory.lists(partition) => LocalLog::Absent,
+            (log, _) => log,
+        };
     }
-}
-
-/// Reads these topics, except for those that are being deleted and those that cannot be read. The controller logs the latter.
-async fn read_topics(client: &ZkClient, mut names: Vec<String>) -> Result<Topics, Error> {
-    let deleting = children(client, paths::DELETE_TOPICS, false).await?;
-    names.retain(|name| !deleting.contains(name));
-    let nodes =
-        get_all(client, names.iter().map(|name| paths::topic(name)).collect(), false).await?;
-    let decode = |(name, node): (String, Option<(Bytes, _)>)| {
-        Some((name, TopicAssignment::decode(&node?.0).ok()?))
-    };
-    Ok(names.into_iter().zip(nodes).filter_map(decode).collect())
-}
-
-async fn read_brokers(client: &ZkClient) -> Result<Brokers, Error> {
-    let ids = children(client, paths::BROKER_IDS, false).await?;
-    let ids: Vec<BrokerId> = ids.iter().filter_map(|id| id.parse().ok()).collect();
-    let nodes =
-        get_all(client, ids.iter().map(|id| paths::broker_id(id.get())).collect(), false).await?;
-    let mut brokers = Brokers::default();
-    for (id, node) in ids.into_iter().zip(nodes) {
-        let Some((data, _)) = node else { continue };
-        brokers.registered.insert(id);
-        if BrokerInfo::decode(&data).is_ok_and(|info| !info.reports_logs) {
-            brokers.silent.insert(id);
-        }
-    }
-    Ok(brokers)
-}
-
-/// Whether ZooKeeper knows of no other broker than the one with these ids.
-async fn is_only_broker(
-    client: &ZkClient,
-    ids: [BrokerId; 2],
-    topics: &Topics,
-) -> Result<bool, Error> {
-    let mut known = children(client, paths::BROKER_IDS, false).await?;
-    known.extend(children(client, paths::RUN_RECORDS, false).await?);
-    let assigned =
-        topics.values().flat_map(|topic| topic.partitions.values()).flat_map(|one| &one.replicas);
-    let mut all = known.iter().filter_map(|id| id.parse().ok()).chain(assigned.copied());
-    Ok(all.all(|id| ids.contains(&BrokerId(id))))
+    logs
 }
 
 /// The partitions of which broker `id` has one of several replicas.

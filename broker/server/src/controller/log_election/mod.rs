@@ -19,7 +19,8 @@
 //! | file | content |
 //! | --- | --- |
 //! | `rules` | the next state of one partition, as one broker sees it. Pure |
-//! | `driver` | the reads and writes in ZooKeeper, before the registration and after it |
+//! | `driver` | the steps before the registration and after it |
+//! | `znodes` | the reads of topics and brokers, and the run numbers |
 //! | `notices` | the log lines that say for whom a partition waits |
 
 mod driver;
@@ -27,6 +28,7 @@ mod notices;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod znodes;
 
 pub use driver::{LocalLog, LocalLogs, LogElections, Outcome, Settings};
 pub use rules::LogSummary;

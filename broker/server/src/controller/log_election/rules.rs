@@ -87,6 +87,9 @@ pub(super) struct View<'a> {
     pub(super) log: OwnLog,
     /// The disks of this broker have a later run number than ZooKeeper. This is set only before the registration.
     pub(super) is_zookeeper_older: bool,
+    /// The topic has no id, and the disks do not show that ZooKeeper is older. So a log with a later epoch than the state may be
+    /// left over from a deleted topic of this name.
+    pub(super) may_be_former_topic: bool,
     /// The ISR that this broker has left, if it is sure that no leader has lived since. A controller that elects a broker whose
     /// machine is off, and whose session has not ended yet, erases the reports.
     pub(super) witnessed_isr: &'a [BrokerId],
@@ -212,8 +215,9 @@ impl View<'_> {
         let is_unrepaired = now.leader_epoch.get()
             < log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2)
             && !self.brokers.silent.contains(&now.leader);
-        let is_ahead =
-            log.latest_epoch > now.leader_epoch || self.is_zookeeper_older && is_unrepaired;
+        let is_led = now.leader != self.id && self.brokers.registered.contains(&now.leader);
+        let is_ahead = log.latest_epoch > now.leader_epoch && !(self.may_be_former_topic && is_led)
+            || self.is_zookeeper_older && is_unrepaired;
         is_ahead && !mutants::is_active(Mutant::TrustOlderZooKeeper)
     }
 

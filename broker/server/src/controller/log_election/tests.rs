@@ -70,6 +70,7 @@ impl Partition {
             brokers: &self.brokers,
             log,
             is_zookeeper_older: self.is_zookeeper_older && !is_registered,
+            may_be_former_topic: !self.is_zookeeper_older,
             witnessed_isr: &self.witnessed_isr,
             waited: if is_registered { self.waited } else { Waited::default() },
         };
@@ -278,4 +279,11 @@ fn unclean_election_prefers_a_replica_without_a_report_to_an_older_log() {
         let elected = elect_for_offline(&partition.replicas, &partition.state, |_| true, true);
         assert_eq!(elected.unwrap().0, BrokerId(leader));
     }
+}
+
+#[test]
+fn later_epoch_of_a_topic_without_an_id_deposes_no_running_leader() {
+    let mut partition = Partition::new(&[1, 2], &[1]);
+    assert_eq!(partition.start(1, log(Whole, 5, 100)), 1);
+    assert_eq!(partition.start(2, log(Whole, 9, 10)), 1);
 }

@@ -153,6 +153,33 @@ fn history_that_emptied_members_replace_is_set_aside() {
 }
 
 #[test]
+fn member_that_kept_running_does_not_serve_its_old_tree() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+    ensemble.start_all(&[Kind::Ours; 3]);
+    create_all(&ensemble, 1, "old", 3);
+    ensemble.ids().for_each(|id| ensemble.pause(id));
+    for id in [2, 3] {
+        ensemble.kill(id);
+        fs::remove_dir_all(ensemble.member_dir(id).join("data/version-2")).unwrap();
+    }
+    for id in [2, 3] {
+        ensemble.start(id, Kind::Ours);
+    }
+    create_all(&ensemble, 2, "new", 6);
+    ensemble.unpause(1);
+    // Either history may win, depending on the epoch that the first ensemble had reached.
+    let tree = |id| {
+        ["/old-0", "/new-0"]
+            .map(|path| ensemble.through(id, |client| client.synced(path)).is_some())
+    };
+    wait_until("all members to have one tree", || tree(1) == tree(2) && tree(2) == tree(3));
+    wait_until("the other history to be set aside", || {
+        ensemble.ids().any(|id| !files(&ensemble, id, "dropped.tree.").is_empty())
+    });
+}
+
+#[test]
 fn digests_of_apaches_leader_show_another_history() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();

@@ -136,7 +136,7 @@ const FALSE: &[u8] = b"it was cac";
 const TRUE: &[u8] = b"it was bcb";
 
 /// The log of one member has come to hold something else, without a sign of it. Each transaction has the digest of the
-/// resulting tree. From the damaged one on, the member counts each as a mismatch, under either kind of leader.
+/// resulting tree. Apache's member counts each from the damaged one on as a mismatch. Ours takes a snapshot at the first one.
 #[test]
 fn a_member_notices_that_its_tree_is_not_the_leaders() {
     let java = java_or_skip!();
@@ -163,6 +163,11 @@ fn a_member_notices_that_its_tree_is_not_the_leaders() {
         fill(&ensemble, "after", 20);
         ensemble.wait_level();
         let found = ensemble.through(1, |client| client.synced("/told"));
+        if follower == OURS {
+            assert_eq!(found.as_deref(), Some(TRUE));
+            ensemble.wait_log(1, "shows that the leader has another history");
+            continue;
+        }
         assert_eq!(found.as_deref(), Some(FALSE));
         ensemble.wait_level();
         let last = ensemble.zxid(1).unwrap();

@@ -277,7 +277,11 @@ fn server_starts_without_its_log_disk() {
 
 #[test]
 fn member_serves_another_history_with_the_same_zxids() {
-    is_found_in(Mutant::TrustZxid, "two emptied members start first", "OneTree");
+    let scenario = Scenario::find("two emptied members start first");
+    let scenario = scenario.expect("a scenario of this name");
+    let failure = found(Mutant::TrustZxid, |seed| scenario.plan(seed)).expect("a failure");
+    // Two histories that differ only in their sessions have the same digest.
+    assert!(["OneTree", "EphemeralHasSession"].contains(&failure.property), "{failure}");
 }
 
 #[test]

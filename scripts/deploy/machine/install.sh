@@ -109,7 +109,11 @@ install_keys() { # service
   install -d -m 700 -o "$user" "${tls[$1]}"
   for file in "$given/$1.tls"/*; do
     target=${tls[$1]}/${file##*/}
-    cmp -s "$file" "$target" || { (umask 077; replace_file "$target" < "$file"); chown "$user:" "$target"; }
+    ! cmp -s "$file" "$target" || continue
+    # Premise: a key or a certificate that is replaced has a copy. It may be the user's only one.
+    [ ! -e "$target" ] || cp -p --backup=numbered "$target" "$target.before-deploy"
+    (umask 077; replace_file "$target" < "$file")
+    chown "$user:" "$target"
   done
 }
 

@@ -118,3 +118,21 @@ fn deployment_keeps_the_id_of_a_server_with_znodes() {
     assert!(refused.stderr.contains("has the data of server mine"), "{refused:?}");
     assert_kept(root, &["data/myid"]);
 }
+
+#[test]
+fn deployment_keeps_the_keys_that_it_replaces() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    write_files(root, &["tls/server.pem"]);
+    fs::create_dir(root.join("kafka.tls")).unwrap();
+    fs::write(root.join("kafka.tls/server.pem"), "new").unwrap();
+    let script = r#". "$0/servers.sh"; . "$0/install.sh"; given=$PWD; tls[kafka]=$PWD/tls
+        user_of() { id -un; }
+        install_keys kafka"#;
+    let mut install = Command::new("bash");
+    install.args(["-euc", script]).arg(repo_root().join("scripts/deploy/machine"));
+    install.current_dir(root);
+    run(install, b"").success();
+    assert_eq!(fs::read_to_string(root.join("tls/server.pem")).unwrap(), "new");
+    assert_kept(root, &["tls/server.pem.before-deploy"]);
+}

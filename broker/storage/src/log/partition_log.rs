@@ -23,7 +23,7 @@ use super::file::{self, WriteBack};
 use super::known_producers::KnownProducers;
 use super::producer::{Producer, ProducerState};
 use super::room::Room;
-use super::segment::{Segment, file_name};
+use super::segment::{Segment, damaged_path, file_name};
 use super::set_aside::SetAsideState;
 use super::sole_isr::Alone;
 use crate::mutants::{self, Mutant};
@@ -404,6 +404,17 @@ impl Log {
             // Only an empty segment ends where it began: its indexes are too small to hold an
             // entry. It is good enough as it is.
             return Ok(());
+        }
+        // Premise: a file with the name of the new segment has no records. Other records are kept.
+        let data = self.dir.join(file_name(base, ".log"));
+        if file::DataFile::at_path(data.clone())?.len() > 0 {
+            let kept = damaged_path(&data, base, 0);
+            tracing::warn!(
+                "{} is in the way of a new segment, and is kept as {}",
+                data.display(),
+                kept.display()
+            );
+            file::rename_if_exists(&data, &kept)?;
         }
         for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
             let path = self.dir.join(file_name(base, suffix));

@@ -175,6 +175,16 @@ fn second_recovery_at_the_same_position_overwrites_no_kept_file() {
 }
 
 #[test]
+fn roll_keeps_a_file_that_has_the_name_of_the_new_segment() {
+    let (other, _log) = filled(8, 100);
+    let (dir, mut log) = filled(5, 100);
+    let name = segment::file_name(5, ".log");
+    std::fs::copy(other.path().join(&name), dir.path().join(&name)).unwrap();
+    append(&mut log, &[vec![99; 100]], NOW);
+    assert_eq!(all_set_aside(dir.path()), [5, 6, 7]);
+}
+
+#[test]
 fn start_removes_only_leftovers_of_a_broker() {
     let (dir, mut log) = filled(8, 100);
     log.close(NOW).unwrap();

@@ -12,7 +12,7 @@ use tracing::{error, info};
 use super::fence::{AssignedRole, StopOrder};
 use super::replica_manager::ReplicaManager;
 
-/// How the folder with a partition's name compares with the topic in ZooKeeper.
+/// The relation of the folder with a partition's name to the topic in ZooKeeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Identity {
     /// The folder has the topic's id, or there is no folder.

@@ -139,6 +139,7 @@ fn execute(
     log_starts: &str,
     to: &Path,
 ) -> Result<(), BackupError> {
+    // Premise: the log directory has nothing but the files of an interrupted restore. See `check_target`.
     let (copying, copied) = (to.join(COPYING), to.join(COPIED));
     if copied.exists() {
         // The interrupted restore may have been that of another backup.

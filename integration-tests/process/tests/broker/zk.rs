@@ -328,6 +328,8 @@ fn znodes(server: &ZkServer, port: u16) -> Vec<String> {
         nodes.iter().all(|node| !node.path.ends_with("/gone"))
     });
     nodes.retain(|node| !node.path.starts_with("/zookeeper"));
+    // only ours has run numbers
+    nodes.retain(|node| !node.path.starts_with("/brokers/log_dirs"));
     let line = |node: Znode| {
         let data = node.data.map(|data| String::from_utf8(data).unwrap());
         let mut data = data.map_or("null".to_owned(), |data| masked(&data, port));

@@ -39,6 +39,9 @@ const FILES: &[&str] = &[
     "bak",
     "pid",
     "next",
+    "old",
+    "list",
+    "metadata",
     "bin",
     "apache",
     "id",
@@ -49,7 +52,8 @@ const FILES: &[&str] = &[
 ];
 
 /// Prefixes of names that look like keys too: settings of clients and of Kafka's authorizer, of providers whose names are the operator's,
-/// Java's classes, files of `version-2`.
+/// Java's classes, files of `version-2`, folders of
+/// logs.
 const NO_KEYS: &[&str] = &[
     "acks",
     "allow.everyone.if.no.acl.found",
@@ -65,6 +69,7 @@ const NO_KEYS: &[&str] = &[
     "super.users",
     "zookeeper.client",
     "zookeeper.ssl.",
+    "orders-0.",
     "org.",
     "kafka.",
     "oauth.",

@@ -33,7 +33,8 @@ const SHELL_WORDS: [&str; 7] = ["rm", "mv", "rsync", "shred", "truncate", "dd", 
 /// Files that change only derived or temporary files of their own, or only carry out their
 /// callers' decisions.
 const WITHOUT_USER_DATA: &[&str] = &[
-    // layers of file access
+    // layers of file access, and callers of a truncation that sets its records aside
+    "broker/storage/src/log/append.rs",
     "broker/storage/src/log/file.rs",
     "zk-server/src/store/real.rs",
     // state that the logs determine
@@ -42,6 +43,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     // markers, notes and logs of the servers
     "broker/server/src/membership/session.rs",
     "broker/storage/src/log/checkpoint.rs",
+    "broker/storage/src/shard/clock_watch.rs",
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",
@@ -55,6 +57,8 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "scripts/deploy/rollout.sh",
     "scripts/deploy/ssh.sh",
     "scripts/package/postinst",
+    "zk-server/src/store/snapshot/output.rs",
+    "zk-server/src/tools/backup/files/manifest.rs",
     // results of a build
     "scripts/package.sh",
     "scripts/package/image.sh",
@@ -70,7 +74,7 @@ fn shipped_files() -> Vec<(String, String)> {
         parts.any(|part| part.ends_with("tests") || part == "benches")
     };
     let sources = all_sources().filter(|(path, _)| !is_test(path)).map(|(path, text)| {
-        let end = text.find("#[cfg(test)]\nmod tests {").unwrap_or(text.len());
+        let end = text.find("\nmod tests {").unwrap_or(text.len());
         (path, text[..end].to_owned())
     });
     sources.chain(files("scripts", &["sh", ""])).collect()

@@ -23,6 +23,7 @@ use proto::kafka::ErrorCode;
 use proto::records::Origin;
 use proto_client::zk_client::Credentials;
 use proto_runtime::process::pause;
+use tokio::sync::Notify;
 
 use super::asks::{Answer, Ask, Asker};
 use super::channel::Channel;
@@ -31,6 +32,7 @@ use super::disk::Checkpoint;
 use super::facts::Seen;
 use super::groups;
 use super::lease::{SharedLease, Voucher};
+use super::local_logs::{SimLogs, describe_logs};
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::replication::{Following, IsrSender, Parked};
@@ -43,6 +45,9 @@ use super::watchers::Watcher;
 use super::world::{Event, World, id_of};
 use super::zookeeper::MORNING_MS;
 
+/// Time that a clean stop gives its last steps in ZooKeeper.
+const LEAVES_WITHIN: u64 = SECOND;
+
 /// A machine and what lasts on it.
 pub(super) struct Node {
     pub(super) process: Option<Process>,
@@ -53,7 +58,7 @@ pub(super) struct Node {
     /// up to where its last process had each log on the disk, which no file says
     pub(super) synced: BTreeMap<TopicPartition, i64>,
     pub(super) was_clean: bool,
-    /// since its last registration: the notes in its log directories are of another boot
+    /// since its last survey of the logs: the notes in its log directories are of another boot
     pub(super) has_lost_power: bool,
     /// the session file in its log directory
     pub(super) former: Option<Credentials>,
@@ -77,6 +82,7 @@ pub(super) struct Process {
     pub(super) session: u64,
     clock: Arc<AtomicU64>,
     pub(super) shard: SimShard,
+    pub(super) logs: Rc<SimLogs>,
     pub(super) fence: Fence,
     pub(super) image: Arc<ClusterImage>,
     /// of its registration
@@ -105,6 +111,8 @@ pub(super) struct Process {
     commands: BTreeMap<u64, Commander>,
     next_command: u64,
     pub(super) is_stopping: bool,
+    /// ends the task, unless that has been done
+    stop: Option<Rc<Notify>>,
     /// what has come before the registration
     pub(super) early: Vec<(Asker, Ask)>,
     /// committed up to here, as far as that was looked at
@@ -167,6 +175,7 @@ impl World {
         self.log(|| format!("broker {} starts", index + 1));
         let clock = Arc::new(AtomicU64::new(self.now / MS));
         let max_lag = Duration::from_millis(self.plan.max_lag_ms);
+        let inventory = self.open_inventory(index);
         let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
         node.lives += 1;
         node.is_dark = false;
@@ -174,6 +183,8 @@ impl World {
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
         let lease = SharedLease::new(self.plan.lease_ms);
+        let logs = Rc::new(SimLogs::new(inventory, shared.clone()));
+        let stop = Rc::new(Notify::new());
         let member = Member {
             id,
             seed: self.plan.seed ^ (id.get() as u64) << 32 ^ life << 40,
@@ -182,7 +193,8 @@ impl World {
             lease: lease.clone(),
             epoch: BrokerEpoch::NONE.into(),
             former: node.former.clone(),
-            may_lack_records: node.has_lost_power.into(),
+            logs: logs.clone(),
+            stop: stop.clone(),
             shared: shared.clone(),
         };
         let process = Process {
@@ -192,6 +204,7 @@ impl World {
             session: 0,
             clock: clock.clone(),
             shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
+            logs,
             fence: Fence::new(id),
             image: Arc::default(),
             epoch: BrokerEpoch::NONE,
@@ -215,6 +228,7 @@ impl World {
             commands: BTreeMap::new(),
             next_command: 0,
             is_stopping: false,
+            stop: Some(stop),
             early: Vec::new(),
             looked: BTreeMap::new(),
         };
@@ -285,7 +299,17 @@ impl World {
         }
     }
 
-    /// All has been handed over, or it has taken too long.
+    /// Ends a broker's part in the cluster, when all has been handed over or that has taken too long.
+    pub(super) fn leave_cluster(&mut self, node: usize) {
+        let Some(process) = self.at(node) else { return };
+        let Some(stop) = process.stop.take() else { return };
+        stop.notify_one();
+        process.rules = None;
+        let life = process.life;
+        self.schedule(self.now + LEAVES_WITHIN, Event::Stop { node, life });
+    }
+
+    /// Closes the logs and the session, and ends the process.
     pub(super) fn stop(&mut self, node: usize) {
         self.log(|| format!("broker {} stops", node + 1));
         let Some(process) = self.at(node) else { return };
@@ -367,6 +391,12 @@ impl World {
                     process.session = id;
                 }
             }
+            Output::Describe(partitions, answer) => {
+                // the waiting task may be gone
+                let _ = answer.send(describe_logs(&mut process.shard, &partitions));
+            }
+            Output::Surveyed => self.nodes[node].has_lost_power = false,
+            Output::Left => self.stop(node),
             Output::Registered(epoch, credentials) => {
                 process.epoch = epoch;
                 let early = std::mem::take(&mut process.early);
@@ -376,7 +406,6 @@ impl World {
                     self.see(&Seen::Stops { broker: node });
                 }
                 self.nodes[node].former = Some(credentials);
-                self.nodes[node].has_lost_power = false;
                 self.log(|| format!("broker {} registered, epoch {epoch}", node + 1));
                 for (asker, ask) in early {
                     self.serve(node, asker, ask);

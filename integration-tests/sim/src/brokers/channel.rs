@@ -4,7 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 use broker::controller::{ControlRequest, Event as Happened, LiveBroker};
 use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
-use broker::replication::replica_manager::apply_role;
+use broker::replication::missing_logs::{MissingLogAction, action_for};
+use broker::replication::replica_manager::{TakenRole, apply_role};
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
@@ -180,6 +181,9 @@ impl World {
 
     pub(super) fn answer_control(&mut self, node: usize, asker: Asker, request: ControlRequest) {
         let results = self.obey(node, request);
+        if let Some(process) = self.at(node) {
+            process.logs.on_roles_changed(&process.image);
+        }
         self.answer(asker.0, asker.1, Answer::Control(results));
     }
 
@@ -251,7 +255,7 @@ impl World {
         }
     }
 
-    fn assign(&mut self, node: usize, assigned: AssignedRole) -> Result<(), ErrorCode> {
+    fn assign(&mut self, node: usize, mut assigned: AssignedRole) -> Result<(), ErrorCode> {
         let id = id_of(node);
         let partition = assigned.partition.clone();
         let gone = ErrorCode::KAFKA_STORAGE_ERROR;
@@ -259,6 +263,13 @@ impl World {
         let meaning = process.fence.check(&assigned)?;
         if meaning == AssignmentAction::Repeats {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
+        }
+        if meaning == AssignmentAction::Opens && process.logs.inventory.is_missing(&partition) {
+            match action_for(id, &assigned.state) {
+                MissingLogAction::Create => {}
+                MissingLogAction::Wait => return Ok(()),
+                MissingLogAction::Refuse => return Err(gone),
+            }
         }
         if meaning == AssignmentAction::Opens && !process.shard.has_partition(&partition) {
             self.open_log(node, &partition);
@@ -268,12 +279,16 @@ impl World {
             return Ok(());
         }
         let state = assigned.state.clone();
-        let led = process.shard.run_on(&partition, move |hosted| apply_role(hosted, id, &state));
-        let led = led.map_err(|e| e.code())?;
+        let taken = process.shard.run_on(&partition, move |hosted| apply_role(hosted, id, &state));
+        let TakenRole { has_led, is_withheld } = taken.map_err(|e| e.code())?;
+        process.logs.set_withheld(&partition, is_withheld);
+        if is_withheld {
+            assigned.state.leader = BrokerId::NONE;
+        }
         process.fence.record_role(&assigned);
         let leads = assigned.state.leader == id;
         let epoch = assigned.state.leader_epoch;
-        if led != leads {
+        if has_led != leads {
             self.tell_coordinators(node, &partition, epoch, leads);
         }
         self.log(|| {
@@ -296,6 +311,7 @@ impl World {
         let process = self.at(node).ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         let known = process.fence.check_stop(stopped)?;
         process.fence.record_stopped(stopped);
+        process.logs.set_withheld(partition, false);
         let epoch = known.map_or(stopped.leader_epoch, |known| known.leader_epoch);
         if stopped.delete {
             process.shard.remove(partition);

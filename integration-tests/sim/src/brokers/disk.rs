@@ -5,15 +5,15 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use broker_common::ids::LeaderEpoch;
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
-use broker_storage::shard::{Partition, SimShard};
+use broker_storage::shard::{DirFacts, Inventory, Partition, SimShard};
 use proto::records::Batches;
 
 use super::facts::Entry;
 use super::plan::MS;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of};
 use super::zookeeper::MORNING_MS;
 
 /// Entries of one log in the checkpoint files.
@@ -117,6 +117,15 @@ impl World {
         }
     }
 
+    /// Reads the inventory of a machine's disk, as a start does before it loads the logs.
+    pub(super) fn open_inventory(&self, index: usize) -> Inventory {
+        let node = &self.nodes[index];
+        let _ = fs::create_dir_all(&node.dir);
+        let may_lack_records = node.has_lost_power && !node.was_clean;
+        let facts = DirFacts { path: node.dir.clone(), is_own: true, may_lack_records };
+        Inventory::open(vec![facts], false, id_of(index), BrokerId::NONE)
+    }
+
     /// As a start does.
     pub(super) fn load_logs(&mut self, index: usize) {
         let node = &mut self.nodes[index];
@@ -154,12 +163,6 @@ impl World {
             let sync = move |hosted: &mut Partition| hosted.log.flush(now_ms);
             let _ = process.shard.run_on(partition, sync);
         }
-        let last = partitions.into_iter().map(|partition| {
-            let with = |hosted: &mut Partition| Ok(hosted.last_active_epoch());
-            let epoch = process.shard.run_on(&partition, with).ok();
-            (partition, epoch.unwrap_or(LeaderEpoch::NONE))
-        });
-        process.shared.set_last_epochs(last.collect());
     }
 
     #[allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
@@ -174,6 +177,7 @@ impl World {
                 node.checkpoints.entry(partition.clone()).or_default();
                 if let Some(process) = &mut node.process {
                     process.shard.add_partition(partition.clone(), log, 0);
+                    process.logs.inventory.add(std::slice::from_ref(partition));
                 }
             }
             Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
@@ -184,6 +188,9 @@ impl World {
         let node = &mut self.nodes[index];
         node.checkpoints.remove(partition);
         let _ = fs::remove_dir_all(node.dir.join(partition.to_string()));
+        if let Some(process) = &node.process {
+            process.logs.inventory.remove(std::slice::from_ref(partition));
+        }
     }
 
     /// Writes the checkpoints, as the control thread does every few seconds, after the syncs of

@@ -11,7 +11,7 @@
 //! | `world` | one queue of events, one source of chance |
 //! | `net`, `packets` | connections between all parts; lost and rejected packets |
 //! | `zookeeper` | a real server without files, and what is written in it |
-//! | `session`, `task` | the broker's part in the cluster, as one task |
+//! | `session`, `task`, `local_logs` | the broker's part in the cluster, as one task; the logs as that task sees them |
 //! | `lease`, `watchers` | its own lease; its watch on the leases of others |
 //! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
@@ -37,6 +37,7 @@ pub mod invariants;
 mod leaders;
 mod lease;
 pub mod limits;
+mod local_logs;
 mod net;
 mod observe;
 mod operator;

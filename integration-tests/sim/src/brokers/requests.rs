@@ -200,7 +200,7 @@ impl World {
             (Purpose::ShareState, answer) => self.state_call_answered(node, conn, answer),
             (Purpose::Stop, Answer::ShutDown(left)) => {
                 if left.is_ok_and(|left| left.is_empty()) {
-                    self.stop(node);
+                    self.leave_cluster(node);
                 } else {
                     let life = self.at(node).map_or(0, |process| process.life);
                     self.schedule(self.now + 500 * MS, Event::AskToStop { node, life });

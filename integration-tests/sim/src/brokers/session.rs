@@ -4,14 +4,13 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use broker::controller::driver::{ActiveController, ControlLoss};
-use broker::controller::isr_withdrawal::{Reason, leave_all_isrs};
+use broker::controller::log_election::{LocalLog, LogElections, Outcome, Settings};
 use broker::controller::{
     self, BrokerTransport, ControlRequest, LiveBroker, Rules, SubmittedIsrChange,
 };
@@ -30,8 +29,10 @@ use proto::zk::client::connect_string::{Chroot, Server};
 use proto::zk::client::{Config, Session};
 use proto_client::zk_client::{ByHand, Credentials, ZkClient};
 use proto_runtime::process::pause::pause;
+use tokio::sync::{Notify, oneshot};
 
 use super::lease::SharedLease;
+use super::local_logs::SimLogs;
 
 /// Delay after which a controller that had to resign is a candidate again.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
@@ -68,6 +69,10 @@ pub(super) type IsrAnswer =
 pub(super) enum Output {
     /// it has a new session, whose machine is to be driven
     Opened(Box<Session>, ByHand),
+    /// the elections by logs ask for the state of these
+    Describe(Vec<TopicPartition>, oneshot::Sender<Vec<LocalLog>>),
+    /// the cluster knows which logs are not whole
+    Surveyed,
     Registered(BrokerEpoch, Credentials),
     /// with this broker epoch, in the same session
     RegisteredAgain(BrokerEpoch),
@@ -86,6 +91,8 @@ pub(super) enum Output {
     IsrChanged(u64, IsrAnswer),
     ShutDown(u64, Result<Vec<TopicPartition>, ErrorCode>),
     GaveUp(String),
+    /// a clean stop has done its last step in ZooKeeper
+    Left,
 }
 
 /// Between the task and the world.
@@ -95,8 +102,6 @@ pub(super) struct Line {
     outputs: Vec<Output>,
     waker: Option<Waker>,
     pub(super) wall_ms: i64,
-    /// of the last record in each log, when the broker has started
-    last_epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     sessions: u64,
     /// of the last session
     client: Option<ZkClient>,
@@ -116,10 +121,6 @@ impl Shared {
 
     pub(super) fn set_time(&self, wall_ms: i64) {
         self.0.borrow_mut().wall_ms = wall_ms;
-    }
-
-    pub(super) fn set_last_epochs(&self, epochs: BTreeMap<TopicPartition, LeaderEpoch>) {
-        self.0.borrow_mut().last_epochs = epochs;
     }
 
     pub(super) fn outputs(&self) -> Vec<Output> {
@@ -259,14 +260,34 @@ pub(super) struct Member {
     pub(super) epoch: Cell<BrokerEpoch>,
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
-    /// its machine has lost power, and the cluster does not know yet
-    pub(super) may_lack_records: Cell<bool>,
+    pub(super) logs: Rc<SimLogs>,
+    /// notified at a clean stop
+    pub(super) stop: Rc<Notify>,
     pub(super) shared: Shared,
 }
 
 impl Member {
-    /// Session after session.
+    /// Runs until a clean stop, or until the start is refused.
     pub(super) async fn run(self) {
+        let mut elections = LogElections::new(Settings {
+            id: self.id,
+            session_timeout_ms: self.session_ms,
+            timeout_ms: None,
+            accepts_loss: false,
+        });
+        tokio::select! {
+            biased;
+            () = self.stop.notified() => {}
+            () = self.run_sessions(&mut elections) => return,
+        }
+        if let Some(client) = self.shared.client().filter(|one| one.state().is_connected()) {
+            elections.advance_run(&client, &*self.logs).await;
+        }
+        self.shared.out(Output::Left);
+    }
+
+    /// Session after session.
+    async fn run_sessions(&self, elections: &mut LogElections) {
         let mut former = self.former.clone();
         let (mut life, mut next) = Lifecycle::new(former.is_some(), self.session_ms * 3 / 2);
         let mut client = None;
@@ -281,16 +302,17 @@ impl Member {
                     Seen::OldClosed
                 }
                 (Next::Refuse(why), _) => return self.shared.out(Output::GaveUp(why)),
-                (Next::Register, Some(client)) => self.register(client).await,
+                (Next::Register, Some(client)) => self.register(client, elections).await,
                 (Next::RegisterAfter { ms, .. }, Some(client)) => {
                     pause(Duration::from_millis(ms)).await;
-                    self.register(client).await
+                    self.register(client, elections).await
                 }
                 (Next::Serve, Some(client)) => {
                     tokio::select! {
                         biased;
                         () = self.serve(client) => {}
                         never = self.keep_lease(client) => match never {},
+                        never = elections.keep(client, &*self.logs) => match never {},
                     }
                     self.record_loss();
                     Seen::Ended
@@ -325,20 +347,13 @@ impl Member {
         }
     }
 
-    async fn register(&self, client: &ZkClient) -> Seen {
+    async fn register(&self, client: &ZkClient, elections: &mut LogElections) -> Seen {
         let taken = |by: &str| Seen::Taken { by: by.into(), lives: false };
-        if self.may_lack_records.get() {
-            let last_epochs = self.shared.0.borrow().last_epochs.clone();
-            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = LeaderEpoch> + Send>> {
-                let last = last_epochs.get(&tp).copied().unwrap_or(LeaderEpoch::NONE);
-                Box::pin(std::future::ready(last))
-            };
-            match leave_all_isrs(client, self.id, &Reason::MayLackRecords, &last_epoch).await {
-                Ok(None) => self.may_lack_records.set(false),
-                Ok(Some(_)) => return taken("by another session"),
-                Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
-                Err(_) => return Seen::Ended,
-            }
+        match elections.before_registration(client, &*self.logs).await {
+            Ok(Outcome::Ready { .. }) => self.shared.out(Output::Surveyed),
+            Ok(Outcome::Taken(..)) => return taken("by another session"),
+            Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
+            Err(_) => return Seen::Ended,
         }
         let sent_ms = self.shared.uptime_ms();
         match register(client, self.id.get(), &self.info()).await {

@@ -158,6 +158,11 @@ pub(super) enum Event {
         node: usize,
         life: u64,
     },
+    /// a stopping broker has waited long enough for ZooKeeper
+    Stop {
+        node: usize,
+        life: u64,
+    },
     Doom {
         node: usize,
         life: u64,
@@ -205,6 +210,7 @@ impl Event {
             | Self::Shares { node, life }
             | Self::AskToStop { node, life }
             | Self::StopAnyway { node, life }
+            | Self::Stop { node, life }
             | Self::Doom { node, life } => Some((*node, *life)),
             _ => None,
         }
@@ -463,7 +469,8 @@ impl World {
                 }
             }
             Event::AskToStop { .. } => self.ask_to_stop(node),
-            Event::StopAnyway { .. } => self.stop(node),
+            Event::StopAnyway { .. } => self.leave_cluster(node),
+            Event::Stop { .. } => self.stop(node),
             Event::Doom { .. } => self.meet_doom(node),
             _ => {}
         }

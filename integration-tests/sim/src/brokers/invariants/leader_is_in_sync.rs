@@ -1,4 +1,5 @@
-//! LeaderIsInSync: a new leader comes from the ISR, unless the topic allows otherwise.
+//! LeaderIsInSync: a new leader comes from the ISR, unless the topic allows otherwise, or the replicas have compared their
+//! logs. `LeaderHasAll` judges the result of that.
 
 use super::{Facts, Seen, UNCLEAN, Verdict};
 
@@ -11,6 +12,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     };
     let is_fine = state.leader < 0
         || before.isr.contains(&state.leader)
+        || before.leader < 0 && !before.reports.is_empty()
         || partition.topic.as_ref() == UNCLEAN;
     match is_fine {
         true => Verdict::Holds,

@@ -1,5 +1,5 @@
-//! WritesAreFenced: only the controller of the latest epoch writes partitions' states (KAFKA-6082), and a broker that takes
-//! itself out of them.
+//! WritesAreFenced: only the controller of the latest epoch writes partitions' states (KAFKA-6082), and a broker that speaks
+//! for its own log.
 
 use broker_common::zk::json::LeaderAndIsr;
 
@@ -12,17 +12,24 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     if *session == facts.controller_session && state.controller_epoch <= facts.controller_epoch {
         return Verdict::Holds;
     }
-    // a broker that may have lost records stops leading, and leaves the ISR to its other members, or to those from before it
-    // was alone
+    // a broker that may have lost records stops leading, and leaves the ISR to its other members
     let withdraws = |before: &LeaderAndIsr| {
         let leader_stays = state.leader == -1 || state.leader == before.leader;
         let gone = before.isr.iter().filter(|id| !state.isr.contains(id));
-        let were_before = before.before.iter().flat_map(|one| &one.isr);
-        let entitled: Vec<&i32> = before.isr.iter().chain(were_before).collect();
-        let nobody_comes = state.isr.iter().all(|id| entitled.contains(&id));
         leader_stays
-            && nobody_comes
+            && state.isr.iter().all(|id| before.isr.contains(id))
             && gone.count() <= 1
+            && state.controller_epoch == before.controller_epoch
+    };
+    // where a partition has no leader, a broker puts itself into the ISR, and may lead if it is registered
+    let steps_in = |before: &LeaderAndIsr| {
+        let has_reports = !before.reports.is_empty() || before.isr.len() <= 1;
+        let added = state.isr.iter().filter(|id| !before.isr.contains(id));
+        let leads = *writer == Some(state.leader) && state.isr == [state.leader];
+        before.leader == -1
+            && has_reports
+            && added.count() == 1
+            && (state.leader == -1 || leads)
             && state.controller_epoch == before.controller_epoch
     };
     // a leader whose disk is full names a successor that is in sync, and leaves the ISR
@@ -35,7 +42,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             && state.controller_epoch == before.controller_epoch
     };
     let before = facts.states.get(*partition);
-    if before.is_some_and(|before| withdraws(before) || hands_over(before)) {
+    if before.is_some_and(|before| withdraws(before) || steps_in(before) || hands_over(before)) {
         return Verdict::Holds;
     }
     Verdict::Broken(format!(

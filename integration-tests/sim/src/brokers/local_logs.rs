@@ -1,0 +1,97 @@
+//! A simulated broker's logs, as the elections by logs see them. Mirrors `service/local_logs.rs`.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use broker::controller::log_election::{LocalLog, LocalLogs, LogSummary};
+use broker_common::names::TopicPartition;
+use broker_storage::metadata::ClusterImage;
+use broker_storage::shard::{Inventory, Partition, SimShard};
+use proto::kafka::Uuid;
+use tokio::sync::{Notify, oneshot};
+
+use super::session::{Output, Shared};
+
+/// The state that the world and the broker's task share.
+pub(super) struct SimLogs {
+    pub(super) inventory: Inventory,
+    shared: Shared,
+    image: RefCell<Arc<ClusterImage>>,
+    withheld: RefCell<BTreeSet<TopicPartition>>,
+    changed: Notify,
+}
+
+impl SimLogs {
+    pub(super) fn new(inventory: Inventory, shared: Shared) -> Self {
+        Self {
+            inventory,
+            shared,
+            image: RefCell::default(),
+            withheld: RefCell::default(),
+            changed: Notify::new(),
+        }
+    }
+
+    /// To be called after each request of the controller.
+    pub(super) fn on_roles_changed(&self, image: &Arc<ClusterImage>) {
+        self.image.replace(image.clone());
+        self.changed.notify_one();
+    }
+
+    pub(super) fn set_withheld(&self, partition: &TopicPartition, is_withheld: bool) {
+        let mut withheld = self.withheld.borrow_mut();
+        match is_withheld {
+            true => withheld.insert(partition.clone()),
+            false => withheld.remove(partition),
+        };
+    }
+}
+
+impl LocalLogs for SimLogs {
+    fn inventory(&self) -> &Inventory {
+        &self.inventory
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inventory) -> T + Send + 'static,
+    ) -> T {
+        work(&self.inventory)
+    }
+
+    async fn describe(&self, partitions: Vec<(TopicPartition, Option<Uuid>)>) -> Vec<LocalLog> {
+        let (answer, described) = oneshot::channel();
+        let partitions = partitions.into_iter().map(|(partition, _)| partition).collect();
+        self.shared.out(Output::Describe(partitions, answer));
+        described.await.unwrap_or_default()
+    }
+
+    fn has_failed_dir(&self) -> bool {
+        false
+    }
+
+    fn image(&self) -> Arc<ClusterImage> {
+        self.image.borrow().clone()
+    }
+
+    fn withheld(&self) -> Vec<TopicPartition> {
+        self.withheld.borrow().iter().cloned().collect()
+    }
+
+    async fn changed(&self) {
+        self.changed.notified().await;
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.shared.uptime_ms()
+    }
+}
+
+pub(super) fn describe_logs(shard: &mut SimShard, partitions: &[TopicPartition]) -> Vec<LocalLog> {
+    let describe = |partition| {
+        let summary = shard.run_on(partition, |hosted: &mut Partition| Ok(LogSummary::of(hosted)));
+        summary.map_or(LocalLog::Absent, LocalLog::Ready)
+    };
+    partitions.iter().map(describe).collect()
+}

@@ -261,7 +261,8 @@ impl World {
                     let done = self.zookeeper.frames(self.now, conn, frames);
                     self.zookeeper_did(done);
                     // Only now: a session that is due expires before ZooKeeper reads the frames.
-                    if let Some(node) = self.nodes.get_mut(from) {
+                    let is_heard = self.zookeeper.reads(conn);
+                    if let Some(node) = self.nodes.get_mut(from).filter(|_| is_heard) {
                         node.heard_by_zookeeper_at = self.now;
                     }
                 }

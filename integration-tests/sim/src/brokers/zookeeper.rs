@@ -1,6 +1,7 @@
 //! ZooKeeper as the brokers see it: the core of a real zk-server, whose log is always synced at once, since brokers are to
 //! be tested here and not ZooKeeper. What is written is read from its transactions.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use broker_common::zk::paths;
@@ -50,6 +51,8 @@ pub(super) type Sent = (u64, Option<Bytes>);
 
 pub(super) struct ZooKeeper {
     server: Server,
+    /// the connections that it reads
+    open: BTreeSet<u64>,
 }
 
 fn at(now: u64) -> Now {
@@ -66,7 +69,7 @@ impl ZooKeeper {
             ..Settings::default()
         };
         let database = Database::new(EphemeralTypes::default(), false);
-        Self { server: Server::new(settings, database, at(0)) }
+        Self { server: Server::new(settings, database, at(0)), open: BTreeSet::new() }
     }
 
     /// When it wants to be woken. With any input it does what is due, too: sessions end, and others hear of it.
@@ -80,13 +83,19 @@ impl ZooKeeper {
 
     pub(super) fn connected(&mut self, now: u64, conn: u64) -> (Vec<Sent>, Vec<Change>) {
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 10_000));
+        self.open.insert(conn);
         let conn = ConnId(conn);
         self.handle(now, Input::Connected { conn, peer })
     }
 
     pub(super) fn disconnected(&mut self, now: u64, conn: u64) -> (Vec<Sent>, Vec<Change>) {
+        self.open.remove(&conn);
         let conn = ConnId(conn);
         self.handle(now, Input::Disconnected { conn })
+    }
+
+    pub(super) fn reads(&self, conn: u64) -> bool {
+        self.open.contains(&conn)
     }
 
     pub(super) fn frames(

@@ -28,6 +28,10 @@ impl Simulator for Clusters {
         scenario.map_or_else(|| Plan::random(seed), |scenario| scenario.plan(seed))
     }
 
+    fn plan_with_accidents(seed: u64) -> Plan {
+        Plan::with_accidents(seed)
+    }
+
     fn run(plan: Plan, trace: bool) -> Run {
         let mut world = World::new(plan);
         world.trace = trace;

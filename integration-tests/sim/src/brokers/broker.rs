@@ -1,7 +1,7 @@
 //! One simulated broker: what its process has, and how it starts and ends.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,10 +25,11 @@ use proto_client::zk_client::Credentials;
 use proto_runtime::process::pause;
 use tokio::sync::Notify;
 
+use super::accidents::NodeAccidents;
 use super::asks::{Answer, Ask, Asker};
 use super::channel::Channel;
 use super::coordinators::{Coordinator, Which};
-use super::disk::Checkpoint;
+use super::disk::Volume;
 use super::facts::Seen;
 use super::groups;
 use super::lease::{SharedLease, Voucher};
@@ -36,6 +37,7 @@ use super::local_logs::{SimLogs, describe_logs};
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::replication::{Following, IsrSender, Parked};
+use super::retention::TopicSettings;
 use super::session::{Input, Member, Output, RETRY, Shared};
 use super::shares::Shares;
 use super::space::{Space, Withdrawals};
@@ -52,15 +54,9 @@ const LEAVES_WITHIN: u64 = SECOND;
 pub(super) struct Node {
     pub(super) process: Option<Process>,
     pub(super) lives: u64,
-    pub(super) dir: PathBuf,
-    /// what its checkpoint files have
-    pub(super) checkpoints: BTreeMap<TopicPartition, Checkpoint>,
-    /// up to where its last process had each log on the disk, which no file says
-    pub(super) synced: BTreeMap<TopicPartition, i64>,
-    pub(super) was_clean: bool,
-    /// since its last survey of the logs: the notes in its log directories are of another boot
-    pub(super) has_lost_power: bool,
-    /// the session file in its log directory
+    pub(super) volume: Volume,
+    pub(super) accidents: NodeAccidents,
+    /// the session of its last registration
     pub(super) former: Option<Credentials>,
     pub(super) paused_until: u64,
     pub(super) deferred: Vec<Event>,
@@ -70,7 +66,8 @@ pub(super) struct Node {
     pub(super) heard_by_zookeeper_at: u64,
     /// without power
     pub(super) is_dark: bool,
-    /// Partitions that lost records in a power cut and have not all of them again: whether it has left the ISR since.
+    /// Partitions that lost records in a power cut or an accident, and have not all of them again: whether it has left the ISR
+    /// since.
     pub(super) damaged: BTreeMap<TopicPartition, bool>,
 }
 
@@ -83,6 +80,7 @@ pub(super) struct Process {
     clock: Arc<AtomicU64>,
     pub(super) shard: SimShard,
     pub(super) logs: Rc<SimLogs>,
+    pub(super) settings: TopicSettings,
     pub(super) fence: Fence,
     pub(super) image: Arc<ClusterImage>,
     /// of its registration
@@ -169,16 +167,17 @@ impl World {
     }
 
     pub(super) fn start(&mut self, index: usize) {
-        if self.nodes[index].process.is_some() {
+        if self.nodes[index].process.is_some() || self.now < self.nodes[index].accidents.off_until {
             return;
         }
+        self.nodes[index].is_dark = false;
+        let Some((dirs, inventory)) = self.open_volume(index) else { return };
+        self.note_missing_logs(index);
         self.log(|| format!("broker {} starts", index + 1));
         let clock = Arc::new(AtomicU64::new(self.now / MS));
         let max_lag = Duration::from_millis(self.plan.max_lag_ms);
-        let inventory = self.open_inventory(index);
         let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
         node.lives += 1;
-        node.is_dark = false;
         let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
@@ -192,7 +191,12 @@ impl World {
             lease_ms: self.plan.lease_ms,
             lease: lease.clone(),
             epoch: BrokerEpoch::NONE.into(),
-            former: node.former.clone(),
+            former: node.former.clone().filter(|_| node.volume.has_session),
+            dirs,
+            ids: OnceCell::new(),
+            recovery_timeout_ms: self.plan.recovery_timeout_ms,
+            accepts_loss: node.accidents.accepts_loss,
+            stored_topic: self.plan.has_accidents().then_some(self.plan.topic),
             logs: logs.clone(),
             stop: stop.clone(),
             shared: shared.clone(),
@@ -205,6 +209,7 @@ impl World {
             clock: clock.clone(),
             shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
             logs,
+            settings: TopicSettings::new(),
             fence: Fence::new(id),
             image: Arc::default(),
             epoch: BrokerEpoch::NONE,
@@ -235,6 +240,7 @@ impl World {
         process.shard.tolerate_full_disk(id);
         node.process = Some(process);
         self.load_logs(index);
+        self.check_clock(index);
         self.check_space(index);
         let every = (self.plan.max_lag_ms * MS / 8).max(MS);
         self.schedule(self.now + every, Event::CheckFollowers { node: index, life });
@@ -249,27 +255,32 @@ impl World {
         self.end_process(node);
     }
 
-    pub(super) fn end_process(&mut self, node: usize) {
-        self.see(&Seen::LosesSession { broker: node });
-        self.drop_sessions(node);
-        let node = &mut self.nodes[node];
+    pub(super) fn end_process(&mut self, index: usize) {
+        self.see(&Seen::LosesSession { broker: index });
+        self.drop_sessions(index);
+        self.facts.accidents.outdated.remove(&index);
+        let node = &mut self.nodes[index];
         if let Some(process) = node.process.take() {
+            node.volume.run = process.logs.inventory.run();
             for (partition, offsets) in process.shard.offsets() {
-                let synced = node.synced.entry(partition).or_default();
+                let synced = node.volume.synced.entry(partition).or_default();
                 *synced = offsets.recovery_point.max(*synced);
             }
         }
         node.deferred.clear();
         node.paused_until = 0;
+        self.apply_disk_changes(index);
     }
 
-    pub(super) fn cut_power(&mut self, node: usize) {
-        self.log(|| format!("broker {} loses power", node + 1));
-        self.drop_conns(node, true);
-        self.lose_unsynced(node);
-        self.end_process(node);
-        self.nodes[node].is_dark = true;
-        self.nodes[node].has_lost_power = true;
+    pub(super) fn cut_power(&mut self, index: usize) {
+        self.log(|| format!("broker {} loses power", index + 1));
+        self.drop_conns(index, true);
+        self.lose_copies(index, true, |world| world.lose_unsynced(index));
+        let node = &mut self.nodes[index];
+        (node.is_dark, node.volume.has_lost_power) = (true, true);
+        // The next boot ignores the session file. Runs without accidents are too short to wait for that session's end.
+        node.volume.has_session &= !self.plan.has_accidents();
+        self.end_process(index);
     }
 
     /// The operator stops it, and starts it again a moment later.
@@ -315,7 +326,7 @@ impl World {
         let Some(process) = self.at(node) else { return };
         let (is_clean, session) = (process.shard.close(), process.session);
         self.checkpoint(node);
-        self.nodes[node].was_clean = is_clean;
+        self.nodes[node].volume.was_clean = is_clean;
         // Its session closes, unless ZooKeeper is out of reach. So the next start still has the credentials.
         if let Some(link) = self.sessions.get_mut(&session) {
             link.owner = None;
@@ -395,7 +406,12 @@ impl World {
                 // the waiting task may be gone
                 let _ = answer.send(describe_logs(&mut process.shard, &partitions));
             }
-            Output::Surveyed => self.nodes[node].has_lost_power = false,
+            Output::WrongCluster => self.on_wrong_cluster(node),
+            Output::Surveyed { accepts_loss } => {
+                self.nodes[node].volume.has_lost_power = false;
+                self.judge_survey(node, accepts_loss);
+            }
+            Output::Settings(stored) => process.settings.adopt(stored),
             Output::Left => self.stop(node),
             Output::Registered(epoch, credentials) => {
                 process.epoch = epoch;
@@ -406,6 +422,7 @@ impl World {
                     self.see(&Seen::Stops { broker: node });
                 }
                 self.nodes[node].former = Some(credentials);
+                self.nodes[node].volume.has_session = true;
                 self.log(|| format!("broker {} registered, epoch {epoch}", node + 1));
                 for (asker, ask) in early {
                     self.serve(node, asker, ask);

@@ -300,6 +300,8 @@ impl World {
         });
         if leads {
             self.begins_to_lead(node, &partition, epoch);
+        } else if assigned.state.leader != BrokerId::NONE {
+            self.nodes[node].accidents.lacks.remove(&partition);
         }
         let leader = if leads { BrokerId::NONE } else { assigned.state.leader };
         self.follow(node, &partition, leader, epoch);

@@ -179,6 +179,10 @@ impl Client {
         }
     }
 
+    pub(super) fn forget_epochs(&mut self) {
+        self.epochs.clear();
+    }
+
     pub(super) fn is_member(&self) -> bool {
         matches!(self.role, Role::Member { .. } | Role::Subscriber(_))
     }

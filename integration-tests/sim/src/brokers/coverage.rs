@@ -1,5 +1,6 @@
 //! Events that runs of clusters have to exercise.
 
+use super::accident_plan::AccidentKind;
 use super::faults::Kind;
 use super::invariants::INVARIANTS;
 use super::scenarios::SCENARIOS;
@@ -9,6 +10,8 @@ use crate::Coverage;
 const REQUIRED_EVENTS: &[&str] = &[
     "ISR expanded",
     "ISR shrunk",
+    "ZooKeeper replaced under running brokers",
+    "accident took the last copy of committed records",
     "answer to a member lost",
     "answer to a state call lost",
     "answer to a worker lost",
@@ -26,6 +29,8 @@ const REQUIRED_EVENTS: &[&str] = &[
     "member continued at another coordinator",
     "member died",
     "member left",
+    "operator asked for an unclean election",
+    "operator let lost partitions start empty",
     "packet sent again",
     "power cut took records",
     "queue continued at another coordinator",
@@ -35,6 +40,8 @@ const REQUIRED_EVENTS: &[&str] = &[
     "request of a former controller refused",
     "request refused without a lease",
     "retention deleted segments",
+    "start refused for another broker's disk",
+    "start refused for another cluster",
     "successor waited for its vouch",
     "suspected broker objected",
     "transactional producer fenced",
@@ -44,8 +51,9 @@ const REQUIRED_EVENTS: &[&str] = &[
 
 /// Every fault, invariant, event and scenario.
 pub fn all() -> Coverage {
+    let accidents = AccidentKind::ALL.iter().map(|kind| kind.name());
     Coverage {
-        faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name())),
+        faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name()).chain(accidents)),
         checks: Coverage::names(INVARIANTS.iter().map(|&(name, _)| name)),
         happened: Coverage::names(REQUIRED_EVENTS.iter().copied()),
         scenarios: Coverage::names(SCENARIOS.iter().map(|scenario| scenario.name)),

@@ -1,20 +1,24 @@
 //! The files of simulated brokers. They are real ones, below a folder in memory where there is such: what a process has
 //! written is there when it was killed, and of what was not synced a power cut leaves any part.
+#![allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::log_files::checkpoint::format_lines;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
-use broker_storage::shard::{DirFacts, Inventory, Partition, SimShard};
+use broker_storage::shard::{DirFacts, Inventory, LogDirs, Partition, SimShard};
 use proto::records::Batches;
 
 use super::facts::Entry;
 use super::plan::MS;
 use super::world::{Event, World, id_of};
-use super::zookeeper::MORNING_MS;
+
+pub(super) const META: &str = "meta.properties";
 
 /// Entries of one log in the checkpoint files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -23,6 +27,78 @@ pub(super) struct Checkpoint {
     high_watermark: i64,
     log_start: i64,
     sole_isr_epoch: Option<LeaderEpoch>,
+}
+
+/// One disk: a log directory, and the content of the small files in it that only the broker's drivers write.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Volume {
+    pub(super) dir: PathBuf,
+    /// what its checkpoint files have
+    pub(super) checkpoints: BTreeMap<TopicPartition, Checkpoint>,
+    /// up to where its last process had each log on the disk, which no file says
+    pub(super) synced: BTreeMap<TopicPartition, i64>,
+    pub(super) was_clean: bool,
+    /// since the last survey of its logs: its note is of another boot
+    pub(super) has_lost_power: bool,
+    /// its session file counts
+    pub(super) has_session: bool,
+    /// the run number in its inventory when its last process ended
+    pub(super) run: u64,
+    pub(super) clock_note: String,
+    /// the time of day of the last checkpoint
+    pub(super) written_ms: Option<i64>,
+}
+
+impl Volume {
+    pub(super) fn new(dir: PathBuf) -> Self {
+        Self { dir, has_lost_power: true, ..Self::default() }
+    }
+
+    pub(super) fn folder(&self, partition: &TopicPartition) -> PathBuf {
+        self.dir.join(partition.to_string())
+    }
+
+    pub(super) fn has_folder(&self, partition: &TopicPartition) -> bool {
+        self.folder(partition).is_dir()
+    }
+
+    /// Notes that the disk is next used in another boot.
+    pub(super) fn reboot(&mut self) {
+        (self.has_lost_power, self.has_session) = (true, false);
+    }
+
+    /// Makes this empty disk an image of another.
+    pub(super) fn copy_from(&mut self, other: &Self) {
+        *self = Self { dir: self.dir.clone(), ..other.clone() };
+        self.reboot();
+        let copied = copy_folder(&other.dir, &self.dir);
+        assert!(copied.is_ok() || !other.dir.exists(), "{copied:?}");
+    }
+
+    /// Writes the checkpoint files that the inventory reads.
+    fn write_checkpoints(&self) {
+        let write = |name: &str, offset: fn(&Checkpoint) -> i64| {
+            let lines = self.checkpoints.iter();
+            let lines =
+                lines.map(|(of, one)| format!("{} {} {}", of.topic, of.partition, offset(one)));
+            let _ = fs::write(self.dir.join(name), format_lines(lines));
+        };
+        write("recovery-point-offset-checkpoint", |one| one.recovery_point);
+        write("replication-offset-checkpoint", |one| one.high_watermark);
+    }
+}
+
+fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        match from.is_dir() {
+            true => copy_folder(&from, &to)?,
+            false => drop(fs::copy(&from, &to)?),
+        }
+    }
+    Ok(())
 }
 
 /// Where the files of a run are.
@@ -86,7 +162,7 @@ pub(super) fn entries(bytes: &[u8], from: i64, to: i64) -> Vec<(i64, Entry)> {
 }
 
 impl World {
-    fn log_config(&self, partition: &TopicPartition) -> LogConfig {
+    pub(super) fn log_config(&self, partition: &TopicPartition) -> LogConfig {
         let limits = &self.plan.limits;
         let is_data = &*partition.topic == self.plan.topic;
         let retention_ms = self.plan.retention_ms.filter(|_| is_data);
@@ -105,7 +181,7 @@ impl World {
         }
     }
 
-    fn load_options(&self, partition: &TopicPartition) -> LoadOptions {
+    fn load_options(&self, node: usize, partition: &TopicPartition) -> LoadOptions {
         LoadOptions {
             name: partition.to_string(),
             config: self.log_config(partition),
@@ -113,33 +189,58 @@ impl World {
             recovery_point: 0,
             clean: false,
             whole: false,
-            now_ms: MORNING_MS + (self.now / MS) as i64,
+            now_ms: self.clock_ms(node),
         }
     }
 
-    /// Reads the inventory of a machine's disk, as a start does before it loads the logs.
-    pub(super) fn open_inventory(&self, index: usize) -> Inventory {
+    /// Opens a machine's disk, as a start does before it loads the logs. `None`: the start is refused.
+    pub(super) fn open_volume(&mut self, index: usize) -> Option<(LogDirs, Inventory)> {
+        let (volume, id) = (&self.nodes[index].volume, id_of(index));
+        let dirs = match LogDirs::open(std::slice::from_ref(&volume.dir)) {
+            Ok(dirs) => dirs,
+            Err(e) => {
+                self.fail("LogsLoad", format!("broker {id}: {e}"));
+                return None;
+            }
+        };
+        if let Err(e) = dirs.check_broker_id(id.get(), BrokerId::NONE.get()) {
+            self.log(|| format!("broker {id} refuses to start: {e}"));
+            self.coverage.happened("start refused for another broker's disk");
+            return None;
+        }
+        volume.write_checkpoints();
+        let facts = dirs.paths().map(|path| DirFacts {
+            path: path.to_owned(),
+            is_own: dirs.broker_id_in(path) == Some(id.get()),
+            may_lack_records: volume.has_lost_power && !volume.was_clean,
+        });
+        let inventory = Inventory::open(facts.collect(), false, id, BrokerId::NONE);
+        Some((dirs, inventory))
+    }
+
+    /// The run number in the inventory of a machine's disk.
+    pub(super) fn run_on_disk(&self, index: usize) -> u64 {
         let node = &self.nodes[index];
-        let _ = fs::create_dir_all(&node.dir);
-        let may_lack_records = node.has_lost_power && !node.was_clean;
-        let facts = DirFacts { path: node.dir.clone(), is_own: true, may_lack_records };
-        Inventory::open(vec![facts], false, id_of(index), BrokerId::NONE)
+        node.process.as_ref().map_or(node.volume.run, |process| process.logs.inventory.run())
     }
 
     /// As a start does.
     pub(super) fn load_logs(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let clean = std::mem::take(&mut node.was_clean);
-        let whole = !node.has_lost_power;
-        let checkpoints = node.checkpoints.clone();
+        let clean = std::mem::take(&mut node.volume.was_clean);
+        let whole = !node.volume.has_lost_power;
+        let mut checkpoints = node.volume.checkpoints.clone();
+        checkpoints.retain(|partition, _| node.volume.has_folder(partition));
+        node.volume.synced.retain(|partition, _| checkpoints.contains_key(partition));
+        node.volume.checkpoints.clone_from(&checkpoints);
         for (partition, checkpoint) in checkpoints {
-            let dir = self.nodes[index].dir.join(partition.to_string());
+            let dir = self.nodes[index].volume.folder(&partition);
             let options = LoadOptions {
                 log_start: checkpoint.log_start,
                 recovery_point: checkpoint.recovery_point,
                 clean,
                 whole,
-                ..self.load_options(&partition)
+                ..self.load_options(index, &partition)
             };
             match Log::load(&dir, options) {
                 Ok(mut log) => {
@@ -153,8 +254,8 @@ impl World {
         }
         // What has outlasted a power cut, or was synced as it was written, is on the disk: no checkpoint says so.
         let flushes = self.plan.flushes && !self.plan.syncs_first();
-        let is_synced = flushes || self.nodes[index].has_lost_power;
-        let now_ms = MORNING_MS + (self.now / MS) as i64;
+        let is_synced = flushes || self.nodes[index].volume.has_lost_power;
+        let now_ms = self.clock_ms(index);
         let Some(process) = self.at(index) else {
             return;
         };
@@ -165,16 +266,17 @@ impl World {
         }
     }
 
-    #[allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
     pub(super) fn open_log(&mut self, index: usize, partition: &TopicPartition) {
-        let dir = self.nodes[index].dir.join(partition.to_string());
+        let dir = self.nodes[index].volume.folder(partition);
         let opened = fs::create_dir_all(&dir)
             .map_err(Into::into)
-            .and_then(|()| Log::load(&dir, self.load_options(partition)));
+            .and_then(|()| Log::load(&dir, self.load_options(index, partition)));
         match opened {
             Ok(log) => {
                 let node = &mut self.nodes[index];
-                node.checkpoints.entry(partition.clone()).or_default();
+                node.volume.checkpoints.entry(partition.clone()).or_default();
+                node.accidents.has_had.insert(partition.clone());
+                node.accidents.given_up.remove(partition);
                 if let Some(process) = &mut node.process {
                     process.shard.add_partition(partition.clone(), log, 0);
                     process.logs.inventory.add(std::slice::from_ref(partition));
@@ -186,8 +288,9 @@ impl World {
 
     pub(super) fn delete_log(&mut self, index: usize, partition: &TopicPartition) {
         let node = &mut self.nodes[index];
-        node.checkpoints.remove(partition);
-        let _ = fs::remove_dir_all(node.dir.join(partition.to_string()));
+        node.volume.checkpoints.remove(partition);
+        node.accidents.has_had.remove(partition);
+        let _ = fs::remove_dir_all(node.volume.folder(partition));
         if let Some(process) = &node.process {
             process.logs.inventory.remove(std::slice::from_ref(partition));
         }
@@ -196,10 +299,13 @@ impl World {
     /// Writes the checkpoints, as the control thread does every few seconds, after the syncs of
     /// rolled segments.
     pub(super) fn checkpoint(&mut self, index: usize) {
+        let wall_ms = self.clock_ms(index);
         let node = &mut self.nodes[index];
         let Some(process) = &mut node.process else {
             return;
         };
+        node.volume.clock_note = process.shard.clock().note();
+        node.volume.written_ms = Some(wall_ms);
         for (partition, job) in process.shard.take_flushes() {
             let result = job.run();
             process.shard.on_flush_done(&partition, job.ticket(), result);
@@ -212,7 +318,7 @@ impl World {
                 high_watermark: offsets.high_watermark,
                 log_start: offsets.log_start,
             };
-            node.checkpoints.insert(partition, checkpoint);
+            node.volume.checkpoints.insert(partition, checkpoint);
         }
     }
 
@@ -254,10 +360,10 @@ impl World {
             return;
         }
         for (partition, offsets) in process.shard.offsets() {
-            if let Some(synced) = node.synced.get_mut(&partition) {
+            if let Some(synced) = node.volume.synced.get_mut(&partition) {
                 *synced = offsets.log_end.min(*synced);
             }
-            if let Some(checkpoint) = node.checkpoints.get_mut(&partition) {
+            if let Some(checkpoint) = node.volume.checkpoints.get_mut(&partition) {
                 checkpoint.recovery_point = checkpoint.recovery_point.min(offsets.recovery_point);
             }
         }
@@ -270,8 +376,8 @@ impl World {
         };
         let all = process.shard.offsets();
         for (partition, offsets) in all {
-            let dir = self.nodes[index].dir.join(partition.to_string());
-            let synced = self.nodes[index].synced.get(&partition).copied();
+            let dir = self.nodes[index].volume.folder(&partition);
+            let synced = self.nodes[index].volume.synced.get(&partition).copied();
             let lost = self.tear(&dir, offsets.recovery_point.max(synced.unwrap_or(0)));
             if lost {
                 self.nodes[index].damaged.insert(partition, false);
@@ -281,7 +387,6 @@ impl World {
     }
 
     /// Whether anything is gone.
-    #[allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
     fn tear(&mut self, dir: &Path, synced: i64) -> bool {
         let Ok(files) = fs::read_dir(dir) else {
             return false;

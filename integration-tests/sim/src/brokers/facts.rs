@@ -7,11 +7,12 @@ use broker_common::ids::{BrokerEpoch, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 
+use super::accident_facts::{AccidentEvent, AccidentFacts};
 use super::group_facts::{GroupEvent, GroupFacts};
 use super::leaders::Leaders;
 
 /// A record: the leader epoch that it was written in, and a number for its content.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
     pub epoch: i32,
     pub value: u64,
@@ -31,7 +32,11 @@ impl Entry {
 #[derive(Debug, Clone)]
 pub enum Seen<'a> {
     /// a leader's high watermark has passed these
-    Commits { broker: usize, partition: &'a TopicPartition, records: &'a [(i64, Entry)] },
+    Commits {
+        broker: usize,
+        partition: &'a TopicPartition,
+        records: &'a [(i64, Entry)],
+    },
     /// a broker begins to lead, with a log that ends there
     Leads {
         broker: usize,
@@ -55,35 +60,84 @@ pub enum Seen<'a> {
         there: Option<Entry>,
     },
     /// a replica has these in its log
-    Has { broker: usize, partition: &'a TopicPartition, records: &'a [(i64, Entry)] },
+    Has {
+        broker: usize,
+        partition: &'a TopicPartition,
+        records: &'a [(i64, Entry)],
+    },
     /// a producer's record was acknowledged by the whole ISR
-    Acknowledged { partition: &'a TopicPartition, offset: i64, value: u64 },
+    Acknowledged {
+        partition: &'a TopicPartition,
+        offset: i64,
+        value: u64,
+    },
     /// a leader acknowledges a record with acks=1
-    Appended { broker: usize, partition: &'a TopicPartition, offset: i64, value: u64 },
+    Appended {
+        broker: usize,
+        partition: &'a TopicPartition,
+        offset: i64,
+        value: u64,
+    },
     /// a broker answers a client with success, as the leader or the coordinator of this partition
-    Serves { broker: usize, partition: &'a TopicPartition, is_coordinator: bool, now: u64 },
+    Serves {
+        broker: usize,
+        partition: &'a TopicPartition,
+        is_coordinator: bool,
+        now: u64,
+    },
     /// a broker is to hand over all that it leads
-    Stops { broker: usize },
+    Stops {
+        broker: usize,
+    },
     /// a broker's process or its session ends
-    LosesSession { broker: usize },
+    LosesSession {
+        broker: usize,
+    },
     /// a broker has registered in a new session
-    GainsSession { broker: usize },
+    GainsSession {
+        broker: usize,
+    },
     /// a broker is replaced whose lease of `failover.lease.ms` has ended
-    LeaseLapses { broker: usize },
+    LeaseLapses {
+        broker: usize,
+    },
     /// ZooKeeper has ended the session of a running broker that has the default timeout
-    DefaultSessionExpired { broker: usize, silent_for: u64 },
+    DefaultSessionExpired {
+        broker: usize,
+        silent_for: u64,
+    },
     /// a full disk is the only fault, and a producer has had no acknowledgement for this time
-    ProducesBesideFullDisk { full: usize, partition: &'a TopicPartition, stalled_for: u64 },
+    ProducesBesideFullDisk {
+        full: usize,
+        partition: &'a TopicPartition,
+        stalled_for: u64,
+    },
     /// a full disk is the only fault, and all records on it have expired
-    RetainsOnFullDisk { broker: usize, partition: &'a TopicPartition, bytes: u64 },
+    RetainsOnFullDisk {
+        broker: usize,
+        partition: &'a TopicPartition,
+        bytes: u64,
+    },
     /// a consumer got these
-    Read { partition: &'a TopicPartition, records: &'a [(i64, Entry)] },
+    Read {
+        partition: &'a TopicPartition,
+        records: &'a [(i64, Entry)],
+    },
     /// a consumer gets records from this offset on, has read this one before, and the log has that one there
-    ReadsOn { partition: &'a TopicPartition, offset: i64, before: Entry, now: Option<Entry> },
+    ReadsOn {
+        partition: &'a TopicPartition,
+        offset: i64,
+        before: Entry,
+        now: Option<Entry>,
+    },
     /// a consumer was notified that its log has diverged
-    Diverges { partition: &'a TopicPartition },
+    Diverges {
+        partition: &'a TopicPartition,
+    },
     /// a producer's record was refused as out of order
-    OutOfOrder { partition: &'a TopicPartition },
+    OutOfOrder {
+        partition: &'a TopicPartition,
+    },
     /// the state of a partition was written, by this session
     Written {
         partition: &'a TopicPartition,
@@ -93,7 +147,10 @@ pub enum Seen<'a> {
         writer: Option<i32>,
     },
     /// a controller was elected
-    Elected { epoch: ControllerEpoch, session: i64 },
+    Elected {
+        epoch: ControllerEpoch,
+        session: i64,
+    },
     /// a broker does what a controller sends, for a registration of this epoch
     Obeys {
         broker: usize,
@@ -103,23 +160,53 @@ pub enum Seen<'a> {
         epoch: BrokerEpoch,
     },
     /// a broker has registered, or its registration is gone
-    Registered { broker: i32 },
+    Registered {
+        broker: i32,
+    },
     /// the controller has given all that this broker led to others
-    HandedOver { broker: usize },
+    HandedOver {
+        broker: usize,
+    },
     /// a broker with the default lease is replaced before its session ends
-    TakenForDead { broker: i32, lives: bool },
+    TakenForDead {
+        broker: i32,
+        lives: bool,
+    },
     /// a commit was sent, and then perhaps answered
-    Commit { offset: i64, is_done: bool },
+    Commit {
+        offset: i64,
+        is_done: bool,
+    },
     /// the committed offset that a group has fetched, and the last commit that was answered before it asked
-    Offset { offset: Option<i64>, done_before: i64 },
+    Offset {
+        offset: Option<i64>,
+        done_before: i64,
+    },
     /// a producer begins a transaction that is to have these records
-    Begins { number: u64, values: &'a [u64] },
+    Begins {
+        number: u64,
+        values: &'a [u64],
+    },
     /// a producer is notified that its transaction is committed, or aborted
-    Decided { number: u64, commit: bool, now: u64 },
+    Decided {
+        number: u64,
+        commit: bool,
+        now: u64,
+    },
     /// records of a transaction are committed as any are: whether they count is open
-    Writes { partition: &'a TopicPartition, producer: i64, records: &'a [(i64, Entry)], now: u64 },
+    Writes {
+        partition: &'a TopicPartition,
+        producer: i64,
+        records: &'a [(i64, Entry)],
+        now: u64,
+    },
     /// a producer's transaction is over here
-    Ends { partition: &'a TopicPartition, producer: i64, offset: i64, commit: bool },
+    Ends {
+        partition: &'a TopicPartition,
+        producer: i64,
+        offset: i64,
+        commit: bool,
+    },
     /// a consumer that reads committed records alone got these of what lies there
     ReadsCommitted {
         partition: &'a TopicPartition,
@@ -127,11 +214,18 @@ pub enum Seen<'a> {
         records: &'a [(i64, Entry)],
     },
     /// a cluster without faults: such a reader gets this far
-    Stable { partition: &'a TopicPartition, last_stable: i64, now: u64 },
+    Stable {
+        partition: &'a TopicPartition,
+        last_stable: i64,
+        now: u64,
+    },
     /// a cluster without faults: what has become of this transaction?
-    Rests { number: u64 },
+    Rests {
+        number: u64,
+    },
     /// in the consumer group or the share group
     Group(GroupEvent<'a>),
+    Accident(AccidentEvent<'a>),
 }
 
 /// State of a record for readers of committed ones. All others are theirs.
@@ -167,7 +261,7 @@ pub struct Open {
 /// All that counts of the past.
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// by offset, from 0 on
+    /// by offset, from 0 on; after an accident, the history that the leader continues
     pub committed: BTreeMap<TopicPartition, Vec<Entry>>,
     pub records: BTreeMap<(TopicPartition, i64, i32), u64>,
     pub states: BTreeMap<TopicPartition, LeaderAndIsr>,
@@ -176,6 +270,7 @@ pub struct Facts {
     pub registered: BTreeMap<i32, u64>,
     pub leaders: Leaders,
     pub groups: GroupFacts,
+    pub accidents: AccidentFacts,
     pub controller_epoch: ControllerEpoch,
     pub controller_session: i64,
     /// the latest controller that each run of a broker has obeyed
@@ -306,6 +401,7 @@ impl Facts {
                 }
             }
             Seen::Group(event) => self.groups.learn(event),
+            Seen::Accident(event) => self.accidents.learn(event, &mut self.committed),
             _ => self.learn_of_transactions(seen),
         }
     }

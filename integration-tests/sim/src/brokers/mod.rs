@@ -16,17 +16,23 @@
 //! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `shares` | the same around its delivery to a share group |
-//! | `disk`, `space` | a broker's files; full disks and retention |
+//! | `disk`, `space`, `retention` | a broker's files; full disks; retention with its clock and its settings |
+//! | `accident_plan`, `accidents`, `restores`, `remedies` | wrong disks, ZooKeepers, clocks and settings; the operator's answer |
+//! | `copies`, `accident_facts` | the committed records that are left on the disks |
 //! | `clients`, `transactional`, `operator` | producers, consumers, members of groups; producers of transactions; topics |
 //! | `subscribers`, `workers` | members of a consumer group and of a share group; the fetches of the latter |
 //! | `facts`, `group_facts`, `leaders`, `invariants` | what was seen, and what must never be |
 //! | `scenarios` | the situations of known bugs |
 
+pub mod accident_facts;
+pub mod accident_plan;
+mod accidents;
 mod asks;
 mod broker;
 mod channel;
 mod clients;
 mod coordinators;
+mod copies;
 pub mod coverage;
 mod disk;
 pub mod facts;
@@ -43,8 +49,11 @@ mod observe;
 mod operator;
 mod packets;
 pub mod plan;
+mod remedies;
 mod replication;
 mod requests;
+mod restores;
+mod retention;
 pub mod scenarios;
 mod session;
 mod shares;

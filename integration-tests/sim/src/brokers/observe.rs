@@ -5,6 +5,7 @@ use std::ops::Range;
 use broker_common::ids::{ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark};
+use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::paths;
 use broker_storage::shard::Role;
 use proto::records::{Batches, EndTxnMarker};
@@ -15,6 +16,7 @@ use super::disk::{entries, read_log};
 use super::facts::{Entry, Seen};
 use super::group_facts::GroupEvent;
 use super::net::Party;
+use super::operator::LATE_TOPIC;
 use super::plan::{MS, SECOND};
 use super::scenarios::UNCLEAN;
 use super::world::{Event, World};
@@ -56,6 +58,9 @@ impl World {
                 partition: &partition,
                 records: &entries(&bytes, from, to),
             });
+            if self.plan.has_accidents() {
+                self.record_commits(&partition, &bytes, from, to);
+            }
             if self.plan.transactional > 0 {
                 self.see_transactions(&partition, &bytes, known..to);
             }
@@ -149,6 +154,9 @@ impl World {
         partition: &TopicPartition,
         epoch: LeaderEpoch,
     ) {
+        if self.plan.has_accidents() {
+            self.judge_leader(node, partition, epoch);
+        }
         let committed = self.facts.committed.get(partition).map_or(0, Vec::len) as i64;
         let Some(process) = self.at(node) else { return };
         let offsets = process.shard.offsets().get(partition).copied();
@@ -233,6 +241,15 @@ impl World {
             return self.observe_registration(broker, change);
         }
         let Some(data) = data else { return };
+        if let Some(record) =
+            path.starts_with(paths::RUN_RECORDS).then(|| RunRecord::decode(data)).flatten()
+        {
+            let mut brokers = self.nodes.iter_mut().zip(1..);
+            if let Some((node, _)) = brokers.find(|(_, id)| *path == paths::run_record(*id)) {
+                node.accidents.zookeeper_run = record.run;
+            }
+            return;
+        }
         if path == paths::CONTROLLER_EPOCH {
             let epoch = std::str::from_utf8(data).ok().and_then(|text| text.parse().ok());
             if let Some(epoch) = epoch.filter(|epoch| *epoch > ControllerEpoch(0)) {
@@ -263,12 +280,14 @@ impl World {
         let mut brokers = self.nodes.iter().zip(1..);
         let writer =
             brokers.find_map(|(node, id)| (node.registered_by == Some(*session)).then_some(id));
+        let before = self.facts.states.get(&partition).cloned();
         self.see(&Seen::Written {
             partition: &partition,
             state: &state,
             session: *session,
             writer,
         });
+        self.facts.accidents.on_state(&partition, before.as_ref(), &state, self.now);
         for (node, id) in self.nodes.iter_mut().zip(1..) {
             let is_in_sync = state.isr.contains(&id);
             match node.damaged.get_mut(&partition) {
@@ -281,7 +300,7 @@ impl World {
     }
 
     /// Whether a broker runs, and its own session has its registration.
-    fn is_registered(&self, broker: usize) -> bool {
+    pub(super) fn is_registered(&self, broker: usize) -> bool {
         let node = &self.nodes[broker];
         // a process that has just started knows the session of the last one
         let has_registered = node.process.as_ref().is_some_and(|one| one.epoch.known().is_some());
@@ -333,9 +352,11 @@ impl World {
 
     /// The number of replicas of a partition.
     pub(super) fn replicas_of(&self, partition: &TopicPartition) -> usize {
-        match &*partition.topic == self.plan.topic {
-            true => self.plan.replicas,
-            false => 3,
+        match &*partition.topic {
+            topic if topic == self.plan.topic => self.plan.replicas,
+            // an older ZooKeeper may have lost the reassignment that adds the third
+            LATE_TOPIC => 2,
+            _ => 3,
         }
     }
 
@@ -385,6 +406,10 @@ impl World {
             }
             self.schedule(now + SECOND, Event::Start { node });
         }
+        if self.plan.has_accidents() {
+            // the operator's inspections end the run
+            return;
+        }
         // the session of a process that could not close it has to expire first
         let mut brokers = 0..self.nodes.len();
         let is_orphan =
@@ -424,7 +449,9 @@ impl World {
             };
             let committed = self.facts.committed.get(&partition).map_or(0, Vec::len) as i64;
             // producers go on, and their last records are on their way
-            if partition.topic.as_ref() != UNCLEAN && offsets.log_end > committed + 20 {
+            let is_forked = self.facts.accidents.forked.contains(&partition);
+            if partition.topic.as_ref() != UNCLEAN && !is_forked && offsets.log_end > committed + 20
+            {
                 let what = format!(
                     "{partition} ends at {}, and {committed} are committed",
                     offsets.log_end

@@ -1,9 +1,11 @@
-//! The operator of a simulated cluster, who makes topics and moves replicas.
+//! The operator of a simulated cluster, who makes topics, stores their settings and moves replicas.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use broker_common::zk::json::{Assignment, TopicAssignment, encode_reassignment};
+use broker_common::names::TopicPartition;
+use broker_common::zk::access::{create_all, retry};
+use broker_common::zk::json::{Assignment, TopicAssignment, encode_config, encode_reassignment};
 use broker_common::zk::paths;
 use proto::kafka::Uuid;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
@@ -11,12 +13,40 @@ use proto_runtime::process::pause::pause;
 
 use super::groups::OFFSETS;
 use super::plan::Plan;
+use super::retention::RETENTION_KEY;
 use super::session::{Input, Shared};
 use super::transactions::TRANSACTIONS;
 
-/// Makes the topics once all brokers are there, and then does what is asked.
-pub(super) async fn operator(shared: Shared, plan: Plan) {
+/// A topic without clients, which is created while a broker is away.
+pub(super) const LATE_TOPIC: &str = "late";
+
+/// Makes the topics once all brokers are there, if the cluster `is_new`, and then does what is asked.
+pub(super) async fn operator(shared: Shared, plan: Plan, is_new: bool) {
     let client = shared.open(plan.seed ^ 0x0E, 40_000, None);
+    if is_new {
+        set_up(&client, &plan).await;
+    }
+    loop {
+        match shared.next().await {
+            Input::Reassign(moves) => reassign(&client, &moves).await,
+            Input::StoreSettings(data) => store_settings(&client, plan.topic, data).await,
+            Input::CreateLateTopic { away, is_added } => {
+                let all = ring(away + 1, plan.brokers, plan.brokers);
+                let first = &all[..all.len() - usize::from(is_added)];
+                create(&client, LATE_TOPIC, vec![first.to_vec()]).await;
+                if is_added {
+                    reassign(&client, &[(TopicPartition::new(LATE_TOPIC, 0), all)].into()).await;
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+async fn set_up(client: &ZkClient, plan: &Plan) {
+    if plan.has_accidents() {
+        store_settings(client, plan.topic, Some(encode_settings(plan))).await;
+    }
     loop {
         let there = client.get_children(paths::BROKER_IDS, false).await;
         if there.is_ok_and(|(ids, _)| ids.len() == plan.brokers) {
@@ -24,19 +54,41 @@ pub(super) async fn operator(shared: Shared, plan: Plan) {
         }
         pause(Duration::from_millis(50)).await;
     }
-    create(&client, plan.topic, plan.partitions, plan.replicas, plan.brokers).await;
-    create(&client, OFFSETS, 1, 3, plan.brokers).await;
+    let partitions = (0..plan.partitions as usize).map(|at| ring(at, plan.replicas, plan.brokers));
+    create(client, plan.topic, partitions.collect()).await;
+    create(client, OFFSETS, vec![ring(0, 3, plan.brokers)]).await;
     if plan.transactional > 0 {
-        create(&client, TRANSACTIONS, 1, 3, plan.brokers).await;
+        create(client, TRANSACTIONS, vec![ring(0, 3, plan.brokers)]).await;
     }
-    loop {
-        if let Input::Reassign(moves) = shared.next().await {
-            let (data, acl) = (encode_reassignment(&moves), [OwnedAcl::OPEN]);
-            // one at a time: the znode is there while the last is under way
-            let path = paths::REASSIGN_PARTITIONS;
-            let _ = client.create(path, Some(&data), &acl, CreateMode::Persistent).await;
-        }
-    }
+}
+
+/// Returns the ids of `count` brokers, from that on machine `first` on.
+fn ring(first: usize, count: usize, brokers: usize) -> Vec<i32> {
+    (first..first + count).map(|node| (node % brokers) as i32 + 1).collect()
+}
+
+/// The znode with the settings of the clients' topic.
+pub(super) fn encode_settings(plan: &Plan) -> Vec<u8> {
+    let retention_ms = plan.retention_ms.map_or(-1, |ms| ms as i64);
+    encode_config(&[(RETENTION_KEY.to_owned(), retention_ms.to_string())].into())
+}
+
+/// `None` removes the znode.
+async fn store_settings(client: &ZkClient, topic: &str, data: Option<Vec<u8>>) {
+    let path = paths::topic_config(topic);
+    let Some(data) = data else {
+        let _ = retry(|| client.delete(&path, -1)).await;
+        return;
+    };
+    let _ = create_all(client, &path, Some(&data)).await;
+    let _ = retry(|| client.set_data(&path, Some(&data), -1)).await;
+}
+
+async fn reassign(client: &ZkClient, moves: &BTreeMap<TopicPartition, Vec<i32>>) {
+    let (data, acl) = (encode_reassignment(moves), [OwnedAcl::OPEN]);
+    // one at a time: the znode is there while the last is under way
+    let path = paths::REASSIGN_PARTITIONS;
+    let _ = client.create(path, Some(&data), &acl, CreateMode::Persistent).await;
 }
 
 pub(super) fn topic_id(topic: &str) -> Uuid {
@@ -45,15 +97,11 @@ pub(super) fn topic_id(topic: &str) -> Uuid {
     Uuid(id)
 }
 
-async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, brokers: usize) {
-    let replicas = |index: i32| {
-        let ids = (0..copies as i32).map(|n| (index + n) % brokers as i32 + 1);
-        let assignment = Assignment { replicas: ids.collect(), ..Assignment::default() };
-        (index, assignment)
-    };
+async fn create(client: &ZkClient, topic: &str, partitions: Vec<Vec<i32>>) {
+    let assign = |replicas| Assignment { replicas, ..Assignment::default() };
     let assignment = TopicAssignment {
         id: Some(topic_id(topic)),
-        partitions: (0..partitions).map(replicas).collect::<BTreeMap<_, _>>(),
+        partitions: (0..).zip(partitions.into_iter().map(assign)).collect(),
     };
     let (data, acl) = (assignment.encode(), [OwnedAcl::OPEN]);
     let path = paths::topic(topic);

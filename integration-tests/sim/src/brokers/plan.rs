@@ -6,6 +6,7 @@ use broker_common::config::{KafkaConfig, Settings};
 use harness::rng::Rng;
 use proto::java::properties::Properties;
 
+use super::accident_plan::{Accident, Habit};
 use super::faults::{Fault, Kind, Planned};
 use super::limits::Limits;
 
@@ -21,6 +22,12 @@ pub(super) const MIN_SESSION_MS: u64 = 4000;
 
 /// The smallest `failover.lease.ms` that replaces a silent broker.
 const MIN_LEASE_MS: u64 = 1000;
+
+/// Share of the random seeds that have accidents, in percent.
+const ACCIDENT_PERCENT: usize = 25;
+
+/// Selects those seeds. It spares the seeds that have failed without accidents.
+const ACCIDENT_SALT: u64 = 0xACC0A1;
 
 /// The session timeout of a broker whose configuration names none.
 static DEFAULT_SESSION_MS: LazyLock<u64> = LazyLock::new(|| {
@@ -51,6 +58,8 @@ pub struct Plan {
     pub default_session_ms: u64,
     /// `failover.lease.ms`
     pub lease_ms: u64,
+    /// `unclean.recovery.timeout.ms`
+    pub recovery_timeout_ms: u64,
     /// `retention.ms` of the clients' topic
     pub retention_ms: Option<u64>,
     /// a message between two machines takes up to this
@@ -72,6 +81,9 @@ pub struct Plan {
     /// `share.delivery.count.limit`
     pub delivery_count_limit: u8,
     pub faults: Vec<Planned>,
+    pub accidents: Vec<Accident>,
+    /// of the operator, after an accident
+    pub habit: Habit,
     /// all faults end
     pub heal_at: u64,
     pub end_at: u64,
@@ -95,6 +107,7 @@ impl Plan {
             session_ms: Some(6000),
             default_session_ms: *DEFAULT_SESSION_MS,
             lease_ms: *Rng::new(seed ^ 0x1EA5E).pick(&[0, 0, 0, 3000]),
+            recovery_timeout_ms: 300_000,
             retention_ms: None,
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
             producers: 3,
@@ -107,6 +120,8 @@ impl Plan {
             workers: 0,
             delivery_count_limit: 5,
             faults: Vec::new(),
+            accidents: Vec::new(),
+            habit: Habit::Careful,
             heal_at: 22 * SECOND,
             end_at: 36 * SECOND,
         };
@@ -183,8 +198,11 @@ impl Plan {
         self.flushes && self.seed % 4 != 0
     }
 
-    /// With faults of all kinds.
+    /// With faults of all kinds, or with accidents.
     pub fn random(seed: u64) -> Self {
+        if Rng::new(seed ^ ACCIDENT_SALT).chance(ACCIDENT_PERCENT) {
+            return Self::with_accidents(seed);
+        }
         let mut plan = Self::calm(seed);
         let mut rng = Rng::new(seed ^ 0xFA17);
         plan = match rng.below(20) {

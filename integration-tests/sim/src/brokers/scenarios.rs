@@ -2,6 +2,7 @@
 
 use harness::rng::Rng;
 
+use super::accident_plan::{Accident, AccidentKind, Habit, Outage};
 use super::faults::{Fault, Kind, Planned};
 use super::plan::{MIN_SESSION_MS, MS, Plan, SECOND};
 
@@ -221,6 +222,89 @@ pub const SCENARIOS: &[Scenario] = &[
             move_leaders(plan, rng);
         },
     },
+    Scenario {
+        name: "the last replica in sync starts twice without its disk",
+        issues: &["absent-disk"],
+        prepare: |plan, rng| {
+            let accident = have_accident(plan, rng, AccidentKind::AbsentForTwoStarts);
+            plan.leave_alone(&accident, 2 * SECOND, rng);
+        },
+    },
+    Scenario {
+        name: "the last replica in sync starts without its disk, and the operator lets it start empty",
+        issues: &["wrong-remedy"],
+        prepare: |plan, rng| {
+            let accident = have_accident(plan, rng, AccidentKind::AbsentForOneStart);
+            plan.leave_alone(&accident, 2 * SECOND, rng);
+            plan.habit = Habit::StartsEmpty;
+        },
+    },
+    Scenario {
+        name: "the last replica in sync loses a folder, and is restarted",
+        issues: &["lost-folder"],
+        prepare: |plan, rng| {
+            let accident = have_accident(plan, rng, AccidentKind::LostFolder);
+            plan.leave_alone(&accident, 4 * SECOND, rng);
+            let fault = aimed(Kind::Kill, accident.node as u64, 100 * MS, rng);
+            plan.faults.push(Planned { at: accident.at + 2500 * MS, fault });
+        },
+    },
+    Scenario {
+        name: "the last replica in sync gets an older card",
+        issues: &["older-disk"],
+        prepare: |plan, rng| {
+            let accident = have_accident(plan, rng, AccidentKind::OlderDiskOfStop);
+            plan.leave_alone(&accident, 4 * SECOND, rng);
+        },
+    },
+    Scenario {
+        name: "all machines lose power, and one gets a new card",
+        issues: &["new-card"],
+        prepare: |plan, rng| {
+            have_accident(plan, rng, AccidentKind::EmptyDisk);
+            plan.accidents[0].outage = Outage::Blackout;
+        },
+    },
+    Scenario {
+        name: "ZooKeeper is restored, and a replica that was behind starts first",
+        issues: &["older-zookeeper"],
+        prepare: |plan, rng| {
+            let Accident { at, node, .. } = have_accident(plan, rng, AccidentKind::OlderZooKeeper);
+            // the other machines start 1.5 s later
+            plan.accidents[0].pick = 0x2EE0_2EE0_2EE0_0000 & !(0xffff << (16 + 16 * node));
+            for (at, lasts) in [(5 * SECOND, 100 * MS), (at - 3 * SECOND, 4 * SECOND)] {
+                plan.faults.push(Planned { at, fault: aimed(Kind::Kill, node as u64, lasts, rng) });
+            }
+        },
+    },
+    Scenario {
+        name: "ZooKeeper is empty, and the operator removes meta.properties",
+        issues: &["empty-zookeeper"],
+        prepare: |plan, rng| {
+            have_accident(plan, rng, AccidentKind::NewCluster);
+        },
+    },
+    Scenario {
+        name: "a clock is a year ahead",
+        issues: &["clock-ahead"],
+        prepare: |plan, rng| {
+            have_accident(plan, rng, AccidentKind::ClockAhead);
+        },
+    },
+    Scenario {
+        name: "a broker starts while the settings of a topic cannot be read",
+        issues: &["unreadable-settings"],
+        prepare: |plan, rng| {
+            have_accident(plan, rng, AccidentKind::UnreadableSettings);
+        },
+    },
+    Scenario {
+        name: "a broker gets a replica while it is away",
+        issues: &["new-replica"],
+        prepare: |plan, rng| {
+            have_accident(plan, rng, AccidentKind::ReplicaWhileAway);
+        },
+    },
 ];
 
 impl Scenario {
@@ -235,6 +319,23 @@ impl Scenario {
         (self.prepare)(&mut plan, &mut rng);
         plan
     }
+}
+
+/// Replaces the plan by a small one with this accident, for which one broker of three is killed.
+fn have_accident(plan: &mut Plan, rng: &mut Rng, kind: AccidentKind) -> Accident {
+    *plan = Plan {
+        replicas: 3,
+        flushes: false,
+        retention_ms: Some(3_600_000),
+        ..Plan::small(plan.seed)
+    };
+    (plan.limits.min_insync_replicas, plan.limits.segment_bytes) = (1, 1024);
+    let accident = Accident {
+        pick: rng.next_u64(),
+        ..Accident::new(kind, 11 * SECOND, rng.below(3), Outage::Kill)
+    };
+    plan.add_accident(accident);
+    accident
 }
 
 /// Adds faults that move leaders and coordinators, some of them while the former one still runs.
@@ -276,7 +377,7 @@ fn cut_last_replica(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) 
 }
 
 /// A fault of one of three brokers. A process that it kills stays away for as long as the fault lasts.
-fn aimed(kind: Kind, node: u64, lasts: u64, rng: &mut Rng) -> Fault {
+pub(super) fn aimed(kind: Kind, node: u64, lasts: u64, rng: &mut Rng) -> Fault {
     let pick = rng.next_u64() >> 1 | u64::from(kind == Kind::Kill) << 40 | 4;
     let pick = pick - pick % 3 + node % 3;
     Fault { kind, pick, lasts }

@@ -2,7 +2,7 @@
 //! broker's own code. The loops are those of its `session_task`, which waits with `select!` where the world here chooses
 //! the order.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use broker::controller::driver::{ActiveController, ControlLoss};
 use broker::controller::log_election::{LocalLog, LogElections, Outcome, Settings};
 use broker::controller::{
-    self, BrokerTransport, ControlRequest, LiveBroker, Rules, SubmittedIsrChange,
+    self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
 };
 use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, ElectionResult};
@@ -21,13 +21,15 @@ use broker::membership::registration::{Registration, register};
 use broker_common::config::{EndPoint, SecurityProtocol};
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::access::retry;
-use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark, LeaseTerms};
+use broker_common::zk::access::{create_all, get, retry};
+use broker_common::zk::json::{self, BrokerInfo, LeaderAndIsr, LeaseMark, LeaseTerms};
 use broker_common::zk::paths;
+use broker_common::zk::settings::Stored;
+use broker_storage::shard::{IdNotes, LogDirs};
 use proto::kafka::{ErrorCode, Uuid};
 use proto::zk::client::connect_string::{Chroot, Server};
 use proto::zk::client::{Config, Session};
-use proto_client::zk_client::{ByHand, Credentials, ZkClient};
+use proto_client::zk_client::{ByHand, Credentials, Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tokio::sync::{Notify, oneshot};
 
@@ -58,6 +60,15 @@ pub(super) enum Input {
     /// time to stand for election again
     Stand,
     ControllerDied(DeadController),
+    /// for the controller that is here
+    ElectUncleanly(TopicPartition),
+    /// for an operator: the znode with the settings of the clients' topic gets this data, or is removed
+    StoreSettings(Option<Vec<u8>>),
+    /// for an operator: a new topic has a replica on this machine, from the start or by a reassignment
+    CreateLateTopic {
+        away: usize,
+        is_added: bool,
+    },
     /// for an operator: these replicas are to move
     Reassign(BTreeMap<TopicPartition, Vec<i32>>),
 }
@@ -71,8 +82,14 @@ pub(super) enum Output {
     Opened(Box<Session>, ByHand),
     /// the elections by logs ask for the state of these
     Describe(Vec<TopicPartition>, oneshot::Sender<Vec<LocalLog>>),
+    /// ZooKeeper has another cluster id than the disk
+    WrongCluster,
     /// the cluster knows which logs are not whole
-    Surveyed,
+    Surveyed {
+        accepts_loss: bool,
+    },
+    /// of the clients' topic
+    Settings(Stored),
     Registered(BrokerEpoch, Credentials),
     /// with this broker epoch, in the same session
     RegisteredAgain(BrokerEpoch),
@@ -261,6 +278,15 @@ pub(super) struct Member {
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
     pub(super) logs: Rc<SimLogs>,
+    pub(super) dirs: LogDirs,
+    /// set once ZooKeeper is known to have the cluster of the disk
+    pub(super) ids: OnceCell<IdNotes>,
+    /// `unclean.recovery.timeout.ms`
+    pub(super) recovery_timeout_ms: u64,
+    /// `lost.partitions.start.empty`
+    pub(super) accepts_loss: bool,
+    /// the topic whose settings are in ZooKeeper
+    pub(super) stored_topic: Option<&'static str>,
     /// notified at a clean stop
     pub(super) stop: Rc<Notify>,
     pub(super) shared: Shared,
@@ -272,8 +298,8 @@ impl Member {
         let mut elections = LogElections::new(Settings {
             id: self.id,
             session_timeout_ms: self.session_ms,
-            timeout_ms: None,
-            accepts_loss: false,
+            timeout_ms: Some(self.recovery_timeout_ms),
+            accepts_loss: self.accepts_loss,
         });
         tokio::select! {
             biased;
@@ -347,10 +373,35 @@ impl Member {
         }
     }
 
+    /// Compares the cluster ids of ZooKeeper and of the disk, once for each process. Returns whether they agree.
+    async fn identify(&self, client: &ZkClient) -> Result<bool, Error> {
+        if self.ids.get().is_some() {
+            return Ok(true);
+        }
+        let new = json::encode_cluster_id(&format!("{:x}", self.seed));
+        create_all(client, paths::CLUSTER_ID, Some(&new)).await?;
+        let node = get(client, paths::CLUSTER_ID, false).await?;
+        let cluster = node.and_then(|(data, _)| json::decode_cluster_id(&data).ok());
+        let cluster = cluster.filter(|cluster| self.dirs.check_cluster_id(cluster, 0).is_ok());
+        let ids = cluster.map(|cluster| self.dirs.ids_to_store(&cluster, self.id.get()));
+        Ok(ids.is_some_and(|ids| self.ids.set(ids).is_ok()))
+    }
+
     async fn register(&self, client: &ZkClient, elections: &mut LogElections) -> Seen {
         let taken = |by: &str| Seen::Taken { by: by.into(), lives: false };
+        match self.identify(client).await {
+            Ok(true) => {}
+            Ok(false) => {
+                self.shared.out(Output::WrongCluster);
+                return Seen::Failed("its disk belongs to another cluster".into());
+            }
+            Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
+            Err(_) => return Seen::Ended,
+        }
         match elections.before_registration(client, &*self.logs).await {
-            Ok(Outcome::Ready { .. }) => self.shared.out(Output::Surveyed),
+            Ok(Outcome::Ready { .. }) => {
+                self.shared.out(Output::Surveyed { accepts_loss: self.accepts_loss })
+            }
             Ok(Outcome::Taken(..)) => return taken("by another session"),
             Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
             Err(_) => return Seen::Ended,
@@ -358,6 +409,9 @@ impl Member {
         let sent_ms = self.shared.uptime_ms();
         match register(client, self.id.get(), &self.info()).await {
             Ok(Registration::Done(epoch)) => {
+                if let Some(Err(e)) = self.ids.get().map(IdNotes::write) {
+                    return Seen::Failed(e.to_string());
+                }
                 self.record_renewal(sent_ms);
                 self.epoch.set(epoch);
                 let registered = Output::Registered(epoch, client.session());
@@ -374,6 +428,7 @@ impl Member {
 
     /// Watches, controllership, commands: until the session ends.
     async fn serve(&self, client: &ZkClient) {
+        self.read_settings(client).await;
         let mut controllership = match self.elect(client, None).await {
             Ok(controllership) => controllership,
             Err(lost) => self.resigned(&lost),
@@ -418,6 +473,10 @@ impl Member {
         path: &str,
         controllership: &mut Controllership,
     ) -> Result<(), ControlLoss> {
+        if self.stored_topic.is_some_and(|topic| path == paths::topic_config(topic)) {
+            self.read_settings(client).await;
+            return Ok(());
+        }
         if path == paths::CONTROLLER {
             let node = loop {
                 match client.exists(path, true).await {
@@ -467,6 +526,10 @@ impl Member {
                 self.shared.out(Output::ShutDown(ask, answer));
                 lost
             }
+            Input::ElectUncleanly(partition) => match rule {
+                Some(rule) => rule.elect_leaders(&[partition], Election::Unclean).await.map(drop),
+                None => Ok(()),
+            },
             _ => Ok(()),
         }
     }

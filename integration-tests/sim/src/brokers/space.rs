@@ -1,16 +1,14 @@
-//! Full disks and retention. A disk is full as the control thread's look at its free space finds it: writes still succeed.
+//! Full disks. A disk is full as the control thread's look at its free space finds it: writes still succeed.
 
 use broker::controller::full_disk::withdraw;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_storage::shard::Partition;
 
 use super::facts::Seen;
 use super::plan::{MS, SECOND};
 use super::session::Output;
 use super::task::Task;
 use super::world::{Event, World, id_of};
-use super::zookeeper::MORNING_MS;
 
 /// Time beyond `retention.ms` in which a full replica deletes its records. It follows its leader's retention, and each of
 /// them looks once a second.
@@ -57,25 +55,13 @@ impl World {
 
     /// The control thread's look at the free space, and retention.
     pub(super) fn check_space(&mut self, node: usize) {
-        let now_ms = MORNING_MS + (self.now / MS) as i64;
-        let expires = self.plan.retention_ms.is_some();
         let is_filled = self.nodes[node].space.is_filled;
         let Some(process) = self.at(node) else { return };
         process.shard.check_room(is_filled);
         if is_filled {
             self.plan_withdrawal(node);
         }
-        let Some(process) = self.at(node).filter(|_| expires) else {
-            return;
-        };
-        let mut deleted = 0;
-        for partition in process.shard.offsets().into_keys() {
-            let retain = move |hosted: &mut Partition| hosted.log.delete_old_segments(now_ms);
-            deleted += process.shard.run_on(&partition, retain).unwrap_or(0);
-        }
-        if deleted > 0 {
-            self.coverage.happened("retention deleted segments");
-        }
+        self.apply_retention(node);
     }
 
     fn plan_withdrawal(&mut self, node: usize) {

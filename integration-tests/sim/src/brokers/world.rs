@@ -12,13 +12,16 @@ use harness::rng::Rng;
 use proto_runtime::process::pause;
 use tokio::sync::oneshot;
 
+use super::accident_plan::Accident;
+use super::accidents::{ClusterAccidents, NodeAccidents, Stage};
 use super::asks::Asker;
 use super::broker::{Node, Process};
 use super::clients::Client;
 use super::coordinators::Which;
+use super::disk::Volume;
 use super::facts::{Facts, Seen};
 use super::faults::Fault;
-use super::invariants::INVARIANTS;
+use super::invariants::{INVARIANTS, is_exempt};
 use super::net::{Conn, ConnectOutcome, Message};
 use super::operator::operator;
 use super::packets::Loss;
@@ -172,6 +175,9 @@ pub(super) enum Event {
         turn: u64,
     },
     Fault(Fault),
+    Accident(Accident, Stage),
+    /// the operator looks at a cluster that has had an accident
+    Inspect,
     Unblock,
     NetFast,
     /// the program that has filled a disk removes its files
@@ -256,11 +262,15 @@ pub struct World {
     pub(super) backlog: Vec<i64>,
     /// the next new leader dies after this time
     pub(super) next_leader_dies: Option<u64>,
+    pub(super) accidents: ClusterAccidents,
     pub(super) facts: Facts,
     pub coverage: Coverage,
     fingerprint: Fingerprint,
     failure: Option<Failure>,
     pub trace: bool,
+    /// the folder of all disks, and their number
+    place: PathBuf,
+    volumes: usize,
     /// gone with the world
     _dir: Option<tempfile::TempDir>,
 }
@@ -283,10 +293,8 @@ impl World {
         let node = |index: usize| Node {
             process: None::<Process>,
             lives: 0,
-            dir: place.join(index.to_string()),
-            checkpoints: BTreeMap::new(),
-            was_clean: false,
-            has_lost_power: false,
+            volume: Volume::new(place.join(index.to_string())),
+            accidents: NodeAccidents::default(),
             former: None,
             paused_until: 0,
             deferred: Vec::new(),
@@ -295,7 +303,6 @@ impl World {
             heard_by_zookeeper_at: 0,
             is_dark: false,
             damaged: BTreeMap::new(),
-            synced: BTreeMap::new(),
         };
         let line = Shared::default();
         line.set_time(MORNING_MS);
@@ -307,7 +314,7 @@ impl World {
             nodes: (0..plan.brokers).map(node).collect(),
             clients: Client::all(&plan),
             committer: (0, -1),
-            operator: Task::new(operator(line.clone(), plan.clone())),
+            operator: Task::new(operator(line.clone(), plan.clone(), true)),
             operators_line: line,
             zookeeper: ZooKeeper::new(),
             zookeeper_due: u64::MAX,
@@ -326,11 +333,14 @@ impl World {
             is_healing: false,
             backlog: Vec::new(),
             next_leader_dies: None,
+            accidents: ClusterAccidents::default(),
             facts: Facts::default(),
             coverage: Coverage::default(),
             fingerprint: Fingerprint::default(),
             failure: None,
             trace: false,
+            place,
+            volumes: plan.brokers,
             _dir: dir,
             plan,
         };
@@ -345,6 +355,7 @@ impl World {
         for planned in world.plan.faults.clone() {
             world.schedule(planned.at, Event::Fault(planned.fault));
         }
+        world.plan_accidents();
         world.schedule(world.plan.heal_at, Event::Heal);
         world.schedule(3 * SECOND, Event::Look);
         world
@@ -417,6 +428,8 @@ impl World {
                 self.log(|| format!("fault {fault:?}"));
                 self.inject(fault);
             }
+            Event::Accident(accident, stage) => self.run_stage(accident, stage),
+            Event::Inspect => self.inspect(),
             Event::OperatorsPause { over } => drop(over.send(())),
             Event::Unblock => self.unblock(),
             Event::NetFast => self.slowness = 1,
@@ -547,6 +560,22 @@ impl World {
         }
     }
 
+    /// Gives the operator a new session, after ZooKeeper was replaced.
+    pub(super) fn restart_operator(&mut self) {
+        self.sessions.retain(|_, link| link.owner.is_some());
+        self.operator = Task::new(operator(self.operators_line.clone(), self.plan.clone(), false));
+    }
+
+    pub(super) fn ask_operator(&self, input: Input) {
+        self.operators_line.push(input);
+    }
+
+    /// Returns an empty disk.
+    pub(super) fn new_volume(&mut self) -> Volume {
+        self.volumes += 1;
+        Volume::new(self.place.join(self.volumes.to_string()))
+    }
+
     /// An operator moves the replicas of a partition.
     pub(super) fn operate(&mut self, pick: u64) {
         let index = (pick >> 8) as i32 & 0xff;
@@ -555,7 +584,7 @@ impl World {
         let first = (pick >> 16) as i32 & 0xff;
         let replicas = (0..3).map(|n| (first + n) % brokers + 1).collect();
         let moves = BTreeMap::from([(partition, replicas)]);
-        self.operators_line.push(Input::Reassign(moves));
+        self.ask_operator(Input::Reassign(moves));
     }
 
     /// Checks every invariant on this, and remembers it.
@@ -564,6 +593,7 @@ impl World {
             match check(&self.facts, seen) {
                 Verdict::Silent => {}
                 Verdict::Holds => self.coverage.check(name),
+                Verdict::Broken(_) if is_exempt(name, &self.facts, seen) => {}
                 Verdict::Broken(what) => self.fail(name, what),
             }
         }

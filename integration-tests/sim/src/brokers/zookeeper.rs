@@ -12,6 +12,7 @@ use proto_client::zk_client::ByHand;
 use zk_server::core::io::{Input, Output};
 use zk_server::core::{Server, Settings};
 use zk_server::ids::{ConnId, Now};
+use zk_server::image::{Image, ImageSink};
 use zk_server::tree::txn::{Body, Record};
 use zk_server::tree::{Database, EphemeralTypes};
 
@@ -61,6 +62,10 @@ fn at(now: u64) -> Now {
 
 impl ZooKeeper {
     pub(super) fn new() -> Self {
+        Self::serve(Database::new(EphemeralTypes::default(), false), 0)
+    }
+
+    fn serve(database: Database, now: u64) -> Self {
         let settings = Settings {
             tick_time_ms: (TICK / MS) as _,
             min_session_timeout_ms: MIN_SESSION_MS as _,
@@ -68,8 +73,27 @@ impl ZooKeeper {
             digest_enabled: false,
             ..Settings::default()
         };
-        let database = Database::new(EphemeralTypes::default(), false);
-        Self { server: Server::new(settings, database, at(0)), open: BTreeSet::new() }
+        Self { server: Server::new(settings, database, at(now)), open: BTreeSet::new() }
+    }
+
+    pub(super) fn image(&self) -> Image {
+        self.server.image()
+    }
+
+    /// Starts again on an image, or on an empty folder. `continues`: the zxids do not fall to those of the image.
+    pub(super) fn restart(&mut self, image: Option<&Image>, continues: bool, now: u64) {
+        let mut database = Database::new(EphemeralTypes::default(), false);
+        if let Some(Image(image)) = image {
+            database = Database::for_snapshot(EphemeralTypes::default(), false);
+            image.sessions(&mut |id, timeout_ms| database.session(id, timeout_ms));
+            image.acls(&mut |key, acl| database.acl(key, acl.to_vec()));
+            image.nodes(&mut |node| assert_eq!(database.node(node), Ok(())));
+            database.finish_load(image.zxid());
+            if continues {
+                database.continue_at(self.server.last_assigned());
+            }
+        }
+        *self = Self::serve(database, now);
     }
 
     /// When it wants to be woken. With any input it does what is due, too: sessions end, and others hear of it.

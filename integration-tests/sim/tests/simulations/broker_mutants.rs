@@ -334,6 +334,61 @@ fn failed_state_call_is_not_retried() {
     is_found(Mutant::NeverRetryStateCall, "KIP-932", &["QueueDrains"]);
 }
 
+#[test]
+fn missing_log_leads() {
+    is_found(Mutant::MissingLogLeads, "absent-disk", &["MissingLogNeverLeads"]);
+}
+
+#[test]
+fn second_start_forgets_missing_log() {
+    is_found(Mutant::ForgetMissingLog, "lost-folder", &["MissingLogNeverLeads", "SurvivorsStay"]);
+}
+
+#[test]
+fn missing_log_hands_partition_to_stale_replica() {
+    is_found(Mutant::MissingLogHandsOn, "absent-disk", &["SurvivorsStay"]);
+}
+
+#[test]
+fn new_replica_is_taken_for_lost() {
+    is_found(Mutant::SuspectNewPartition, "new-replica", &["NewLogIsNotMissing"]);
+}
+
+#[test]
+fn older_disk_leads() {
+    is_found(Mutant::TrustOlderDisk, "older-disk", &["SurvivorsStay"]);
+}
+
+#[test]
+fn older_zookeeper_elects_stale_replica() {
+    is_found(Mutant::TrustOlderZooKeeper, "older-zookeeper", &["SurvivorsStay"]);
+}
+
+#[test]
+fn less_complete_log_leads_after_power_cut() {
+    is_found(Mutant::LastReporterLeads, "new-card", &["SurvivorsStay"]);
+}
+
+#[test]
+fn follower_cuts_without_copy() {
+    is_found(Mutant::CutWithoutCopy, "wrong-remedy", &["CopyIsKept"]);
+}
+
+#[test]
+fn log_without_role_gets_default_retention() {
+    is_found(Mutant::RetainWithoutRole, "empty-zookeeper", &["ExpiresWhenDue"]);
+}
+
+#[test]
+fn clock_ahead_deletes_records() {
+    is_found(Mutant::TrustClockStep, "clock-ahead", &["ExpiresWhenDue"]);
+}
+
+#[test]
+fn unreadable_settings_mean_default_retention() {
+    is_found(Mutant::UnreadableMeansDefault, "unreadable-settings", &["ExpiresWhenDue"]);
+}
+
 /// Bugs that no scenario reaches. `run_tests.py` leaves them out.
 mod unreached {
     use super::*;

@@ -10,11 +10,13 @@ use sim::Coverage;
 use sim::brokers::{Plan, Scenario, World};
 
 const SEEDS: u64 = 5;
+const ACCIDENT_SEEDS: u64 = 10;
 
 fn run(plan: Plan) -> Coverage {
+    let flag = if plan.accidents.is_empty() { "" } else { " --accidents" };
     let mut world = World::new(plan);
     if let Err(failure) = world.run() {
-        panic!("{failure}\nbroker-sim --first {} --trace shows it", failure.seed);
+        panic!("{failure}\nbroker-sim --first {}{flag} --trace shows it", failure.seed);
     }
     world.coverage
 }
@@ -82,19 +84,55 @@ fn share_group_survives_lost_answers_and_moving_coordinators() {
     exercise("KIP-932", 3, &events, &checks);
 }
 
+#[test]
+fn accidents_destroy_no_intact_copy() {
+    let first = seed() % 1_000_000_000;
+    println!("TEST_SEED={first}");
+    let mut coverage = Coverage::default();
+    for seed in first..first + ACCIDENT_SEEDS {
+        coverage.add(&run(Plan::with_accidents(seed)));
+    }
+    println!("{coverage}");
+    assert_eq!(coverage.checks["CopyIsKept"], ACCIDENT_SEEDS);
+}
+
+#[test]
+fn quarter_of_the_random_seeds_has_accidents() {
+    let count = (0..1000).filter(|seed| !Plan::random(*seed).accidents.is_empty()).count();
+    assert!((200..300).contains(&count), "{count}");
+}
+
+#[test]
+fn remedies_bring_partitions_back_in_the_right_and_the_wrong_situation() {
+    let checks = ["CopyIsKept", "MissingLogNeverLeads", "ReplicasAreEqual"];
+    let starts_empty = "operator let lost partitions start empty";
+    exercise("lost-folder", 1, &[starts_empty], &checks);
+    exercise(
+        "wrong-remedy",
+        1,
+        &[starts_empty, "leader elected without a copy that has more"],
+        &checks,
+    );
+    exercise("empty-zookeeper", 1, &["start refused for another cluster"], &checks);
+}
+
 /// The list says what went wrong then.
 #[test]
 fn seeds_that_have_failed_once_pass() {
     let list = repo_root().join("integration-tests/scenarios/failed-broker-seeds.txt");
     let list = std::fs::read_to_string(list).unwrap();
-    let seeds = list.lines().filter_map(|line| {
-        let arguments = line.split('#').next()?.trim();
-        Some(arguments.strip_prefix("--first ")?.parse().unwrap())
-    });
-    let seeds: Vec<u64> = seeds.collect();
-    assert!(!seeds.is_empty());
-    for seed in seeds {
-        run(Plan::random(seed));
+    let lines =
+        list.lines().filter_map(|line| line.split('#').next()?.trim().strip_prefix("--first "));
+    let lines: Vec<&str> = lines.collect();
+    assert!(!lines.is_empty());
+    for line in lines {
+        let seed = line.strip_suffix(" --accidents");
+        let plan = match seed {
+            Some(seed) => Plan::with_accidents(seed.parse().unwrap()),
+            None => Plan::random(line.parse().unwrap()),
+        };
+        assert_eq!(plan.accidents.is_empty(), seed.is_none(), "{line} has another plan now");
+        run(plan);
     }
 }
 
@@ -112,5 +150,8 @@ fn the_same_seed_is_the_same_run_to_the_byte() {
     let first = trace("7");
     assert!(first.lines().count() > 40, "{first}");
     assert!(first == trace("7"), "seed 7 is not the same run twice");
-    assert!(first != trace("8"));
+    // seed 8 has accidents
+    let second = trace("8");
+    assert!(first != second);
+    assert!(second == trace("8"), "seed 8 is not the same run twice");
 }

@@ -5,8 +5,11 @@ mod acknowledged_is_committed;
 mod acknowledged_is_not_redelivered;
 mod clients_continue;
 mod commits_are_kept;
+mod copy_is_kept;
 mod decided_is_kept;
 mod epochs_grow;
+mod exemptions;
+mod expires_when_due;
 mod former_runs;
 mod full_replica_frees_room;
 mod group_settles;
@@ -17,6 +20,7 @@ mod leader_has_all;
 mod leader_is_in_sync;
 mod live_is_not_dead;
 mod live_leader_loses_nothing;
+mod missing_logs;
 mod one_controller;
 mod one_history;
 mod one_owner;
@@ -26,14 +30,19 @@ mod queue_drains;
 mod queue_skips_nothing;
 mod read_is_committed;
 mod replaced_is_silent;
+mod replicas_are_equal;
 mod same_epoch_same_record;
 mod session_outlasts_cut;
 mod stable_is_decided;
 mod stable_moves_on;
+mod survivors_stay;
 mod transactions_are_whole;
 mod truncation_is_told;
 mod writes_are_fenced;
 
+pub use exemptions::is_exempt;
+
+use super::accident_facts::{AccidentEvent, AccidentFacts, Record};
 use super::facts::{Entry, Facts, RecordState, Seen};
 use super::group_facts::GroupEvent;
 use super::scenarios::UNCLEAN;
@@ -76,4 +85,10 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("AcknowledgedIsNotRedelivered", acknowledged_is_not_redelivered::check),
     ("QueueSkipsNothing", queue_skips_nothing::check),
     ("QueueDrains", queue_drains::check),
+    ("CopyIsKept", copy_is_kept::check),
+    ("SurvivorsStay", survivors_stay::check),
+    ("MissingLogNeverLeads", missing_logs::never_leads),
+    ("NewLogIsNotMissing", missing_logs::new_is_not_missing),
+    ("ExpiresWhenDue", expires_when_due::check),
+    ("ReplicasAreEqual", replicas_are_equal::check),
 ];

@@ -1,0 +1,119 @@
+//! Retention of simulated brokers, with the clock and the settings that it depends on. The decisions are those of the shard.
+//! The knowledge of a topic's settings mirrors `service/stored_settings.rs`.
+
+use broker_common::names::TopicPartition;
+use broker_common::zk::access::retry;
+use broker_common::zk::paths;
+use broker_common::zk::settings::{self, Stored, Unknown};
+use broker_storage::log::LogConfig;
+use broker_storage::shard::ClockNote;
+use proto_client::zk_client::ZkClient;
+
+use super::accident_facts::AccidentEvent;
+use super::facts::Seen;
+use super::plan::MS;
+use super::session::{Member, Output};
+use super::world::World;
+use super::zookeeper::MORNING_MS;
+
+pub(super) const RETENTION_KEY: &str = "retention.ms";
+
+/// The brokers' `log.retention.ms` in runs with accidents. It stands for seven days, and is shorter than any topic's.
+const DEFAULT_RETENTION_MS: i64 = 1000;
+
+/// A broker's knowledge of the settings of the clients' topic.
+pub(super) struct TopicSettings {
+    retention_ms: i64,
+    unknown: Option<Unknown>,
+}
+
+impl TopicSettings {
+    pub(super) fn new() -> Self {
+        Self { retention_ms: DEFAULT_RETENTION_MS, unknown: Some(Unknown::NotRead) }
+    }
+
+    pub(super) fn adopt(&mut self, stored: Stored) {
+        self.unknown = stored.as_ref().err().copied();
+        if let Ok(config) = stored {
+            let own = config.get(RETENTION_KEY).and_then(|ms| ms.parse().ok());
+            self.retention_ms = own.unwrap_or(DEFAULT_RETENTION_MS);
+        }
+    }
+
+    /// A broker reads the settings of a topic that ZooKeeper does not list only when it gets a role in it.
+    fn apply(&self, config: LogConfig, has_role: bool) -> LogConfig {
+        let unknown = self.unknown.filter(|why| has_role || *why != Unknown::NoTopic);
+        let unknown = unknown.map(|why| why.to_string().into());
+        LogConfig { retention_ms: self.retention_ms, unknown, ..config }
+    }
+}
+
+impl Member {
+    /// Reads the settings of the clients' topic, and watches them.
+    pub(super) async fn read_settings(&self, client: &ZkClient) {
+        let Some(topic) = self.stored_topic else { return };
+        let path = paths::topic_config(topic);
+        // the next session reads again
+        let _ = retry(|| client.exists(&path, true)).await;
+        if let Ok(stored) = settings::read(client, &format!("topics/{topic}")).await {
+            self.shared.out(Output::Settings(stored));
+        }
+    }
+}
+
+impl World {
+    pub(super) fn true_time_ms(&self) -> i64 {
+        MORNING_MS + (self.now / MS) as i64
+    }
+
+    /// The time of day on a machine.
+    pub(super) fn clock_ms(&self, node: usize) -> i64 {
+        self.true_time_ms() + self.nodes[node].accidents.clock_offset_ms
+    }
+
+    /// Compares a starting broker's clock with its last write, and with ZooKeeper's clock.
+    pub(super) fn check_clock(&self, index: usize) {
+        let (node, wall_ms) = (&self.nodes[index], self.clock_ms(index));
+        let Some(process) = &node.process else { return };
+        let written_ms = node.volume.written_ms.unwrap_or(wall_ms);
+        let note = ClockNote::simulated(&node.volume.clock_note, wall_ms, written_ms);
+        process.shard.clock().restore(&note, wall_ms);
+        process.shard.clock().compare_with_zookeeper(wall_ms, self.true_time_ms());
+    }
+
+    pub(super) fn apply_retention(&mut self, broker: usize) {
+        if self.plan.has_accidents() {
+            self.apply_settings(broker);
+        } else if self.plan.retention_ms.is_none() {
+            return;
+        }
+        let (wall_ms, now_ms) = (self.clock_ms(broker), self.true_time_ms());
+        let Some(process) = self.at(broker) else { return };
+        let before = process.shard.offsets();
+        process.shard.retain(wall_ms);
+        for ((partition, after), before) in process.shard.offsets().iter().zip(before.values()) {
+            let start = after.log_start;
+            if start > before.log_start {
+                self.coverage.happened("retention deleted segments");
+                self.see(&Seen::Accident(AccidentEvent::Expires {
+                    broker,
+                    partition,
+                    start,
+                    now_ms,
+                }));
+            }
+        }
+    }
+
+    fn apply_settings(&mut self, node: usize) {
+        for index in 0..self.plan.partitions {
+            let partition = TopicPartition::new(self.plan.topic, index);
+            let config = self.log_config(&partition);
+            let Some(process) = self.at(node) else { return };
+            let config = process.settings.apply(config, process.fence.get(&partition).is_some());
+            if let Some(log) = process.shard.log_mut(&partition) {
+                log.set_config(config);
+            }
+        }
+    }
+}

@@ -429,13 +429,14 @@ fn isr_of_an_older_zookeeper_does_not_decide() {
 #[test]
 fn folder_without_an_id_does_not_take_over_the_next_topic_of_its_name() {
     // The folder of another cluster stands for that of a deleted topic. Each restart raises its epoch.
-    let mut former = Machines::with_replicas(&[2]);
+    let mut former = Machines::with_replicas(&[2, 1]);
     for _ in 0..3 {
-        former.stop(&[2]);
-        former.start(2, &[]);
+        former.stop(&[1]);
+        former.start(1, &[]);
+        former.await_isr(&[1, 2]);
         former.write(10);
     }
-    former.stop(&[2]);
+    former.stop(&[1, 2]);
     let folder = former.disk(2).join("orders-0");
     let _ = fs::remove_file(folder.join("partition.metadata"));
     for version in ["inter.broker.protocol.version=3.9", LINES[3]] {

@@ -370,6 +370,7 @@ impl Member {
             timestamp_ms: 0,
             lease: Some(LeaseTerms { ms, mark }),
             group_protocols: Vec::new(),
+            reports_logs: true,
         }
     }
 

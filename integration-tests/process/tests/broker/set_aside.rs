@@ -126,11 +126,9 @@ fn command_of_the_doctor_brings_back_the_records_of_an_unclean_election() {
     let lines = ["log.set.aside.bytes=1", "log.retention.check.interval.ms=50"];
     let pair = Pair::after_unclean_election(dir.path(), &zookeeper.connect_string(), &lines);
     let servers = format!("--bootstrap-server {}", pair.configs[0].bootstrap());
-    let why = tool(&format!(
-        "kafka-why.sh --topic orders --config {}/server.properties",
-        pair.home.display()
-    ));
-    assert!(why.stdout.contains("offsets 1 to 59"), "{why:?}");
+    let why =
+        format!("kafka-why.sh --topic orders --config {}/server.properties", pair.home.display());
+    wait_until("the history to have the cut", || tool(&why).stdout.contains("offsets 1 to 59"));
 
     // the cut moves with its log
     let before = pair.cuts().remove(0).path;

@@ -11,6 +11,8 @@
 //! has orders 0       the log of orders-0 was created here
 //! missing orders 1   this broker has had orders-1, and no disk has it now
 //! gone orders 0      the log was deleted on the controller's order
+//! older orders 2     the log is not whole until the broker is in its ISR again. Also `unsynced` and `begun`: see [`Mark`]
+//! whole orders 2     the broker has been in that ISR since
 //! ```
 //!
 //! # Invariants
@@ -59,6 +61,27 @@ pub enum Holding {
     NeverHad,
 }
 
+/// The reason why a log is not whole. It outlasts restarts, which add no record to the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mark {
+    Unsynced,
+    Older,
+    /// The log was created in the place of a missing one, whose disk may still turn up.
+    Begun,
+}
+
+impl Mark {
+    const WORDS: [(Self, &str); 3] =
+        [(Self::Unsynced, "unsynced"), (Self::Older, "older"), (Self::Begun, "begun")];
+
+    pub fn condition(self) -> Condition {
+        match self {
+            Self::Unsynced => Condition::Unsynced,
+            Self::Older | Self::Begun => Condition::Older,
+        }
+    }
+}
+
 /// The content of one file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Listing {
@@ -68,6 +91,7 @@ struct Listing {
     is_restored: bool,
     has: BTreeSet<TopicPartition>,
     missing: BTreeSet<TopicPartition>,
+    marks: BTreeMap<TopicPartition, Mark>,
 }
 
 impl Listing {
@@ -101,7 +125,16 @@ impl Listing {
                     self.has.insert(partition);
                 } else if word == "missing" {
                     self.missing.insert(partition);
+                } else {
+                    self.marks.remove(&partition);
                 }
+            }
+            ["whole", topic, index] => {
+                self.marks.remove(&TopicPartition::new(topic, index.parse().ok()?));
+            }
+            [word, topic, index] => {
+                let (mark, _) = Mark::WORDS.iter().find(|(_, one)| *one == word)?;
+                self.marks.insert(TopicPartition::new(topic, index.parse().ok()?), *mark);
             }
             _ => return None,
         }
@@ -116,6 +149,10 @@ impl Listing {
         let _ = writeln!(text, "run {}\nnext {}", self.run, self.next);
         text.extend(self.has.iter().map(|partition| line_for("has", partition)));
         text.extend(self.missing.iter().map(|partition| line_for("missing", partition)));
+        for (mark, word) in Mark::WORDS {
+            let marked = self.marks.iter().filter(|(_, one)| **one == mark);
+            text.extend(marked.map(|(partition, _)| line_for(word, partition)));
+        }
         text
     }
 
@@ -181,7 +218,7 @@ impl Disk {
         for line in text.lines() {
             self.listing.apply(line);
         }
-        let needed = self.listing.has.len() + self.listing.missing.len();
+        let needed = self.listing.has.len() + self.listing.missing.len() + self.listing.marks.len();
         let lines = self.lines.take().map(|lines| lines + text.lines().count());
         let Some(lines) = lines.filter(|lines| *lines <= needed + MAX_SPARE_LINES) else {
             return self.rewrite();
@@ -290,9 +327,9 @@ impl Inventory {
         Survey { disks, run, is_zookeeper_older, is_complete }
     }
 
-    /// Records the result of a survey: the folders that are there, and the partitions that are `missing`. To be called once
-    /// the cluster knows which logs are not whole. Waits for the disk.
-    pub fn settle(&self, missing: BTreeSet<TopicPartition>) {
+    /// Records the result of a survey: the folders that are there, the partitions that are `missing`, and the `marks` of the
+    /// others. To be called once the cluster knows which logs are not whole. Waits for the disk.
+    pub fn settle(&self, missing: BTreeSet<TopicPartition>, marks: BTreeMap<TopicPartition, Mark>) {
         let mut disks = self.disks();
         let mut by_disk = vec![BTreeSet::new(); disks.len()];
         for partition in missing.iter().filter(|_| !mutants::is_active(Mutant::ForgetMissingLog)) {
@@ -301,9 +338,17 @@ impl Inventory {
                 listed.insert(partition.clone());
             }
         }
-        for (disk, missing) in disks.iter_mut().zip(by_disk) {
+        let mut marks_by_disk = vec![BTreeMap::new(); disks.len()];
+        for (partition, mark) in marks {
+            let at = disks.iter().position(|disk| disk.folders.contains(&partition)).unwrap_or(0);
+            if let Some(marks) = marks_by_disk.get_mut(at) {
+                marks.insert(partition, mark);
+            }
+        }
+        for ((disk, missing), marks) in disks.iter_mut().zip(by_disk).zip(marks_by_disk) {
             let (broker, has) = (Some(self.id), disk.folders.clone());
-            let settled = Listing { broker, is_restored: false, has, missing, ..disk.listing };
+            let settled =
+                Listing { broker, is_restored: false, has, missing, marks, ..disk.listing };
             (disk.facts.is_own, disk.facts.may_lack_records) = (true, false);
             disk.synced.clear();
             if disk.listing != settled || disk.lines.is_none() {
@@ -325,10 +370,13 @@ impl Inventory {
             }
             let is_in = |disk: &Disk| disk.facts.path.join(partition.to_string()).is_dir();
             let Some(home) = disks.iter().position(is_in) else { continue };
-            self.missing().remove(partition);
+            let was_missing = self.missing().remove(partition);
             for (at, disk) in disks.iter_mut().enumerate() {
                 if at == home {
                     disk.folders.insert(partition.clone());
+                    if was_missing {
+                        lines[at] += &line_for("begun", partition);
+                    }
                     lines[at] += &line_for("has", partition);
                 } else if disk.listing.lists(partition) {
                     lines[at] += &line_for("gone", partition);
@@ -346,11 +394,22 @@ impl Inventory {
             self.missing().remove(partition);
             for (disk, lines) in disks.iter_mut().zip(&mut lines) {
                 disk.folders.remove(partition);
-                if disk.listing.lists(partition) {
+                if disk.listing.lists(partition) || disk.listing.marks.contains_key(partition) {
                     *lines += &line_for("gone", partition);
                 }
             }
         }
+        append_to_each(&mut disks, &lines);
+    }
+
+    /// Removes the marks of partitions in whose ISR this broker is again. Waits for the disk.
+    pub fn unmark(&self, partitions: &[TopicPartition]) {
+        let mut disks = self.disks();
+        let lines_for = |disk: &Disk| {
+            let marked = partitions.iter().filter(|one| disk.listing.marks.contains_key(one));
+            marked.map(|partition| line_for("whole", partition)).collect()
+        };
+        let lines: Vec<String> = disks.iter().map(lines_for).collect();
         append_to_each(&mut disks, &lines);
     }
 
@@ -434,6 +493,11 @@ impl Survey {
         } else {
             Condition::Whole
         })
+    }
+
+    /// The mark that an earlier run has left for this partition.
+    pub fn mark_of(&self, partition: &TopicPartition) -> Option<Mark> {
+        self.disks.iter().filter_map(|disk| disk.listing.marks.get(partition).copied()).max()
     }
 
     /// Whether the disks show that their logs may be newer than ZooKeeper's states.

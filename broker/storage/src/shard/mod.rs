@@ -73,7 +73,7 @@ pub use context::{IsrEvent, RequestedIsrChange};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
 pub use each_partition::RunBy;
 pub use folders::StoredLog;
-pub use inventory::{DirFacts, Holding, Inventory, Survey};
+pub use inventory::{DirFacts, Holding, Inventory, Mark, Survey};
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use recovery::Recovery;

@@ -286,6 +286,35 @@ fn partition_waits_for_an_absent_disk_through_two_starts() {
 }
 
 #[test]
+fn log_that_has_not_caught_up_does_not_speak_for_an_absent_disk() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.stop(&[2]);
+    replace(&machines.disk(2), &machines.aside());
+    // Broker 1 is registered and answers no fetch, so broker 2 begins a log that stays empty.
+    machines.stop(&[1]);
+    machines.start(3, &[]);
+    machines.start(1, &["zookeeper.session.timeout.ms=10000"]);
+    machines.await_isr(&[1]);
+    let (_, mut leader) = machines.running.remove(&1).unwrap();
+    leader.signal(Signal::SIGSTOP);
+    machines.start(2, &[]);
+    wait_until("a log to be begun or awaited", || {
+        machines.disk(2).join("orders-0").exists()
+            || machines.state().is_some_and(|(leader, _)| leader < 0)
+    });
+    leader.kill();
+    machines.stop(&[2]);
+    machines.start(2, &[]);
+    fs::remove_dir_all(machines.disk(1)).unwrap();
+    machines.start(1, &[ACCEPT_LOSS]);
+    machines.await_wait(1, 2);
+    machines.stop(&[2]);
+    replace(&machines.aside(), &machines.disk(2));
+    machines.start(2, &[]);
+    machines.assert_records(&[1, 2], 10);
+}
+
+#[test]
 fn lost_folder_is_given_up_only_by_the_key_and_then_follows() {
     let mut machines = Machines::with_replicas(&[1, 2]);
     machines.stop(&[2, 1]);

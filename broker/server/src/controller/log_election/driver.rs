@@ -13,7 +13,7 @@ use broker_common::zk::access::{children, get, retry};
 use broker_common::zk::log_reports::{Condition, Position, Report};
 use broker_common::zk::paths;
 use broker_storage::metadata::{ClusterImage, PartitionImage};
-use broker_storage::shard::{Holding, Inventory, Survey};
+use broker_storage::shard::{Holding, Inventory, Mark, Survey};
 use bytes::Bytes;
 use proto::kafka::Uuid;
 use proto::zk::ErrorCode;
@@ -120,8 +120,8 @@ pub enum Outcome {
 /// The findings of a start about a log that is not whole.
 #[derive(Debug)]
 struct Doubt {
-    /// A log that is created in the place of a missing one is `Older`.
-    condition: Condition,
+    /// [`Mark::Begun`] also stands for a log that is still missing.
+    mark: Mark,
     /// See [`View::witnessed_isr`].
     witnessed_isr: Vec<BrokerId>,
     /// The end of the log at the start. It moves only while a leader lives.
@@ -217,7 +217,9 @@ impl LogElections {
         let (led, waiting): (Vec<_>, Vec<_>) =
             cases.into_iter().partition(|case| brokers.registered.contains(&case.state.leader));
         begun.extend(led.into_iter().map(|case| case.partition));
-        logs.on_disk(move |inventory| inventory.settle(missing)).await;
+        let doubts = self.doubts.iter().filter(|(partition, _)| !missing.contains(partition));
+        let marks = doubts.map(|(partition, doubt)| (partition.clone(), doubt.mark)).collect();
+        logs.on_disk(move |inventory| inventory.settle(missing, marks)).await;
         (self.surveyed, self.may_be_ahead) = (Some((run, now_ms)), false);
         self.advance_run(client, logs).await;
         if owner != id {
@@ -253,27 +255,32 @@ impl LogElections {
             };
             let end =
                 position.filter(|_| matches!(log, LocalLog::Ready(_))).map(|position| position.end);
-            let condition = match survey.holding(partition, missed_in, end) {
-                Holding::Log(Condition::Whole) | Holding::NeverHad => continue,
-                Holding::Log(condition) => condition,
-                Holding::Missing if !self.settings.accepts_loss && !is_alone => {
+            let accepts_loss = self.settings.accepts_loss || is_alone;
+            let found = match survey.holding(partition, missed_in, end) {
+                Holding::Log(Condition::Whole) | Holding::NeverHad => None,
+                Holding::Log(Condition::Unsynced) => Some(Mark::Unsynced),
+                Holding::Log(Condition::Older) => Some(Mark::Older),
+                Holding::Missing if !accepts_loss => {
                     missing.insert(partition.clone());
-                    Condition::Older
+                    Some(Mark::Begun)
                 }
                 Holding::Missing | Holding::Empty => {
                     begun.push(partition.clone());
-                    Condition::Older
+                    Some(Mark::Older)
                 }
             };
+            // The broker left the ISR before it wrote the mark. If it is there again, it has caught up.
+            let earlier =
+                survey.mark_of(partition).filter(|_| !state.isr.contains(&self.settings.id));
+            let Some(mut mark) = found.max(earlier) else { continue };
+            if accepts_loss {
+                mark = mark.min(Mark::Older);
+            }
             let mut witnessed_isr = [&state.isr[..], &state.reports.last_isr].concat();
             if !witnessed_isr.contains(&self.settings.id) {
                 witnessed_isr.clear();
             }
-            self.doubts.entry(partition.clone()).or_insert(Doubt {
-                condition,
-                witnessed_isr,
-                position,
-            });
+            self.doubts.entry(partition.clone()).or_insert(Doubt { mark, witnessed_isr, position });
         }
         (missing, begun)
     }
@@ -345,7 +352,7 @@ impl LogElections {
         let mut by_condition: BTreeMap<Condition, Vec<TopicPartition>> = BTreeMap::new();
         for partition in left {
             let condition =
-                self.doubts.get(partition).map_or(Condition::Whole, |doubt| doubt.condition);
+                self.doubts.get(partition).map_or(Condition::Whole, |doubt| doubt.mark.condition());
             by_condition.entry(condition).or_default().push(partition.clone());
         }
         for (condition, partitions) in by_condition {
@@ -425,7 +432,10 @@ impl LogElections {
         let ((run, surveyed_ms), now_ms) = (self.surveyed.unwrap_or_default(), logs.now_ms());
         // By then the sessions of machines that are off have ended, so a leader in the state lives.
         let is_witness = now_ms < surveyed_ms + 2 * session_timeout_ms;
-        self.update_doubts(&cases, is_witness, logs.inventory());
+        let whole = self.update_doubts(&cases, is_witness, logs.inventory());
+        if !whole.is_empty() {
+            logs.on_disk(move |inventory| inventory.unmark(&whole)).await;
+        }
         let mut since_ms = BTreeMap::new();
         let (mut steps, mut is_timed) = (Vec::new(), false);
         for case in cases {
@@ -458,13 +468,20 @@ impl LogElections {
         })
     }
 
-    /// Drops the doubts about logs that are in sync again or gone, and stops witnessing where a leader has lived.
-    fn update_doubts(&mut self, cases: &[Case], is_witness: bool, inventory: &Inventory) {
-        let mut doubts = std::mem::take(&mut self.doubts);
+    /// Drops the doubts about logs that are in sync again or gone, and stops witnessing where a leader has lived. Returns the
+    /// partitions that are in sync again.
+    fn update_doubts(
+        &mut self,
+        cases: &[Case],
+        is_witness: bool,
+        inventory: &Inventory,
+    ) -> Vec<TopicPartition> {
+        let (mut doubts, mut whole) = (std::mem::take(&mut self.doubts), Vec::new());
         for case in cases {
             let Some(mut doubt) = doubts.remove(&case.partition) else { continue };
             if case.state.isr.contains(&self.settings.id) && !inventory.is_missing(&case.partition)
             {
+                whole.push(case.partition.clone());
                 continue;
             }
             let has_moved = match case.log {
@@ -476,13 +493,15 @@ impl LogElections {
             }
             self.doubts.insert(case.partition.clone(), doubt);
         }
+        whole
     }
 
     fn own_log(&self, case: &Case, is_missing: bool, run: u64) -> OwnLog {
-        let condition =
-            self.doubts.get(&case.partition).map_or(Condition::Whole, |doubt| doubt.condition);
+        let mark = self.doubts.get(&case.partition).map(|doubt| doubt.mark);
+        let condition = mark.map_or(Condition::Whole, Mark::condition);
         match case.log {
-            _ if is_missing => OwnLog::Missing { run },
+            // A log that has not caught up does not speak for the absent disk.
+            _ if is_missing || mark == Some(Mark::Begun) => OwnLog::Missing { run },
             LocalLog::Ready(log) => OwnLog::Present(condition, Some(log)),
             LocalLog::Absent => OwnLog::Present(condition, Some(LogSummary::EMPTY)),
             LocalLog::OtherTopic

@@ -57,7 +57,7 @@ impl Machine {
 
     fn start(&mut self, missing: &[i32]) -> Inventory {
         let inventory = self.open();
-        inventory.settle(missing.iter().copied().map(tp).collect());
+        inventory.settle(missing.iter().copied().map(tp).collect(), BTreeMap::new());
         let record = inventory.begin_run(self.record.as_ref().map_or(0, |one| one.run)).unwrap();
         inventory.confirm_run(record.run);
         self.record = Some(record);
@@ -165,4 +165,17 @@ fn restore_counts_only_until_a_broker_has_used_the_folder() {
     assert_eq!(machine.holdings(), [OLDER, Holding::Empty, Holding::Empty]);
     fs::write(machine.path("a/meta.properties"), "").unwrap();
     assert_eq!(machine.holdings(), [OLDER, Holding::Missing, Holding::Missing]);
+}
+
+#[test]
+fn marks_outlast_a_restart_until_the_broker_is_in_sync() {
+    let machine = Machine::used();
+    let marks = || [0, 1, 2].map(|index| machine.open().survey(None).mark_of(&tp(index)));
+    let inventory = machine.open();
+    inventory.settle([tp(2)].into(), [(tp(0), Mark::Unsynced), (tp(1), Mark::Older)].into());
+    fs::create_dir(machine.path("b/t-2")).unwrap();
+    inventory.add(&[tp(2)]);
+    assert_eq!(marks(), [Mark::Unsynced, Mark::Older, Mark::Begun].map(Some));
+    inventory.unmark(&[tp(1), tp(2)]);
+    assert_eq!(marks(), [Some(Mark::Unsynced), None, None]);
 }

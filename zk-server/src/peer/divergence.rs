@@ -2,7 +2,8 @@
 //!
 //! After DIFF or TRUNC, the digests in the leader's transactions must be those of this server's tree: in the synchronization
 //! and at the first commit. Otherwise the server ends its role, and asks that leader for a snapshot. After a snapshot nothing
-//! is compared, because those of Java's leaders are fuzzy.
+//! is compared, because those of Java's leaders are fuzzy. A server that the quorum needs cannot ask: Java's leader does not
+//! count a learner that reports no history.
 
 use crate::ids::{Epoch, Zxid};
 use crate::mutants::{self, Mutant};
@@ -36,7 +37,17 @@ impl Peer {
         if !self.divergence.is_checking || self.digest_mismatches() == before {
             return None;
         }
-        self.divergence.found_in = Some(self.learner().map(Learner::epoch)?);
+        let epoch = self.learner().map(Learner::epoch)?;
+        // That leader has lost its quorum without this server, and so would each later one. Java's learner serves too.
+        if self.divergence.found_in.replace(epoch).is_some_and(|former| former != epoch) {
+            self.divergence.is_checking = false;
+            tracing::error!(
+                "The znodes of this server differ from the leader's, and the ensemble has no quorum without it, so it serves \
+                 them. Start the other members, and then restart this one: it gets the leader's znodes, and keeps a copy of \
+                 its own"
+            );
+            return None;
+        }
         Some(format!(
             "the digest of the leader's transaction 0x{zxid:x} shows that the leader has another history. This server asks \
              for a snapshot, and keeps a copy of the znodes that it loses"

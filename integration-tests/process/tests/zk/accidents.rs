@@ -94,8 +94,8 @@ fn zk_backup(from: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Creates `old` znodes, empties the members 2 and 3, and creates `new` znodes on them alone. Then the other members return.
-fn replace_history(ensemble: &mut Ensemble, kind: Kind, old: usize, new: usize) {
+/// Creates `old` znodes, empties the members 2 and 3, and creates `new` znodes on them alone.
+fn begin_another_history(ensemble: &mut Ensemble, kind: Kind, old: usize, new: usize) {
     let ids: Vec<usize> = ensemble.ids().collect();
     ensemble.start_all(&vec![Kind::Ours; ids.len()]);
     create_all(ensemble, 1, "old", old);
@@ -109,6 +109,12 @@ fn replace_history(ensemble: &mut Ensemble, kind: Kind, old: usize, new: usize) 
     }
     ensemble.wait_serving();
     create_all(ensemble, 2, "new", new);
+}
+
+/// Lets the other members return after [`begin_another_history`].
+fn replace_history(ensemble: &mut Ensemble, kind: Kind, old: usize, new: usize) {
+    begin_another_history(ensemble, kind, old, new);
+    let ids: Vec<usize> = ensemble.ids().collect();
     for id in ids.into_iter().filter(|id| ![2, 3].contains(id)) {
         ensemble.start(id, Kind::Ours);
     }
@@ -187,6 +193,26 @@ fn digests_of_apaches_leader_show_another_history() {
     replace_history(&mut ensemble, JAVA, 3, 6);
     check_replaced(&ensemble, 1, 3);
     restore_old_znodes(&ensemble, 3);
+}
+
+#[test]
+fn member_with_another_history_that_apaches_leader_needs_stops_no_client() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
+    begin_another_history(&mut ensemble, JAVA, 3, 6);
+    ensemble.kill(2);
+    ensemble.start(1, Kind::Ours);
+    wait_until("the member to give in", || ensemble.log(1).contains("has no quorum without it"));
+    create_all(&ensemble, 3, "later", 1);
+    ensemble.start(2, JAVA);
+    ensemble.wait_serving();
+    ensemble.kill(1);
+    ensemble.start(1, Kind::Ours);
+    wait_until("the member to take the leader's tree", || {
+        ensemble.through(3, |client| client.create("/probe-", 2));
+        !files(&ensemble, 1, "dropped.").is_empty()
+    });
 }
 
 /// The message about a missing log disk tells a member's operator to move both folders away.

@@ -162,19 +162,23 @@ impl Store {
         self.pairing.check_end(recovered.zxid)?;
         self.damaged = false;
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(recovered.zxid));
-        self.update_pairing()?;
+        self.update_pairing();
         Ok(recovered)
     }
 
     /// Records in both folders how far the files reach. All that was appended is synced.
-    pub fn update_pairing(&mut self) -> Result<(), StoreError> {
+    pub fn update_pairing(&mut self) {
         let Some(end) = self.log.last_zxid() else {
-            return Ok(());
+            return;
         };
-        let raised = self.pairing.raise(end);
-        self.is_pairing_stale = raised.is_err();
-        // The former bounds still hold, and the log's own disk may have room.
-        raised.or_else(|error| if error.is_disk_full() { Ok(()) } else { Err(error) })
+        // The former bounds still hold after a failure, and the log's own disk may be well.
+        let error = self.pairing.raise(end).err();
+        self.is_pairing_stale = error.as_ref().is_some_and(StoreError::is_disk_full);
+        if let Some(error) = error.filter(|error| !error.is_disk_full()) {
+            tracing::warn!(
+                "{error}. Until that file is written, a start may not notice an older disk"
+            );
+        }
     }
 
     /// Takes a record; durable after the next [`Self::sync`].
@@ -186,7 +190,7 @@ impl Store {
     pub fn sync(&mut self) -> Result<Synced, StoreError> {
         let done = self.log.sync()?;
         if self.log.take_has_new_file() || self.is_pairing_stale {
-            self.update_pairing()?;
+            self.update_pairing();
         }
         if done.bytes > 0 {
             self.stats.syncs += 1;
@@ -299,7 +303,8 @@ impl Store {
             self.snapshots.write(&*image.0)?;
         }
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
-        self.update_pairing()
+        self.update_pairing();
+        Ok(())
     }
 
     /// Whether a snapshot or a log has another tree at the zxid of `image`.
@@ -335,7 +340,7 @@ impl Store {
     /// Syncs, and gives back the space reserved for records that never came.
     pub fn close(&mut self) -> Result<Synced, StoreError> {
         let synced = self.log.close()?;
-        self.update_pairing()?;
+        self.update_pairing();
         Ok(synced)
     }
 }

@@ -314,8 +314,8 @@ impl Worker {
     }
 
     /// Records in both folders how far the log reaches, between two calls of [`Self::execute_orders`].
-    pub fn update_pairing(&mut self) -> Result<(), StoreError> {
-        self.store.update_pairing()
+    pub fn update_pairing(&mut self) {
+        self.store.update_pairing();
     }
 
     /// Carries out all orders, with as few syncs as they allow. What is done is reported even when a later

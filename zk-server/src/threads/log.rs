@@ -376,7 +376,7 @@ impl Files {
                 Order::Purge => purge = true,
                 Order::Expire { hours } => {
                     self.write(done)?;
-                    self.worker.update_pairing()?;
+                    self.worker.update_pairing();
                     self.expire_set_aside(hours);
                 }
             }

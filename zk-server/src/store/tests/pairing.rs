@@ -180,3 +180,13 @@ fn truncation_keeps_the_bytes_behind_a_damaged_record() {
     );
     assert_eq!(machine.start().unwrap(), 1);
 }
+
+#[test]
+fn commits_continue_when_the_disk_of_the_snapshots_fails() {
+    let machine = Machine::new();
+    let mut store = machine.log(4..=4);
+    fs::rename(&machine.data, machine.data.with_file_name("unplugged")).unwrap();
+    store.roll().unwrap();
+    store.append(Zxid(5), &record(5, 0)).unwrap();
+    assert_eq!(store.sync().unwrap().zxid, Some(Zxid(5)));
+}

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::disk::{Disk, read_small, remove_durably, replace_small};
 use super::error::StoreError;
-use super::names::{self, SNAPSHOT, TREE};
+use super::names::{self, OUTDATED, SNAPSHOT, TREE};
 
 pub const MAX_AGE_HOURS: u64 = 30 * 24;
 pub const MAX_BYTES: u64 = 1 << 30;
@@ -26,6 +26,8 @@ struct File {
     key: String,
     len: u64,
     has_all_znodes: bool,
+    /// Clients seem to have changed its znodes, so it gives way first.
+    is_outdated: bool,
     batch: u64,
     hours: u64,
 }
@@ -48,7 +50,7 @@ pub(super) fn sweep(
     let is_young = |file: &&File| file.hours < MAX_AGE_HOURS;
     let mut bytes: u64 = files.iter().filter(is_young).map(|file| file.len).sum();
     let (mut removed, mut evicted) = (Vec::new(), None);
-    files.sort_by(|a, b| (a.batch, &a.path).cmp(&(b.batch, &b.path)));
+    files.sort_by_key(|file| (!file.is_outdated, file.batch, file.path.clone()));
     let mut list = format!("{HEADER}\n");
     for file in &files {
         let batch = Some(file.batch);
@@ -59,7 +61,7 @@ pub(super) fn sweep(
             continue;
         }
         if is_young(&file) {
-            (bytes, evicted) = (bytes - file.len, batch);
+            (bytes, evicted) = (bytes - file.len, batch.filter(|_| !file.is_outdated));
         }
         disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
         removed.push(file.path.clone());
@@ -70,6 +72,23 @@ pub(super) fn sweep(
         replace_small(disk, snap_dir, LIST, list.as_bytes())?;
     }
     Ok(removed)
+}
+
+/// Makes room for a new copy on a full disk. Returns the path of the file that it has removed.
+pub(super) fn remove_oldest_outdated(
+    disk: &dyn Disk,
+    dir: &Path,
+) -> Result<Option<PathBuf>, StoreError> {
+    let text = read_small(disk, &dir.join(LIST), MAX_LIST_BYTES).unwrap_or_default();
+    let files = list_files(disk, dir, dir, &parse(&String::from_utf8_lossy(&text)), 0)?;
+    // Premise: the leader's history continued this server's when that copy was written.
+    let Some(oldest) =
+        files.into_iter().filter(|file| file.is_outdated).min_by_key(|file| file.batch)
+    else {
+        return Ok(None);
+    };
+    disk.remove(&oldest.path).map_err(StoreError::io("remove", &oldest.path))?;
+    Ok(Some(oldest.path))
 }
 
 /// Returns batch and age by key.
@@ -112,6 +131,7 @@ fn list_files(
                 key,
                 len: entry.len,
                 has_all_znodes,
+                is_outdated: kind == OUTDATED,
                 batch,
                 hours,
             });
@@ -163,6 +183,20 @@ mod tests {
         add(dir, "dropped.log.2", 90);
         std::fs::write(dir.join(LIST), b"\xff").unwrap();
         assert!(removed_after(dir, MAX_AGE_HOURS).is_empty());
+    }
+
+    #[test]
+    fn outdated_copies_give_way_first_and_alone_on_a_full_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        for name in ["dropped.znodes.1", "dropped.outdated.2"] {
+            add(dir, name, 40);
+            assert!(removed_after(dir, 0).is_empty());
+        }
+        add(dir, "dropped.outdated.3", 40);
+        assert_eq!(removed_after(dir, 0), ["dropped.outdated.2"]);
+        let remove = || remove_oldest_outdated(&RealDisk, dir).unwrap();
+        assert_eq!([remove(), remove()], [Some(dir.join("dropped.outdated.3")), None]);
     }
 
     #[test]

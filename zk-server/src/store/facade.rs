@@ -273,7 +273,16 @@ impl Store {
         ours: &Image,
         replacement: &Replacement,
     ) -> Result<Option<Dropped>, StoreError> {
-        dropped::set_aside(&*self.disk, &self.snapshots, &self.snap_dir, &*ours.0, replacement)
+        let (disk, dir) = (&*self.disk, &self.snap_dir);
+        loop {
+            match dropped::set_aside(disk, &self.snapshots, dir, &*ours.0, replacement) {
+                Err(error) if error.is_disk_full() => {
+                    let path = expiry::remove_oldest_outdated(disk, dir)?.ok_or(error)?;
+                    tracing::warn!("{} is removed, because the disk is full", path.display());
+                }
+                done => return done,
+            }
+        }
     }
 
     /// Makes the files that are set aside older by `hours`, and removes those beyond the limits. Returns their paths.

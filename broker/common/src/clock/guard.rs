@@ -126,6 +126,8 @@ pub struct ClockGuard {
     /// monotonic time since which the clock has not gone back
     forward_since_ms: i64,
     doubts: Vec<Doubt>,
+    /// monotonic time at which ZooKeeper's clock no longer counts. Only clocks that agree reset it
+    zookeeper_until_ms: Option<i64>,
     /// oldest first
     steps: Vec<Step>,
 }
@@ -198,11 +200,13 @@ impl ClockGuard {
         let known = self.doubts.iter().position(|doubt| doubt.cause == Cause::ZooKeeper);
         let known = known.map(|at| self.doubts.remove(at));
         let is_ahead = wall_ms.saturating_sub(other_ms) > MAX_DRIFT_MS;
-        if is_ahead {
-            let until_ms = known.map_or(mono_ms + ZOOKEEPER_DOUBT_MS, |doubt| doubt.until_ms);
+        let until_ms = self.zookeeper_until_ms.unwrap_or(mono_ms + ZOOKEEPER_DOUBT_MS);
+        self.zookeeper_until_ms = is_ahead.then_some(until_ms);
+        let is_doubted = is_ahead && until_ms > mono_ms;
+        if is_doubted {
             self.add_doubt(other_ms.saturating_sub(mono_ms), until_ms, Cause::ZooKeeper);
         }
-        is_ahead && known.is_none()
+        is_doubted && known.is_none()
     }
 
     pub fn has_doubts(&self) -> bool {
@@ -233,6 +237,9 @@ impl ClockGuard {
             let time_ms = doubt.offset_ms.saturating_add(mono_ms);
             let _ = writeln!(lines, "{word} {time_ms} {}", doubt.until_ms - mono_ms);
         }
+        if let Some(until_ms) = self.zookeeper_until_ms {
+            let _ = writeln!(lines, "zookeeper {}", (until_ms - mono_ms).max(0));
+        }
         for Step { from_ms, to_ms, by_ms } in &self.steps {
             let _ = writeln!(lines, "step {from_ms} {to_ms} {by_ms}");
         }
@@ -259,6 +266,9 @@ impl ClockGuard {
                     let cause = if word == "jump" { Cause::Step } else { Cause::Start };
                     let until_ms = mono_ms + left_ms.clamp(0, STEP_DOUBT_MS);
                     self.add_doubt(time_ms.saturating_sub(mono_ms), until_ms, cause);
+                }
+                ("zookeeper", &[left_ms]) => {
+                    self.zookeeper_until_ms = Some(mono_ms + left_ms.clamp(0, ZOOKEEPER_DOUBT_MS));
                 }
                 ("step", &[from_ms, to_ms, by_ms]) if by_ms >= 0 => {
                     self.add_step(Step { from_ms, to_ms, by_ms });
@@ -381,6 +391,12 @@ mod tests {
         machine.run(DAY);
         assert_eq!(machine.age(BEGIN), YEAR + 7 * DAY);
 
+        let mut machine = Machine::start(machine.wall, &machine.guard.to_note(machine.mono));
+        assert!(
+            !machine.guard.compare_with_zookeeper(0, machine.wall, BEGIN),
+            "a restart renews nothing"
+        );
+        machine.guard.compare_with_zookeeper(0, machine.wall, machine.wall);
         assert!(machine.guard.compare_with_zookeeper(machine.mono, machine.wall, BEGIN));
         machine.guard.compare_with_zookeeper(machine.mono, machine.wall, machine.wall);
         assert!(!machine.guard.has_doubts());

@@ -152,6 +152,7 @@ impl ClockWatch {
     pub fn compare_with_zookeeper(&self, wall_ms: i64, zookeeper_ms: i64) {
         let (mut state, mono_ms) = self.lock();
         let is_new = state.guard.compare_with_zookeeper(mono_ms, wall_ms, zookeeper_ms);
+        state.has_changed = true;
         drop(state);
         if is_new {
             if let Some(sentence) = record_doubt(&self.read(wall_ms)) {

@@ -169,7 +169,7 @@ impl Plan {
         let mut rng = Rng::new(seed ^ 0xACC1DE);
         let (careful, empty) = (Habit::Careful, Habit::StartsEmpty);
         plan.habit = *rng.pick(&[careful, careful, careful, empty, Habit::ElectsUncleanly]);
-        let at = 8 * SECOND + rng.next_u64() % (8 * SECOND);
+        let at = 9 * SECOND + rng.next_u64() % (7 * SECOND);
         plan.add_random_accident(at, &mut rng);
         if rng.chance(45) {
             let later = if rng.chance(35) { 0 } else { rng.next_u64() % (10 * SECOND) };
@@ -199,10 +199,10 @@ impl Plan {
 
     /// Kills the other brokers before an accident, so that its broker is alone in sync. They return `back` after it.
     pub(super) fn leave_alone(&mut self, accident: &Accident, back: u64, rng: &mut Rng) {
-        const BEFORE: u64 = 3 * SECOND;
-        for other in 1..3 {
-            let at = accident.at - BEFORE + rng.next_u64() % SECOND;
-            let fault = aimed(Kind::Kill, accident.node as u64 + other, BEFORE + back, rng);
+        // A new controller needs a moment before it notices the second death.
+        for (other, before) in [(1, 5 * SECOND), (2, 3 * SECOND)] {
+            let at = accident.at - before + rng.next_u64() % (500 * MS);
+            let fault = aimed(Kind::Kill, accident.node as u64 + other, before + back, rng);
             self.faults.push(Planned { at, fault });
         }
     }

@@ -326,6 +326,8 @@ fn have_accident(plan: &mut Plan, rng: &mut Rng, kind: AccidentKind) -> Accident
     *plan = Plan {
         replicas: 3,
         flushes: false,
+        max_lag_ms: 1000,
+        delay: 2 * MS,
         retention_ms: Some(3_600_000),
         ..Plan::small(plan.seed)
     };

@@ -336,7 +336,7 @@ fn failed_state_call_is_not_retried() {
 
 #[test]
 fn missing_log_leads() {
-    is_found(Mutant::MissingLogLeads, "absent-disk", &["MissingLogNeverLeads"]);
+    is_found(Mutant::MissingLogLeads, "absent-disk", &["MissingLogNeverLeads", "SurvivorsStay"]);
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn older_disk_leads() {
 
 #[test]
 fn older_zookeeper_elects_stale_replica() {
-    is_found(Mutant::TrustOlderZooKeeper, "older-zookeeper", &["SurvivorsStay"]);
+    is_found(Mutant::TrustOlderZooKeeper, "older-zookeeper", &["SurvivorsStay", "ClientsContinue"]);
 }
 
 #[test]
@@ -392,6 +392,12 @@ fn unreadable_settings_mean_default_retention() {
 /// Bugs that no scenario reaches. `run_tests.py` leaves them out.
 mod unreached {
     use super::*;
+
+    #[test]
+    #[ignore = "a start raises the epoch of an older ZooKeeper before the follower gets a role"]
+    fn follower_cuts_later_epochs() {
+        is_found(Mutant::CutLaterEpochs, "older-zookeeper", &["InSyncHasAll", "SurvivorsStay"]);
+    }
 
     #[test]
     #[ignore = "no random run gets into this situation yet"]

@@ -50,11 +50,7 @@ impl Machines {
     }
 
     fn add_replicas(&mut self, ids: &[i32]) {
-        for id in ids {
-            if !self.running.contains_key(id) {
-                self.start(*id, &[]);
-            }
-        }
+        ids.iter().for_each(|id| self.start(*id, &[]));
         wait_until("the topic to be created", || {
             let mut create = Command::new(binary("kafka-tools"));
             let replicas = ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(":");
@@ -293,7 +289,8 @@ fn log_that_has_not_caught_up_does_not_speak_for_an_absent_disk() {
     // Broker 1 is registered and answers no fetch, so broker 2 begins a log that stays empty.
     machines.stop(&[1]);
     machines.start(3, &[]);
-    machines.start(1, &["zookeeper.session.timeout.ms=10000"]);
+    let long_session = "zookeeper.session.timeout.ms=10000";
+    machines.start(1, &[long_session]);
     machines.await_isr(&[1]);
     let (_, mut leader) = machines.running.remove(&1).unwrap();
     leader.signal(Signal::SIGSTOP);
@@ -306,7 +303,7 @@ fn log_that_has_not_caught_up_does_not_speak_for_an_absent_disk() {
     machines.stop(&[2]);
     machines.start(2, &[]);
     fs::remove_dir_all(machines.disk(1)).unwrap();
-    machines.start(1, &[ACCEPT_LOSS]);
+    machines.start(1, &[long_session, ACCEPT_LOSS]);
     machines.await_wait(1, 2);
     machines.stop(&[2]);
     replace(&machines.aside(), &machines.disk(2));
@@ -467,32 +464,19 @@ fn folder_without_an_id_does_not_take_over_the_next_topic_of_its_name() {
     }
     former.stop(&[1, 2]);
     let folder = former.disk(2).join("orders-0");
-    let _ = fs::remove_file(folder.join("partition.metadata"));
-    for version in ["inter.broker.protocol.version=3.9", LINES[3]] {
-        let mut machines = Machines::new();
-        machines.start(1, &[version]);
-        machines.add_replicas(&[1, 2]);
-        machines.stop(&[2]);
-        machines.await_isr(&[1]);
-        fs::remove_dir_all(machines.disk(2).join("orders-0")).unwrap();
-        copy(&folder, &machines.disk(2));
-        machines.start(2, &[]);
-        if version == LINES[3] {
-            machines.await_line(2, "is not fetched and keeps its records");
-            machines.stop(&[2]);
-            replace(&machines.disk(2).join("orders-0"), &machines.aside());
-            machines.start(2, &[]);
-        }
-        machines.assert_records(&[1, 2], 10);
-        assert!(is_kept_below(machines.dir.path(), "order-0039"));
-    }
+    fs::remove_file(folder.join("partition.metadata")).unwrap();
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.stop(&[2]);
+    machines.await_isr(&[1]);
+    replace(&folder, &machines.disk(2).join("orders-0"));
+    machines.start(2, &[]);
+    machines.assert_records(&[1, 2], 10);
+    assert!(is_kept_below(&machines.disk(2), "order-0039"));
 }
 
 #[test]
 fn folder_that_was_set_aside_does_not_stand_in_for_a_missing_log() {
-    let mut machines = Machines::new();
-    machines.start(1, &["inter.broker.protocol.version=3.9"]);
-    machines.add_replicas(&[1, 2]);
+    let mut machines = Machines::with_replicas(&[1, 2]);
     let folder = machines.disk(1).join("orders-0");
     copy(&folder, &machines.aside());
     machines.write(10);

@@ -3,6 +3,7 @@
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
+use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
 use broker_storage::shard::{LogManager, ShardGone, StoredLog};
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
@@ -137,6 +138,33 @@ impl ReplicaManager {
             }
         };
         if is_in_doubt { Identity::InDoubt } else { Identity::Same }
+    }
+
+    /// Sets aside another topic's log that the start has opened, and opens the one that was set aside with this id. Returns
+    /// whether there were both.
+    pub(crate) async fn exchange_folders(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+    ) -> Result<bool, ErrorCode> {
+        let (logs, topic_id) = (self.logs().await, topic_id.to_string());
+        let Some(logs) = logs.as_ref() else { return Ok(false) };
+        let other = logs.loaded_topic_id(partition).flatten().filter(|id| *id != topic_id);
+        let stray = logs.find_set_aside(partition, &topic_id).await.unwrap_or_default();
+        let Some((other, stray)) = other.zip(stray) else { return Ok(false) };
+        if let Some(kept) =
+            or_storage_error(partition, "set aside", logs.set_aside(partition).await)?
+        {
+            info!(
+                "The log of {partition} with the topic id {other} is set aside as {}",
+                kept.display()
+            );
+        }
+        logs.forget_deleted().await;
+        or_storage_error(partition, "taken back", logs.take_back(partition, stray).await)?;
+        let opened = logs.create(partition.clone(), Some(&topic_id), false, config).await;
+        or_storage_error(partition, "opened", opened).map(|()| true)
     }
 
     /// Ensures that the folder with the partition's name, if there is one, belongs to the assigned topic.

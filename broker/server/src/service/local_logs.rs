@@ -74,6 +74,11 @@ impl LocalLogs for BrokerLogs {
         described
     }
 
+    async fn take_back(&self, partition: &TopicPartition, topic_id: Uuid) -> bool {
+        let config = self.broker.log_config(&partition.topic);
+        self.broker.replicas.exchange_folders(partition, topic_id, config).await == Ok(true)
+    }
+
     fn has_failed_dir(&self) -> bool {
         !self.failed_dirs.borrow().is_empty()
     }

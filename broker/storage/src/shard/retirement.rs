@@ -94,7 +94,7 @@ impl LogManager {
             file::rename_dir(&stray, &folder)?;
             dirs.add_folder(&folder);
             tracing::warn!(
-                "The controller asks for the log in {} again, so it is renamed to {name}",
+                "ZooKeeper has the topic id of the log in {} again, so it is renamed to {name}",
                 stray.display()
             );
             Ok(())

@@ -11,10 +11,12 @@ use harness::broker::{BrokerConfig, RawKafka, create_on, metadata};
 use harness::java_or_skip;
 use harness::peers::{JavaBroker, first_or_all};
 use harness::proc::{Process, binary, run, wait_until};
-use harness::zk::{ZkConfig, ZkServer};
+use harness::zk::{ZkClient, ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
 use proto::kafka::{ErrorCode, Uuid};
 use proto::records::{BatchBuilder, BatchOptions};
+use proto::zk::OpCode;
+use proto::zk::request::SetDataRequest;
 
 const TOPIC: &str = "orders";
 const LINES: [&str; 4] = [
@@ -490,6 +492,34 @@ fn folder_that_was_set_aside_does_not_stand_in_for_a_missing_log() {
     machines.await_wait(2, 1);
     machines.stop(&[1]);
     machines.start(1, &[ACCEPT_LOSS]);
+    machines.assert_records(&[1, 2], 20);
+}
+
+#[test]
+fn replicas_compare_the_logs_that_they_take_back() {
+    let mut machines = stopped_with_a_stale_follower(Machines::with_replicas(&[1, 2]));
+    let topic_id = |machines: &Machines| {
+        let text = fs::read_to_string(machines.disk(1).join("orders-0/partition.metadata"));
+        text.unwrap().rsplit(' ').next().unwrap().trim().to_owned()
+    };
+    let former_id = topic_id(&machines);
+    drop(machines.zookeeper.take());
+    fs::remove_dir_all(machines.zookeeper_config.data_dir()).unwrap();
+    machines.zookeeper = Some(machines.zookeeper_config.start_ours());
+    [1, 2]
+        .into_iter()
+        .for_each(|id| fs::remove_file(machines.disk(id).join("meta.properties")).unwrap());
+    machines.add_replicas(&[1, 2]);
+    // The stale replica is the last one in the ISR of the other topic.
+    machines.stop(&[1, 2]);
+    let (path, version) = ("/brokers/topics/orders", -1);
+    let mut client = ZkClient::connect(machines.zookeeper_config.addr(), 30_000).unwrap();
+    let znode = String::from_utf8(client.synced(path).unwrap().unwrap()).unwrap();
+    let data = znode.replace(&topic_id(&machines), &former_id);
+    client.must(OpCode::SetData, &SetDataRequest { path, data: Some(data.as_bytes()), version });
+    machines.start(2, &[]);
+    machines.await_wait(2, 1);
+    machines.start(1, &[]);
     machines.assert_records(&[1, 2], 20);
 }
 

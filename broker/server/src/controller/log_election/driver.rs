@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, get, retry};
 use broker_common::zk::log_reports::{Condition, Position, Report};
 use broker_common::zk::paths;
-use broker_storage::metadata::{ClusterImage, PartitionImage};
+use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{Holding, Inventory, Mark, Survey};
 use bytes::Bytes;
 use proto::kafka::Uuid;
@@ -21,6 +20,7 @@ use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{debug, info, warn};
 
+use super::image::{hash_roles, leaderless};
 use super::notices::{self, ByNews, Notices, to_partitions};
 use super::rules::{self, Brokers, LogSummary, News, OwnLog, View, Waited};
 use super::znodes::{Topics, is_only_broker, read_brokers, read_record, read_topics, write_record};
@@ -77,6 +77,16 @@ pub trait LocalLogs {
         &self,
         partitions: Vec<(TopicPartition, Option<Uuid>)>,
     ) -> impl Future<Output = Vec<LocalLog>>;
+
+    /// Puts the log that was set aside with this topic id in the place of another topic's, if there are both. Returns whether
+    /// it did.
+    fn take_back(
+        &self,
+        _partition: &TopicPartition,
+        _topic_id: Uuid,
+    ) -> impl Future<Output = bool> {
+        std::future::ready(false)
+    }
 
     fn has_failed_dir(&self) -> bool;
 
@@ -200,7 +210,10 @@ impl LogElections {
         self.may_be_ahead = survey.may_be_ahead();
         let names = children(client, paths::TOPICS, false).await?;
         let topics = read_topics(client, names.clone()).await?;
-        let cases = self.read_cases(client, logs, &topics, |_| true).await?;
+        let mut cases = self.read_cases(client, logs, &topics, |_| true).await?;
+        if self.take_logs_back(logs, &topics, &cases).await {
+            cases = self.read_cases(client, logs, &topics, |_| true).await?;
+        }
         let is_alone = is_only_broker(client, [id, owner], &topics).await?
             && !logs.inventory().has_offline_dir();
         let (mut missing, mut begun) = self.raise_doubts(&survey, &cases, is_alone);
@@ -231,6 +244,28 @@ impl LogElections {
             missing: waiting.into_iter().map(|case| case.partition).collect(),
             begun,
         })
+    }
+
+    /// Takes back the logs whose topic ids ZooKeeper has again. Their ISRs are those of another topic, so these logs count as
+    /// older copies, and all replicas compare theirs. Returns whether there was one.
+    async fn take_logs_back(
+        &mut self,
+        logs: &impl LocalLogs,
+        topics: &Topics,
+        cases: &[Case],
+    ) -> bool {
+        let mut has_changed = false;
+        for Case { partition, .. } in cases.iter().filter(|case| case.log == LocalLog::OtherTopic) {
+            let Some(id) = topics.get(&*partition.topic).and_then(|topic| topic.id) else {
+                continue;
+            };
+            if logs.take_back(partition, id).await {
+                let doubt = Doubt { mark: Mark::Older, witnessed_isr: Vec::new(), position: None };
+                self.doubts.insert(partition.clone(), doubt);
+                has_changed = true;
+            }
+        }
+        has_changed
     }
 
     /// Notes each log that is not whole. Returns the missing ones, and those that start empty because their loss is accepted.
@@ -668,28 +703,4 @@ fn look_at_folders(
         };
     }
     logs
-}
-
-/// The partitions of which broker `id` has one of several replicas.
-fn replicated(image: &ClusterImage, id: BrokerId) -> impl Iterator<Item = (&str, &PartitionImage)> {
-    let all = image
-        .topics
-        .values()
-        .flat_map(|topic| topic.partitions.values().map(|one| (&*topic.name, &**one)));
-    all.filter(move |(_, one)| one.replicas.len() > 1 && one.replicas.contains(&id.get()))
-}
-
-fn leaderless(image: &ClusterImage, id: BrokerId) -> BTreeSet<TopicPartition> {
-    let without = replicated(image, id).filter(|(_, one)| one.leader == NO_LEADER.get());
-    without.map(|(topic, one)| TopicPartition::new(topic, one.index)).collect()
-}
-
-/// A number that changes with the leaders and the ISRs of this broker's replicated partitions. `None`: it has none.
-fn hash_roles(image: &ClusterImage, id: BrokerId) -> Option<u64> {
-    let hashes = replicated(image, id).map(|(topic, one)| {
-        let mut hasher = DefaultHasher::new();
-        (topic, one.index, one.leader_epoch, &one.isr).hash(&mut hasher);
-        hasher.finish()
-    });
-    hashes.reduce(u64::wrapping_add)
 }

@@ -21,9 +21,11 @@
 //! | `rules` | the next state of one partition, as one broker sees it. Pure |
 //! | `driver` | the steps before the registration and after it |
 //! | `znodes` | the reads of topics and brokers, and the run numbers |
+//! | `image` | this broker's partitions in the metadata |
 //! | `notices` | the log lines that say for whom a partition waits |
 
 mod driver;
+mod image;
 mod notices;
 mod rules;
 #[cfg(test)]

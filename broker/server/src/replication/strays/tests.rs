@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use broker_common::ids::BrokerEpoch;
-use broker_storage::log::LogConfig;
 use broker_storage::shard::{LogDirs, LogManagerSettings};
 use proto::kafka::messages::leader_and_isr::{
     LeaderAndIsrPartitionState, LeaderAndIsrRequest, LeaderAndIsrTopicState,

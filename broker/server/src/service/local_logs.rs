@@ -134,8 +134,8 @@ impl BrokerLogs {
         if !begun.is_empty() && !self.has_failed_dir() {
             warn!(
                 target: STARTUP,
-                "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on this broker are not there, and start empty ({}): is the \
-                 disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
+                "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on this broker are not there, and start empty ({}). Those with \
+                 another replica in sync are fetched again. Is the disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
                  written, and put that right",
                 begun.len(),
                 join_names(begun)

@@ -36,7 +36,7 @@ pub enum StartError {
     #[error("{0}")]
     Meta(String),
     #[error(
-        "Configured broker.id {configured} doesn't match stored broker.id {stored} in meta.properties. If you moved your data, make sure your configured broker.id matches. If broker {stored} was this broker and is to go on as broker {configured}, with its data and its partitions, add the line broker.id.former={stored}. For a new broker, name folders of its own in log.dirs."
+        "Configured broker.id {configured} doesn't match stored broker.id {stored} in meta.properties. If you moved your data, make sure your configured broker.id matches. If this is the disk of another machine, put it back there. If broker {stored} was this broker and is to go on as broker {configured}, with its data and its partitions, add the line broker.id.former={stored}. For a new broker, name folders of its own in log.dirs."
     )]
     OtherBroker { configured: i32, stored: i32 },
     #[error("{0}")]

@@ -231,15 +231,14 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
             let sentence = format!(
                 "no leader: {names}. No replica is known to have all records, so the election waits for a broker or its disk"
             );
-            let address = facts.broker_address();
-            let command = format!("kafka-why.sh --bootstrap-server {address} names that broker: start it with its own disk");
+            let command = "on a broker with such a replica, kafka-why.sh --topic NAME names the awaited broker: start it with its own disk";
             return Rule::Leaderless.error(sentence, command);
         }
         let sentence =
             format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
         let start = start_command(facts, Kind::Broker);
         Rule::Leaderless
-            .error(sentence, format!("for each of these brokers that is stopped, {start}"))
+            .error(sentence, format!("if such a broker runs, its log says which disk or folder it misses; for each of these brokers that is stopped, {start}"))
     });
     found.into_iter().collect()
 }

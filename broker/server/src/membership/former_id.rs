@@ -70,8 +70,8 @@ pub(crate) async fn take_over_replicas(
     let found = try_join_bounded(checks.collect()).await.map_err(|e| e.to_string())?;
     if let Some(partition) = found.into_iter().flatten().next() {
         return Err(format!(
-            "another broker {new} has records of {partition} that broker {former} may not have: give this broker a \
-             broker.id that no other has had"
+            "another broker {new} has records of {partition}. If the disks of two machines were swapped, swap them back. \
+             Otherwise give this broker a broker.id that no other has had"
         ));
     }
     former_settings::copy(client, former, new).await?;
@@ -205,7 +205,7 @@ struct Takeover {
 }
 
 impl IdSuccessor {
-    /// Finds a partition in which the new id is in the ISR for another broker's log, and the log here is not.
+    /// Finds a partition in which the new id stands for another broker's log.
     async fn find_foreign_replica(
         &self,
         client: &ZkClient,
@@ -214,14 +214,18 @@ impl IdSuccessor {
         let node = access::get(client, &paths::topic(topic), false).await?;
         let znode = node.and_then(|(data, _)| TopicAssignment::decode(&data).ok());
         for (index, assignment) in znode.unwrap_or_default().partitions {
-            if !assignment.replicas.contains(&self.former)
-                || !assignment.replicas.contains(&self.new)
-            {
+            if !assignment.replicas.contains(&self.new) {
                 continue;
             }
-            let isr = read_isr(client, topic, index).await?.unwrap_or_default();
-            if isr.contains(&self.new) && !isr.contains(&self.former) {
-                return Ok(Some(TopicPartition::new(topic, index)));
+            let partition = TopicPartition::new(topic, index);
+            // An interrupted start has moved only partitions that are here, or that another replica has.
+            if assignment.replicas.contains(&self.former)
+                || !self.here.contains(&partition)
+                    && read_isr(client, topic, index)
+                        .await?
+                        .is_some_and(|isr| has_no_other(&isr, self.new))
+            {
+                return Ok(Some(partition));
             }
         }
         Ok(None)

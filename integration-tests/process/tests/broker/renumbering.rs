@@ -158,3 +158,21 @@ fn outdated_follower_does_not_take_the_id_of_its_stopped_leader() {
     renumber(&dir.path().join("2"), 2, 1);
     assert!(refusal(&follower).contains("another broker 1 has records of t-0"));
 }
+
+/// The message about a swapped disk also names `broker.id.former`.
+#[test]
+fn swapped_disk_does_not_take_the_id_of_its_machine() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let [one, two] = [1, 2].map(|id| {
+        BrokerConfig::new(&dir.path().join(id.to_string()), id, &server.connect_string(), &[])
+    });
+    let processes = [one.start(), two.start()];
+    create(&one, "t", &[1], &[]);
+    append(&one, "t", 0);
+    for mut process in processes {
+        assert!(process.stop().success());
+    }
+    renumber(&dir.path().join("2"), 2, 1);
+    assert!(refusal(&two).contains("swap them back"));
+}

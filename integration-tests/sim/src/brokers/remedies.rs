@@ -2,13 +2,14 @@
 #![allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
 
 use broker_common::names::TopicPartition;
+use broker_common::zk::log_reports::Report;
 
 use super::accident_plan::{Habit, Outage};
 use super::clients::Client;
 use super::disk::META;
 use super::plan::{MS, SECOND};
 use super::session::Input;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of};
 
 const INSPECTION_INTERVAL: u64 = SECOND;
 
@@ -60,9 +61,14 @@ impl World {
             }
         }
         for index in 0..self.nodes.len() {
+            let report =
+                self.facts.states.get(partition).and_then(|one| one.reports.of(id_of(index)));
+            let is_reported = matches!(report, Some(Report::Missing { .. }));
             let node = &mut self.nodes[index];
             let complains = node.process.as_ref().is_some_and(|process| {
-                !process.is_stopping && process.logs.inventory.is_missing(partition)
+                !process.is_stopping
+                    && (process.logs.inventory.is_missing(partition)
+                        || is_reported && process.logs.inventory.has_folder(partition))
             });
             let is_lost = node.accidents.unmounted.is_none() || habit == Habit::StartsEmpty;
             if complains && is_lost && !node.accidents.has_due_change() {

@@ -557,3 +557,33 @@ fn first_broker_to_start_is_not_taken_for_a_cluster_of_one() {
     });
     assert!(!machines.disk(1).join("orders-0").exists());
 }
+
+#[test]
+fn partition_that_was_moved_after_the_backup_of_zookeeper_keeps_its_records() {
+    let reassign = |machines: &Machines, replicas: &[i32]| {
+        let partition = serde_json::json!({ "topic": TOPIC, "partition": 0, "replicas": replicas });
+        let plan = machines.dir.path().join("plan.json");
+        fs::write(&plan, format!(r#"{{"version":1,"partitions":[{partition}]}}"#)).unwrap();
+        wait_until("the reassignment to begin", || {
+            let mut command = Command::new(binary("kafka-tools"));
+            command.args(["kafka-reassign-partitions", "--execute", "--reassignment-json-file"]);
+            command.arg(&plan).args(["--bootstrap-server", &machines.running[&2].0.bootstrap()]);
+            run(command, b"").status.success()
+        });
+    };
+    let mut machines = Machines::with_replicas(&[1]);
+    copy(&machines.zookeeper_config.data_dir(), &machines.aside());
+    machines.start(2, &[]);
+    reassign(&machines, &[2]);
+    wait_until("the log to move", || !machines.disk(1).join("orders-0").exists());
+    machines.stop(&[1, 2]);
+    drop(machines.zookeeper.take());
+    replace(&machines.aside(), &machines.zookeeper_config.data_dir());
+    machines.zookeeper = Some(machines.zookeeper_config.start_ours());
+    [2, 1].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.await_line(1, "This broker does not lead them");
+    reassign(&machines, &[1, 2]);
+    machines.stop(&[1]);
+    machines.start(1, &[ACCEPT_LOSS]);
+    machines.assert_records(&[1, 2], 10);
+}

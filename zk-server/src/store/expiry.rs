@@ -206,7 +206,7 @@ mod tests {
         add(dir, "dropped.log.9", 500);
         add(dir, "dropped.tree.9", 1);
         assert!(removed_after(dir, 0).is_empty());
-        add(dir, "dropped.outdated.8", 1);
+        add(dir, "dropped.znodes.8", 1);
         assert!(removed_after(dir, 0).is_empty());
         add(dir, "dropped.tree.7", 50);
         assert_eq!(removed_after(dir, 0), ["dropped.log.9", "dropped.tree.9"]);

@@ -155,6 +155,8 @@ check_ports() { # yes|no: whether TLS is wanted
     for port in ${ports[$service]}; do
       users=$(awk -v port=":$port\$" -v own="pid=${pid[$service]}," '$4 ~ port && !index($0, own) { print $6; exit }' <<< "$listening")
       [[ $users =~ \"(.*)\",pid=([0-9]+) ]] || continue
+      # An interrupted run may have restarted the server just now.
+      [ "$(find_servers > /dev/null; echo "${pid[$service]}")" != "${BASH_REMATCH[2]}" ] || continue
       line="Stop that program"
       [[ $(readlink "/proc/${BASH_REMATCH[2]}/exe") != */target/quickstart/* ]] || line="Run scripts/quickstart.sh stop there"
       problem "port $port is taken by ${BASH_REMATCH[1]%%\"*} (process ${BASH_REMATCH[2]}). $line"

@@ -341,6 +341,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));
+    inventory.join_cluster(&cluster_id);
     let clock_note = ClockNote::read(&log_dirs.paths().collect::<Vec<_>>(), now_ms());
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
     proto_status::history::open(&first_dir, &format!("broker {id}"));

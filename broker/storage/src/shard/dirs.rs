@@ -308,7 +308,7 @@ impl LogDirs {
             )
         } else {
             format!(
-                "The new side are the log directories: their meta.properties are younger than ZooKeeper's /cluster/id and come with {partitions} partitions. Do log.dirs name another broker's folders?"
+                "The new side are the log directories: their meta.properties are younger than ZooKeeper's /cluster/id and come with {partitions} partitions. Do log.dirs name another broker's folders? If this broker has run while ZooKeeper was empty, rename meta.properties to meta.properties.old in each of log.dirs."
             )
         };
         Err(StartError::Meta(format!(

@@ -6,6 +6,7 @@
 //! ```text
 //! version 1
 //! broker 2
+//! cluster WpTVgrJ9TNiQLc9Vh6jpqw
 //! run 7              ZooKeeper has had this run number (`RunRecord`)
 //! next 8             ZooKeeper may have got this one since
 //! has orders 0       the log of orders-0 was created here
@@ -86,6 +87,7 @@ impl Mark {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Listing {
     broker: Option<BrokerId>,
+    cluster: Option<String>,
     run: u64,
     next: u64,
     is_restored: bool,
@@ -114,6 +116,7 @@ impl Listing {
     fn apply(&mut self, line: &str) -> Option<()> {
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["broker", id] => self.broker = Some(id.parse().ok()?),
+            ["cluster", id] => self.cluster = Some(id.to_owned()),
             ["run", number] => self.run = number.parse().ok()?,
             ["next", number] => self.next = number.parse().ok()?,
             ["restored"] => self.is_restored = true,
@@ -145,6 +148,9 @@ impl Listing {
         let mut text = "version 1\n".to_owned();
         if let Some(broker) = self.broker {
             let _ = writeln!(text, "broker {broker}");
+        }
+        if let Some(cluster) = &self.cluster {
+            let _ = writeln!(text, "cluster {cluster}");
         }
         let _ = writeln!(text, "run {}\nnext {}", self.run, self.next);
         text.extend(self.has.iter().map(|partition| line_for("has", partition)));
@@ -296,6 +302,21 @@ impl Inventory {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Forgets run numbers that another cluster's ZooKeeper has counted, so those disks are not current. To be called before
+    /// the first survey.
+    pub fn join_cluster(&self, id: &str) {
+        let id: String = id.chars().filter(|one| one.is_ascii_graphic()).collect();
+        let mut disks = self.disks();
+        for disk in disks.iter_mut().filter(|disk| disk.listing.cluster.as_ref() != Some(&id)) {
+            if disk.listing.cluster.replace(id.clone()).is_some() {
+                (disk.listing.run, disk.listing.next) = (0, 0);
+            }
+            disk.lines = None;
+        }
+        self.run
+            .store(disks.iter().map(|disk| disk.listing.run).max().unwrap_or(0), Ordering::Relaxed);
+    }
+
     /// The id under which ZooKeeper had the run number when this broker started.
     pub fn owner(&self) -> BrokerId {
         self.owner
@@ -348,7 +369,7 @@ impl Inventory {
         for ((disk, missing), marks) in disks.iter_mut().zip(by_disk).zip(marks_by_disk) {
             let (broker, has) = (Some(self.id), disk.folders.clone());
             let settled =
-                Listing { broker, is_restored: false, has, missing, marks, ..disk.listing };
+                Listing { broker, is_restored: false, has, missing, marks, ..disk.listing.clone() };
             (disk.facts.is_own, disk.facts.may_lack_records) = (true, false);
             disk.synced.clear();
             if disk.listing != settled || disk.lines.is_none() {

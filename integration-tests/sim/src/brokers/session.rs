@@ -384,6 +384,7 @@ impl Member {
         let node = get(client, paths::CLUSTER_ID, false).await?;
         let cluster = node.and_then(|(data, _)| json::decode_cluster_id(&data).ok());
         let cluster = cluster.filter(|cluster| self.dirs.check_cluster_id(cluster, 0).is_ok());
+        cluster.iter().for_each(|cluster| self.logs.inventory.join_cluster(cluster));
         let ids = cluster.map(|cluster| self.dirs.ids_to_store(&cluster, self.id.get()));
         Ok(ids.is_some_and(|ids| self.ids.set(ids).is_ok()))
     }

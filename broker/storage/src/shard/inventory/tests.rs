@@ -179,3 +179,18 @@ fn marks_outlast_a_restart_until_the_broker_is_in_sync() {
     inventory.unmark(&[tp(1), tp(2)]);
     assert_eq!(marks(), [Some(Mark::Unsynced), None, None]);
 }
+
+#[test]
+fn run_number_of_another_cluster_makes_no_disk_current() {
+    let machine = Machine::used();
+    let holdings_in = |cluster| {
+        let inventory = machine.open();
+        inventory.join_cluster(cluster);
+        let survey = inventory.survey(machine.record.as_ref());
+        inventory.settle(BTreeSet::new(), BTreeMap::new());
+        [0, 2].map(|index| survey.holding(&tp(index), None, None))
+    };
+    assert_eq!(holdings_in("interim"), [WHOLE, Holding::NeverHad]);
+    assert_eq!(holdings_in("interim"), [WHOLE, Holding::NeverHad]);
+    assert_eq!(holdings_in("former"), [OLDER, Holding::Missing]);
+}

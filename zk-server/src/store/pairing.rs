@@ -74,6 +74,8 @@ pub(super) struct Pairing {
     is_log_synced: bool,
     /// the content of the files, `dataDir` first
     marks: [Option<Mark>; 2],
+    /// a write has failed, so that each file may have its mark or the former one
+    is_in_doubt: bool,
     /// the transaction that the logs have to reach
     required_end: Zxid,
 }
@@ -94,6 +96,7 @@ impl Pairing {
             id,
             is_log_synced,
             marks: [None; 2],
+            is_in_doubt: false,
             required_end: Zxid::NONE,
         }
     }
@@ -172,12 +175,13 @@ impl Pairing {
             remove_durably(&*self.disk, &self.log_dir, PAIRING)?;
             self.marks[1] = None;
         }
+        let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, true);
         for (dir, written) in [&self.snap_dir, &self.log_dir].into_iter().zip(&mut self.marks) {
-            if *written != Some(mark) {
+            if written.replace(mark) != Some(mark) || was_in_doubt {
                 replace_small(&*self.disk, dir, PAIRING, mark.text().as_bytes())?;
-                *written = Some(mark);
             }
         }
+        self.is_in_doubt = false;
         Ok(())
     }
 

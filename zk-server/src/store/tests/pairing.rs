@@ -1,10 +1,12 @@
 //! Starts with a `dataDir` and a `dataLogDir` that do not belong together.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
+use super::super::disk::{Access, DirEntry, Disk, DiskFile};
 use super::super::error::Mismatch;
 use super::super::testing::{Model, record};
 use super::super::*;
@@ -27,6 +29,10 @@ impl Machine {
     }
 
     fn open(&self) -> Store {
+        self.open_on(Arc::new(RealDisk))
+    }
+
+    fn open_on(&self, disk: Arc<dyn Disk>) -> Store {
         static NEXT_ID: AtomicI64 = AtomicI64::new(1);
         let config = StoreConfig {
             log_dir: self.logs.clone(),
@@ -34,7 +40,7 @@ impl Machine {
             pairing_id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             ..StoreConfig::new(&self.data)
         };
-        Store::open(Arc::new(RealDisk), config).unwrap()
+        Store::open(disk, config).unwrap()
     }
 
     fn start(&self) -> Result<i64, StoreError> {
@@ -189,4 +195,60 @@ fn commits_continue_when_the_disk_of_the_snapshots_fails() {
     store.roll().unwrap();
     store.append(Zxid(5), &record(5, 0)).unwrap();
     assert_eq!(store.sync().unwrap().zxid, Some(Zxid(5)));
+}
+
+/// Fails the syncs of one folder while the flag is set. A rename in it is then visible, but not confirmed.
+#[derive(Debug)]
+struct FailingFolder(PathBuf, AtomicBool);
+
+impl Disk for FailingFolder {
+    fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        RealDisk.create(path)
+    }
+    fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>> {
+        RealDisk.open(path, access)
+    }
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
+        RealDisk.list(dir)
+    }
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        RealDisk.exists(path)
+    }
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        RealDisk.create_dir_all(dir)
+    }
+    fn writable(&self, dir: &Path) -> io::Result<()> {
+        RealDisk.writable(dir)
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        RealDisk.rename(from, to)
+    }
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        RealDisk.remove(path)
+    }
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        match dir.starts_with(&self.0) && self.1.load(Ordering::Relaxed) {
+            true => Err(io::Error::other("the disk has failed")),
+            false => RealDisk.sync_dir(dir),
+        }
+    }
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        RealDisk.free_space(dir)
+    }
+}
+
+#[test]
+fn truncation_lowers_bounds_whose_write_has_failed() {
+    let machine = Machine::new();
+    let disk = Arc::new(FailingFolder(machine.data.clone(), AtomicBool::new(false)));
+    let mut store = machine.open_on(disk.clone());
+    store.recover(&mut Model::default()).unwrap();
+    store.truncate(Zxid(2)).unwrap();
+    disk.1.store(true, Ordering::Relaxed);
+    store.append(Zxid(3), &record(3, 0)).unwrap();
+    store.sync().unwrap();
+    disk.1.store(false, Ordering::Relaxed);
+    store.truncate(Zxid(2)).unwrap();
+    drop(store);
+    assert_eq!(machine.start().unwrap(), 2);
 }

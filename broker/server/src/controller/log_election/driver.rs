@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::ids::{BrokerId, PartitionEpoch};
@@ -11,16 +10,16 @@ use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, get, retry};
 use broker_common::zk::log_reports::{Condition, Position, Report};
 use broker_common::zk::paths;
-use broker_storage::metadata::ClusterImage;
+use broker_storage::mutants::{self, Mutant};
 use broker_storage::shard::{Holding, Inventory, Mark, Survey};
 use bytes::Bytes;
-use proto::kafka::Uuid;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{debug, info, warn};
 
 use super::image::{hash_roles, leaderless};
+use super::local_logs::{LocalLog, LocalLogs, look_at_folders};
 use super::notices::{self, ByNews, Notices, to_partitions};
 use super::rules::{self, Brokers, LogSummary, News, OwnLog, View, Waited};
 use super::znodes::{Topics, is_only_broker, read_brokers, read_record, read_topics, write_record};
@@ -45,62 +44,6 @@ const MAX_LOOKS: u32 = MAX_LOOKS_FOR_CONTROLLER + 20;
 
 /// The shortest time between two run numbers. Each costs a write in ZooKeeper and two on each disk.
 const RUN_INTERVAL_MS: u64 = 10_000;
-
-/// The log of a partition on this broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LocalLog {
-    /// No shard has a log.
-    Absent,
-    /// The folder with the partition's name belongs to a topic with another id, or the log was set aside for such a topic. The
-    /// assignment decides what becomes of these folders (`replication/strays.rs`), and no election uses them before.
-    OtherTopic,
-    Recovering,
-    /// The log directory has failed.
-    Failed,
-    Ready(LogSummary),
-    /// The folder has no topic id, and ZooKeeper has one.
-    WithoutId(LogSummary),
-}
-
-/// The parts of a broker that the elections use. The simulator has its own.
-pub trait LocalLogs {
-    fn inventory(&self) -> &Inventory;
-
-    /// Runs `work` on a thread that may wait for the disk.
-    fn on_disk<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Inventory) -> T + Send + 'static,
-    ) -> impl Future<Output = T>;
-
-    /// Describes the logs of these partitions, in their order. Each comes with the id of its topic, if ZooKeeper has one.
-    fn describe(
-        &self,
-        partitions: Vec<(TopicPartition, Option<Uuid>)>,
-    ) -> impl Future<Output = Vec<LocalLog>>;
-
-    /// Puts the log that was set aside with this topic id in the place of another topic's, if there are both. Returns whether
-    /// it did.
-    fn take_back(
-        &self,
-        _partition: &TopicPartition,
-        _topic_id: Uuid,
-    ) -> impl Future<Output = bool> {
-        std::future::ready(false)
-    }
-
-    fn has_failed_dir(&self) -> bool;
-
-    fn image(&self) -> Arc<ClusterImage>;
-
-    /// The partitions that this broker was told to lead in an earlier epoch than its log has.
-    fn withheld(&self) -> Vec<TopicPartition>;
-
-    /// Returns when the image or a role has changed since the previous call returned.
-    fn changed(&self) -> impl Future<Output = ()>;
-
-    /// Reads a clock that never goes back.
-    fn now_ms(&self) -> u64;
-}
 
 /// The broker's configuration, as far as the elections use it.
 #[derive(Debug, Clone, Copy)]
@@ -290,7 +233,9 @@ impl LogElections {
             };
             let end =
                 position.filter(|_| matches!(log, LocalLog::Ready(_))).map(|position| position.end);
-            let accepts_loss = self.settings.accepts_loss || is_alone;
+            let accepts_loss = self.settings.accepts_loss
+                || is_alone
+                || mutants::is_active(Mutant::MissingLogLeads);
             let found = match survey.holding(partition, missed_in, end) {
                 Holding::Log(Condition::Whole) | Holding::NeverHad => None,
                 Holding::Log(Condition::Unsynced) => Some(Mark::Unsynced),
@@ -686,21 +631,4 @@ impl LogElections {
             }
         }
     }
-}
-
-/// Corrects the descriptions of logs that no shard has. Waits for the disk.
-fn look_at_folders(
-    mut logs: Vec<(TopicPartition, LocalLog)>,
-    inventory: &Inventory,
-) -> Vec<(TopicPartition, LocalLog)> {
-    for (partition, log) in &mut logs {
-        *log = match (*log, inventory.has_folder(partition)) {
-            // The log is on a disk that has failed, or is just being created.
-            (LocalLog::Absent, true) => LocalLog::Failed,
-            // The broker has had a log since it set that one aside.
-            (LocalLog::OtherTopic, false) if inventory.lists(partition) => LocalLog::Absent,
-            (log, _) => log,
-        };
-    }
-    logs
 }

@@ -26,12 +26,14 @@
 
 mod driver;
 mod image;
+mod local_logs;
 mod notices;
 mod rules;
 #[cfg(test)]
 mod tests;
 mod znodes;
 
-pub use driver::{LocalLog, LocalLogs, LogElections, Outcome, Settings};
+pub use driver::{LogElections, Outcome, Settings};
+pub use local_logs::{LocalLog, LocalLogs};
 pub use rules::LogSummary;
 pub(super) use rules::by_completeness;

@@ -1,0 +1,83 @@
+//! What the elections know about the logs of their own broker.
+
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use broker_storage::metadata::ClusterImage;
+use broker_storage::shard::Inventory;
+use proto::kafka::Uuid;
+
+use super::rules::LogSummary;
+
+/// The log of a partition on this broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LocalLog {
+    /// No shard has a log.
+    Absent,
+    /// The folder with the partition's name belongs to a topic with another id, or the log was set aside for such a topic. The
+    /// assignment decides what becomes of these folders (`replication/strays.rs`), and no election uses them before.
+    OtherTopic,
+    Recovering,
+    /// The log directory has failed.
+    Failed,
+    Ready(LogSummary),
+    /// The folder has no topic id, and ZooKeeper has one.
+    WithoutId(LogSummary),
+}
+
+/// The parts of a broker that the elections use. The simulator has its own.
+pub trait LocalLogs {
+    fn inventory(&self) -> &Inventory;
+
+    /// Runs `work` on a thread that may wait for the disk.
+    fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inventory) -> T + Send + 'static,
+    ) -> impl Future<Output = T>;
+
+    /// Describes the logs of these partitions, in their order. Each comes with the id of its topic, if ZooKeeper has one.
+    fn describe(
+        &self,
+        partitions: Vec<(TopicPartition, Option<Uuid>)>,
+    ) -> impl Future<Output = Vec<LocalLog>>;
+
+    /// Puts the log that was set aside with this topic id in the place of another topic's, if there are both. Returns whether
+    /// it did.
+    fn take_back(
+        &self,
+        _partition: &TopicPartition,
+        _topic_id: Uuid,
+    ) -> impl Future<Output = bool> {
+        std::future::ready(false)
+    }
+
+    fn has_failed_dir(&self) -> bool;
+
+    fn image(&self) -> Arc<ClusterImage>;
+
+    /// The partitions that this broker was told to lead in an earlier epoch than its log has.
+    fn withheld(&self) -> Vec<TopicPartition>;
+
+    /// Returns when the image or a role has changed since the previous call returned.
+    fn changed(&self) -> impl Future<Output = ()>;
+
+    /// Reads a clock that never goes back.
+    fn now_ms(&self) -> u64;
+}
+
+/// Corrects the descriptions of logs that no shard has. Waits for the disk.
+pub(super) fn look_at_folders(
+    mut logs: Vec<(TopicPartition, LocalLog)>,
+    inventory: &Inventory,
+) -> Vec<(TopicPartition, LocalLog)> {
+    for (partition, log) in &mut logs {
+        *log = match (*log, inventory.has_folder(partition)) {
+            // The log is on a disk that has failed, or is just being created.
+            (LocalLog::Absent, true) => LocalLog::Failed,
+            // The broker has had a log since it set that one aside.
+            (LocalLog::OtherTopic, false) if inventory.lists(partition) => LocalLog::Absent,
+            (log, _) => log,
+        };
+    }
+    logs
+}

@@ -160,6 +160,7 @@ impl Place {
                     folders.push(path);
                 } else if path.extension().is_none_or(|end| end != "log")
                     && !path.ends_with(proto_status::history::FILE)
+                    && !path.ends_with("pairing")
                 {
                     found.push(name.display().to_string());
                 }

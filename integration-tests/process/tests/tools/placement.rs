@@ -135,10 +135,10 @@ fn growth_and_drain_lose_no_record_through_kills() {
     let load = Load::start(&cluster.addrs(), "t", 6);
     cluster.start(2, Kind::Ours);
     cluster.wait_in_sync();
-    let advice = tools.run("doctor").stdout;
+    let Finished { stdout: advice, stderr, status } = tools.run("doctor");
     assert!(
         advice.contains("broker 2 has no replicas") && advice.contains(" --balance --execute"),
-        "{advice}"
+        "{status}: {advice}{stderr}"
     );
 
     // The tool is killed, and the same command continues.

@@ -121,7 +121,7 @@ pub(super) fn names(folder: &Path) -> Vec<String> {
         return Vec::new();
     };
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let mut names: Vec<String> = names.collect();
+    let mut names: Vec<String> = names.filter(|name| name != "pairing").collect();
     names.sort();
     names
 }

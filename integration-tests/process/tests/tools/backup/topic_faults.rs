@@ -187,7 +187,8 @@ fn damaged_backup_is_neither_restored_in_part_nor_continued() {
         } else {
             // The other files follow from the manifest.
             logs.success();
-            let restored = contents(&single.path(&format!("logs{trial}")));
+            let mut restored = contents(&single.path(&format!("logs{trial}")));
+            restored.remove(Path::new("partition-inventory")).unwrap();
             assert!(
                 restored.iter().all(|(path, bytes)| whole[&Path::new("logs").join(path)] == *bytes)
             );
@@ -218,7 +219,9 @@ fn released_backup_is_verified_and_restored() {
     }
     single.tool("backup --from kafka --restore-logs logs --execute").success();
     let mut restored = contents(&single.path("logs"));
-    restored.remove(Path::new("log-start-offset-checkpoint")).unwrap();
+    for added in ["log-start-offset-checkpoint", "partition-inventory"] {
+        restored.remove(Path::new(added)).unwrap();
+    }
     assert_eq!(restored, contents(&single.path("kafka/logs")));
 
     // It has no checksums of offsets and epochs, but their sequence shows the damage.

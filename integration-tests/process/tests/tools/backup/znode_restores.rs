@@ -102,7 +102,8 @@ fn restore_overwrites_no_change_that_is_newer_than_its_plan() {
     command.arg0("zk-backup").arg("--from").arg(&setup.backup);
     command.args(["--server", &setup.config.connect_string(), "--restore", "/", "--execute"]);
     let mut restore = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    restore.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    // The heading comes before the comparison, and the plan after it.
+    restore.stdout.as_mut().unwrap().read_exact(&mut [0; 4096]).unwrap();
     set(&mut setup.client, &paths[0], "newer");
     assert!(!restore.wait_with_output().unwrap().status.success());
     assert_eq!(setup.client.synced(&paths[0]).unwrap().unwrap(), b"newer");

@@ -170,7 +170,7 @@ fn swapped_disk_does_not_take_the_id_of_its_machine() {
     let processes = [one.start(), two.start()];
     create(&one, "t", &[1], &[]);
     append(&one, "t", 0);
-    create(&two, "u", &[2], &[]);
+    create(&one, "u", &[2], &[]);
     append(&two, "u", 0);
     for mut process in processes {
         assert!(process.stop().success());

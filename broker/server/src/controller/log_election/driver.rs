@@ -177,7 +177,7 @@ impl LogElections {
         let marks = doubts.map(|(partition, doubt)| (partition.clone(), doubt.mark)).collect();
         logs.on_disk(move |inventory| inventory.settle(missing, marks)).await;
         (self.surveyed, self.may_be_ahead) = (Some((run, now_ms)), false);
-        self.advance_run(client, logs).await;
+        self.advance_run_from(0, client, logs).await;
         if owner != id {
             let path = paths::run_record(owner.get());
             // A record that stays makes a start more careful, and does no other harm.
@@ -601,6 +601,12 @@ impl LogElections {
 
     /// Raises the run number, first on the disks and then in ZooKeeper. If that fails, both keep the previous number.
     pub async fn advance_run(&self, client: &ZkClient, logs: &impl LocalLogs) {
+        // A lower number shows that ZooKeeper is an older copy. It has to stay until the next survey has seen it.
+        self.advance_run_from(logs.inventory().run(), client, logs).await;
+    }
+
+    /// Raises the run number, unless ZooKeeper's is below `least`.
+    async fn advance_run_from(&self, least: u64, client: &ZkClient, logs: &impl LocalLogs) {
         // Until the cluster knows which logs are not whole, a disk must not look current. A directory that has failed cannot
         // get the number, and would return as an older copy.
         if self.surveyed.is_none() || logs.has_failed_dir() {
@@ -608,11 +614,11 @@ impl LogElections {
         }
         let path = paths::run_record(self.settings.id.get());
         let advance = async {
-            let known = read_record(client, self.settings.id).await?.map(|record| record.run);
-            let record = match logs
-                .on_disk(move |inventory| inventory.begin_run(known.unwrap_or(0)))
-                .await
-            {
+            let known = read_record(client, self.settings.id).await?.map_or(0, |record| record.run);
+            if known < least {
+                return Ok(());
+            }
+            let record = match logs.on_disk(move |inventory| inventory.begin_run(known)).await {
                 Ok(record) => record,
                 Err(error) => {
                     debug!("The run number is not raised: {error}");

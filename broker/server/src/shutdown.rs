@@ -35,8 +35,12 @@ pub(crate) async fn shut_down(
         fetchers.close();
     }
     if let Some(logs) = broker.replicas.take_logs().await {
-        let epoch = broker.epoch();
-        let _ = tokio::task::spawn_blocking(move || logs.close(epoch)).await;
+        let (epoch, inventory) = (broker.epoch(), broker.replicas.inventory().cloned());
+        let close = move || {
+            let unsettled = inventory.map(|one| one.unsettled_dirs()).unwrap_or_default();
+            logs.close_with_unsettled(epoch, &unsettled);
+        };
+        let _ = tokio::task::spawn_blocking(close).await;
     }
     let _ = tokio::task::spawn_blocking(proto_status::history::close).await;
 }

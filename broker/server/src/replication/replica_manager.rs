@@ -82,7 +82,7 @@ impl ReplicaManager {
         let _ = self.inventory.set(inventory);
     }
 
-    pub(super) fn inventory(&self) -> Option<&Arc<Inventory>> {
+    pub(crate) fn inventory(&self) -> Option<&Arc<Inventory>> {
         self.inventory.get()
     }
 

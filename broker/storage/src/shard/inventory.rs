@@ -335,6 +335,13 @@ impl Inventory {
         self.missing().contains(partition)
     }
 
+    /// Returns the log directories that may have lost records, until [`Self::settle`] has recorded that. Waits for the disk.
+    pub fn unsettled_dirs(&self) -> Vec<PathBuf> {
+        let disks = self.disks();
+        let unsettled = disks.iter().filter(|disk| disk.facts.may_lack_records);
+        unsettled.map(|disk| disk.facts.path.clone()).collect()
+    }
+
     /// Compares the disks with ZooKeeper's record of them. Waits for the disk.
     pub fn survey(&self, record: Option<&RunRecord>) -> Survey {
         let disks = self.disks().clone();

@@ -322,7 +322,13 @@ impl LogManager {
 
     /// Flushes and closes all logs, writes the checkpoints and, where all went well, the marker of a
     /// clean shutdown. Blocks: not for async code (`spawn_blocking`).
-    pub fn close(mut self, broker_epoch: BrokerEpoch) {
+    pub fn close(self, broker_epoch: BrokerEpoch) {
+        self.close_with_unsettled(broker_epoch, &[]);
+    }
+
+    /// As [`Self::close`]. The `unsettled` directories get no marker, since it would make the next start forget a power cut of
+    /// which the cluster does not know yet.
+    pub fn close_with_unsettled(mut self, broker_epoch: BrokerEpoch, unsettled: &[PathBuf]) {
         self.shards.recovery().close();
         self.shards.cleaner().close();
         self.moves.close();
@@ -339,6 +345,7 @@ impl LogManager {
         let alive = |dir: &&Path| !self.dirs.has_failed(dir);
         for dir in self.dirs.log_dirs.paths().filter(alive) {
             let sound = logs.iter().filter(|l| l.dir.parent() == Some(dir)).all(|l| l.sound);
+            let sound = sound && !unsettled.iter().any(|one| one == dir);
             let written = write_checkpoints(
                 dir,
                 &logs,

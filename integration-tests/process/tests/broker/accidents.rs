@@ -220,6 +220,28 @@ fn older_card_does_not_decide_after_a_power_cut() {
 }
 
 #[test]
+fn stop_before_the_registration_does_not_hide_a_power_cut() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.cut_power();
+    machines.lose_tail(1, 3);
+    let mut rival = ZkClient::connect(machines.zookeeper_config.addr(), 10_000).unwrap();
+    wait_until("the id to be free", || rival.create("/brokers/ids/1", 1) == Ok(0));
+    let connect = machines.zookeeper_config.connect_string();
+    let config = BrokerConfig::new(&machines.dir.path().join("1"), 1, &connect, &LINES);
+    let mut waiting = config.spawn();
+    wait_until("the broker to wait", || {
+        let _ = rival.call(OpCode::Ping, &[]);
+        waiting.log().contains("waiting for that session to end")
+    });
+    waiting.stop();
+    rival.close();
+    machines.start(1, &[]);
+    machines.await_wait(1, 2);
+    machines.start(2, &[]);
+    machines.assert_records(&[1, 2], 10);
+}
+
+#[test]
 fn new_card_after_a_power_cut_catches_up() {
     let mut machines = Machines::with_replicas(&[1, 2, 3]);
     machines.cut_power();

@@ -400,7 +400,9 @@ impl World {
             self.nodes[index].accidents.has_changed_disk = true;
             self.facts.accidents.unaware.insert(index);
         }
-        let partitions: Vec<TopicPartition> = self.facts.states.keys().cloned().collect();
+        // An emptied ZooKeeper has no states.
+        let partitions = self.facts.states.keys().chain(self.facts.committed.keys());
+        let partitions: Vec<TopicPartition> = partitions.cloned().collect();
         self.nodes[index].damaged.extend(partitions.into_iter().map(|one| (one, false)));
         self.lose_copies(index, looks_unsynced, |world| {
             let node = &mut world.nodes[index];

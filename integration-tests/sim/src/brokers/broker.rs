@@ -325,6 +325,7 @@ impl World {
         self.log(|| format!("broker {} stops", node + 1));
         let Some(process) = self.at(node) else { return };
         let (is_clean, session) = (process.shard.close(), process.session);
+        let is_clean = is_clean && process.logs.inventory.unsettled_dirs().is_empty();
         self.checkpoint(node);
         self.nodes[node].volume.was_clean = is_clean;
         // Its session closes, unless ZooKeeper is out of reach. So the next start still has the credentials.

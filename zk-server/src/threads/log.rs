@@ -537,5 +537,7 @@ fn exit_on_log_error(error: &StoreError) -> ! {
         "The transaction log cannot be written, stopping: {error}. Free the disk or replace it, then \
          start again; nothing that was acknowledged is lost"
     );
+    // The lines may go to the disk that has failed.
+    proto_runtime::logging::flush(Duration::from_secs(1));
     std::process::exit(1);
 }

@@ -1,10 +1,11 @@
 //! Log lines in the shape of the originals (ZooKeeper: `2026-11-21 13:08:14,681 [myid:] - INFO  [thread:Class@line] -
 //! text`, Kafka: `[2026-11-21 13:08:14,681] INFO text (logger)`), levels from `logging.yaml`, files rotated by the process
-//! itself. Never blocks on anything but the files it writes.
+//! itself. A thread of its own writes the lines.
 #![allow(clippy::disallowed_methods, reason = "writes log files")]
 
 mod config;
 mod hidden;
+mod queue;
 mod rotate;
 mod targets;
 mod tool;
@@ -13,7 +14,8 @@ use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use proto::escape;
 use tracing::field::{Field, Visit};
@@ -22,6 +24,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 pub use config::{ConfigError, Console, LogConfig};
 pub use hidden::{hide, without_hidden};
+use queue::{Line, LineQueue};
 use rotate::RotatingFile;
 pub use tool::init_for_tool;
 
@@ -40,6 +43,8 @@ const IN_BACKGROUND: &str = "IN_BACKGROUND";
 pub enum LogError {
     #[error("cannot open the log file {path}: {source}")]
     Open { path: PathBuf, source: std::io::Error },
+    #[error("cannot start the thread for the log: {0}")]
+    Thread(std::io::Error),
     #[error("logging was set up before")]
     Twice,
 }
@@ -63,21 +68,28 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
         None => None,
     };
     let levels = Arc::new(RwLock::new(config.clone()));
-    let lines = Lines {
-        levels: levels.clone(),
-        console: console_mode(
-            config.console,
-            file.is_some() && std::env::var_os(IN_BACKGROUND).is_some(),
-        ),
-        pattern,
-        file: Mutex::new(file),
-    };
+    let is_unattended = file.is_some() && std::env::var_os(IN_BACKGROUND).is_some();
+    let console = console_mode(config.console, is_unattended);
+    let lines = Lines::start(levels.clone(), console, pattern, file).map_err(LogError::Thread)?;
+    let _ = QUEUE.set(lines.queue.clone());
     let subscriber = tracing_subscriber::registry().with(lines);
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::Twice)?;
     let written = config.clone();
     let _ = LEVELS.set(Levels { now: levels, written });
     Ok(())
 }
+
+static QUEUE: OnceLock<Arc<LineQueue>> = OnceLock::new();
+
+/// Waits until all lines are written, for `limit` at most. To be called before the process ends.
+pub fn flush(limit: Duration) {
+    if let Some(queue) = QUEUE.get() {
+        queue.flush(limit);
+    }
+}
+
+/// Time for which a server that ends waits for its last lines. A memory card can stall for most of it.
+pub const FLUSH_LIMIT: Duration = Duration::from_secs(30);
 
 /// Console output for a configuration and the presence of a log file. `elsewhere`: the console is unattended, and everything
 /// is in a log file.
@@ -132,7 +144,53 @@ struct Lines {
     levels: Arc<RwLock<LogConfig>>,
     console: Console,
     pattern: Pattern,
-    file: Mutex<Option<RotatingFile>>,
+    queue: Arc<LineQueue>,
+}
+
+impl Lines {
+    fn start(
+        levels: Arc<RwLock<LogConfig>>,
+        console: Console,
+        pattern: Pattern,
+        mut file: Option<RotatingFile>,
+    ) -> std::io::Result<Self> {
+        let shape = pattern.clone();
+        let queue = LineQueue::start(move |lines, dropped| {
+            let note = (dropped > 0).then(|| Line {
+                text: dropped_lines_warning(&shape, dropped),
+                is_for_console: console != Console::Off,
+            });
+            lines.iter().chain(&note).for_each(|line| write_out(line, file.as_mut()));
+        })?;
+        Ok(Self { levels, console, pattern, queue })
+    }
+}
+
+fn write_out(line: &Line, file: Option<&mut RotatingFile>) {
+    if line.is_for_console {
+        let _ = std::io::stdout().lock().write_all(line.text.as_bytes());
+    }
+    let Some(file) = file else { return };
+    if let Err(error) = file.write(line.text.as_bytes()) {
+        // If this fails too (both are on a full disk), the server still continues.
+        let _ = writeln!(
+            std::io::stderr(),
+            "cannot write the log file {}: {error}: make room there; lines are lost until then",
+            file.path().display()
+        );
+    }
+}
+
+fn dropped_lines_warning(pattern: &Pattern, count: u64) -> String {
+    let time = LocalTime::from_millis(now_ms());
+    let text =
+        format!("{count} log lines were dropped, because the log's disk or reader has stalled");
+    match pattern {
+        Pattern::ZooKeeper { myid, .. } => {
+            format!("{time} [myid:{myid}] - WARN  [log-lines:Logging@0] - {text}\n")
+        }
+        Pattern::Kafka { .. } => format!("[{time}] WARN {text} (kafka.utils.Logging)\n"),
+    }
 }
 
 impl<S: Subscriber> Layer<S> for Lines {
@@ -150,25 +208,12 @@ impl<S: Subscriber> Layer<S> for Lines {
         if write_line(&mut line, &self.pattern, metadata, event).is_err() {
             return;
         }
-        let on_console = match self.console {
+        let is_for_console = match self.console {
             Console::All | Console::Auto => true,
             Console::Startup => *metadata.level() <= Level::WARN || metadata.target() == STARTUP,
             Console::Off => false,
         };
-        if on_console {
-            let _ = std::io::stdout().lock().write_all(line.as_bytes());
-        }
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(file) = file.as_mut() {
-            if let Err(error) = file.write(line.as_bytes()) {
-                // If this fails too (both are on a full disk), the server still continues.
-                let _ = writeln!(
-                    std::io::stderr(),
-                    "cannot write the log file {}: {error}: make room there; lines are lost until then",
-                    file.path().display()
-                );
-            }
-        }
+        self.queue.push(Line { text: line, is_for_console });
     }
 }
 
@@ -238,20 +283,19 @@ mod tests {
     fn lines_look_like_those_of_java() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("zookeeper.log");
-        let lines = Lines {
-            levels: Arc::default(),
-            console: Console::Off,
-            pattern: Pattern::ZooKeeper {
-                myid: "3".to_owned(),
-                class: |module| module.rsplit("::").next().unwrap_or(module).into(),
-            },
-            file: Mutex::new(Some(RotatingFile::open(&path, 1 << 20, 2).unwrap())),
+        let pattern = Pattern::ZooKeeper {
+            myid: "3".to_owned(),
+            class: |module| module.rsplit("::").next().unwrap_or(module).into(),
         };
+        let file = Some(RotatingFile::open(&path, 1 << 20, 2).unwrap());
+        let lines = Lines::start(Arc::default(), Console::Off, pattern, file).unwrap();
+        let queue = lines.queue.clone();
         let subscriber = tracing_subscriber::registry().with(lines);
         tracing::subscriber::with_default(subscriber, || {
             tracing::info!(port = 2181, "binding to port {}", "0.0.0.0:2181");
             tracing::debug!("not shown");
         });
+        queue.flush(FLUSH_LIMIT);
         let text = std::fs::read_to_string(&path).unwrap();
         let (time, rest) = text.split_at(23);
         assert_eq!(time.len(), "2026-11-21 13:08:14,681".len());
@@ -273,18 +317,16 @@ mod tests {
     fn lines_of_a_broker_look_like_those_of_kafka() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("server.log");
-        let lines = Lines {
-            levels: Arc::default(),
-            console: Console::Off,
-            pattern: Pattern::Kafka {
-                logger: |target| target.rsplit("::").next().unwrap_or(target),
-            },
-            file: Mutex::new(Some(RotatingFile::open(&path, 1 << 20, 2).unwrap())),
-        };
+        let pattern =
+            Pattern::Kafka { logger: |target| target.rsplit("::").next().unwrap_or(target) };
+        let file = Some(RotatingFile::open(&path, 1 << 20, 2).unwrap());
+        let lines = Lines::start(Arc::default(), Console::Off, pattern, file).unwrap();
+        let queue = lines.queue.clone();
         let subscriber = tracing_subscriber::registry().with(lines);
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!("[KafkaServer id={}] started", 0);
         });
+        queue.flush(FLUSH_LIMIT);
         let text = std::fs::read_to_string(&path).unwrap();
         let (time, rest) = text.split_at("[2026-11-21 13:08:14,681]".len());
         assert!(time.starts_with('[') && time.ends_with(']'), "{text}");

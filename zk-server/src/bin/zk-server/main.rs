@@ -156,14 +156,16 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
             return ExitCode::from(INVALID);
         }
     }
-    match loaded {
+    let code = match loaded {
         Ok((config, text)) => {
             let file = file.map(PathBuf::from);
             let _listed = jps::register_process(&format!("{MAIN_CLASS} {}", arguments.join(" ")));
             run(config, Origin { file, text }, log_file.as_deref(), &dump)
         }
         Err(error) => report_config_error(&error),
-    }
+    };
+    logging::flush(logging::FLUSH_LIMIT);
+    code
 }
 
 /// Reads everything as a start does, and prints what counts. Opens no port and writes nothing.

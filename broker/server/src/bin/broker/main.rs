@@ -41,7 +41,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    match run(&file, &overrides, &dump) {
+    let code = match run(&file, &overrides, &dump) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             tracing::error!(target: logging::STARTUP, "{e}");
@@ -51,7 +51,9 @@ fn main() -> ExitCode {
             }
             ExitCode::FAILURE
         }
-    }
+    };
+    logging::flush(logging::FLUSH_LIMIT);
+    code
 }
 
 /// Errors of standard output are ignored, as its reader may have ended.

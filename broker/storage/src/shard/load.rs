@@ -414,6 +414,7 @@ pub(super) fn load_one(
     if let Ok(topic_id) = checkpoint::read_partition_metadata(&job.dir)? {
         dirs.loaded().insert(job.partition.clone(), topic_id);
     }
+    shards.routes().add(&job.partition, &job.dir);
     // any later command to the shard finds the log there
     let command = Command::Host {
         partition: job.partition.clone(),

@@ -28,6 +28,7 @@ use super::load::load_all;
 use super::moves::Moves;
 use super::recovery;
 use super::removal::Removals;
+use super::routes::Routes;
 use super::settings::LogManagerSettings;
 use super::shards::{ShardGone, Shards};
 use super::space::{FullDirs, SpaceWatch};
@@ -129,9 +130,10 @@ impl LogManager {
         if let Some(broker) = settings.broker_id {
             full.enable(broker);
         }
-        let threads = Threads::start(THREADS, settings.io_threads.clamp(1, cores))?;
+        let routes = Routes::new(log_dirs.paths().map(Path::to_owned).collect(), cores);
+        let threads = Threads::start(THREADS, routes.thread_count(settings.io_threads))?;
         let (mut senders, mut inline) = (Vec::new(), Vec::new());
-        for i in 0..cores {
+        for i in 0..routes.shard_count() {
             let (sender, commands) = tokio::sync::mpsc::channel(MAX_QUEUED_COMMANDS);
             let (own, events) = (sender.downgrade(), events.clone());
             let (times, context) = (flush_times.clone(), context.clone());
@@ -153,7 +155,7 @@ impl LogManager {
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
-        let shards = Shards::new(senders, inline, threads, flush_times, context);
+        let shards = Shards::new(senders, inline, routes, threads, flush_times, context);
         let (later, interrupted) = load_all(&dirs, &shards, &config, settings)?;
         let later = later.into_iter().map(|job| {
             let config = config(&job.partition.topic);
@@ -287,6 +289,7 @@ impl LogManager {
             whole: false,
             now_ms: now_ms(),
         };
+        self.shards.routes().add(&partition, &dir);
         let shard = self.shards.shard_index(&partition);
         self.shards
             .send(shard, Command::Open { partition, dir, options: Box::new(options), reply })

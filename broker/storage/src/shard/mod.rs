@@ -48,6 +48,7 @@ mod removal;
 mod retention;
 mod retirement;
 mod room;
+mod routes;
 mod runner;
 mod set_aside;
 mod settings;

@@ -115,6 +115,7 @@ impl LogManager {
         let evict = Command::Evict { partition: partition.clone(), reply };
         shards.send(shards.shard_index(partition), evict).await?;
         let log = answer.await.map_err(|_| ShardGone)?;
+        shards.routes().remove(partition);
         let (dirs, partition) = (self.dirs.clone(), partition.clone());
         run_blocking(move || {
             let folder = match log {

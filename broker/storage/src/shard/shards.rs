@@ -23,6 +23,7 @@ use super::command::{
 use super::context::{IsrEvent, ShardContext};
 use super::partition::Partition;
 use super::recovery::Recovery;
+use super::routes::Routes;
 use super::runner::InlineAccess;
 use super::subscription::{Found, Round, Slot};
 use super::throttle::Throttles;
@@ -41,6 +42,7 @@ pub struct ShardGone;
 pub struct Shards {
     senders: Arc<[mpsc::Sender<Command>]>,
     inline: Arc<[InlineAccess]>,
+    routes: Arc<Routes>,
     threads: Arc<Threads>,
     flush_times: Arc<Latency>,
     context: Arc<ShardContext>,
@@ -50,6 +52,7 @@ pub struct Shards {
 pub(super) struct WeakShards {
     senders: Weak<[mpsc::Sender<Command>]>,
     inline: Arc<[InlineAccess]>,
+    routes: Arc<Routes>,
     threads: Weak<Threads>,
     flush_times: Arc<Latency>,
     context: Arc<ShardContext>,
@@ -60,6 +63,7 @@ impl WeakShards {
         Some(Shards {
             senders: self.senders.upgrade()?,
             inline: self.inline.clone(),
+            routes: self.routes.clone(),
             threads: self.threads.upgrade()?,
             flush_times: self.flush_times.clone(),
             context: self.context.clone(),
@@ -180,6 +184,7 @@ impl Shards {
     pub(super) fn new(
         senders: Vec<mpsc::Sender<Command>>,
         inline: Vec<InlineAccess>,
+        routes: Routes,
         threads: Threads,
         flush_times: Arc<Latency>,
         context: Arc<ShardContext>,
@@ -187,6 +192,7 @@ impl Shards {
         Self {
             senders: senders.into(),
             inline: inline.into(),
+            routes: Arc::new(routes),
             threads: Arc::new(threads),
             flush_times,
             context,
@@ -245,7 +251,7 @@ impl Shards {
     /// Spreads the shards over `threads` threads from now on, at most one thread per shard (`num.io.threads`). Each moves
     /// when it comes to it, with its queue. Returns how many there are.
     pub async fn resize(&self, threads: usize) -> std::io::Result<usize> {
-        let count = threads.clamp(1, self.senders.len());
+        let count = self.routes.thread_count(threads);
         self.threads.resize(count)?;
         for shard in 0..self.senders.len() {
             if let Some(seat) = self.threads.slot_at(shard) {
@@ -280,6 +286,7 @@ impl Shards {
         WeakShards {
             senders: Arc::downgrade(&self.senders),
             inline: self.inline.clone(),
+            routes: self.routes.clone(),
             threads: Arc::downgrade(&self.threads),
             flush_times: self.flush_times.clone(),
             context: self.context.clone(),
@@ -290,10 +297,12 @@ impl Shards {
         &self.senders
     }
 
-    /// Partitions of a topic are spread evenly, from a shard that depends on the topic.
+    pub(super) fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
     pub(super) fn shard_index(&self, partition: &TopicPartition) -> usize {
-        let start = proto::checksum::crc32c(partition.topic.as_bytes()) as usize;
-        start.wrapping_add(partition.partition as usize) % self.senders.len()
+        self.routes.shard_of(partition)
     }
 
     pub(super) async fn send(&self, shard: usize, command: Command) -> Result<(), ShardGone> {

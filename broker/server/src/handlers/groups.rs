@@ -29,7 +29,9 @@ pub(super) async fn await_reply<R>(
     reply: oneshot::Receiver<R>,
 ) -> Option<R> {
     let reply = reply.await.ok();
-    reply.filter(|_| call.broker.may_coordinate(topic))
+    let broker = &call.broker;
+    let may_answer = broker.lease.wait_until(|| broker.may_coordinate(topic)).await;
+    reply.filter(|_| may_answer)
 }
 
 /// Answers with what `respond` makes of the reply: at once when it is there already, and otherwise

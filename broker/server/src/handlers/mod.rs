@@ -74,6 +74,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::names::TRANSACTIONS_TOPIC;
+use broker_storage::metadata::OFFSETS_TOPIC;
 use bytes::Bytes;
 use proto::kafka::decode::Decoder;
 use proto::kafka::header::{HeaderError, RequestHeader};
@@ -415,11 +417,46 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         needs: api.needs,
         is_refused: false,
     };
-    if !broker.cluster_known.is_open() && needs_cluster(api.key) {
+    let is_early = !broker.cluster_known.is_open() && needs_cluster(api.key);
+    if is_early || broker.lease.is_in_doubt() && !has_lease_for(broker, api.key) {
         let body = frame.slice(frame.len() - decoder.remaining()..);
-        return Handled::barrier(wait_for_cluster(api, call, body));
+        return Handled::barrier(handle_when_ready(api, call, body));
     }
     (api.handle)(call, &mut decoder)
+}
+
+/// Whether the handler of this API finds the lease or the vouches that it needs. A produce waits only for its answer.
+fn has_lease_for(broker: &Broker, key: ApiKey) -> bool {
+    match key {
+        ApiKey::OffsetCommit
+        | ApiKey::OffsetFetch
+        | ApiKey::OffsetDelete
+        | ApiKey::JoinGroup
+        | ApiKey::Heartbeat
+        | ApiKey::LeaveGroup
+        | ApiKey::SyncGroup
+        | ApiKey::DescribeGroups
+        | ApiKey::ListGroups
+        | ApiKey::DeleteGroups
+        | ApiKey::TxnOffsetCommit
+        | ApiKey::ConsumerGroupHeartbeat
+        | ApiKey::ConsumerGroupDescribe
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::ReadShareGroupState
+        | ApiKey::WriteShareGroupState
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::AlterShareGroupOffsets
+        | ApiKey::DeleteShareGroupOffsets => broker.may_coordinate(OFFSETS_TOPIC),
+        ApiKey::InitProducerId
+        | ApiKey::AddPartitionsToTxn
+        | ApiKey::AddOffsetsToTxn
+        | ApiKey::EndTxn
+        | ApiKey::DescribeTransactions
+        | ApiKey::ListTransactions => broker.may_coordinate(TRANSACTIONS_TOPIC),
+        ApiKey::ShareFetch | ApiKey::ShareAcknowledge => broker.may_lead_all(),
+        _ => true,
+    }
 }
 
 /// Time that a request waits for a starting broker to receive its cluster's metadata: less than clients wait for an
@@ -445,8 +482,12 @@ fn needs_cluster(key: ApiKey) -> bool {
 
 /// The port is open before the controller has sent the cluster's metadata: a client that is quicker would
 /// see one without brokers. (Java opens its port then too, and answers so for a moment.)
-async fn wait_for_cluster(api: &'static Api, call: Call, body: Bytes) -> Handled {
-    let _ = tokio::time::timeout(CLUSTER_WAIT, call.broker.cluster_known.wait()).await;
+///
+/// A lease that is in doubt delays a request too, and all that come after it on its connection.
+async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handled {
+    let broker = &call.broker;
+    let _ = tokio::time::timeout(CLUSTER_WAIT, broker.cluster_known.wait()).await;
+    broker.lease.wait_until(|| has_lease_for(broker, api.key)).await;
     (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }
 

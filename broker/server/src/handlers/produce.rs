@@ -30,6 +30,7 @@ use super::{Answer, Call, Handled, transactions};
 const ADMIN_CLIENT: &str = "__admin_client";
 
 const ACKS_ALL: i16 = -1;
+const ACKS_LEADER: i16 = 1;
 
 /// From this version on producers know TRANSACTION_ABORTABLE (KIP-890).
 const WITH_ABORTABLE: i16 = 11;
@@ -241,7 +242,12 @@ impl Produce {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
         // a producer with acks=0 does not send again, so its records are appended all the same
-        if self.acks != 0 && !self.call.broker.may_acknowledge(topic, data.index) {
+        let broker = &self.call.broker;
+        // While the lease is in doubt only the answer waits. A refusal would leave a gap in the producer's sequence.
+        if self.acks != 0
+            && !broker.lease.is_in_doubt()
+            && !broker.may_acknowledge(topic, data.index)
+        {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
         Ok(records)
@@ -262,18 +268,21 @@ impl Produce {
                 self.call.account.record_conversion(time, bytes);
             }
         }
-        if !self.call.broker.lease.is_valid() {
-            self.refuse_without_lease();
+        // Every successor has what is committed, so acks=all needs no lease.
+        if self.acks == ACKS_LEADER && !self.call.broker.lease.is_valid() {
+            Box::pin(self.wait_for_lease()).await;
         }
         self.respond()
     }
 
-    /// Takes back the acknowledgements of partitions that another broker may lead by now.
-    fn refuse_without_lease(&mut self) {
+    /// Waits while the lease is in doubt, and takes back the acknowledgements of partitions that another broker may lead.
+    async fn wait_for_lease(&mut self) {
+        let broker = &self.call.broker;
         for topic in &mut self.response.responses {
             for answer in &mut topic.partition_responses {
-                let is_acknowledged = answer.error_code == ErrorCode::NONE;
-                if is_acknowledged && !self.call.broker.may_acknowledge(&topic.name, answer.index) {
+                let (name, index) = (&topic.name, answer.index);
+                let may_acknowledge = || broker.may_acknowledge(name, index);
+                if answer.error_code.is_none() && !broker.lease.wait_until(may_acknowledge).await {
                     answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
                     answer.base_offset = -1;
                 }

@@ -104,6 +104,11 @@ impl Lease {
         }
     }
 
+    /// Whether a renewal may still come, so that requests wait for it. That lasts for one more period after the lease.
+    pub fn may_be_renewed(&self, now_ms: u64) -> bool {
+        !self.is_lost() && now_ms < self.valid_until_ms().saturating_add(self.period_ms)
+    }
+
     /// The moment from which this broker asks for vouches, so that it has them when the lease ends.
     pub fn vouches_due_ms(&self, now_ms: u64) -> u64 {
         let ahead_ms = (self.period_at(now_ms) / 2).min(VOUCH_MS);
@@ -142,13 +147,12 @@ impl Lease {
         self.proposed.retain(|tp, (epoch, _)| is_open(tp, *epoch));
     }
 
-    /// Whether broker `id`, this one, can be sure that no other has taken over the partition.
+    /// Whether broker `id`, this one, can be sure that no replica in sync has taken over the partition.
     pub fn may_lead(
         &self,
         id: BrokerId,
         topic: &str,
         partition: &PartitionImage,
-        is_unclean: bool,
         now_ms: u64,
     ) -> bool {
         if now_ms < self.valid_until_ms() {
@@ -156,16 +160,12 @@ impl Lease {
         }
         let proposed = self.proposed.get(&TopicPartition::new(topic, partition.index));
         let proposed = proposed.filter(|(epoch, _)| partition.partition_epoch <= *epoch);
-        let eligible = match is_unclean {
-            true => &partition.replicas,
-            false => &partition.isr,
-        };
         // a broker lists a new registration as well, whichever partitions it has taken over from the former one
         let vouches = |peer: &BrokerId| {
             self.lost_epoch.is_none() && self.vouches.get(peer).is_some_and(|end| now_ms < *end)
         };
         let proposed = proposed.into_iter().flat_map(|(_, isr)| isr);
-        let mut successors = eligible.iter().copied().map(BrokerId).chain(proposed.copied());
+        let mut successors = partition.isr.iter().copied().map(BrokerId).chain(proposed.copied());
         successors.all(|peer| peer == id || vouches(&peer))
     }
 
@@ -232,7 +232,7 @@ mod tests {
     }
 
     fn may_lead(lease: &Lease, isr: &[i32], now_ms: u64) -> bool {
-        lease.may_lead(BrokerId(1), "t", &partition(isr), false, now_ms)
+        lease.may_lead(BrokerId(1), "t", &partition(isr), now_ms)
     }
 
     fn renewed_at_zero(announced_ms: u64) -> Lease {
@@ -249,6 +249,16 @@ mod tests {
             assert!(!may_lead(&lease, &[1, 2], end));
             assert!(lease.vouches_due_ms(0) < end);
         }
+    }
+
+    #[test]
+    fn requests_wait_for_one_period_unless_the_registration_is_lost() {
+        let mut lease = renewed_at_zero(0);
+        lease.on_watcher_lost(1000);
+        assert!(lease.may_be_renewed(1500 + SESSION_MS - 1));
+        assert!(!lease.may_be_renewed(1500 + SESSION_MS));
+        lease.on_registration_lost(BrokerEpoch(7));
+        assert!(!lease.may_be_renewed(1600));
     }
 
     #[test]
@@ -276,7 +286,6 @@ mod tests {
     fn partition_is_led_while_all_possible_successors_vouch() {
         let mut lease = renewed_at_zero(3000);
         assert!(may_lead(&lease, &[1], 9000));
-        assert!(!lease.may_lead(BrokerId(1), "t", &partition(&[1]), true, 9000));
         lease.on_vouch(BrokerId(2), 8000);
         assert!(may_lead(&lease, &[1, 2], 9999));
         assert!(!may_lead(&lease, &[1, 2], 10_000));

@@ -38,11 +38,13 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) fn record_renewal(broker: &Broker, client: &ZkClient, sent_ms: u64) {
     let session_ms = u64::try_from(client.session_timeout().as_millis()).unwrap_or(u64::MAX);
     broker.lease.with(|lease, _| lease.on_renewed(sent_ms, session_ms));
+    broker.lease.wake_requests();
 }
 
 pub(super) fn record_loss(broker: &Broker) {
     let epoch = broker.epoch();
     broker.lease.with(|lease, _| lease.on_registration_lost(epoch));
+    broker.lease.wake_requests();
 }
 
 /// Keeps the lease of one session. `info`: this broker's registration.
@@ -136,11 +138,12 @@ async fn collect_vouches(broker: &Arc<Broker>) -> Infallible {
             }
             if !broker.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
                 warn!(
-                    "The lease of this broker has ended, since ZooKeeper does not answer. It leads a partition only while \
-                     it reaches all replicas that could take over"
+                    "The lease of this broker has ended, since ZooKeeper does not answer in time. Requests wait for it, \
+                     unless this broker reaches all replicas that could take over"
                 );
             }
             sleep(RETRY_BACKOFF).await;
+            broker.lease.wake_requests();
         }
         if has_ended && broker.lease.is_valid() {
             info!("The lease of this broker is renewed");
@@ -174,6 +177,7 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
         let answer = connection.call(&request).await?;
         if answer.brokers.iter().any(|one| one.node_id == broker.id) {
             broker.lease.with(|lease, _| lease.on_vouch(peer, sent_ms));
+            broker.lease.wake_requests();
         }
         sleep(ASK_INTERVAL).await;
     }

@@ -107,7 +107,8 @@ fn call_local<P, T: Send + 'static>(
             Some(reply) => reply.await.ok(),
             None => None,
         };
-        let code = match reply.filter(|_| broker.may_coordinate(OFFSETS_TOPIC)) {
+        let may_answer = broker.lease.wait_until(|| broker.may_coordinate(OFFSETS_TOPIC)).await;
+        let code = match reply.filter(|_| may_answer) {
             Some(Reply::ShareStates(code)) => code,
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
         };

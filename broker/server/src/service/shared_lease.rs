@@ -25,6 +25,8 @@ pub(crate) struct SharedLease {
     clock: Clock,
     /// notified when the lease is cut short
     shortened: watch::Sender<()>,
+    /// notified when requests that wait for the lease have to look at it again
+    news: watch::Sender<()>,
 }
 
 impl SharedLease {
@@ -35,6 +37,7 @@ impl SharedLease {
             lease: Mutex::new(lease),
             clock: Clock::start(),
             shortened: watch::Sender::new(()),
+            news: watch::Sender::new(()),
         }
     }
 
@@ -49,6 +52,31 @@ impl SharedLease {
     /// See [`Lease::is_lost`].
     pub(crate) fn is_lost(&self) -> bool {
         !self.is_valid() && self.with(|lease, _| lease.is_lost())
+    }
+
+    /// Whether the lease has ended, and a renewal may still come.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        !self.is_valid() && self.with(|lease, now| lease.may_be_renewed(now))
+    }
+
+    /// Returns whether `is_allowed` holds, and waits for it while the lease is in doubt. It needs no timer, so any thread may
+    /// poll it.
+    pub(crate) async fn wait_until(&self, is_allowed: impl Fn() -> bool) -> bool {
+        if self.is_valid() {
+            return true;
+        }
+        let mut news = self.news.subscribe();
+        while !is_allowed() {
+            if !self.with(|lease, now| lease.may_be_renewed(now)) || news.changed().await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Makes the waiting requests look at the lease, the vouches and the metadata again.
+    pub(crate) fn wake_requests(&self) {
+        self.news.send_replace(());
     }
 
     /// Calls the machine with the present time.
@@ -80,12 +108,10 @@ impl Drop for WatcherGuard {
 impl Broker {
     /// Whether this broker can be sure that no other has replaced it as the partition's leader.
     pub(crate) fn may_lead(&self, topic: &str, partition: &PartitionImage) -> bool {
-        if self.lease.is_valid() {
-            return true;
-        }
-        let is_unclean = self.topic_config(topic).unclean_leader_election_enable;
-        self.lease
-            .with(|lease, now| lease.may_lead(BrokerId(self.id), topic, partition, is_unclean, now))
+        self.lease.is_valid()
+            || self
+                .lease
+                .with(|lease, now| lease.may_lead(BrokerId(self.id), topic, partition, now))
     }
 
     /// As [`Self::may_lead`], for a partition by its index.
@@ -96,6 +122,12 @@ impl Broker {
         let image = self.metadata.load();
         let partition = image.partition(topic, index);
         partition.is_some_and(|p| p.leader == self.id && self.may_lead(topic, p))
+    }
+
+    /// As [`Self::may_lead`], for all partitions that are led here.
+    pub(crate) fn may_lead_all(&self) -> bool {
+        let image = self.metadata.load();
+        image.topics.keys().all(|topic| self.may_coordinate(topic))
     }
 
     /// As [`Self::may_lead`], for all partitions of a coordinator's topic that are led here.

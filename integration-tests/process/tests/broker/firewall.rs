@@ -164,6 +164,24 @@ fn leader_serves_without_zookeeper_while_its_followers_vouch() {
     wait_until("a write", || brokers[1].write() == ErrorCode::NONE);
 }
 
+/// The end of its watcher shortens the leader's lease, and ZooKeeper is too late to renew it.
+#[test]
+fn leader_delays_answers_while_its_lease_is_in_doubt() {
+    let dir = tempfile::tempdir().unwrap();
+    let (zookeeper, mut brokers) = start(dir.path(), "");
+    brokers.iter_mut().for_each(|broker| broker.to_zookeeper.reject());
+    brokers[0].process.kill();
+    brokers[1].await_line("The lease of this broker has ended");
+    let mut client = brokers[1].connect();
+    let write = std::thread::spawn(move || client.call(8, &one_record()).unwrap());
+    let segment = dir.path().join("1/logs/t-0/00000000000000000000.log");
+    wait_until("the append", || segment.metadata().unwrap().len() > 0 || write.is_finished());
+    assert!(!write.is_finished());
+    brokers[1].to_zookeeper.allow(zookeeper.addr());
+    let answer = &write.join().unwrap().responses[0].partition_responses[0];
+    assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, 0));
+}
+
 #[test]
 fn killed_broker_without_a_lease_is_replaced_when_its_session_ends() {
     let dir = tempfile::tempdir().unwrap();

@@ -538,11 +538,15 @@ impl World {
             };
             match who {
                 Appender::Client((conn, number)) => {
-                    let result =
-                        result.and_then(|offset| match self.may_acknowledge(node, &partition) {
+                    // The real broker would wait for its lease first, and then decide in the same way.
+                    let client = self.client_at(conn).map(|at| &self.clients[at]);
+                    let is_committed = client.is_none_or(|one| one.sent_with_acks_one().is_empty());
+                    let result = result.and_then(|offset| {
+                        match is_committed || self.may_acknowledge(node, &partition) {
                             true => Ok(offset),
                             false => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-                        });
+                        }
+                    });
                     if let Ok(offset) = result {
                         self.observe_append(node, conn, offset);
                     }

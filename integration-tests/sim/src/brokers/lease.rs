@@ -16,7 +16,6 @@ use tokio::sync::{Notify, watch};
 use super::asks::Ask;
 use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
-use super::scenarios::UNCLEAN;
 use super::session::{Member, Output};
 use super::world::{World, id_of, node_of};
 
@@ -151,6 +150,12 @@ impl World {
         !self.is_lease_lost(node) || self.may_lead(node, partition).unwrap_or(true)
     }
 
+    /// Whether a broker appends and lets the answer wait for its lease: `SharedLease::is_in_doubt`.
+    pub(super) fn may_be_renewed(&self, node: usize) -> bool {
+        let process = self.nodes[node].process.as_ref();
+        process.is_some_and(|process| process.lease.machine.borrow().may_be_renewed(self.now / MS))
+    }
+
     fn is_lease_lost(&self, node: usize) -> bool {
         let process = self.nodes[node].process.as_ref();
         process.is_some_and(|process| process.lease.machine.borrow().is_lost())
@@ -166,7 +171,7 @@ impl World {
         let (id, topic) = (id_of(node), &*partition.topic);
         let known = process.image.partition(topic, partition.partition);
         let led = known.filter(|known| BrokerId(known.leader) == id)?;
-        Some(lease.may_lead(id, topic, led, topic == UNCLEAN, now_ms))
+        Some(lease.may_lead(id, topic, led, now_ms))
     }
 
     pub(super) fn ask_for_vouches(&mut self, node: usize) {

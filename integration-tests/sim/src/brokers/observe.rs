@@ -181,7 +181,7 @@ impl World {
     }
 
     /// The client that waits at the other end of a connection.
-    fn client_at(&self, conn: u64) -> Option<usize> {
+    pub(super) fn client_at(&self, conn: u64) -> Option<usize> {
         match self.conns.get(&conn).filter(|conn| !conn.is_left)?.client {
             Party::Client(client) => Some(client),
             _ => None,

@@ -23,7 +23,9 @@ impl World {
             return self.answer(asker.0, asker.1, Answer::NotCoordinator);
         }
         let may_serve = match &ask {
-            Ask::Produce { partition, .. } => self.may_acknowledge(node, partition),
+            Ask::Produce { partition, .. } => {
+                self.may_be_renewed(node) || self.may_acknowledge(node, partition)
+            }
             Ask::Leader(partition) => self.names_leader(node, partition),
             _ => true,
         };

@@ -1,9 +1,10 @@
 //! A leader or a coordinator that was taken for dead confirms nothing to its clients once its successor leads. A successor
 //! that has just started does not know for whom it has vouched, so both may serve for two seconds after its start.
 //!
-//! A leader that is asked to hand over is not judged: it learns of that from the controller alone, as Apache's does.
+//! A leader that is asked to hand over is not judged: it learns of that from the controller alone, as Apache's does. Neither
+//! is a topic with unclean elections, whose successor may be a replica that no lease has asked.
 
-use super::{Facts, Seen, Verdict};
+use super::{Facts, Seen, UNCLEAN, Verdict};
 use crate::brokers::plan::SECOND;
 
 const VOUCH_HOLDS: u64 = 2 * SECOND;
@@ -20,7 +21,7 @@ fn check(facts: &Facts, seen: &Seen<'_>, of_coordinators: bool) -> Verdict {
     let Seen::Serves { broker, partition, is_coordinator, now } = *seen else {
         return Verdict::Silent;
     };
-    if is_coordinator != of_coordinators {
+    if is_coordinator != of_coordinators || &*partition.topic == UNCLEAN {
         return Verdict::Silent;
     }
     match facts.leaders.successor(partition, broker) {

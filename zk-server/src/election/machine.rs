@@ -17,8 +17,6 @@ use crate::quorum::View;
 /// answer each other for ever.
 const MAX_NON_VOTERS: usize = 64;
 const NON_VOTER_PAUSE_US: u64 = 50_000;
-/// Time that a server votes for the highest id while others with the same history vote for a lower one.
-const INSIST_US: u64 = 400_000;
 /// Number of yields after which no server is passed over in this round.
 const MAX_YIELDS: u32 = 3;
 
@@ -90,6 +88,11 @@ impl Election {
         }
     }
 
+    /// Lets votes take longer, for links that may be slow.
+    pub fn expect_slow_links(&mut self) {
+        self.passed_over.expect_slow_links();
+    }
+
     pub fn state(&self) -> PeerState {
         self.state
     }
@@ -139,7 +142,7 @@ impl Election {
             interval_us,
             send_at: now.mono_us + interval_us,
             decide_at: None,
-            yield_at: now.mono_us + INSIST_US,
+            yield_at: now.mono_us + self.passed_over.insist_us(),
             yields: 0,
         });
         self.send_all(out);
@@ -189,6 +192,7 @@ impl Election {
     /// `updateElectionVote`).
     pub fn set_epoch(&mut self, epoch: Epoch) {
         self.vote.peer_epoch = epoch;
+        self.passed_over.on_serving();
     }
 
     /// A change of the configuration named the next leader: no election (Java: `updateVote`,
@@ -237,7 +241,7 @@ impl Election {
         if looking.yield_at <= now.mono_us {
             looking.yields += 1;
             if looking.yields < MAX_YIELDS {
-                looking.yield_at = now.mono_us + INSIST_US;
+                looking.yield_at = now.mono_us + self.passed_over.insist_us();
                 self.yield_to_others(now, out);
             } else {
                 looking.yield_at = u64::MAX;
@@ -376,7 +380,7 @@ impl Election {
             self.round = round;
             looking.received.clear();
             looking.own.round = self.round;
-            (looking.yield_at, looking.yields) = (now.mono_us + INSIST_US, 0);
+            (looking.yield_at, looking.yields) = (now.mono_us + self.passed_over.insist_us(), 0);
             self.vote = looking.own;
             self.passed_over.begin_new_round(now.mono_us);
         }
@@ -399,7 +403,7 @@ impl Election {
             if ahead || better {
                 looking.decide_at = None;
                 // Others need the time to vote for it, too.
-                looking.yield_at = looking.yield_at.max(now.mono_us + INSIST_US);
+                looking.yield_at = looking.yield_at.max(now.mono_us + self.passed_over.insist_us());
             }
         }
         if ahead || better {

@@ -36,8 +36,8 @@
 //!   Apache's servers would take its better vote, and leave ours leading alone.
 //! - Apache's elects the same server again and again although its quorum port is out of reach. Here the servers that failed to
 //!   reach it pass it over for ten seconds, as if it were down (`passed_over.rs`). If it has the same history as their
-//!   candidate, it votes for that one after 400 ms. After three such waits no server is passed over in that round, because
-//!   the votes of Apache's servers may be needed.
+//!   candidate, it votes for that one after 2 s, or after 400 ms with `failureDetectionMs`. After three such waits no server is
+//!   passed over in that round, because the votes of Apache's servers may be needed.
 //! - A looking server repeats its vote after 3 s at the latest (`fastleader.maxNotificationInterval`). Apache's pauses grow
 //!   to a minute, so one lost message can keep a server out for that long.
 //!

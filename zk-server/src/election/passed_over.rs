@@ -16,6 +16,12 @@ const PASSED_OVER_US: u64 = 10_000_000;
 /// Time before a leader that others follow is tried again. If none of them reaches it, they need the time to elect another one.
 const TRIED_AGAIN_US: u64 = 1_000_000;
 
+/// Time that a server votes for the highest id while others with the same history vote for a lower one. It has to exceed a
+/// round trip. Otherwise two servers take each other's first votes for refusals, and follow each other.
+const INSIST_US: u64 = 400_000;
+const SLOW_LINK_INSIST_US: u64 = 2_000_000;
+const MAX_DOUBLINGS: u32 = 3;
+
 /// Servers that all others come before.
 #[derive(Debug, Default)]
 pub(super) struct PassedOver {
@@ -25,9 +31,26 @@ pub(super) struct PassedOver {
     refused: BTreeSet<ServerId>,
     /// for the rest of this round none is
     is_off: bool,
+    has_slow_links: bool,
+    /// how often this server has given way since it served
+    refusals: u32,
 }
 
 impl PassedOver {
+    pub(super) fn expect_slow_links(&mut self) {
+        self.has_slow_links = true;
+    }
+
+    /// Returns the time before this server gives way. It doubles while giving way leads to nothing.
+    pub(super) fn insist_us(&self) -> u64 {
+        let first_us = if self.has_slow_links { SLOW_LINK_INSIST_US } else { INSIST_US };
+        first_us << self.refusals.saturating_sub(1).min(MAX_DOUBLINGS)
+    }
+
+    pub(super) fn on_serving(&mut self) {
+        self.refusals = 0;
+    }
+
     pub(super) fn mark_unreached(&mut self, server: ServerId, now_us: u64) {
         self.unreached.insert(server, now_us);
     }
@@ -50,6 +73,7 @@ impl PassedOver {
 
     pub(super) fn mark_refused(&mut self, server: ServerId) {
         self.refused.insert(server);
+        self.refusals = self.refusals.saturating_add(1);
     }
 
     /// Whether this server could not reach that one lately.

@@ -25,6 +25,21 @@ fn the_longest_log_leads_then_the_highest_id() {
 }
 
 #[test]
+fn far_voters_elect_one_leader() {
+    for one_way_us in [100_000, 200_000, 450_000, 900_000] {
+        let mut table = Table::new(voters(1..=3));
+        table.delay = Box::new(move |_, _| Some(one_way_us));
+        for id in [1, 3] {
+            table.start(id, 4, 5);
+            table.with(id, |election, _, _| election.expect_slow_links());
+            table.look(id);
+        }
+        table.decide(10_000);
+        assert_eq!(table.leader(), 3, "{one_way_us} us");
+    }
+}
+
+#[test]
 fn a_later_epoch_counts_before_a_longer_log() {
     let mut table = Table::new(voters(1..=3));
     table.start(1, 3, 0x2_0000_0001);

@@ -1,7 +1,7 @@
 //! From the election to a quorum that has accepted the new epoch (Java: `getEpochToPropose`,
 //! `waitForEpochAck`, first half of `LearnerHandler.run`).
 //!
-//! The new epoch is on this server's disk before it is sent to anyone.
+//! The leader and its learners write the new epoch at the same time. Each of them counts only when its disk has it.
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,6 @@ impl Leader {
         self.learners.set_identity(link, &who, now, out);
         match self.phase {
             Phase::Discovering => self.record_accepted_epoch(server, accepted_epoch, now, out),
-            Phase::Accepting => {}
             _ => self.learners.send_leader_info(link, self.epoch, now, out),
         }
         Ok(())
@@ -107,22 +106,24 @@ impl Leader {
             self.phase = Phase::Accepting;
             self.deadline_us = None;
             self.write_epoch(EpochFile::Accepted, now, out);
+            let known: Vec<LinkId> = self
+                .learners
+                .iter()
+                .filter(|(_, learner)| learner.stage == Stage::Known)
+                .map(|(&link, _)| link)
+                .collect();
+            for link in known {
+                self.learners.send_leader_info(link, self.epoch, now, out);
+            }
         }
     }
 
     pub(super) fn on_epoch_accepted(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         self.phase = Phase::Electing;
-        self.set_deadline(now);
-        self.version_initial_config(out);
-        let known: Vec<LinkId> = self
-            .learners
-            .iter()
-            .filter(|(_, learner)| learner.stage == Stage::Known)
-            .map(|(&link, _)| link)
-            .collect();
-        for link in known {
-            self.learners.send_leader_info(link, self.epoch, now, out);
+        if self.deadline_us.is_none() {
+            self.set_deadline(now);
         }
+        self.version_initial_config(out);
         if self.views.active.is_voter(self.start.me) {
             self.electing.insert(self.start.me);
         }
@@ -153,7 +154,7 @@ impl Leader {
         let zxid = Zxid(packet.zxid);
         let server = self.learners.get(&link).and_then(|l| l.server);
         let server = server.unwrap_or_default();
-        if self.phase != Phase::Electing {
+        if !matches!(self.phase, Phase::Accepting | Phase::Electing) {
             self.synchronize(link, zxid, db, now, out);
             return Ok(());
         }
@@ -163,7 +164,7 @@ impl Leader {
                 // It has accepted the epoch, which counts once. If the others are not enough, it has to lead.
                 if self.views.active.is_voter(server) {
                     let soon = now.mono_us + self.takeover_timeout_us();
-                    self.deadline_us = self.deadline_us.map(|at| at.min(soon));
+                    self.deadline_us = Some(self.deadline_us.map_or(soon, |at| at.min(soon)));
                 }
                 return Err(format!(
                     "Follower is ahead of the leader, leader summary: {ours} (current epoch), {} (last zxid)",
@@ -233,7 +234,9 @@ impl Leader {
     pub(super) fn timeout_reason(&self) -> String {
         match self.phase {
             Phase::Discovering => "Timeout while waiting for epoch from quorum".to_owned(),
-            Phase::Electing => "Timeout while waiting for epoch to be acked by quorum".to_owned(),
+            Phase::Accepting | Phase::Electing => {
+                "Timeout while waiting for epoch to be acked by quorum".to_owned()
+            }
             _ => {
                 let synced = self.views.describe(&self.established);
                 let followers = self.learners.values().filter_map(|l| l.server);

@@ -141,8 +141,8 @@ impl World {
                 assert!(disk.durable(zxid), "acked is logged");
             }
         }
-        if packet.kind == PacketType::LeaderInfo {
-            assert_eq!(node.disk.accepted, packet.zxid >> 32);
+        if packet.kind == PacketType::NewLeader {
+            assert_eq!(node.disk.accepted, packet.zxid >> 32, "epoch before synchronization");
         }
         if let Some(l) = self.links.get_mut(&link) {
             let queue = if l.leader == at { &mut l.down } else { &mut l.up };

@@ -72,6 +72,10 @@ pub enum Mutant {
     LeaveLeaderWithoutLease,
     /// a learner serves its clients, however long ago its leader has confirmed it
     LearnerWithoutLease,
+    /// a server whose renewals are late asks no voter, and closes its connections
+    NoVouches,
+    /// a follower that hears the leader lets a server that is cut off from the leader keep its clients
+    CoverWhileHearingLeader,
     /// a new leader gives sessions a third of their timeout
     SessionsKeepAge,
     /// a leader that may have been replaced answers `sync` (1675)

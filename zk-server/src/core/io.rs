@@ -71,6 +71,8 @@ pub enum FromQuorum {
     Remote(RemoteRequest),
     /// Leader: a learner has got something from the client of this session.
     Touch { session: SessionId, timeout_ms: i32 },
+    /// Leader: a learner may have served sessions that it could not report.
+    TouchAll,
     /// Leader: a learner asks whether this session lives, and owns it then.
     Revalidate { link: LinkId, session: SessionId, timeout_ms: i32 },
     /// Learner: the leader's answer to [`ToQuorum::Revalidate`].
@@ -81,6 +83,8 @@ pub enum FromQuorum {
     Confirmed { at_us: u64 },
     /// Learner: the leader has got the oldest report. Its own confirmation had that age when the report arrived.
     Renewed { age_us: u64 },
+    /// The voters have answered: no later leader existed at that time, and the reports up to it count.
+    Vouched { at_us: u64 },
     /// Leader: the configuration in force, and the last one that was proposed. Sent first, and whenever one
     /// of them changes but for `ToQuorum::Reconfig`.
     Views { active: View, seen: View },
@@ -100,6 +104,8 @@ pub enum ToQuorum {
     Revalidated { link: LinkId, session: SessionId, valid: bool },
     /// Leader, learner: a lease needs a confirmation before the next ping.
     Renew,
+    /// Leader, learner: a renewal is late. The voters may answer sooner.
+    AskVoters,
     /// Learner: a client depends on a confirmation, and has no lease once the leader has been silent for this time.
     ClientWaiting { lease_ms: u64 },
     /// Leader: the `Append` that comes next proposes this configuration.

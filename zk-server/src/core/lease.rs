@@ -5,7 +5,7 @@
 //! - This leader expires a learner's session one timeout after the last *report* of it.
 //!
 //! The connection is closed before either. That also ends a learner's connections whose clients have fallen silent (Java:
-//! `ConnectionExpirerThread`).
+//! `ConnectionExpirerThread`). While a renewal is late, the voters are asked, and their *vouch* takes its place.
 
 use std::collections::VecDeque;
 
@@ -18,8 +18,11 @@ use super::server::Server;
 
 /// The part of a timeout after the last confirmation at which a renewal is requested.
 const RENEW_DIVISOR: u64 = 3;
-/// The part at which the connection is closed. The client has the rest to find another server.
-const CLOSE_DIVISOR: u64 = 2;
+/// The longest time that a renewal may take before the voters are asked, and between two questions.
+const ASK_INTERVAL_US: u64 = 250_000;
+/// Time by which a confirmation may be late before a leader stops the clock of its sessions. It is below the silence after
+/// which a follower covers the reports of another, so no session expires in between.
+const CONFIRMATION_SLACK_US: u64 = 100_000;
 
 /// The lease of one connection.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,6 +49,7 @@ impl ConnLease {
 struct Handshake {
     slot: u32,
     conn: ConnId,
+    timeout_us: u64,
     /// when its session was found to be unknown; `None` if it lives
     unknown_us: Option<u64>,
 }
@@ -61,7 +65,14 @@ struct Report {
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     confirmed_us: u64,
+    vouched_us: u64,
+    /// when the voters were asked last
+    asked_us: u64,
+    /// Learner: a client came late at this time, and neither a renewal nor a vouch has covered its report.
+    late_us: Option<u64>,
     /// No lease has a shorter timeout. It may be that of a connection that is gone.
+    shortest_lease_us: Option<u64>,
+    /// The same, with the connect requests that wait for a lease.
     shortest_us: Option<u64>,
     /// Learner: no report runs out before this.
     reports_end_us: Option<u64>,
@@ -75,11 +86,23 @@ impl Leases {
     /// When a lease may end or need a renewal.
     pub(crate) fn next_deadline(&self) -> Option<u64> {
         let shortest_us = self.shortest_us?;
-        let at = match self.is_renewing {
-            true => self.confirmed_us + shortest_us / CLOSE_DIVISOR,
-            false => self.confirmed_us + shortest_us / RENEW_DIVISOR,
-        };
-        Some(self.reports_end_us.map_or(at, |end| end.min(at)))
+        let renew_us =
+            (!self.is_renewing).then_some(self.confirmed_us + shortest_us / RENEW_DIVISOR);
+        let end_us = self.shortest_lease_us.map(|us| self.start_us() + us);
+        let times = [renew_us, Some(self.ask_us(shortest_us)), end_us, self.reports_end_us];
+        times.into_iter().flatten().min()
+    }
+
+    /// Returns the time from which all leases count.
+    fn start_us(&self) -> u64 {
+        self.confirmed_us.max(self.vouched_us)
+    }
+
+    /// Returns when the voters are to be asked next.
+    fn ask_us(&self, shortest_us: u64) -> u64 {
+        let due_us = self.start_us() + shortest_us / RENEW_DIVISOR;
+        let due_us = self.late_us.map_or(due_us, |late_us| late_us.min(due_us));
+        due_us.max(self.asked_us) + ASK_INTERVAL_US.min(shortest_us / 8).max(1)
     }
 
     fn is_fresh(&self, timeout_us: u64, now_us: u64) -> bool {
@@ -87,23 +110,25 @@ impl Leases {
     }
 
     fn has_ended(&self, timeout_us: u64, now_us: u64) -> bool {
-        self.confirmed_us + timeout_us / CLOSE_DIVISOR <= now_us
+        self.start_us() + timeout_us <= now_us
     }
 
     fn add(&mut self, conn: &Conn, is_learner: bool) {
-        let lower = |bound: &mut Option<u64>, value: u64| {
-            *bound = Some(bound.map_or(value, |bound| bound.min(value)));
-        };
         lower(&mut self.shortest_us, conn.lease.timeout_us());
+        lower(&mut self.shortest_lease_us, conn.lease.timeout_us());
         if is_learner {
             lower(&mut self.reports_end_us, report_end_us(conn));
         }
     }
 }
 
+fn lower(bound: &mut Option<u64>, value: u64) {
+    *bound = Some(bound.map_or(value, |bound| bound.min(value)));
+}
+
 /// The notice that a session with that timeout waits for the leader's answer.
 pub(super) fn client_waiting(timeout_ms: i32) -> Output {
-    let lease_ms = u64::try_from(timeout_ms).unwrap_or(0) / CLOSE_DIVISOR;
+    let lease_ms = u64::try_from(timeout_ms).unwrap_or(0) / 2;
     Output::Quorum(ToQuorum::ClientWaiting { lease_ms })
 }
 
@@ -151,6 +176,7 @@ impl Server {
         let Some(conn) = self.conns.get(slot) else {
             return true;
         };
+        let (session, timeout_ms) = (conn.session, conn.timeout_ms);
         if let Some(timeout_ms) = self.lease_timeout_ms(conn) {
             let now_us = self.now.mono_us;
             if self.is_learner() && report_end_us(conn) <= now_us {
@@ -163,6 +189,11 @@ impl Server {
             self.begin_lease(slot);
         }
         self.finish_session_init(slot, true, out);
+        // The request may have waited behind other data for most of the timeout.
+        if self.is_late(slot) {
+            self.touch_session(session, timeout_ms);
+            self.report_if_late(slot, out);
+        }
         true
     }
 
@@ -181,7 +212,9 @@ impl Server {
             return;
         };
         conn.phase = Phase::Connecting;
-        self.leases.handshakes.push(Handshake { slot, conn: conn.id, unknown_us });
+        let timeout_us = u64::try_from(conn.timeout_ms).unwrap_or(0).max(1) * 1000;
+        self.leases.handshakes.push(Handshake { slot, conn: conn.id, timeout_us, unknown_us });
+        lower(&mut self.leases.shortest_us, timeout_us);
         self.leases.is_renewing = true;
         out.push(Output::Quorum(ToQuorum::Renew));
     }
@@ -194,14 +227,20 @@ impl Server {
 
     /// Reports a learner's session at once if its client is late: the leader's next ping may come after its end.
     pub(crate) fn report_if_late(&mut self, slot: u32, out: &mut Vec<Output>) {
+        if self.is_late(slot) {
+            self.leases.late_us.get_or_insert(self.now.mono_us);
+            self.request_renewal(out);
+        }
+    }
+
+    /// Whether half of the time has passed that the last report of a learner's session gives it.
+    fn is_late(&self, slot: u32) -> bool {
         let is_late = |conn: &Conn| {
             let reported_us = conn.lease.reported_us;
             let half_us = (report_end_us(conn) - reported_us) / 2;
             conn.lease.timeout_ms > 0 && reported_us + half_us <= self.now.mono_us
         };
-        if self.is_learner() && self.conns.get(slot).is_some_and(is_late) {
-            self.request_renewal(out);
-        }
+        self.is_learner() && self.conns.get(slot).is_some_and(is_late)
     }
 
     /// Closes the connections whose leases have ended. It comes before every input.
@@ -212,7 +251,10 @@ impl Server {
         }
         let is_learner = self.is_learner();
         let leases = &mut self.leases;
-        (leases.shortest_us, leases.reports_end_us) = (None, None);
+        let is_open = |one: &Handshake| self.conns.get(one.slot).is_some_and(|c| c.id == one.conn);
+        leases.handshakes.retain(is_open);
+        leases.shortest_us = leases.handshakes.iter().map(|one| one.timeout_us).min();
+        (leases.shortest_lease_us, leases.reports_end_us) = (None, None);
         let (mut ended, mut unconfirmed) = (Vec::new(), 0);
         for (slot, conn) in &self.conns.slots {
             if conn.lease.timeout_ms == 0 {
@@ -226,17 +268,20 @@ impl Server {
                 leases.add(conn, is_learner);
             }
         }
-        let ms = now_us.saturating_sub(leases.confirmed_us) / 1000;
+        let ms = now_us.saturating_sub(leases.start_us()) / 1000;
         let shortest_us = leases.shortest_us;
         if shortest_us.is_some_and(|us| !leases.is_fresh(us, now_us)) {
             self.request_renewal(out);
         }
-        if unconfirmed > 0 {
-            let connections = unconfirmed;
-            self.push_event(super::Event::LeasesEnded { connections, ms });
+        if let Some(us) = shortest_us.filter(|&us| self.leases.ask_us(us) <= now_us) {
+            self.leases.asked_us = now_us;
+            out.push(Output::Quorum(ToQuorum::AskVoters));
             if is_learner {
-                out.push(Output::Quorum(ToQuorum::ClientWaiting { lease_ms: 0 }));
+                out.push(client_waiting(i32::try_from(us / 1000).unwrap_or(i32::MAX)));
             }
+        }
+        if unconfirmed > 0 {
+            self.push_event(super::Event::LeasesEnded { connections: unconfirmed, ms });
         }
         for slot in ended {
             self.close(slot, out);
@@ -260,6 +305,23 @@ impl Server {
         let Some(Report { sent_us, sessions }) = self.leases.reports.pop_front() else {
             return;
         };
+        self.count_report(sent_us, sessions);
+        self.on_confirmed(sent_us.saturating_sub(age_us), out);
+    }
+
+    /// No later leader existed at that time, and the reports up to it have arrived or need not arrive.
+    pub(crate) fn on_vouched(&mut self, at_us: u64, out: &mut Vec<Output>) {
+        self.leases.vouched_us = self.leases.vouched_us.max(at_us);
+        let mut reports = std::mem::take(&mut self.leases.reports);
+        for report in reports.iter_mut().take_while(|report| report.sent_us <= at_us) {
+            self.count_report(report.sent_us, std::mem::take(&mut report.sessions));
+        }
+        self.leases.reports = reports;
+        self.answer_handshakes(out);
+    }
+
+    fn count_report(&mut self, sent_us: u64, sessions: Vec<SessionId>) {
+        self.leases.late_us = self.leases.late_us.filter(|&late_us| sent_us < late_us);
         for session in sessions {
             let slot = self.by_session.get(&session);
             let conn = slot.and_then(|&slot| self.conns.get_mut(slot));
@@ -268,7 +330,6 @@ impl Server {
                 conn.lease.reported_us = conn.lease.reported_us.max(sent_us);
             }
         }
-        self.on_confirmed(sent_us.saturating_sub(age_us), out);
     }
 
     /// No later leader existed at that time.
@@ -277,10 +338,13 @@ impl Server {
         self.leases.is_renewing = false;
         if self.mode == Mode::Leading {
             // Without a quorum this server turns clients away, so their silence says nothing.
-            let tick_us = self.settings.tick_time_ms * 1000;
-            let stop_us = self.now.mono_us.max(at_us) + tick_us;
-            self.tracker.stop_clock_at(stop_us);
+            let pause_us = self.settings.tick_time_ms * 1000 / 2 + CONFIRMATION_SLACK_US;
+            self.tracker.stop_clock_at(self.now.mono_us.max(at_us) + pause_us);
         }
+        self.answer_handshakes(out);
+    }
+
+    fn answer_handshakes(&mut self, out: &mut Vec<Output>) {
         for handshake in std::mem::take(&mut self.leases.handshakes) {
             let slot = handshake.slot;
             if self.conns.get(slot).is_none_or(|c| c.id != handshake.conn) {

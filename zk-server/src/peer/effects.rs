@@ -11,8 +11,8 @@ use crate::quorum::View;
 use crate::store::dropped::Replacement;
 use crate::store::orders::DiskOrder;
 use crate::tree::txn::Record;
-use crate::zab::DISK_FULL_SESSION;
 use crate::zab::{self, Effect, Learner};
+use crate::zab::{DISK_FULL, TOUCH_ALL};
 
 use super::events::PeerEvent;
 use super::io::{PeerOutput, Port};
@@ -32,7 +32,7 @@ impl Peer {
             if let Some(effect) = self.effects.pop_front() {
                 self.apply_effect(effect, out);
             } else if let Some(output) = self.to_zab.pop_front() {
-                self.deliver_to_zab(output);
+                self.deliver_to_zab(output, out);
             } else {
                 return;
             }
@@ -86,6 +86,7 @@ impl Peer {
                 let message = FromQuorum::Touch { session, timeout_ms };
                 self.notify_server(message, out);
             }
+            Effect::TouchAll => self.notify_server(FromQuorum::TouchAll, out),
             Effect::Revalidate { link, session, timeout_ms } => {
                 let message = FromQuorum::Revalidate { link, session, timeout_ms };
                 self.notify_server(message, out);
@@ -306,12 +307,13 @@ impl Peer {
         self.outputs = outputs;
     }
 
-    fn deliver_to_zab(&mut self, output: ToZab) {
+    fn deliver_to_zab(&mut self, output: ToZab, out: &mut Vec<PeerOutput>) {
         match output {
             ToZab::Appended { zxid, record } => self.on_appended(zxid, record),
             ToZab::Quorum(ToQuorum::Renew) if self.learner().is_some() => {
                 self.report(None, None, true)
             }
+            ToZab::Quorum(ToQuorum::AskVoters) => self.ask_voters(out),
             ToZab::Quorum(message) => self.handle_server_output(message),
         }
     }
@@ -326,7 +328,9 @@ impl Peer {
             return;
         };
         let mut touched = server.take_report(self.now.mono_us);
-        touched.extend(reports_disk.then_some((DISK_FULL_SESSION, 0)));
+        touched.extend(reports_disk.then_some(DISK_FULL));
+        let has_covered = std::mem::take(&mut self.vouches.has_covered);
+        touched.extend(has_covered.then_some(TOUCH_ALL));
         let mut effects = std::mem::take(&mut self.spare);
         learner.answer_ping(ping.unwrap_or(learner.applied()), touched, &mut effects);
         learner.renew(observer, is_urgent, &mut effects);

@@ -55,6 +55,10 @@ pub enum PeerInput {
         link: LinkId,
         packet: QuorumPacket,
     },
+    /// A part of a long packet has arrived.
+    Receiving {
+        link: LinkId,
+    },
     /// The last byte of what `SendSnapshot` asked for has been written.
     SnapshotSent {
         link: LinkId,

@@ -215,6 +215,16 @@ impl Peer {
         self.role = Role::Looking(Looking { begun: false, begin_us: self.now.mono_us + wait });
     }
 
+    /// Returns the time after which another server has its turn. Without quick detection only `initLimit` applies.
+    fn takeover_timeout_us(&self, leader: ServerId) -> u64 {
+        let timeout_us = self.retries.takeover_timeout_us(leader);
+        match self.settings.zab.failure_detection_ms {
+            0 => u64::MAX,
+            _ if leader == self.settings.id => timeout_us.max(self.write_time.epoch_timeout_us()),
+            _ => timeout_us,
+        }
+    }
+
     fn begin_role(&mut self, leader: ServerId, out: &mut Vec<PeerOutput>) {
         // the one that served reads while there was no leader
         self.stop_server(out);
@@ -236,7 +246,7 @@ impl Peer {
             last_zxid: self.last_appended,
             oracle: self.settings.oracle,
             connects_us,
-            takeover_timeout_us: self.retries.takeover_timeout_us(leader),
+            takeover_timeout_us: self.takeover_timeout_us(leader),
         };
         let mut effects = Vec::new();
         let zab = self.settings.zab;

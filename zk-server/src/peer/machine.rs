@@ -25,10 +25,11 @@ use super::io::{PeerInput, PeerOutput};
 use super::looking::Looking;
 use super::restore::Restoring;
 use super::retire::Retiring;
-use super::retries::Retries;
+use super::retries::{Retries, WriteTime};
 use super::settings::{PeerSettings, PeerStart};
 use super::status::{PeerStatus, ZabState};
 use super::unlogged::UnloggedBytes;
+use super::vouches::Vouches;
 
 /// The database has one owner at a time.
 #[derive(Debug)]
@@ -88,7 +89,9 @@ pub struct Peer {
     /// how many masters this observer has left
     pub(super) masters_left: usize,
     pub(super) retries: Retries,
+    pub(super) write_time: WriteTime,
     pub(super) divergence: Divergence,
+    pub(super) vouches: Vouches,
     /// what is still to be done of the present input
     pub(super) effects: VecDeque<Effect>,
     pub(super) to_zab: VecDeque<ToZab>,
@@ -113,6 +116,9 @@ impl Peer {
         let basis = Basis { zxid: last, epoch: current_epoch };
         let mut election = Election::new(settings.id, settings.election, active.clone(), basis);
         election.set_views(active.clone(), seen.clone());
+        if settings.zab.failure_detection_ms == 0 {
+            election.expect_slow_links();
+        }
         if let Some(grants) = settings.oracle {
             // The election is not looking yet, so this has no effects.
             election.set_oracle_grant(grants, now, &mut Vec::new());
@@ -143,7 +149,9 @@ impl Peer {
             observed: false,
             masters_left: 0,
             retries: Retries::default(),
+            write_time: WriteTime::default(),
             divergence: Divergence::default(),
+            vouches: Vouches::default(),
             effects: VecDeque::new(),
             to_zab: VecDeque::new(),
             outputs: Vec::new(),
@@ -162,7 +170,9 @@ impl Peer {
         match input {
             PeerInput::Client(input) => self.handle_client_input(input, out),
             PeerInput::Notification { from, notification } => {
-                self.on_notification(from, &notification, out);
+                if self.take_vouch_message(from, &notification, out) {
+                    self.on_notification(from, &notification, out);
+                }
             }
             PeerInput::Disk(done) => self.on_disk_done(done, out),
             PeerInput::Oracle { grants } => self.set_oracle_grant(grants, out),
@@ -246,6 +256,9 @@ impl Peer {
     }
 
     fn on_disk_done(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
+        if matches!(done, DiskDone::Logged { .. } | DiskDone::EpochWritten { .. }) {
+            self.write_time.on_durable(self.now);
+        }
         match &done {
             DiskDone::EpochWritten { which, value } => match which {
                 EpochFile::Current => {
@@ -475,6 +488,9 @@ impl Peer {
                 self.effects.push_back(Effect::Abandon { reason: reason.to_owned() });
             }
         }
+        if matches!(order, DiskOrder::Append { .. } | DiskOrder::WriteEpoch { .. }) {
+            self.write_time.on_ordered(self.now);
+        }
         out.push(PeerOutput::Disk(order));
     }
 
@@ -504,6 +520,7 @@ fn feed_leader(
 ) {
     match input {
         PeerInput::Packet { link, packet } => leader.on_packet(link, packet, db, now, out),
+        PeerInput::Receiving { link } => leader.on_receiving(link, now),
         PeerInput::Listening => leader.on_listening(now, out),
         PeerInput::NotListening { reason } => out.push(Effect::Abandon { reason }),
         PeerInput::SnapshotSent { link } => leader.on_snapshot_sent(link, now),
@@ -526,6 +543,7 @@ fn feed_learner(
     match input {
         PeerInput::Connected { link } => learner.on_connected(link, now, out),
         PeerInput::Packet { link, packet } => learner.on_packet(link, packet, db, now, out),
+        PeerInput::Receiving { link } => learner.on_receiving(link, now),
         PeerInput::SnapshotSent { link } => learner.on_snapshot_sent(link, now),
         PeerInput::Snapshot { link, database } => learner.on_snapshot(link, database, now, out),
         PeerInput::Gone { link, reason } => {

@@ -17,6 +17,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod unlogged;
+mod vouches;
 
 pub use events::PeerEvent;
 pub use io::{PeerInput, PeerOutput};

@@ -9,6 +9,30 @@ const LONGEST_US: u64 = 2_000_000;
 const FIRST_TAKEOVER_TIMEOUT_US: u64 = 1_500_000;
 const MIN_TAKEOVER_TIMEOUT_US: u64 = 200_000;
 
+/// Measures how long this server's disk takes to make a write durable.
+#[derive(Debug, Default)]
+pub(super) struct WriteTime {
+    ordered_us: Option<u64>,
+    last_us: u64,
+}
+
+impl WriteTime {
+    pub(super) fn on_ordered(&mut self, now: Now) {
+        self.ordered_us.get_or_insert(now.mono_us);
+    }
+
+    pub(super) fn on_durable(&mut self, now: Now) {
+        if let Some(ordered_us) = self.ordered_us.take() {
+            self.last_us = now.mono_us.saturating_sub(ordered_us);
+        }
+    }
+
+    /// Returns twice the time that the two syncs of an epoch's file are expected to take.
+    pub(super) fn epoch_timeout_us(&self) -> u64 {
+        4 * self.last_us
+    }
+}
+
 /// Of a learner's roles since it served last.
 #[derive(Debug, Default)]
 pub(super) struct Retries {

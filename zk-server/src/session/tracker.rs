@@ -117,6 +117,15 @@ impl SessionTracker {
         self.buckets.entry(bucket).or_default().push(id);
     }
 
+    /// Gives each session of the ensemble its whole timeout again.
+    pub fn touch_all(&mut self) {
+        let global = self.sessions.iter().filter(|(_, session)| !session.local);
+        let global: Vec<_> = global.map(|(&id, session)| (id, session.timeout_ms)).collect();
+        for (id, timeout_ms) in global {
+            self.touch(id, timeout_ms);
+        }
+    }
+
     /// Renews the deadline of a session. False when it is unknown or about to be closed.
     pub fn touch(&mut self, id: SessionId, timeout_ms: i32) -> bool {
         let bucket = self.expiry_bucket(timeout_ms);

@@ -95,6 +95,8 @@ pub enum Effect {
         session: SessionId,
         timeout_ms: i32,
     },
+    /// Leader: each session gets its whole timeout again.
+    TouchAll,
     /// Leader: a voter's disk has become nearly full, or has room again.
     RoomChanged,
     /// Leader: a learner asks whether this session lives; the answer goes back by `on_revalidated`.

@@ -41,7 +41,7 @@ impl Settings {
         tick_time_ms: 2000,
         init_limit: 10,
         sync_limit: 5,
-        failure_detection_ms: 2000,
+        failure_detection_ms: 0,
         connect_limit: 0,
         connect_retry_ms: 100,
         max_time_to_wait_for_epoch_ms: -1,

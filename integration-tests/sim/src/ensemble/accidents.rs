@@ -166,7 +166,7 @@ impl Plan {
                 pick: rng.next_u64(),
             });
         }
-        plan
+        plan.vary_detection()
     }
 }
 

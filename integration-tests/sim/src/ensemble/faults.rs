@@ -61,6 +61,8 @@ kinds! {
     Reconfigured = "restart with another configuration",
     /// by a client's `reconfig`
     Members = "members change",
+    /// packets of the leader wait behind data on their links, and all disks sync slowly; votes have their own connections
+    Overload = "narrow links and slow syncs",
     /// the leader's machine is gone, and no peer is notified
     DarkLeader = "leader's machine dark",
     /// the leader dies, and a moment later a follower starts again
@@ -77,8 +79,8 @@ kinds! {
     Restore = "restore",
 }
 
-/// Faults that may happen at any time; a plan has damages and restores or not, and the five before them have plans of their own.
-const RANDOM: &[Kind] = Kind::ALL.split_at(Kind::ALL.len() - 7).0;
+/// Faults that may happen at any time; a plan has damages and restores or not, and the six before them have plans of their own.
+const RANDOM: &[Kind] = Kind::ALL.split_at(Kind::ALL.len() - 8).0;
 
 /// One fault: what, to whom, for how long.
 #[derive(Debug, Clone, Copy)]
@@ -152,6 +154,13 @@ impl World {
             Kind::SlowDisk => {
                 self.servers[one].disk_us = 50 * MS + rng.next_u64() % (900 * MS);
                 self.schedule(until, Event::DiskFast { server: one });
+            }
+            Kind::Overload => {
+                self.backlog = self.now..until;
+                for server in 0..n {
+                    self.servers[server].disk_us = rng.next_u64() % (2 * SECOND);
+                    self.schedule(until, Event::DiskFast { server });
+                }
             }
             Kind::Pause => self.pause(one, until),
             Kind::LeaderPause => self.pause(self.leader().unwrap_or(one), until),

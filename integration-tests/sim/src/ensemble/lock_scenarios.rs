@@ -131,3 +131,37 @@ pub(super) const PACKET_LOSS: Scenario = Scenario {
     premise: &["retransmission lost"],
     build: |plan, rng| twice(plan, rng, Kind::PacketLoss),
 };
+
+/// Faults after which Apache's servers keep all clients. The servers have the default of `failureDetectionMs`.
+fn harmless(plan: &mut Plan, rng: &mut Rng, kind: Kind) {
+    twice(plan, rng, kind);
+    plan.sync_limit = 10 * SECOND / MS / plan.tick_time_ms;
+    plan.observers = rng.below(2);
+    plan.voters = *rng.pick(&[3, 5]);
+    plan.keeps_leases = true;
+    plan.switch_detection_off();
+}
+
+pub(super) const OVERLOAD: Scenario = Scenario {
+    name: "links are narrow and syncs are slow",
+    issues: &[],
+    premise: &[],
+    build: |plan, rng| harmless(plan, rng, Kind::Overload),
+};
+
+pub(super) const AWAITED_LEADER: Scenario = Scenario {
+    name: "the followers wait for a dark leader until syncLimit",
+    issues: &[],
+    premise: &["role abandoned"],
+    build: |plan, rng| harmless(plan, rng, Kind::DarkLeader),
+};
+
+pub(super) const PAIR_CUT: Scenario = Scenario {
+    name: "a learner loses its leader and reaches the other followers",
+    issues: &[],
+    premise: &["role abandoned"],
+    build: |plan, rng| {
+        twice(plan, rng, Kind::PairCut);
+        plan.switch_detection_off();
+    },
+};

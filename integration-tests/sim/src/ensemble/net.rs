@@ -17,6 +17,9 @@ use super::triggers::Point;
 use super::world::{Event, World};
 use crate::network::Lane;
 
+/// The longest time that a packet waits behind data on a narrow link: half of the usual `syncLimit`.
+const MAX_BACKLOG: u64 = 5000 * MS;
+
 /// Message on a link.
 #[derive(Debug, Clone)]
 pub enum Message {
@@ -176,6 +179,9 @@ impl World {
         let mut delay = self.delay();
         if let Message::Snapshot(bytes) = &message {
             delay += bytes.len() as u64 / 20;
+        }
+        if to == 0 && self.backlog.contains(&self.now) {
+            delay += (self.now - self.backlog.start).min(MAX_BACKLOG);
         }
         let Some(link) = self.links.get(&number) else {
             return;

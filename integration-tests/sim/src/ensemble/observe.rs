@@ -38,6 +38,14 @@ impl World {
         live.led = live.leads;
         live.leads = leads && status.zab == ZabState::Broadcast;
         live.status = Some(status);
+        if self.plan.keeps_leases {
+            let ended = events.iter().find(|event| {
+                matches!(event, PeerEvent::Server(zk_server::core::Event::LeasesEnded { .. }))
+            });
+            let kept =
+                ended.map_or(Ok(()), |event| Err(format!("server {}: {event:?}", index + 1)));
+            self.judge([(super::history::LEASE_OUTLASTS_LOAD, kept)]);
+        }
         for event in events {
             self.log(|| format!("server {}: {event:?}", index + 1));
             if matches!(event, PeerEvent::Serving { .. }) {

@@ -32,6 +32,8 @@ pub struct Plan {
     pub session_ticks: u64,
     /// the faults leave every client a way to keep its session
     pub keeps_sessions: bool,
+    /// no fault cuts a living server off, so no lease may end
+    pub keeps_leases: bool,
     /// no fault begins before the last one has ended
     pub has_single_faults: bool,
     /// servers with `failureDetectionMs=0`
@@ -100,8 +102,20 @@ impl Plan {
     pub fn random(seed: u64) -> Self {
         match seed % 4 {
             2 => Self::with_accidents(seed),
-            _ => Self::without_accidents(seed),
+            _ => Self::without_accidents(seed).vary_detection(),
         }
+    }
+
+    /// Gives half of the seeds the default, `failureDetectionMs=0`, unless they measure the time to fail over.
+    pub(super) fn vary_detection(mut self) -> Self {
+        if self.seed / 20 % 2 == 1 && !self.liveness {
+            self.switch_detection_off();
+        }
+        self
+    }
+
+    pub(super) fn switch_detection_off(&mut self) {
+        self.without_detection = (0..self.servers()).collect();
     }
 
     pub fn without_accidents(seed: u64) -> Self {
@@ -212,6 +226,7 @@ impl Plan {
             // Some expire during a fault, most do not.
             session_ticks: 8,
             keeps_sessions: false,
+            keeps_leases: false,
             has_single_faults: false,
             without_detection: Vec::new(),
             apache: None,

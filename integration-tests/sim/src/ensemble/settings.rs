@@ -145,8 +145,8 @@ impl Server {
             observer_election_delay_ms: 200,
         };
         let (core, zab) = (&mut settings.server, &mut settings.zab);
-        if plan.without_detection.contains(&self.index) {
-            zab.failure_detection_ms = 0;
+        if !plan.without_detection.contains(&self.index) {
+            zab.failure_detection_ms = 2000;
         }
         for limit in &plan.smallest {
             match limit {

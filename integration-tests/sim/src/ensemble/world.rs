@@ -175,6 +175,8 @@ pub struct World {
     pub(super) last_any: Vec<Vec<u64>>,
     /// the factor by which the network is slower
     pub(super) slowness: u64,
+    /// the time in which the links to the learners are narrow
+    pub(super) backlog: std::ops::Range<u64>,
     /// percent of election messages that are lost
     pub(super) election_loss: usize,
     pub(super) packet_loss: Option<PacketLoss>,
@@ -228,6 +230,7 @@ impl World {
             notes: vec![vec![Lane::default(); n]; n],
             last_any: vec![vec![0; n]; n],
             slowness: 1,
+            backlog: 0..0,
             election_loss: 0,
             packet_loss: None,
             clients: habits.map(Client::new).collect(),

@@ -239,6 +239,23 @@ fn cut_off_learner_answers_ended_session() {
 }
 
 #[test]
+fn leases_end_behind_data() {
+    is_found_in(Mutant::NoVouches, "links are narrow and syncs are slow", "LeaseOutlastsLoad");
+}
+
+#[test]
+fn leases_end_before_the_election() {
+    let scenario = "the followers wait for a dark leader until syncLimit";
+    is_found_in(Mutant::NoVouches, scenario, "LeaseOutlastsLoad");
+}
+
+#[test]
+fn follower_covers_reports_that_the_leader_misses() {
+    let scenario = "a learner loses its leader and reaches the other followers";
+    is_found_in(Mutant::CoverWhileHearingLeader, scenario, "OneHolder");
+}
+
+#[test]
 fn followers_leave_apaches_leader_early() {
     is_found_in(
         Mutant::LeaveLeaderWithoutLease,

@@ -53,11 +53,11 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop(
         "failureDetectionMs",
         Int,
-        "2000",
+        "0",
         "none",
         "milliseconds of silence after which a server whose machine does not answer has failed; 0: syncLimit, as in Apache's",
     )
-    .tested_by("failure_detection_of_zero_waits_for_sync_limit"),
+    .tested_by("leader_that_is_cut_off_gives_up_and_its_client_keeps_its_session"),
     Key::cfg(
         "connectToLearnerMasterLimit",
         Int,

@@ -35,6 +35,8 @@ impl Server {
             FromQuorum::Remote(request) => self.handle_forwarded(&request, out),
             FromQuorum::Synced => self.on_sync_reply(out),
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
+            FromQuorum::Vouched { at_us } => self.on_vouched(at_us, out),
+            FromQuorum::TouchAll => self.tracker.touch_all(),
             FromQuorum::Touch { session, timeout_ms } => {
                 if !mutants::is_active(Mutant::ForgetTouches) {
                     self.tracker.touch(session, timeout_ms);
@@ -69,11 +71,13 @@ impl Server {
             FromQuorum::Synced => self.on_sync_reply(out),
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
             FromQuorum::Renewed { age_us } => self.on_renewed(age_us, out),
+            FromQuorum::Vouched { at_us } => self.on_vouched(at_us, out),
             // of an observer that this follower serves
             FromQuorum::Touch { session, timeout_ms } => {
                 self.touch_session(session, timeout_ms);
             }
             FromQuorum::Remote(_)
+            | FromQuorum::TouchAll
             | FromQuorum::Revalidate { .. }
             | FromQuorum::Views { .. }
             | FromQuorum::SyncedLearners(_) => {}

@@ -32,6 +32,8 @@ pub(super) struct Node {
     pub(super) up: VecDeque<ToQuorum>,
     /// nothing is delivered to it or from it
     pub(super) cut: bool,
+    /// how often it has asked the voters
+    pub(super) questions: usize,
     pub(super) voter: bool,
 }
 
@@ -47,6 +49,7 @@ impl Node {
             down: VecDeque::new(),
             up: VecDeque::new(),
             cut: false,
+            questions: 0,
             voter,
         }
     }
@@ -148,6 +151,7 @@ impl Ensemble {
                 self.nodes[node].abandoned = Some(reason);
             }
             Output::Quorum(ToQuorum::Reconfig { zxid, view }) => self.views.push((zxid, view)),
+            Output::Quorum(ToQuorum::AskVoters) => self.nodes[node].questions += 1,
             Output::Quorum(ToQuorum::ClientWaiting { .. }) if node > 0 => {}
             Output::Quorum(message) if node > 0 => self.nodes[node].up.push_back(message),
             Output::Quorum(ToQuorum::Revalidated { link, session, valid }) => {

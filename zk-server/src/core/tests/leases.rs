@@ -17,12 +17,12 @@ fn is_served(e: &mut Ensemble, m: &Member) -> bool {
 }
 
 #[test]
-fn server_without_a_confirmation_closes_after_half_a_timeout() {
+fn server_without_a_confirmation_closes_after_its_timeout() {
     for node in [0, 1, 3] {
         let mut e = Ensemble::new();
         let m = e.client(node);
         e.nodes[node].cut = true;
-        e.pass(4900);
+        e.pass(9900);
         assert!(is_served(&mut e, &m), "node {node}");
         e.pass(100);
         assert!(is_closed(&e, &m), "node {node}");
@@ -34,7 +34,7 @@ fn server_that_wakes_from_a_pause_closes_before_it_answers() {
     for node in [0, 1, 3] {
         let mut e = Ensemble::new();
         let m = e.client(node);
-        e.now.mono_us += 5_000_000;
+        e.now.mono_us += 10_000_000;
         assert!(!is_served(&mut e, &m), "node {node}");
         assert!(is_closed(&e, &m));
     }
@@ -46,13 +46,37 @@ fn learner_counts_the_age_of_its_leaders_confirmation() {
     let m = e.client(1);
     e.nodes[1].cut = true;
     e.pass(4000);
+    assert!(is_served(&mut e, &m));
     e.nodes[1].server.take_report(e.now.mono_us);
     let age_us = 3_000_000;
     e.input(1, Input::Quorum(FromQuorum::Renewed { age_us }));
-    e.pass(1900);
+    e.pass(6900);
     assert!(is_served(&mut e, &m));
     e.pass(100);
     assert!(is_closed(&e, &m));
+}
+
+#[test]
+fn vouches_keep_a_lease_whose_renewals_are_late() {
+    for node in [0, 1, 3] {
+        let mut e = Ensemble::new();
+        let m = e.client(node);
+        e.nodes[node].cut = true;
+        e.pass(3000);
+        assert_eq!(e.nodes[node].questions, 0, "node {node}");
+        for _ in 0..5 {
+            let asked = e.nodes[node].questions;
+            e.pass(4000);
+            assert!(e.nodes[node].questions > asked && is_served(&mut e, &m), "node {node}");
+            if node > 0 {
+                e.nodes[node].server.take_report(e.now.mono_us);
+            }
+            let at_us = e.now.mono_us;
+            e.input(node, Input::Quorum(FromQuorum::Vouched { at_us }));
+        }
+        e.pass(10_000);
+        assert!(is_closed(&e, &m), "node {node}");
+    }
 }
 
 #[test]
@@ -80,7 +104,7 @@ fn lease_follows_the_timeout_that_a_later_leader_knows() {
     let m = e.connected(0, conn).unwrap();
     assert_eq!(m.client.timeout, 40_000);
     e.nodes[0].cut = true;
-    e.pass(5000);
+    e.pass(10_000);
     assert!(is_closed(&e, &m));
 }
 
@@ -89,7 +113,7 @@ fn handshake_is_answered_until_the_lease_ends() {
     let mut e = Ensemble::new();
     let m = e.client(0);
     e.nodes[0].cut = true;
-    for (ms, answers) in [(4900, 1), (100, 0)] {
+    for (ms, answers) in [(9900, 1), (100, 0)] {
         e.pass(ms);
         let conn = e.connect(0, m.client.session, &m.client.password, 0);
         assert_eq!(e.take(0, conn).len(), answers);
@@ -139,7 +163,7 @@ fn local_session_has_a_lease_once_it_is_upgraded() {
     let (local, mut upgraded) = (e.client(1), e.client(1));
     e.create(&mut upgraded, "/lock", 1).unwrap();
     e.nodes[1].cut = true;
-    e.pass(5000);
+    e.pass(10_000);
     assert!(is_served(&mut e, &local));
     assert!(is_closed(&e, &upgraded));
 }

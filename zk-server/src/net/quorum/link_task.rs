@@ -285,6 +285,8 @@ impl<'a> LinkTask<'a> {
         };
         if !packets.is_empty() {
             self.core.handle_packets(self.link.id, packets.drain(..));
+        } else if !self.buf.is_empty() {
+            self.core.handle_peer_input(PeerInput::Receiving { link: self.link.id });
         }
         // The peer logs it when it closes the link.
         result.map_err(|error| error.to_string())

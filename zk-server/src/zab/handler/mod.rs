@@ -324,9 +324,12 @@ pub(super) fn parse_learner_info(
     Ok(LearnerIdentity { server, role, accepted_epoch })
 }
 
-/// Stands with the timeout 0 among the sessions of an answer to PING when the disk of a voter is nearly full. No session
-/// has this id, so Java's leaders pass over it.
-pub(crate) const DISK_FULL_SESSION: SessionId = SessionId::NONE;
+/// Stands among the sessions of an answer to PING when the disk of a voter is nearly full. No session has this id, so Java's
+/// leaders pass over it.
+pub(crate) const DISK_FULL: (SessionId, i32) = (SessionId::NONE, 0);
+
+/// Stands there once after a voter has let another server keep its clients without the leader.
+pub(crate) const TOUCH_ALL: (SessionId, i32) = (SessionId::NONE, 1);
 
 /// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
 pub(super) fn read_ping_reply(
@@ -336,12 +339,12 @@ pub(super) fn read_ping_reply(
     let mut is_disk_full = false;
     for touch in Touch::read(packet) {
         let touch = touch.map_err(|error| error.to_string())?;
-        let session = SessionId(touch.session);
-        if session == DISK_FULL_SESSION {
-            is_disk_full |= touch.timeout_ms == 0;
-            continue;
+        match (SessionId(touch.session), touch.timeout_ms) {
+            DISK_FULL => is_disk_full = true,
+            TOUCH_ALL => out.push(Effect::TouchAll),
+            (SessionId::NONE, _) => {}
+            (session, timeout_ms) => out.push(Effect::Touch { session, timeout_ms }),
         }
-        out.push(Effect::Touch { session, timeout_ms: touch.timeout_ms });
     }
     Ok(is_disk_full)
 }

@@ -40,7 +40,7 @@ pub use status::{LeaderStatus, LearnerStatus, ProposalSizes};
 pub enum Phase {
     /// Waits for a quorum that sends what epochs it has accepted.
     Discovering,
-    /// The new epoch is being written.
+    /// The new epoch is being written, here and by the learners.
     Accepting,
     /// Waits for a quorum that accepts the new epoch.
     Electing,
@@ -224,6 +224,20 @@ impl Leader {
         if let Err(reason) = done {
             self.close(link, reason, out);
         }
+    }
+
+    /// A part of a long packet has arrived, so the learner is not silent.
+    pub fn on_receiving(&mut self, link: LinkId, now: Now) {
+        if self.learners.get(&link).is_some_and(|learner| learner.stage == Stage::Active) {
+            self.learners.renew_deadline(link, self.ticks, now);
+        }
+    }
+
+    /// Returns the time since that server's last bytes, if it serves as a learner of this leader.
+    pub fn learner_silence_us(&self, server: ServerId, now: Now) -> Option<u64> {
+        let mut learners = self.learners.values();
+        let learner = learners.find(|l| l.server == Some(server) && l.stage == Stage::Active)?;
+        Some(now.mono_us.saturating_sub(learner.silence.since_us()))
     }
 
     /// The connection is closed or broken. No answer to an `Effect::Close` is needed.

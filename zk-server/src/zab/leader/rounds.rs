@@ -159,6 +159,11 @@ impl Leader {
         }
     }
 
+    /// Whether all learners keep leases, as of the last renewal.
+    pub fn all_keep_leases(&self) -> bool {
+        self.rounds.all_keep_leases
+    }
+
     /// Lets followers leave early while all learners keep leases. Returns whether that has changed.
     fn update_early_detection(&mut self) -> bool {
         let all_keep_leases = self.learners.all_keep_leases();

@@ -232,6 +232,13 @@ impl Learner {
         }
     }
 
+    /// A part of a long packet has arrived, so the leader is not silent.
+    pub fn on_receiving(&mut self, link: LinkId, now: Now) {
+        if link == self.link {
+            self.silence.reset(now);
+        }
+    }
+
     /// `EpochWritten`, `Reloaded`, `Logged`, `LogRead`; others mean nothing to a learner.
     pub fn on_disk_done(&mut self, done: DiskDone, db: &Database, now: Now, out: &mut Vec<Effect>) {
         match done {

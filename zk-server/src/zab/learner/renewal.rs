@@ -39,6 +39,11 @@ impl Learner {
         }
     }
 
+    /// Whether the leader has reported that it and all its learners keep leases.
+    pub fn all_keep_leases(&self) -> bool {
+        self.all_keep_leases
+    }
+
     /// A client depends on a confirmation, and has no lease once the leader has been silent for `lease_ms`. Its session may
     /// not last until `syncLimit`, so a leader that stands still is left then.
     pub fn on_client_waiting(&mut self, lease_ms: u64, now: Now) {

@@ -95,7 +95,8 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(view: View) -> Self {
-        let settings = Settings { tick_time_ms: 100, ..Settings::DEFAULT };
+        let settings =
+            Settings { tick_time_ms: 100, failure_detection_ms: 2000, ..Settings::DEFAULT };
         let node = |server: &crate::config::QuorumServer| Node {
             id: server.id,
             role: Role::Idle,

@@ -14,6 +14,8 @@ use crate::zab::renewal;
 use crate::zab::testing::{at, database, reconfig, record, record_by, view, zxid as z};
 use crate::zab::{Effect, Learner, Settings, Start};
 
+const QUICK_DETECTION: Settings = Settings { failure_detection_ms: 2000, ..Settings::DEFAULT };
+
 fn history(zxids: &[i64]) -> History {
     zxids.iter().map(|&zxid| (zxid, record(zxid))).collect()
 }
@@ -469,7 +471,7 @@ fn paused_leader_is_left_when_a_client_has_no_lease() {
 
 #[test]
 fn follower_that_wakes_from_a_pause_keeps_its_leader() {
-    let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));
+    let mut alone = Alone::renewed_by(QUICK_DETECTION, renewal::answer(0, true));
     alone.learner.on_client_waiting(0, at(5000));
     alone.learner.tick(at(5000), &mut alone.out);
     alone.gets(QuorumPacket::new(Ping, -2));
@@ -480,7 +482,7 @@ fn follower_that_wakes_from_a_pause_keeps_its_leader() {
 #[test]
 fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
     for (ms, later, leaves) in [(900, true, false), (1300, false, false), (1300, true, true)] {
-        let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));
+        let mut alone = Alone::renewed_by(QUICK_DETECTION, renewal::answer(0, true));
         alone.learner.on_server_looking(ServerId(3), later, at(ms), &mut alone.out);
         assert_eq!(alone.reason().is_some(), leaves, "{ms} ms, {later}");
     }

@@ -24,7 +24,7 @@ fn on_hosts(dir: &tempfile::TempDir, voters: usize, observers: usize) -> Option<
         return None;
     }
     let ensemble = Ensemble::on_hosts(dir.path(), voters, observers).unwrap();
-    Some(ensemble.line("syncLimit=1200"))
+    Some(ensemble.line("syncLimit=1200").line("failureDetectionMs=2000"))
 }
 
 /// Drops all packets between `side` and the other members. Clients still reach every member.
@@ -187,7 +187,9 @@ fn paused_follower_does_not_answer_an_expired_session() {
 fn session_outlasts_a_paused_leader() {
     for id in [2, 3] {
         let dir = tempfile::tempdir().unwrap();
-        let mut ensemble = Ensemble::local(dir.path(), 3, 0).line("syncLimit=1200");
+        let mut ensemble = Ensemble::local(dir.path(), 3, 0)
+            .line("syncLimit=1200")
+            .line("failureDetectionMs=2000");
         ensemble.start_all_led_by_highest(&[OURS; 3]);
         let mut holder = Holder::new(&ensemble, id, HOLDER_MS);
         // The followers learn that all keep leases with the pings that these cause.
@@ -254,18 +256,23 @@ fn replaced_leader_answers_no_sync() {
     assert_eq!(reader.synced("/new"), Err(Gone));
 }
 
+/// By default, followers wait for `syncLimit`. They serve a session with a shorter timeout until then, as Apache's do.
 #[test]
-fn failure_detection_of_zero_waits_for_sync_limit() {
-    let dir = tempfile::tempdir().unwrap();
-    let Some(ensemble) = on_hosts(&dir, 3, 0) else {
-        return;
-    };
-    let mut ensemble = ensemble.line("failureDetectionMs=0").line("syncLimit=10");
-    let leader = ensemble.start_all_led_by_highest(&[OURS; 3]);
-    partition(&ensemble, &[leader]);
-    let text = "leader 3 has been silent for ";
-    ensemble.wait_log(1, text);
-    let log = ensemble.log(1);
-    let ms = log.split(text).nth(1).unwrap().split(' ').next().unwrap();
-    assert!(ms.parse::<u64>().unwrap() >= 5000, "{ms} ms");
+fn followers_serve_until_they_replace_a_silent_leader() {
+    let java = java_or_skip!();
+    for kinds in [[OURS; 3], [OURS, OURS, JAVA39], [JAVA39, OURS, OURS]] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java).line("syncLimit=24");
+        let leader = ensemble.start_all_led_by_highest(&kinds);
+        let mut holder = Holder::new(&ensemble, 2, HOLDER_MS);
+        ensemble.pause(leader);
+        wait_until("the follower to close the connection", || !holder.is_served());
+        let text = "leader 3 has been silent for ";
+        ensemble.wait_log(2, text);
+        let log = ensemble.log(2);
+        let ms = log.split(text).nth(1).unwrap().split(' ').next().unwrap();
+        assert!(ms.parse::<u64>().unwrap() >= 12_000, "{ms} ms");
+        assert!(!log.contains("no contact with a quorum"), "{log}");
+        ensemble.unpause(leader);
+    }
 }

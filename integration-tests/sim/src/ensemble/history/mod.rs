@@ -53,6 +53,7 @@ pub const PROPERTIES: &[&str] = &[
     EXPIRY_IS_REAL,
     ONE_HOLDER,
     LIVE_SESSION_STAYS,
+    LEASE_OUTLASTS_LOAD,
     SESSIONS_END,
     CONTAINERS_GO,
     START_IS_DURABLE,
@@ -72,6 +73,8 @@ pub const WATCH_HAS_CAUSE: &str = "WatchHasCause";
 pub const SEQUENTIAL_ONCE: &str = "SequentialOnce";
 pub const EXPIRY_IS_REAL: &str = "ExpiryIsReal";
 pub const ONE_HOLDER: &str = "OneHolder";
+/// No lease ends on a server that reaches a quorum, however slow links and disks are, or while the leader is dark.
+pub const LEASE_OUTLASTS_LOAD: &str = "LeaseOutlastsLoad";
 pub const LIVE_SESSION_STAYS: &str = "LiveSessionStays";
 /// A session whose client is gone ends.
 pub const SESSIONS_END: &str = "SessionsEnd";

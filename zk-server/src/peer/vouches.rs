@@ -1,0 +1,183 @@
+//! Keeps leases alive while renewals are late for a harmless reason: they wait behind data, or the leader is away from all.
+//!
+//! A server whose renewal is late asks the voters on the election port, where no data waits. An answer makes two statements:
+//!
+//! - The voter has accepted no later epoch. If a quorum says so, no later leader existed when the question left.
+//! - It *covers* the asker's reports up to some time. The leader covers them up to the last moment at which it has heard the
+//!   asker. Another voter covers them only if it does not hear the leader either. A leader that a quorum does not hear can
+//!   end no session, and each of those voters has it renew all sessions when it returns.
+//!
+//! A question is a vote of a round below all real ones. Apache's servers count no such vote, and reply with their own. That
+//! reply counts as an answer that covers everything, so next to them only a server that is cut off from a quorum stops early.
+
+use std::collections::BTreeMap;
+
+use proto::quorum::{Notification, PeerState};
+
+use crate::core::io::FromQuorum;
+use crate::ids::{Epoch, ServerId};
+use crate::mutants::{self, Mutant};
+
+use super::io::PeerOutput;
+use super::machine::{Peer, Role};
+
+/// The round of a question. Its zxid is the time at which it left, and its epoch is the asker's.
+const QUESTION: i64 = i64::MIN;
+/// The round of an answer. Its zxid is that of the question, and its epoch is the time up to which it covers reports.
+const ANSWER: i64 = i64::MIN + 1;
+
+/// A voter's latest statements. Times are on this server's monotonic clock.
+#[derive(Debug, Clone, Copy, Default)]
+struct Answer {
+    no_later_epoch_us: u64,
+    covers_us: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Vouches {
+    answers: BTreeMap<ServerId, Answer>,
+    /// When the oldest open question to each voter left. A reply of Apache's does not name its question.
+    asked_us: BTreeMap<ServerId, u64>,
+    /// This server has covered the reports of another, and has not told its leader yet.
+    pub(super) has_covered: bool,
+}
+
+impl Peer {
+    /// Asks all other voters. A learner first reports its sessions, so that the answers cover them.
+    pub(super) fn ask_voters(&mut self, out: &mut Vec<PeerOutput>) {
+        if mutants::is_active(Mutant::NoVouches) {
+            return;
+        }
+        self.report(None, None, false);
+        let now_us = self.now.mono_us;
+        let question = Notification {
+            state: PeerState::Looking,
+            round: QUESTION,
+            zxid: now_us as i64,
+            peer_epoch: self.current_epoch.0,
+            ..self.election.own_notification()
+        };
+        let voters = self.active.voters().union(self.seen.voters());
+        for &to in voters.filter(|&&id| id != self.settings.id) {
+            self.vouches.asked_us.entry(to).or_insert(now_us);
+            out.push(PeerOutput::Notify { to, notification: question.clone() });
+        }
+    }
+
+    /// Handles questions and answers. Returns whether the election has to see the message too.
+    pub(super) fn take_vouch_message(
+        &mut self,
+        from: ServerId,
+        message: &Notification,
+        out: &mut Vec<PeerOutput>,
+    ) -> bool {
+        match message.round {
+            QUESTION => self.answer_question(from, message, out),
+            ANSWER => {
+                let time = |us| u64::try_from(us).ok().filter(|&us| us <= self.now.mono_us);
+                if let (Some(no_later_epoch_us), Some(covers_us)) =
+                    (time(message.zxid), time(message.peer_epoch))
+                {
+                    self.record_answer(from, Answer { no_later_epoch_us, covers_us }, out);
+                }
+            }
+            _ => {
+                self.take_vote_as_answer(from, message, out);
+                return true;
+            }
+        }
+        false
+    }
+
+    fn answer_question(
+        &mut self,
+        from: ServerId,
+        question: &Notification,
+        out: &mut Vec<PeerOutput>,
+    ) {
+        // A server that has lost its data has forgotten which epochs it accepted.
+        if self.accepted_epoch > Epoch(question.peer_epoch) || !self.has_data() {
+            return;
+        }
+        let asked_us = u64::try_from(question.zxid).unwrap_or(0);
+        let covers_us = match &self.role {
+            Role::Leading(leader) => {
+                let silence_us = leader.learner_silence_us(from, self.now);
+                silence_us.map_or(0, |us| asked_us.saturating_sub(us))
+            }
+            Role::Learning(learner)
+                if learner.leader_silence_us(self.now) == 0
+                    && !mutants::is_active(Mutant::CoverWhileHearingLeader) =>
+            {
+                0
+            }
+            _ => {
+                self.vouches.has_covered |= from != ServerId(question.leader);
+                asked_us
+            }
+        };
+        let notification = Notification {
+            round: ANSWER,
+            zxid: question.zxid,
+            peer_epoch: covers_us as i64,
+            ..self.election.own_notification()
+        };
+        out.push(PeerOutput::Notify { to: from, notification });
+    }
+
+    fn take_vote_as_answer(
+        &mut self,
+        from: ServerId,
+        vote: &Notification,
+        out: &mut Vec<PeerOutput>,
+    ) {
+        let Some(asked_us) = self.vouches.asked_us.remove(&from) else {
+            return;
+        };
+        let all_keep_leases = match &self.role {
+            Role::Leading(leader) => leader.all_keep_leases(),
+            Role::Learning(learner) => learner.all_keep_leases(),
+            Role::Looking(_) | Role::Retiring(_) => return,
+        };
+        let has_no_other_leader =
+            vote.state == PeerState::Looking || Some(ServerId(vote.leader)) == self.leader_id();
+        if !all_keep_leases && has_no_other_leader && Epoch(vote.peer_epoch) <= self.current_epoch {
+            let answer = Answer { no_later_epoch_us: asked_us, covers_us: asked_us };
+            self.record_answer(from, answer, out);
+        }
+    }
+
+    fn record_answer(&mut self, from: ServerId, answer: Answer, out: &mut Vec<PeerOutput>) {
+        let is_voter = self.active.is_voter(from) || self.seen.is_voter(from);
+        let Some(leader) = self.leader_id().filter(|_| is_voter) else {
+            return;
+        };
+        self.vouches.asked_us.remove(&from);
+        self.vouches.answers.insert(from, answer);
+        let mut at_us = self.quorum_time_us(|answer| answer.no_later_epoch_us);
+        if leader != self.settings.id {
+            let of_leader = self.vouches.answers.get(&leader).map_or(0, |answer| answer.covers_us);
+            at_us = at_us.min(of_leader.max(self.quorum_time_us(|answer| answer.covers_us)));
+        }
+        self.notify_server(FromQuorum::Vouched { at_us }, out);
+    }
+
+    /// Returns the latest time that the answers of a quorum reach, with this server among them.
+    fn quorum_time_us(&self, time_us: impl Fn(&Answer) -> u64) -> u64 {
+        let answers = &self.vouches.answers;
+        let has_quorum = |&at_us: &u64| {
+            let reached = answers.iter().filter(|(_, answer)| time_us(answer) >= at_us);
+            let ids: Vec<ServerId> = reached.map(|(&id, _)| id).chain([self.settings.id]).collect();
+            self.active.is_quorum(&ids) && self.seen.is_quorum(&ids)
+        };
+        answers.values().map(&time_us).filter(has_quorum).max().unwrap_or(0)
+    }
+
+    fn leader_id(&self) -> Option<ServerId> {
+        match &self.role {
+            Role::Leading(_) => Some(self.settings.id),
+            Role::Learning(learner) => Some(learner.leader()),
+            Role::Looking(_) | Role::Retiring(_) => None,
+        }
+    }
+}

@@ -11,15 +11,19 @@
 # Real ensembles with faults record histories for a linearizability checker. They mostly wait, so they run next to the
 # simulators, for the whole time (SOAK_HISTORIES=no). They need root.
 #
+# The endurance test runs only by its name. It gives our servers and Apache's the same slow disks, slow links and faults, and
+# compares what real clients see. ENDURANCE_SIDE=ours or apache runs one side, and TEST_PREFIX=FOLDER tests an installation.
+#
 #   scripts/soak.sh                      one hour
 #   scripts/soak.sh MINUTES
 #   scripts/soak.sh histories [MINUTES]  only the histories; 0 minutes is one run
+#   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
 #
 # TEST_SEED=N begins with that seed; TEST_THREADS=N runs so many at a time.
 set -uo pipefail
 
 only=
-if [ "${1:-}" = histories ]; then
+if [ "${1:-}" = histories ] || [ "${1:-}" = endurance ]; then
   only=$1
   shift
 fi
@@ -29,7 +33,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories] [MINUTES]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance] [MINUTES]" >&2
     exit 2
     ;;
 esac
@@ -38,6 +42,10 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root" || exit 1
 # shellcheck source=scripts/setup.sh
 . scripts/setup.sh
+if [ "$only" = endurance ]; then
+  [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || [ "${ENDURANCE_SIDE:-}" = apache ] || need_rust
+  exec python3 integration-tests/endurance/run.py "$minutes"
+fi
 need_rust
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # With CI=true a machine that cannot run them is a failure, not a pass.

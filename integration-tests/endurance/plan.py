@@ -1,0 +1,134 @@
+"""Derives a plan of conditions and faults from a seed. The same seed gives the same plan."""
+
+import dataclasses
+import random
+
+ROUNDS = 3
+# A step names its machine by a role, because the two sides elect different machines.
+# "follower" does not lead the ensemble, and "broker" is not the controller.
+ROLES = {"zookeeper": ["leader", "follower"], "broker": ["controller", "broker"]}
+ANY_ROLE = ROLES["zookeeper"] + ROLES["broker"]
+MACHINE_NAMES = {
+    "leader": "the machine of ZooKeeper's leader",
+    "follower": "the machine of a ZooKeeper follower",
+    "controller": "the machine of the controller",
+    "broker": "the machine of a broker that is not the controller",
+    "all": "all machines",
+}
+SERVICE_NAMES = {"zookeeper": "ZooKeeper", "broker": "Kafka", "both": "both services"}
+DESCRIPTIONS = {
+    "sync": "each sync takes {amount:g} s on {machine}",
+    "stall": "the disk stalls on {machine}",
+    "narrow": "the link has {amount:g} Mbit/s on {machine}",
+    "delay": "packets take {amount:g} ms longer on {machine}",
+    "loss": "{amount:g} % of the packets are lost on {machine}",
+    "throttle": "the servers run {amount:g} % of the time on {machine}",
+    "bulk": "a bulk writer loads {service}",
+    "kill": "kill {service} on {machine}",
+    "pause": "pause {service} on {machine}",
+    "cut": "cut {machine} from the other machines",
+    "mute": "drop the packets from {machine} to the other machines",
+    "unplug": "cut {machine} from the other machines and the clients",
+    "roll": "restart {service} on one machine after another",
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Step:
+    """A condition or a fault. It begins `at` seconds after its round, and is undone `seconds` later."""
+
+    kind: str
+    at: float
+    seconds: float
+    role: str = "all"
+    amount: float = 0
+    service: str = "both"
+
+    def __str__(self):
+        names = {"machine": MACHINE_NAMES[self.role], "service": SERVICE_NAMES[self.service]}
+        duration = f" for {self.seconds:g} s" if self.seconds else ""
+        return f"at {self.at:g} s{duration}: " + DESCRIPTIONS[self.kind].format(amount=self.amount, **names)
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """Rounds of steps. Each round begins with a healthy cluster, and ends when the cluster has recovered."""
+
+    name: str
+    cores: int
+    tick_ms: int
+    rounds: list
+
+    def __str__(self):
+        lines = [f"plan {self.name}: machines with {self.cores} cores, tickTime={self.tick_ms}"]
+        for number, steps in enumerate(self.rounds, 1):
+            lines += [f"  round {number} {step}" for step in steps]
+        return "\n".join(lines)
+
+
+# No step of this plan costs a client of Apache's servers its session.
+SHORT_PLAN = Plan(
+    "short",
+    cores=2,
+    tick_ms=500,
+    rounds=[
+        [Step("sync", 0, 9, amount=0.4), Step("kill", 1, 8, "broker", service="broker")],
+        [Step("narrow", 0, 16, amount=20), Step("bulk", 0, 16, service="zookeeper")],
+        [Step("stall", 0, 10, "leader")],
+    ],
+)
+
+
+def draw_conditions(rng, seconds):
+    steps = []
+    for kind in rng.sample(["sync", "stall", "narrow", "distance", "throttle", "bulk"], rng.choice([1, 2, 2, 3])):
+        role = rng.choice(["all", "all", *ANY_ROLE])
+        if kind == "sync":
+            steps.append(Step(kind, 0, seconds, rng.choice(["all", role]), rng.choice([0.2, 0.4, 0.6, 1, 2, 3, 5])))
+        elif kind == "stall":
+            stall = rng.randint(3, 25)
+            steps.append(Step(kind, rng.randint(0, seconds - stall), stall, role))
+        elif kind == "narrow":
+            steps.append(Step(kind, 0, seconds, *rng.choice([("all", 20), ("all", 20), ("follower", 2)])))
+        elif kind == "distance":
+            steps.append(Step("delay", 0, seconds, role, rng.choice([10, 50, 100, 200])))
+            steps.append(Step("loss", 0, seconds, role, rng.choice([0.1, 1, 2, 5])))
+        elif kind == "throttle":
+            steps.append(Step(kind, 0, seconds, role, rng.choice([10, 25, 50])))
+        else:
+            steps.append(Step(kind, 0, seconds, service=rng.choice(["zookeeper", "zookeeper", "broker"])))
+    kinds = {step.kind for step in steps}
+    # A quick link would carry the bulk writer without any effect.
+    if "bulk" in kinds and "narrow" not in kinds:
+        steps.append(Step("narrow", 0, seconds, amount=20))
+    return steps
+
+
+def draw_faults(rng, seconds):
+    def draw(kind, service="both"):
+        at = rng.randint(2, 8)
+        roles = ROLES.get(service, ANY_ROLE)
+        return Step(kind, at, rng.randint(2, seconds - at), rng.choice([*roles, *roles, "all"]), service=service)
+
+    kind = rng.choice(["none", "none", "kill", "kill", "kill", "pause", "link", "link", "roll", "two"])
+    if kind == "none":
+        return []
+    if kind == "link":
+        return [draw(rng.choice(["cut", "mute", "unplug"]))]
+    if kind == "roll":
+        return [Step(kind, 2, 0, service=rng.choice(list(ROLES)))]
+    if kind == "two":
+        return [draw(rng.choice(["kill", "pause"]), service) for service in ROLES]
+    return [draw(kind, rng.choice(list(SERVICE_NAMES)))]
+
+
+def make_plan(name):
+    """Returns the plan of a seed, or the short plan for the name "short"."""
+    if name == SHORT_PLAN.name:
+        return SHORT_PLAN
+    rng = random.Random(int(name))
+    rounds = []
+    for _ in range(ROUNDS):
+        seconds = rng.randint(25, 35)
+        rounds.append(draw_conditions(rng, seconds) + draw_faults(rng, seconds))
+    return Plan(str(name), rng.choice([2, 4]), rng.choice([500, 2000]), rounds)

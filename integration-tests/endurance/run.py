@@ -1,0 +1,127 @@
+"""Runs plans of slow disks, slow links and faults on our servers and on Apache's, and compares what their clients see.
+
+`scripts/soak.sh endurance MINUTES` calls it. integration-tests/README.md describes the test and its variables.
+"""
+
+import argparse
+import itertools
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+import programs
+from plan import SHORT_PLAN, make_plan
+from report import SIDE_NAMES, repeat_command, report_plan, report_sum
+
+# Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
+MAX_PLAN_S = 3600
+
+
+class PlanRun:
+    """One plan, on all chosen sides at the same time. So other work on the host disturbs them alike."""
+
+    def __init__(self, plan, python, orders):
+        self.plan, self.started, self.trials = plan, time.monotonic(), {}
+        self.folder = pathlib.Path(tempfile.mkdtemp(prefix=f"plan-{plan.name}-", dir=programs.WORK))
+        for side, order in orders.items():
+            folder = self.folder / side
+            folder.mkdir()
+            (folder / "order.json").write_text(json.dumps(order | {"plan": plan.name}))
+            command = [*programs.isolate(), python, programs.HERE / "trial.py", folder]
+            with (folder / "trial.log").open("wb") as log:
+                # Ctrl-C reaches only this process, which then stops the trial.
+                self.trials[side] = subprocess.Popen(
+                    command, stdin=subprocess.PIPE, stdout=log, stderr=log, preexec_fn=os.setpgrp
+                )
+
+    def is_over(self):
+        is_late = time.monotonic() > self.started + MAX_PLAN_S
+        return is_late or all(trial.poll() is not None for trial in self.trials.values())
+
+    def stop(self):
+        for trial in self.trials.values():
+            trial.stdin.close()
+            trial.wait()
+
+    def read_results(self):
+        paths = {side: self.folder / side / "result.json" for side in self.trials}
+        missing = {"problem": "the trial has ended without a result"}
+        return {side: json.loads(path.read_text()) if path.exists() else missing for side, path in paths.items()}
+
+    def remove_data(self):
+        """Removes the servers' data, which a bulk writer makes large. The logs and the events stay."""
+        for data in self.folder.glob("*/machine*/data"):
+            shutil.rmtree(data)
+
+
+def run_plans(names, sides, jobs):
+    """Runs some plans at a time, and returns their outcomes."""
+    common = {"card": programs.build_card(), "java_clients": programs.build_java_clients()}
+    orders = {side: common | {"servers": programs.find_servers(side)} for side in sides}
+    python = programs.install_python()
+    running, outcomes = [], []
+    try:
+        while True:
+            for name in itertools.islice(names, jobs - len(running)):
+                plan = make_plan(name)
+                print(f"\n{plan}\n  repeat it with: {repeat_command(plan)}")
+                running.append(PlanRun(plan, python, orders))
+            if not running:
+                return outcomes
+            time.sleep(0.2)
+            for run in [run for run in running if run.is_over()]:
+                run.stop()
+                running.remove(run)
+                print(f"\nplan {run.plan.name} took {time.monotonic() - run.started:.0f} s; its files are in {run.folder}")
+                outcomes.append(report_plan(run.plan, run.read_results()))
+                if outcomes[-1].has_passed:
+                    run.remove_data()
+    finally:
+        for run in running:
+            run.stop()
+            run.remove_data()
+
+
+def draw_seeds(minutes):
+    """Yields one seed, and further ones until the time is over."""
+    deadline = time.monotonic() + minutes * 60
+    for seed in itertools.count(int(os.environ.get("TEST_SEED") or time.time())):
+        yield seed
+        if time.monotonic() >= deadline:
+            return
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("minutes", help='the time in which further plans begin; 0 is one plan, and "short" is the short plan')
+    minutes = parser.parse_args().minutes
+    is_short = minutes == SHORT_PLAN.name
+    side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_short else "both")
+    if side not in [*SIDE_NAMES, "both"] or not (is_short or minutes.isdigit()):
+        parser.error("the argument is a number or short, and ENDURANCE_SIDE is ours, apache or both")
+    sides = list(SIDE_NAMES) if side == "both" else [side]
+    sys.stdout.reconfigure(line_buffering=True)
+    for ending in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        signal.signal(ending, lambda number, _: sys.exit(128 + number))
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    if obstacle := programs.find_obstacle():
+        may_skip = is_short and os.environ.get("CI") != "true"
+        print(f"SKIPPED: endurance: {obstacle}\n0 passed, {int(not may_skip)} failed, {int(may_skip)} skipped")
+        sys.exit(not may_skip)
+    names = iter([minutes]) if is_short else draw_seeds(int(minutes))
+    outcomes = run_plans(names, sides, int(os.environ.get("TEST_THREADS") or 1))
+    has_sum_passed = report_sum(outcomes, sides)
+    failed = [outcome.plan for outcome in outcomes if not outcome.has_passed]
+    for plan in failed:
+        print(f"failed: {repeat_command(plan)}")
+    print(f"{len(outcomes) - len(failed)} passed, {len(failed) or int(not has_sum_passed)} failed, 0 skipped")
+    sys.exit(bool(failed) or not has_sum_passed)
+
+
+main()

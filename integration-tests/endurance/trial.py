@@ -1,0 +1,89 @@
+"""Runs one plan on one side. run.py starts it as the first process of new namespaces, so all processes and mounts end with it.
+
+The argument is a folder with `order.json`. The result is `result.json` in that folder.
+"""
+
+import json
+import os
+import pathlib
+import signal
+import sys
+import threading
+import time
+import traceback
+
+import cluster
+import ledger
+from conditions import Round
+from machines import Machines
+from plan import make_plan
+from workload import Clients, Journal
+
+RECOVERY_WAIT_S = 180
+# The time in which the last transactions become visible, and the groups read the last records.
+DRAIN_WAIT_S = 60
+
+
+def await_health(clients):
+    cluster.wait_for(lambda: cluster.find_ensemble_problem() or cluster.find_broker_problem(), RECOVERY_WAIT_S)
+    since = time.monotonic()
+    cluster.wait_for(lambda: clients.find_problem(since), RECOVERY_WAIT_S)
+
+
+def drain(journal):
+    """Returns the stored records as soon as none is missing, or after DRAIN_WAIT_S."""
+    deadline = time.monotonic() + DRAIN_WAIT_S
+    while True:
+        stored = cluster.read_stored()
+        if not ledger.find_lost(list(journal.events), stored) or time.monotonic() > deadline:
+            return stored
+        time.sleep(1)
+
+
+def run_plan(folder, order):
+    plan = make_plan(order["plan"])
+    journal = Journal(folder / "events.jsonl")
+    machines = Machines(folder, order["card"], plan.cores)
+    servers = cluster.start_servers(machines, order["servers"], plan.tick_ms, journal)
+    clients = Clients(folder, order["java_clients"], journal)
+    for number, steps in enumerate(plan.rounds, 1):
+        clients.renew_sessions(number)
+        await_health(clients)
+        roles = cluster.find_roles()
+        journal.note("round", number=number, roles=roles, clock=time.strftime("%T"))
+        Round(machines, servers, clients, roles).run(steps)
+        journal.note("undone")
+        await_health(clients)
+        journal.note("recovered")
+    clients.finish_producers(RECOVERY_WAIT_S)
+    stored = drain(journal)
+    events = list(journal.events)
+    # The end of the namespaces would kill them too, but the parent would not learn their processor time.
+    clients.kill()
+    for server in servers.values():
+        server.stop(signal.SIGKILL)
+    (folder / "stored.txt").write_text("\n".join(stored) + "\n")
+    whole, rounds = ledger.count(events, stored)
+    return {"ledger": whole, "rounds": rounds}
+
+
+def end_with_parent():
+    """Ends this process when run.py closes the pipe or ends, even by SIGKILL."""
+    os.read(0, 1)
+    os._exit(1)
+
+
+def main():
+    threading.Thread(target=end_with_parent, daemon=True).start()
+    folder = pathlib.Path(sys.argv[1])
+    try:
+        result = run_plan(folder, json.loads((folder / "order.json").read_text()))
+    except Exception as error:
+        traceback.print_exc()
+        result = {"problem": str(error) if isinstance(error, cluster.Unhealthy) else repr(error)}
+    (folder / "result.json").write_text(json.dumps(result, indent=1))
+    # An orderly exit would wait for the threads of librdkafka.
+    os._exit(0)
+
+
+main()

@@ -471,6 +471,19 @@ impl Inventory {
     }
 }
 
+/// Lists a log that has lost synced records as missing, before the next checkpoint hides that. A start that ends before its
+/// survey so leaves the doubt to the next one. Waits for the disk.
+pub(super) fn note_shrunk_log(log_dir: &Path, partition: &TopicPartition) {
+    let append = |mut file: std::fs::File| {
+        file.write_all(line_for("missing", partition).as_bytes())?;
+        file.sync_data()
+    };
+    let opened = OpenOptions::new().append(true).open(log_dir.join(INVENTORY));
+    if let Ok(Err(error)) = opened.map(append) {
+        tracing::warn!("The inventory cannot record that {partition} has lost records: {error}");
+    }
+}
+
 fn append_to_each(disks: &mut [Disk], lines: &[String]) {
     for (disk, lines) in disks.iter_mut().zip(lines).filter(|(_, lines)| !lines.is_empty()) {
         let result = disk.append(lines);

@@ -401,6 +401,9 @@ pub(super) fn load_one(
         now_ms: now_ms(),
     };
     let mut log = Log::load_observed(&job.dir, options, observer)?;
+    if log.log_end() < job.recovery_point {
+        super::inventory::note_shrunk_log(job.log_dir(), &job.partition);
+    }
     log.set_cleaned_to(job.cleaned_to);
     log.set_sole_isr_epoch(job.sole_isr_epoch);
     let description = format!(

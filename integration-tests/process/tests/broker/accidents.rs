@@ -86,6 +86,21 @@ impl Machines {
         }
     }
 
+    /// Stops a broker while it waits for its id.
+    fn start_and_stop_unregistered(&self, id: i32) {
+        let mut rival = ZkClient::connect(self.zookeeper_config.addr(), 10_000).unwrap();
+        wait_until("the id to be free", || rival.create(&format!("/brokers/ids/{id}"), 1) == Ok(0));
+        let connect = self.zookeeper_config.connect_string();
+        let config = BrokerConfig::new(&self.dir.path().join(id.to_string()), id, &connect, &LINES);
+        let mut waiting = config.spawn();
+        wait_until("the broker to wait", || {
+            let _ = rival.call(OpCode::Ping, &[]);
+            waiting.log().contains("waiting for that session to end")
+        });
+        waiting.stop();
+        rival.close();
+    }
+
     /// Ends all brokers at the same moment. Their next starts assume a power cut.
     fn cut_power(&mut self) {
         self.running.values().for_each(|(_, process)| process.signal(Signal::SIGSTOP));
@@ -224,17 +239,19 @@ fn stop_before_the_registration_does_not_hide_a_power_cut() {
     let mut machines = Machines::with_replicas(&[1, 2]);
     machines.cut_power();
     machines.lose_tail(1, 3);
-    let mut rival = ZkClient::connect(machines.zookeeper_config.addr(), 10_000).unwrap();
-    wait_until("the id to be free", || rival.create("/brokers/ids/1", 1) == Ok(0));
-    let connect = machines.zookeeper_config.connect_string();
-    let config = BrokerConfig::new(&machines.dir.path().join("1"), 1, &connect, &LINES);
-    let mut waiting = config.spawn();
-    wait_until("the broker to wait", || {
-        let _ = rival.call(OpCode::Ping, &[]);
-        waiting.log().contains("waiting for that session to end")
-    });
-    waiting.stop();
-    rival.close();
+    machines.start_and_stop_unregistered(1);
+    machines.start(1, &[]);
+    machines.await_wait(1, 2);
+    machines.start(2, &[]);
+    machines.assert_records(&[1, 2], 10);
+}
+
+#[test]
+fn stop_before_the_registration_does_not_hide_a_shortened_log() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.stop(&[2, 1]);
+    machines.lose_tail(1, 3);
+    machines.start_and_stop_unregistered(1);
     machines.start(1, &[]);
     machines.await_wait(1, 2);
     machines.start(2, &[]);

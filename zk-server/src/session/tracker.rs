@@ -30,6 +30,8 @@ pub enum Owner {
 struct TrackedSession {
     timeout_ms: i32,
     closing: bool,
+    /// it got its timeout again without a sign of life, and has shown none since
+    is_extended: bool,
     /// known to this server alone (Java: `LocalSessionTracker`)
     local: bool,
     /// `None` until the first write of the session
@@ -108,6 +110,7 @@ impl SessionTracker {
             TrackedSession {
                 timeout_ms,
                 closing: false,
+                is_extended: false,
                 local: false,
                 owner: None,
                 deadline: bucket,
@@ -117,12 +120,14 @@ impl SessionTracker {
         self.buckets.entry(bucket).or_default().push(id);
     }
 
-    /// Gives each session of the ensemble its whole timeout again.
+    /// Gives each session of the ensemble its whole timeout again, but only once after its last sign of life. So a link that
+    /// fails again and again keeps no dead session.
     pub fn touch_all(&mut self) {
-        let global = self.sessions.iter().filter(|(_, session)| !session.local);
+        let global = self.sessions.iter().filter(|(_, one)| !one.local && !one.is_extended);
         let global: Vec<_> = global.map(|(&id, session)| (id, session.timeout_ms)).collect();
         for (id, timeout_ms) in global {
             self.touch(id, timeout_ms);
+            self.sessions.entry(id).and_modify(|session| session.is_extended = true);
         }
     }
 
@@ -136,6 +141,7 @@ impl SessionTracker {
             return false;
         }
         session.timeout_ms = timeout_ms;
+        session.is_extended = false;
         session.deadline = bucket;
         // A client may come back with a shorter timeout.
         if bucket < session.listed {
@@ -291,6 +297,17 @@ mod tests {
         }
         t.advance_clock(ms * MS);
         expired
+    }
+
+    #[test]
+    fn silent_session_is_extended_only_once() {
+        let mut t = SessionTracker::new(1000, 0);
+        t.track(SessionId(1), 4000);
+        for ms in [3000, 6000] {
+            assert_eq!(run_to(&mut t, ms), []);
+            t.touch_all();
+        }
+        assert_eq!(run_to(&mut t, 20_000), [(8000, 1)]);
     }
 
     #[test]

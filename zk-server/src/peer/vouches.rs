@@ -21,7 +21,8 @@ use crate::mutants::{self, Mutant};
 use super::io::PeerOutput;
 use super::machine::{Peer, Role};
 
-/// The round of a question. Its zxid is the time at which it left, and its epoch is the asker's.
+/// The round of a question. Its epoch is the asker's. Its zxid is the time at which it left, counted from `i64::MIN`: Apache's
+/// servers compare the zxids of votes of any round before they decide.
 const QUESTION: i64 = i64::MIN;
 /// The round of an answer. Its zxid is that of the question, and its epoch is the time up to which it covers reports.
 const ANSWER: i64 = i64::MIN + 1;
@@ -53,7 +54,7 @@ impl Peer {
         let question = Notification {
             state: PeerState::Looking,
             round: QUESTION,
-            zxid: now_us as i64,
+            zxid: i64::MIN.saturating_add_unsigned(now_us),
             peer_epoch: self.current_epoch.0,
             ..self.election.own_notification()
         };
@@ -74,10 +75,9 @@ impl Peer {
         match message.round {
             QUESTION => self.answer_question(from, message, out),
             ANSWER => {
-                let time = |us| u64::try_from(us).ok().filter(|&us| us <= self.now.mono_us);
-                if let (Some(no_later_epoch_us), Some(covers_us)) =
-                    (time(message.zxid), time(message.peer_epoch))
-                {
+                let no_later_epoch_us = message.zxid.abs_diff(i64::MIN);
+                let covers_us = u64::try_from(message.peer_epoch).unwrap_or(0);
+                if no_later_epoch_us.max(covers_us) <= self.now.mono_us {
                     self.record_answer(from, Answer { no_later_epoch_us, covers_us }, out);
                 }
             }
@@ -99,7 +99,7 @@ impl Peer {
         if self.accepted_epoch > Epoch(question.peer_epoch) || !self.has_data() {
             return;
         }
-        let asked_us = u64::try_from(question.zxid).unwrap_or(0);
+        let asked_us = question.zxid.abs_diff(i64::MIN);
         let covers_us = match &self.role {
             Role::Leading(leader) => {
                 let silence_us = leader.learner_silence_us(from, self.now);

@@ -209,7 +209,11 @@ fn find(
     }
     let partition = partition_for(key, count);
     match image.leader_on(kind.topic(), partition, &call.peer.listener) {
-        Some((id, _)) if id == call.broker.id && !call.broker.may_coordinate(kind.topic()) => {
+        Some((id, _))
+            if id == call.broker.id
+                && !call.broker.lease.is_in_doubt()
+                && !call.broker.may_coordinate(kind.topic()) =>
+        {
             no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)
         }
         Some((id, point)) => Coordinator {

@@ -425,7 +425,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
     (api.handle)(call, &mut decoder)
 }
 
-/// Whether the handler of this API finds the lease or the vouches that it needs. A produce waits only for its answer.
+/// Whether the handler of this API finds the lease or the vouches that it needs. A produce waits in its handler.
 fn has_lease_for(broker: &Broker, key: ApiKey) -> bool {
     match key {
         ApiKey::OffsetCommit

@@ -36,6 +36,27 @@ const ACKS_LEADER: i16 = 1;
 const WITH_ABORTABLE: i16 = 11;
 
 pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
+    // A record with acks=1 that is refused after its append is written twice, so it waits before the append too.
+    if request.acks != ACKS_LEADER || !call.broker.lease.is_in_doubt() {
+        return append(call, request);
+    }
+    Handled::barrier(async move {
+        call.broker.lease.wait_until(|| may_lead_all_of(&call, &request)).await;
+        append(call, request)
+    })
+}
+
+/// Whether this broker is sure of those partitions of a request that it leads.
+fn may_lead_all_of(call: &Call, request: &ProduceRequest) -> bool {
+    let (broker, image) = (&call.broker, call.broker.metadata.load());
+    request.topic_data.iter().all(|topic| {
+        let indexes = topic.partition_data.iter().map(|data| data.index);
+        let mut known = indexes.filter_map(|index| image.partition(&topic.name, index));
+        known.all(|one| one.leader != broker.id || broker.may_lead(&topic.name, one))
+    })
+}
+
+fn append(call: Call, request: ProduceRequest) -> Handled {
     call.charge_produce();
     let ProduceRequest { acks, timeout_ms, .. } = request;
     let limit = Duration::from_millis(timeout_ms.max(0) as u64);
@@ -243,7 +264,7 @@ impl Produce {
         }
         // a producer with acks=0 does not send again, so its records are appended all the same
         let broker = &self.call.broker;
-        // While the lease is in doubt only the answer waits. A refusal would leave a gap in the producer's sequence.
+        // While the lease is in doubt, a refusal would leave a gap in the producer's sequence.
         if self.acks != 0
             && !broker.lease.is_in_doubt()
             && !broker.may_acknowledge(topic, data.index)

@@ -174,12 +174,15 @@ fn leader_delays_answers_while_its_lease_is_in_doubt() {
     brokers[1].await_line("The lease of this broker has ended");
     let mut client = brokers[1].connect();
     let write = std::thread::spawn(move || client.call(8, &one_record()).unwrap());
+    // A record with acks=0 needs no lease, and comes from a later connection.
+    let mut later = brokers[1].connect();
+    later.send(8, &ProduceRequest { acks: 0, ..one_record() }).unwrap();
     let segment = dir.path().join("1/logs/t-0/00000000000000000000.log");
-    wait_until("the append", || segment.metadata().unwrap().len() > 0 || write.is_finished());
+    wait_until("the later record", || segment.metadata().unwrap().len() > 0);
     assert!(!write.is_finished());
     brokers[1].to_zookeeper.allow(zookeeper.addr());
     let answer = &write.join().unwrap().responses[0].partition_responses[0];
-    assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, 0));
+    assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, 1));
 }
 
 #[test]

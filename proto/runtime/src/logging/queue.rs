@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Bytes of lines that may wait. Further lines are dropped and counted.
-const MAX_QUEUED_BYTES: usize = 1 << 20;
+const MAX_QUEUED_BYTES: usize = 8 << 20;
 /// The longest time that a caller waits for its line.
 const MAX_WAIT: Duration = Duration::from_millis(20);
 /// After a write that has taken longer, no caller waits until a write is quick again.
@@ -117,7 +117,7 @@ mod tests {
             report.send((numbers.collect::<Vec<_>>(), dropped)).unwrap();
         })
         .unwrap();
-        for number in 0..5000 {
+        for number in 0..20_000 {
             queue.push(Line { text: format!("{number:1000}"), is_for_console: false });
         }
         assert!(queue.lock().bytes < MAX_QUEUED_BYTES + 1000);
@@ -126,6 +126,6 @@ mod tests {
         let (batches, dropped): (Vec<_>, Vec<_>) = reports.try_iter().unzip();
         let (written, dropped) = (batches.concat(), dropped.iter().sum::<u64>());
         assert!(dropped > 0 && written.is_sorted() && written[0] == 0);
-        assert_eq!(written.len() as u64 + dropped, 5000);
+        assert_eq!(written.len() as u64 + dropped, 20_000);
     }
 }

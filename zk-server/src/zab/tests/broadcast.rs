@@ -120,7 +120,8 @@ impl Alone {
             connects_us: 0,
             takeover_timeout_us: u64::MAX,
         };
-        let settings = Settings { reconfig_enabled, ..Settings::DEFAULT };
+        let settings =
+            Settings { reconfig_enabled, failure_detection_ms: 2000, ..Settings::DEFAULT };
         let mut alone = Self {
             leader: Leader::new(settings, start, at(0)),
             db: database(&[z(4, 1)], 9),

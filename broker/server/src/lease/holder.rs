@@ -31,6 +31,8 @@ pub struct Lease {
     informed_epoch: BrokerEpoch,
     /// ends of the vouches for this broker, by the broker that gave them
     vouches: BTreeMap<BrokerId, u64>,
+    /// brokers that have answered without a vouch since the last renewal
+    deniers: BTreeSet<BrokerId>,
     /// ends of this broker's vouches for others
     given: BTreeMap<BrokerId, u64>,
     /// brokers that this one may have succeeded, and that its metadata may still list
@@ -52,6 +54,7 @@ impl Lease {
         };
         let until_ms = sent_ms.saturating_add(self.period_at(sent_ms));
         self.until_ms = self.until_ms.max(Some(until_ms));
+        self.deniers.clear();
     }
 
     fn period_at(&self, now_ms: u64) -> u64 {
@@ -104,9 +107,12 @@ impl Lease {
         }
     }
 
-    /// Whether a renewal may still come, so that requests wait for it. That lasts for one more period after the lease.
+    /// Whether a renewal may still come, so that requests wait for it. That lasts for one more period after the lease,
+    /// unless another broker takes this one for replaced.
     pub fn may_be_renewed(&self, now_ms: u64) -> bool {
-        !self.is_lost() && now_ms < self.valid_until_ms().saturating_add(self.period_ms)
+        !self.is_lost()
+            && self.deniers.is_empty()
+            && now_ms < self.valid_until_ms().saturating_add(self.period_ms)
     }
 
     /// The moment from which this broker asks for vouches, so that it has them when the lease ends.
@@ -121,6 +127,12 @@ impl Lease {
     /// `peer` has listed this broker in its answer to a request of `sent_ms`.
     pub fn on_vouch(&mut self, peer: BrokerId, sent_ms: u64) {
         self.vouches.insert(peer, sent_ms + VOUCH_MS);
+        self.deniers.remove(&peer);
+    }
+
+    /// `peer` has listed other brokers, and not this one.
+    pub fn on_vouch_denied(&mut self, peer: BrokerId) {
+        self.deniers.insert(peer);
     }
 
     /// Notes an ISR that this broker, as leader, is about to ask for in place of the one of `partition_epoch`.
@@ -257,6 +269,10 @@ mod tests {
         lease.on_watcher_lost(1000);
         assert!(lease.may_be_renewed(1500 + SESSION_MS - 1));
         assert!(!lease.may_be_renewed(1500 + SESSION_MS));
+        lease.on_vouch_denied(BrokerId(2));
+        assert!(!lease.may_be_renewed(1600));
+        lease.on_vouch(BrokerId(2), 1600);
+        assert!(lease.may_be_renewed(1600));
         lease.on_registration_lost(BrokerEpoch(7));
         assert!(!lease.may_be_renewed(1600));
     }

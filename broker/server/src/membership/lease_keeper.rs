@@ -177,8 +177,10 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
         let answer = connection.call(&request).await?;
         if answer.brokers.iter().any(|one| one.node_id == broker.id) {
             broker.lease.with(|lease, _| lease.on_vouch(peer, sent_ms));
-            broker.lease.wake_requests();
+        } else if !answer.brokers.is_empty() {
+            broker.lease.with(|lease, _| lease.on_vouch_denied(peer));
         }
+        broker.lease.wake_requests();
         sleep(ASK_INTERVAL).await;
     }
 }

@@ -259,6 +259,20 @@ fn stop_before_the_registration_does_not_hide_a_shortened_log() {
 }
 
 #[test]
+fn older_card_of_the_only_replica_is_reported() {
+    let mut machines = Machines::with_replicas(&[1]);
+    machines.stop(&[1]);
+    copy(&machines.disk(1), &machines.aside());
+    machines.start(1, &[]);
+    machines.write(5);
+    machines.stop(&[1]);
+    replace(&machines.aside(), &machines.disk(1));
+    machines.start(1, &[]);
+    machines.await_line(1, "are an older copy, and have no other replica");
+    machines.assert_records(&[1], 10);
+}
+
+#[test]
 fn new_card_after_a_power_cut_catches_up() {
     let mut machines = Machines::with_replicas(&[1, 2, 3]);
     machines.cut_power();

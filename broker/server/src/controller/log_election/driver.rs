@@ -219,8 +219,8 @@ impl LogElections {
         cases: &[Case],
         is_alone: bool,
     ) -> (BTreeSet<TopicPartition>, Vec<TopicPartition>) {
-        let (mut missing, mut begun) = (BTreeSet::new(), Vec::new());
-        for Case { partition, state, log, .. } in cases {
+        let (mut missing, mut begun, mut older) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for Case { partition, state, log, replicas, .. } in cases {
             let missed_in = match state.reports.of(self.settings.id) {
                 Some(Report::Missing { run }) => run,
                 _ => None,
@@ -239,7 +239,12 @@ impl LogElections {
             let found = match survey.holding(partition, missed_in, end) {
                 Holding::Log(Condition::Whole) | Holding::NeverHad => None,
                 Holding::Log(Condition::Unsynced) => Some(Mark::Unsynced),
-                Holding::Log(Condition::Older) => Some(Mark::Older),
+                Holding::Log(Condition::Older) => {
+                    if replicas.len() == 1 && !survey.may_be_ahead() {
+                        older.push(partition.clone());
+                    }
+                    Some(Mark::Older)
+                }
                 Holding::Missing if !accepts_loss => {
                     missing.insert(partition.clone());
                     Some(Mark::Begun)
@@ -261,6 +266,9 @@ impl LogElections {
                 witnessed_isr.clear();
             }
             self.doubts.entry(partition.clone()).or_insert(Doubt { mark, witnessed_isr, position });
+        }
+        if !older.is_empty() {
+            notices::warn_of_older_only_replicas(&older);
         }
         (missing, begun)
     }

@@ -101,6 +101,14 @@ pub(super) fn warn_of_older_zookeeper(partitions: &[TopicPartition]) {
     history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
 }
 
+pub(super) fn warn_of_older_only_replicas(partitions: &[TopicPartition]) {
+    warn!(
+        "The logs of {} are an older copy, and have no other replica, so later records may be missing. If a newer disk exists, \
+         stop this broker before more is written",
+        to_partitions(partitions)
+    );
+}
+
 pub(super) fn to_partitions(partitions: &[TopicPartition]) -> Partitions {
     let mut names = Partitions::default();
     partitions.iter().for_each(|one| names.add(&one.topic, one.partition));

@@ -135,7 +135,9 @@ fn growth_and_drain_lose_no_record_through_kills() {
     let load = Load::start(&cluster.addrs(), "t", 6);
     cluster.start(2, Kind::Ours);
     cluster.wait_in_sync();
-    let Finished { stdout: advice, stderr, status } = tools.run("doctor");
+    // Without a file the doctor would read those of the servers of other tests.
+    let doctor = format!("doctor --config {}", dir.join("broker1/server.properties").display());
+    let Finished { stdout: advice, stderr, status } = tools.run(&doctor);
     assert!(
         advice.contains("broker 2 has no replicas") && advice.contains(" --balance --execute"),
         "{status}: {advice}{stderr}"

@@ -72,7 +72,7 @@ pub(crate) struct Leases {
     late_us: Option<u64>,
     /// No lease has a shorter timeout. It may be that of a connection that is gone.
     shortest_lease_us: Option<u64>,
-    /// The same, with the connect requests that wait for a lease.
+    /// As `shortest_lease_us`, with the connect requests that wait for a lease.
     shortest_us: Option<u64>,
     /// Learner: no report runs out before this.
     reports_end_us: Option<u64>,

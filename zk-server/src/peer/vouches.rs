@@ -39,7 +39,7 @@ pub(super) struct Vouches {
     answers: BTreeMap<ServerId, Answer>,
     /// When the oldest open question to each voter left. A reply of Apache's does not name its question.
     asked_us: BTreeMap<ServerId, u64>,
-    /// This server has covered the reports of another, and has not told its leader yet.
+    /// Whether this server has covered the reports of another, and has not told its leader yet.
     pub(super) has_covered: bool,
 }
 

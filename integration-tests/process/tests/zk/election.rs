@@ -168,7 +168,13 @@ fn three_elect_and_two_elect_again_at_once() {
     let start = Instant::now();
     one.look(7);
     two.look(7);
-    assert_eq!(one.wait_decision(), (PeerState::Following, 2));
+    // The last vote of the stopped leader may still be on its way. A server would fail to connect, and look again.
+    let mut decision = one.wait_decision();
+    if decision == (PeerState::Following, 3) {
+        one.look(7);
+        decision = one.wait_decision();
+    }
+    assert_eq!(decision, (PeerState::Following, 2));
     assert_eq!(two.wait_decision(), (PeerState::Leading, 2));
     // Without an answer at once there would be one after a minute; a busy machine takes seconds.
     let took = start.elapsed();

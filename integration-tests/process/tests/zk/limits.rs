@@ -294,7 +294,8 @@ fn the_election_port_is_tried_as_often_as_configured() {
 #[test]
 fn a_silent_leader_is_left_after_sync_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::local(dir.path(), 3, 0).line("tickTime=100");
+    let ensemble = Ensemble::local(dir.path(), 3, 0).line("tickTime=100");
+    let mut ensemble = ensemble.line("failureDetectionMs=2000");
     ensemble.own_line(1, "syncLimit=5");
     ensemble.own_line(2, "syncLimit=100000");
     ensemble.own_line(3, "syncLimit=100000");

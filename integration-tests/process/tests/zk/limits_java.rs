@@ -128,6 +128,9 @@ fn stalled_learner_is_dropped_and_returns() {
             mntr.contains("zk_synced_followers\t1\n")
         });
         ensemble.unpause(1);
+        wait_until("the follower to return", || {
+            ensemble.four_letter(3, "mntr").contains("zk_synced_followers\t2\n")
+        });
         assert_eq!(ensemble.wait_serving(), 3);
         ensemble.pause(3);
         wait_until("another leader", || {

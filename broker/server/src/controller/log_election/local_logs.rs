@@ -1,4 +1,4 @@
-//! What the elections know about the logs of their own broker.
+//! Describes the logs of this broker to the elections.
 
 use std::sync::Arc;
 

@@ -149,7 +149,8 @@ fn leader_on_dark_machine_is_replaced_before_sync_limit() {
     }
     let dir = tempfile::tempdir().unwrap();
     let ensemble = Ensemble::on_hosts(dir.path(), 3, 0).unwrap();
-    let mut ensemble = ensemble.line("tickTime=2000").line("syncLimit=300");
+    let ensemble = ensemble.line("tickTime=2000").line("syncLimit=300");
+    let mut ensemble = ensemble.line("failureDetectionMs=2000");
     let leader = ensemble.start_all(&[OURS; 3]);
     ensemble.cut(leader, true);
     wait_until("another member to lead", || {

@@ -157,6 +157,10 @@ impl World {
             server.hangs = (self.now, done_at);
         }
         self.look_at_configs(index, &logged);
+        // The process has ended in a write whose failure the server tolerates.
+        if result.is_ok() && !self.servers[index].disk.powered() {
+            return self.disk_failed(index);
+        }
         if result.is_ok() && !done.is_empty() {
             // Nothing relies on damaged files, which stay until they are replaced.
             let server = &self.servers[index];

@@ -333,7 +333,7 @@ impl Peer {
         touched.extend(has_covered.then_some(TOUCH_ALL));
         let mut effects = std::mem::take(&mut self.spare);
         learner.answer_ping(ping.unwrap_or(learner.applied()), touched, &mut effects);
-        learner.renew(observer, is_urgent, &mut effects);
+        learner.renew(observer, is_urgent, self.now, &mut effects);
         self.queue_effects(effects);
     }
 

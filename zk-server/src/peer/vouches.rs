@@ -3,8 +3,8 @@
 //! A server whose renewal is late asks the voters on the election port, where no data waits. An answer makes two statements:
 //!
 //! - The voter has accepted no later epoch. If a quorum says so, no later leader existed when the question left.
-//! - It *covers* the asker's reports up to some time. The leader covers them up to the last moment at which it has heard the
-//!   asker. Another voter covers them only if it does not hear the leader either. A leader that a quorum does not hear can
+//! - It *covers* the asker's reports up to some time. The leader covers those that have reached it.
+//!   Another voter covers them only if it does not hear the leader either. A leader that a quorum does not hear can
 //!   end no session, and each of those voters has it renew all sessions when it returns.
 //!
 //! A question is a vote of a round below all real ones. Apache's servers count no such vote, and reply with their own. That
@@ -101,10 +101,7 @@ impl Peer {
         }
         let asked_us = question.zxid.abs_diff(i64::MIN);
         let covers_us = match &self.role {
-            Role::Leading(leader) => {
-                let silence_us = leader.learner_silence_us(from, self.now);
-                silence_us.map_or(0, |us| asked_us.saturating_sub(us))
-            }
+            Role::Leading(leader) => leader.reported_us(from).unwrap_or(0).min(asked_us),
             Role::Learning(learner)
                 if learner.leader_silence_us(self.now) == 0
                     && !mutants::is_active(Mutant::CoverWhileHearingLeader) =>

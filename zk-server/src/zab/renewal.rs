@@ -40,12 +40,12 @@ pub(super) fn answer(age_us: u64, all_keep_leases: bool) -> QuorumPacket {
     QuorumPacket { zxid: i64::try_from(age_us).unwrap_or(i64::MAX), ..answer.packet() }
 }
 
-/// The age in an answer, or `None` if the leader keeps no lease: it returns the request's zxid, -1.
+/// The age in an answer, or `None` if the leader keeps no lease: it returns the request's zxid, which is negative.
 pub(super) fn age_us(answer: &QuorumPacket) -> Option<u64> {
     u64::try_from(answer.zxid).ok()
 }
 
-/// The zxid of a leader's ping that leaves at that time. It is below -1, because learners also report unasked, with a zxid
+/// The zxid of a leader's ping, or of a learner's renewal, that leaves at that time. It is below -1, because learners also report unasked, with a zxid
 /// of their history.
 pub(super) fn ping_zxid(sent_us: u64) -> Zxid {
     Zxid((-2i64).saturating_sub_unsigned(sent_us))

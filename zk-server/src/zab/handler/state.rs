@@ -53,6 +53,8 @@ pub(in crate::zab) struct Handler {
     pub acks: AckCheck,
     /// leader: the last round of pings that it has answered
     pub answered_us: u64,
+    /// leader: when its last renewal left, on its own clock. All its earlier reports have arrived.
+    pub reported_us: u64,
     /// it renews a lease, and so do all its observers
     pub keeps_lease: bool,
     /// leader: it is a follower that leaves a dark leader before `syncLimit`
@@ -88,6 +90,7 @@ impl Handler {
             fingerprint: None,
             acks: AckCheck::default(),
             answered_us: 0,
+            reported_us: 0,
             keeps_lease: false,
             leaves_early: false,
             silence: Silence::default(),

@@ -20,7 +20,7 @@ use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::quorum::View;
 use crate::zab::handler::{self, Handler, send};
 use crate::zab::io::Effect;
-use crate::zab::renewal::RENEWAL_SESSION;
+use crate::zab::renewal::{RENEWAL_SESSION, ping_sent_us};
 use crate::zab::silence::Due;
 
 impl Leader {
@@ -101,6 +101,7 @@ impl Leader {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
                 let session = SessionId(ask.session);
                 if session == RENEWAL_SESSION {
+                    learner.reported_us = ping_sent_us(Zxid(packet.zxid)).unwrap_or(0);
                     self.on_renewal(link, ask, now, out);
                     return Ok(());
                 }

@@ -233,11 +233,11 @@ impl Leader {
         }
     }
 
-    /// Returns the time since that server's last bytes, if it serves as a learner of this leader.
-    pub fn learner_silence_us(&self, server: ServerId, now: Now) -> Option<u64> {
+    /// Returns the time on that learner's clock up to which its reports have arrived.
+    pub fn reported_us(&self, server: ServerId) -> Option<u64> {
         let mut learners = self.learners.values();
         let learner = learners.find(|l| l.server == Some(server) && l.stage == Stage::Active)?;
-        Some(now.mono_us.saturating_sub(learner.silence.since_us()))
+        Some(learner.reported_us)
     }
 
     /// The connection is closed or broken. No answer to an `Effect::Close` is needed.

@@ -13,13 +13,20 @@ use super::{Learner, Phase};
 
 impl Learner {
     /// Asks the leader to confirm the report that was just sent. `observer` gets the answer too.
-    pub fn renew(&mut self, observer: Option<LinkId>, is_urgent: bool, out: &mut Vec<Effect>) {
+    pub fn renew(
+        &mut self,
+        observer: Option<LinkId>,
+        is_urgent: bool,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         if self.phase == Phase::Serving {
             self.renewals.push_back(observer);
             // Java's observer master passes the renewal on as if it were its own.
             let all_keep_leases = matches!(self.source(), Source::Leader(_))
                 && self.observers.as_ref().is_none_or(|o| o.all_keep_leases());
-            self.send(renewal::request(is_urgent, all_keep_leases), out);
+            let request = renewal::request(is_urgent, all_keep_leases);
+            self.send(QuorumPacket { zxid: renewal::ping_zxid(now.mono_us).0, ..request }, out);
         }
     }
 

@@ -205,13 +205,13 @@ fn answers_to_sync_go_to_their_senders() {
 #[test]
 fn observer_gets_the_leaders_answer_to_its_renewal() {
     let mut master = Master::with_observers();
-    master.learner.renew(None, false, &mut master.out);
+    master.learner.renew(None, false, at(0), &mut master.out);
     master.gets(OBSERVERS[1], renewal::request(true, true));
     let Some(Effect::Renew { observer, is_urgent }) = master.out.pop() else {
         panic!("{:?}", master.out);
     };
     assert!(is_urgent);
-    master.learner.renew(Some(observer), true, &mut master.out);
+    master.learner.renew(Some(observer), true, at(0), &mut master.out);
     master.gets(UP, renewal::answer(5, true));
     master.gets(UP, renewal::answer(7, true));
     assert_eq!(master.sent(OBSERVERS[0]), []);
@@ -222,7 +222,7 @@ fn observer_gets_the_leaders_answer_to_its_renewal() {
 fn observer_does_not_vouch_for_the_leases_of_its_master() {
     for (masters, is_direct) in [(vec![], true), (vec![ServerId(2)], false)] {
         let mut observer = Master::serving(4, masters);
-        observer.learner.renew(None, false, &mut observer.out);
+        observer.learner.renew(None, false, at(0), &mut observer.out);
         let Some(Effect::Send { packet, .. }) = observer.out.pop() else {
             panic!("{:?}", observer.out);
         };

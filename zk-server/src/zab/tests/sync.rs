@@ -215,7 +215,7 @@ impl Alone {
         alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
         alone.done(EpochFile::Current);
         alone.gets(QuorumPacket::new(UpToDate, -1));
-        alone.learner.renew(None, false, &mut alone.out);
+        alone.learner.renew(None, false, at(0), &mut alone.out);
         alone.gets(answer);
         alone
     }

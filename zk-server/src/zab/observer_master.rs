@@ -154,12 +154,22 @@ impl ObserverMaster {
             zxid.epoch() == self.epoch && !zxid.begins_epoch() && zxid > db.last_zxid()
         };
         let waiting = self.observers.iter().filter_map(|(&link, o)| match o.stage {
-            Stage::Elected { zxid } if !ahead(zxid) => Some((link, zxid)),
+            Stage::Elected { zxid } if !ahead(zxid) || o.caught_up >= 2 => Some((link, zxid)),
             _ => None,
         });
         for (link, zxid) in waiting.collect::<Vec<_>>() {
             let begun = self.observers.begin_sync(link, zxid, db, now, out);
             self.finish_sync(link, begun, start, out);
+        }
+    }
+
+    /// The leader has answered all renewals. When that happens again, this server has all that was committed before now. An
+    /// observer that is still ahead then has a history that the ensemble has lost.
+    pub(super) fn on_caught_up(&mut self) {
+        for observer in self.observers.values_mut() {
+            if matches!(observer.stage, Stage::Elected { .. }) {
+                observer.caught_up = observer.caught_up.saturating_add(1);
+            }
         }
     }
 

@@ -51,6 +51,8 @@ pub(in crate::zab) struct Handler {
     /// the end of its history, from ACKEPOCH until its synchronization begins
     pub fingerprint: Option<Fingerprint>,
     pub acks: AckCheck,
+    /// observer master: how often all its renewals were answered while this observer waited for its history
+    pub caught_up: u8,
     /// leader: the last round of pings that it has answered
     pub answered_us: u64,
     /// leader: when its last renewal left, on its own clock. All its earlier reports have arrived.
@@ -89,6 +91,7 @@ impl Handler {
             sync: None,
             fingerprint: None,
             acks: AckCheck::default(),
+            caught_up: 0,
             answered_us: 0,
             reported_us: 0,
             keeps_lease: false,

@@ -40,6 +40,9 @@ impl Learner {
             return;
         };
         self.all_keep_leases = all_keep_leases;
+        if let (true, Some(observers)) = (self.renewals.is_empty(), &mut self.observers) {
+            observers.on_caught_up();
+        }
         out.push(Effect::Renewed { age_us: renewal::age_us(&answer).unwrap_or(0) });
         if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
             observers.send(link, answer, out);

@@ -204,6 +204,11 @@ impl World {
         let (Some(client), true) = (self.client_at(conn), answer.confirms()) else {
             return;
         };
+        // A committed record is acknowledged in any case, and `AcknowledgedIsCommitted` judges that.
+        let has_acks_one = !self.clients[client].sent_with_acks_one().is_empty();
+        if matches!(answer, Answer::Produced(_)) && !has_acks_one {
+            return;
+        }
         let partition = self.clients[client].partition.clone();
         self.see(&Seen::Serves {
             broker: self.conns[&conn].server,

@@ -134,6 +134,8 @@ pub enum Input {
     TicketChecked { conn: ConnId, xid: i32, result: Box<Result<ServerStep, KerberosError>> },
     /// Whole frames, each with its 4-byte length, as one socket read brought them.
     Frames { conn: ConnId, frames: Bytes },
+    /// The client has sent requests that wait for their turn. Its session lives meanwhile.
+    Waiting { conn: ConnId },
     /// The bytes that the connection was choked for have left.
     Drained { conn: ConnId },
     /// The socket is gone. The session lives on until it expires.

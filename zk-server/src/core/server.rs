@@ -253,6 +253,7 @@ impl Server {
                     self.remove_connection(slot, false);
                 }
             }
+            Input::Waiting { conn } => self.on_waiting(conn),
             Input::Drained { conn } => self.on_drained(conn, out),
             Input::Logged { zxid } => {
                 if self.mode == Mode::Standalone {
@@ -328,6 +329,14 @@ impl Server {
     /// None of these is left out: there is one for each write at most, and for each ephemeral.
     pub(crate) fn push_audit_event(&mut self, event: Event) {
         self.events.push(event);
+    }
+
+    /// Keeps the session alive whose requests the server has no time for yet.
+    fn on_waiting(&mut self, conn: ConnId) {
+        let conn = self.by_id.get(&conn).and_then(|&slot| self.conns.get(slot));
+        if let Some(conn) = conn.filter(|conn| matches!(conn.phase, Phase::Open) && !conn.ending) {
+            self.touch_session(conn.session, conn.timeout_ms);
+        }
     }
 
     fn handle_frames(&mut self, conn: ConnId, frames: &Bytes, out: &mut Vec<Output>) {

@@ -21,11 +21,14 @@ use super::Net;
 use super::frames::{FrameBuffer, LenError};
 use super::outbox::Conn;
 use super::sniff::{SniffedProtocol, detect_protocol};
+use crate::threads::deferred_flush;
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
 /// First bytes of a connection, by which its kind is known.
 const SNIFFED_BYTES: usize = 8;
+/// A ping with its length. It never waits for a turn.
+const PING_BYTES: usize = 12;
 /// Time after which a connection whose client reads no replies is closed, if its session is over (Java closes it at once) or
 /// memory is short.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -225,44 +228,62 @@ async fn serve_frames(
         if conn.take_drained() {
             // The next replies may be as long: other tasks get their turn first.
             tokio::task::yield_now().await;
-            net.core.on_drained(conn.id);
-            continue;
-        }
-        if pending && todo.read {
-            pending = false;
-            let (frames, error) = buffer.split_frames(net.limits.jute_max_buffer);
-            if deliver_frames(conn, frames, error, net)
-                || !conn.track_partial_frame(buffer.partial_frame().len())
-            {
-                return;
+            match must_wait(net) {
+                true => Box::pin(run_in_turn(conn, net, || net.core.on_drained(conn.id))).await,
+                false => net.core.on_drained(conn.id),
             }
             continue;
         }
         let unfinished = buffer.has_partial_frame();
         let mut cut = (None, None);
-        let mut take =
-            |bytes: &[u8]| cut = buffer.push_and_split(bytes, net.limits.jute_max_buffer);
-        tokio::select! {
-            biased;
-            received = read_some(conn, read, &mut take), if todo.read => match received {
-                Ok(true) => {
-                    let (frames, error) = cut;
-                    let counts = unfinished || buffer.has_partial_frame();
-                    if deliver_frames(conn, frames, error, net)
-                        || counts && !conn.track_partial_frame(buffer.partial_frame().len())
-                    {
+        if pending && todo.read {
+            pending = false;
+            cut = buffer.split_frames(net.limits.jute_max_buffer);
+        } else {
+            let mut take =
+                |bytes: &[u8]| cut = buffer.push_and_split(bytes, net.limits.jute_max_buffer);
+            tokio::select! {
+                biased;
+                received = read_some(conn, read, &mut take), if todo.read => {
+                    if !received.unwrap_or(false) {
+                        net.counters.dropped.add(1);
                         return;
                     }
                 }
-                Ok(false) | Err(_) => {
-                    net.counters.dropped.add(1);
-                    return;
-                }
-            },
-            () = resume_writing(conn), if todo.write => {}
-            () = conn.wake.notified() => {}
+                () = resume_writing(conn), if todo.write => continue,
+                () = conn.wake.notified() => continue,
+            }
+        }
+        match cut.0.take() {
+            Some(frames) if frames.len() > PING_BYTES && must_wait(net) => {
+                let deliver = move || net.core.handle_frames(conn.id, frames);
+                Box::pin(run_in_turn(conn, net, deliver)).await;
+            }
+            Some(frames) => net.core.handle_frames(conn.id, frames),
+            None => {}
+        }
+        if let Some(error) = cut.1 {
+            return report_len_error(conn, error, net);
+        }
+        let counts = unfinished || buffer.has_partial_frame();
+        if counts && !conn.track_partial_frame(buffer.partial_frame().len()) {
+            return;
         }
     }
+}
+
+/// Whether the server is so busy that clients take turns.
+fn must_wait(net: &Net) -> bool {
+    net.turns.has_queue() || net.core.is_timer_late()
+}
+
+async fn run_in_turn(conn: &Conn, net: &Net, work: impl FnOnce()) {
+    let work = || {
+        // This thread does not go to sleep between turns, so it sends now what it has left for then.
+        deferred_flush::flush();
+        work();
+    };
+    net.turns.run(|| net.core.on_waiting(conn.id), work).await;
 }
 
 /// Writes what waits once the socket takes bytes again. On the heap, since few connections ever wait for that.
@@ -271,23 +292,6 @@ async fn resume_writing(conn: &Conn) {
         Ok(_) => conn.flush_more(),
         Err(_) => conn.on_stalled(),
     }
-}
-
-/// Gives frames to the core; true when the connection must end.
-fn deliver_frames(
-    conn: &Arc<Conn>,
-    frames: Option<Bytes>,
-    error: Option<LenError>,
-    net: &Arc<Net>,
-) -> bool {
-    if let Some(frames) = frames {
-        net.core.handle_frames(conn.id, frames);
-    }
-    if let Some(error) = error {
-        report_len_error(conn, error, net);
-        return true;
-    }
-    false
 }
 
 fn report_len_error(conn: &Conn, error: LenError, net: &Net) {

@@ -6,6 +6,7 @@
 //! | [`listener`] | binds, accepts | `NIOServerCnxnFactory` |
 //! | [`admission`] | how many may come in | `maxClientCnxns`, `maxCnxns` |
 //! | [`connection`], [`outbox`], `frames` | one connection | `NIOServerCnxn` |
+//! | [`turns`] | clients that wait while the server is busy | |
 //! | `sniff` | the protocol of a client, by the first bytes | `checkFourLetterWord` |
 //! | [`secure`] | clients with TLS | `NettyServerCnxnFactory` |
 //! | [`quorum`] | links between leader and learners | `LearnerHandler`, `Learner` |
@@ -47,6 +48,7 @@ pub mod quorum;
 pub mod secure;
 pub mod snapshot_rate_limit;
 mod sniff;
+pub mod turns;
 
 /// State that all connections and the operators' interfaces share.
 #[derive(Debug)]
@@ -58,6 +60,7 @@ pub struct Net {
     pub initial_config: String,
     pub limits: Limits,
     pub admission: Arc<admission::Admission>,
+    pub turns: turns::Turns,
     pub counters: NetCounters,
     pub bound: ClientPortBound,
     /// `secureClientPort` as it is bound

@@ -230,6 +230,17 @@ impl Core {
         self.finish(after);
     }
 
+    /// The requests of a connection wait for their turn.
+    pub fn on_waiting(&self, conn: ConnId) {
+        self.feed_input(Input::Waiting { conn });
+    }
+
+    /// Whether other work keeps the runtime from the timer, and so from the other servers.
+    pub fn is_timer_late(&self) -> bool {
+        const LATE_US: u64 = 50_000;
+        self.clock.mono_us() > self.armed_us.load(Ordering::Relaxed) + LATE_US
+    }
+
     /// Few bytes wait to be written to a connection that the core had choked.
     pub fn on_drained(&self, conn: ConnId) {
         self.feed_input(Input::Drained { conn });

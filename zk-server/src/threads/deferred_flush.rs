@@ -62,7 +62,8 @@ pub(crate) fn flush_and_block<T>(work: impl FnOnce() -> T) -> T {
     tokio::task::block_in_place(work)
 }
 
-fn flush() {
+/// Sends all that was left.
+pub(crate) fn flush() {
     let (log, mut links) = DEFERRED.with_borrow_mut(|deferred| {
         deferred.inputs = 0;
         (deferred.log.take(), std::mem::take(&mut deferred.links))

@@ -27,6 +27,7 @@ use crate::core::io::Input;
 use crate::ids::ServerId;
 use crate::net::admission::Admission;
 use crate::net::secure::{PortProtocols, Secure};
+use crate::net::turns::Turns;
 use crate::net::{ClientPortBound, Net, NetCounters, WrongPort, listener, snapshot_rate_limit};
 use crate::store::FolderLock;
 
@@ -119,6 +120,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         open_files,
         descriptors,
         trace_mask: std::sync::atomic::AtomicI64::new(DEFAULT_TRACE_MASK),
+        turns: Turns::default(),
         wrong_port: WrongPort::default(),
         refused_words: four_letter::RefusedWords::default(),
         intake,

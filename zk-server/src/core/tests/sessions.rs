@@ -57,6 +57,18 @@ fn no_session_expires_because_the_server_stalled() {
 }
 
 #[test]
+fn session_lives_while_its_requests_wait_for_their_turn() {
+    let mut w = World::new();
+    let (waiting, _silent) = (w.client(), w.client());
+    for _ in 0..5 {
+        w.pass(4000);
+        w.input(Input::Waiting { conn: waiting.conn });
+    }
+    assert_eq!(w.server.session_count(), 1);
+    assert!(!w.closed.contains(&waiting.conn));
+}
+
+#[test]
 fn old_clients_and_early_requests() {
     let mut w = World::new();
     w.auto_sync = false;

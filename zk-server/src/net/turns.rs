@@ -1,0 +1,81 @@
+//! Turns for clients that keep the server busy. The runtime runs its tasks in the order in which their sockets became ready.
+//! So a thousand large reads would hold up the timer and the other servers for as long as all of them take. While the timer
+//! is late, clients wait in this queue instead, and the runtime does its other work between each two of them.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+
+/// Interval at which a client that waits counts as alive. It is shorter than any sensible session.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The clients that wait for their turn, in the order of their arrival.
+#[derive(Debug, Default)]
+pub struct Turns {
+    queue: Mutex<()>,
+    waiting: AtomicUsize,
+}
+
+/// Counts a client as waiting until it is dropped.
+struct Ticket<'a>(&'a AtomicUsize);
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Turns {
+    /// Whether a client waits. A client that comes later must not overtake it.
+    pub(super) fn has_queue(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    /// Does `work` after the work of all earlier clients, and calls `keep_alive` at intervals until then.
+    pub(super) async fn run(&self, keep_alive: impl Fn(), work: impl FnOnce()) {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let _ticket = Ticket(&self.waiting);
+        let mut next_in_line = std::pin::pin!(self.queue.lock());
+        let _turn = loop {
+            keep_alive();
+            if let Ok(turn) = tokio::time::timeout(KEEP_ALIVE_INTERVAL, &mut next_in_line).await {
+                break turn;
+            }
+        };
+        tokio::task::yield_now().await;
+        work();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tokio::io::AsyncReadExt;
+    use tokio::net::UnixStream;
+
+    use super::*;
+
+    /// Each client's work sends a byte to another server's task, which must read it before much further work is done.
+    #[tokio::test]
+    async fn other_sockets_are_served_between_the_turns() {
+        const CLIENTS: usize = 50;
+        let (sender, receiver) = std::os::unix::net::UnixStream::pair().unwrap();
+        receiver.set_nonblocking(true).unwrap();
+        let mut receiver = UnixStream::from_std(receiver).unwrap();
+        let (turns, sender) = (Arc::new(Turns::default()), Arc::new(sender));
+        for client in 0..CLIENTS {
+            let (turns, sender) = (turns.clone(), sender.clone());
+            let work = move || std::io::Write::write_all(&mut &*sender, &[client as u8]).unwrap();
+            tokio::spawn(async move { turns.run(|| {}, work).await });
+        }
+        let mut order = Vec::new();
+        while order.len() < CLIENTS {
+            let count = receiver.read_buf(&mut order).await.unwrap();
+            assert!(count <= 2, "{count} clients had their turns in a row");
+        }
+        assert!(order.is_sorted(), "{order:?}");
+        assert!(!turns.has_queue());
+    }
+}

@@ -52,6 +52,8 @@ pub enum Mutant {
     ReplaceWithoutChallenge,
     /// a broker acknowledges and coordinates after its lease has ended
     ServeWithoutLease,
+    /// a broker refuses requests as soon as its lease has ended, though a renewal is on its way
+    RefuseWhileInDoubt,
     /// a broker that has registered again leads its former partitions before it is sent their state
     ResumeBeforeLeaderAndIsr,
     /// a broker takes over from one that its vouch still covers

@@ -111,6 +111,7 @@ impl Lease {
     /// unless another broker takes this one for replaced.
     pub fn may_be_renewed(&self, now_ms: u64) -> bool {
         !self.is_lost()
+            && !mutants::is_active(Mutant::RefuseWhileInDoubt)
             && self.deniers.is_empty()
             && now_ms < self.valid_until_ms().saturating_add(self.period_ms)
     }

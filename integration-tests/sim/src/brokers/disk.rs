@@ -15,7 +15,6 @@ use broker_storage::shard::{DirFacts, Inventory, LogDirs, Partition, SimShard};
 use proto::records::Batches;
 
 use super::facts::Entry;
-use super::plan::MS;
 use super::world::{Event, World, id_of};
 
 pub(super) const META: &str = "meta.properties";
@@ -324,7 +323,6 @@ impl World {
 
     /// Producers wait for these, and the power may fail meanwhile.
     pub(super) fn begin_syncs(&mut self, node: usize) {
-        const TAKES: u64 = 5 * MS;
         if !self.plan.syncs_first() {
             return;
         }
@@ -334,7 +332,8 @@ impl World {
         let life = process.life;
         for (partition, job) in process.shard.take_flushes() {
             let synced = Event::Synced { node, life, partition, job };
-            self.schedule(self.now + TAKES, synced);
+            let at = self.end_of_sync(node);
+            self.schedule(at, synced);
         }
     }
 

@@ -106,6 +106,12 @@ pub enum Seen<'a> {
         broker: usize,
         silent_for: u64,
     },
+    /// a leader or a coordinator gets a request in a run with slow machines
+    AskedOnSlowMachines {
+        broker: usize,
+        partition: &'a TopicPartition,
+        is_refused: bool,
+    },
     /// a full disk is the only fault, and a producer has had no acknowledgement for this time
     ProducesBesideFullDisk {
         full: usize,

@@ -14,6 +14,7 @@ use proto_runtime::process::pause::pause;
 use tokio::sync::{Notify, watch};
 
 use super::asks::Ask;
+use super::facts::Seen;
 use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
 use super::session::{Member, Output};
@@ -154,6 +155,20 @@ impl World {
     pub(super) fn may_be_renewed(&self, node: usize) -> bool {
         let process = self.nodes[node].process.as_ref();
         process.is_some_and(|process| process.lease.machine.borrow().may_be_renewed(self.now / MS))
+    }
+
+    /// Checks on slow machines that a request without a lease would wait for it. A simulated client asks again instead.
+    pub(super) fn judge_lease(&mut self, node: usize, partition: &TopicPartition, has_lease: bool) {
+        if self.plan.hardware.is_none() {
+            return;
+        }
+        let waits = !has_lease && self.may_be_renewed(node);
+        if waits {
+            self.coverage.happened("request waited for a lease");
+        }
+        let is_stopping = self.at(node).is_none_or(|process| process.is_stopping);
+        let is_refused = !has_lease && !waits && !is_stopping;
+        self.see(&Seen::AskedOnSlowMachines { broker: node, partition, is_refused });
     }
 
     fn is_lease_lost(&self, node: usize) -> bool {

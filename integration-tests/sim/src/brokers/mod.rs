@@ -10,6 +10,7 @@
 //! | `plan`, `limits`, `faults` | what a seed makes of a run; what happens to it |
 //! | `world` | one queue of events, one source of chance |
 //! | `net`, `packets` | connections between all parts; lost and rejected packets |
+//! | `slow` | slow syncs and narrow links |
 //! | `zookeeper` | a real server without files, and what is written in it |
 //! | `session`, `task`, `local_logs` | the broker's part in the cluster, as one task; the logs as that task sees them |
 //! | `lease`, `watchers` | its own lease; its watch on the leases of others |
@@ -57,6 +58,7 @@ mod retention;
 pub mod scenarios;
 mod session;
 mod shares;
+pub mod slow;
 mod space;
 mod subscribers;
 mod task;

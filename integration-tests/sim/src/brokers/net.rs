@@ -229,7 +229,9 @@ impl World {
         let Some((one, other)) = self.conns.get(&conn).map(|c| (c.end(false), c.server)) else {
             return;
         };
-        let at = self.now + self.delay() + self.retransmission_delay(one, other);
+        let (from, to) = if to_server { (one, other) } else { (other, one) };
+        let queued = self.link_delay(from, to, &message);
+        let at = self.now + queued + self.delay() + self.retransmission_delay(one, other);
         let Some(known) = self.conns.get_mut(&conn) else {
             return;
         };

@@ -9,6 +9,7 @@ use proto::java::properties::Properties;
 use super::accident_plan::{Accident, Habit};
 use super::faults::{Fault, Kind, Planned};
 use super::limits::Limits;
+use super::slow::Hardware;
 
 /// Times of the simulator are microseconds.
 pub const MS: u64 = 1000;
@@ -28,6 +29,12 @@ const ACCIDENT_PERCENT: usize = 25;
 
 /// Selects those seeds. It spares the seeds that have failed without accidents.
 const ACCIDENT_SALT: u64 = 0xACC0A1;
+
+/// Share of the other seeds that have slow machines, in percent.
+const SLOW_PERCENT: usize = 12;
+
+/// Selects those seeds. It spares the seeds that have failed on quick machines.
+const SLOW_SALT: u64 = 0x510D;
 
 /// The session timeout of a broker whose configuration names none.
 static DEFAULT_SESSION_MS: LazyLock<u64> = LazyLock::new(|| {
@@ -64,6 +71,8 @@ pub struct Plan {
     pub retention_ms: Option<u64>,
     /// a message between two machines takes up to this
     pub delay: u64,
+    /// `None`: disks and links are quick
+    pub hardware: Option<Hardware>,
     pub producers: usize,
     /// between two requests of a producer
     pub pause: u64,
@@ -110,6 +119,7 @@ impl Plan {
             recovery_timeout_ms: 300_000,
             retention_ms: None,
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
+            hardware: None,
             producers: 3,
             pause: *rng.pick(&[60 * MS, 120 * MS]),
             members: 2,
@@ -163,6 +173,24 @@ impl Plan {
         }
     }
 
+    /// Gives the run slow syncs and narrow links, and the default timeouts. Its only faults end processes and move leaders.
+    pub fn with_slow_hardware(self) -> Self {
+        let mut rng = Rng::new(self.seed ^ 0x510E);
+        let mut plan = Self {
+            hardware: Some(Hardware::draw(&mut rng)),
+            lease_ms: 0,
+            max_lag_ms: 30_000,
+            ..self.with_default_session()
+        };
+        let mut at = 4 * SECOND;
+        while at < plan.heal_at {
+            let kind = *rng.pick(&[Kind::Kill, Kind::KillController, Kind::Stop, Kind::Balance]);
+            plan.add(at, kind, &mut rng);
+            at += 2 * SECOND + rng.next_u64() % (8 * SECOND);
+        }
+        plan
+    }
+
     /// Records expire during the run. Consumers of transactions could not tell what they have missed.
     pub fn with_retention(self) -> Self {
         Self { retention_ms: Some(2000), transactional: 0, ..self }
@@ -198,12 +226,15 @@ impl Plan {
         self.flushes && self.seed % 4 != 0
     }
 
-    /// With faults of all kinds, or with accidents.
+    /// With faults of all kinds, with accidents, or with slow machines.
     pub fn random(seed: u64) -> Self {
         if Rng::new(seed ^ ACCIDENT_SALT).chance(ACCIDENT_PERCENT) {
             return Self::with_accidents(seed);
         }
         let mut plan = Self::calm(seed);
+        if Rng::new(seed ^ SLOW_SALT).chance(SLOW_PERCENT) {
+            return plan.with_slow_hardware();
+        }
         let mut rng = Rng::new(seed ^ 0xFA17);
         plan = match rng.below(20) {
             0..4 => plan.with_default_session(),

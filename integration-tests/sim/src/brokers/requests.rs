@@ -18,6 +18,11 @@ impl World {
     pub(super) fn serve(&mut self, node: usize, asker: Asker, ask: Ask) {
         let now_ms = self.now / MS;
         let coordinated = ask.coordinator().map(|topic| TopicPartition::new(topic, 0));
+        if let Ask::Produce { partition, .. } = &ask {
+            self.judge_lease(node, partition, self.may_acknowledge(node, partition));
+        } else if let Some(partition) = &coordinated {
+            self.judge_lease(node, partition, self.may_coordinate(node, partition));
+        }
         if coordinated.is_some_and(|partition| !self.may_coordinate(node, &partition)) {
             self.coverage.happened("request refused without a lease");
             return self.answer(asker.0, asker.1, Answer::NotCoordinator);

@@ -173,6 +173,11 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "syncs are slow and links are narrow, while brokers end",
+        issues: &["slow-machines"],
+        prepare: |plan, _| *plan = plan.clone().with_slow_hardware(),
+    },
+    Scenario {
         name: "one disk of three is full",
         issues: &["full-disk"],
         prepare: |plan, rng| {

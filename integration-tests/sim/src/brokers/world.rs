@@ -27,6 +27,7 @@ use super::operator::operator;
 use super::packets::Loss;
 use super::plan::{MS, Plan, SECOND};
 use super::session::{Input, Output, Shared};
+use super::slow::Backlog;
 use super::space::Space;
 use super::task::Task;
 use super::zookeeper::{Link, MORNING_MS, ZooKeeper};
@@ -257,6 +258,7 @@ pub struct World {
     pub(super) disturbed_at: u64,
     /// times that messages take longer
     pub(super) slowness: u64,
+    pub(super) backlog_of_hardware: Backlog,
     pub(super) is_healing: bool,
     /// the committed records of each partition of the clients' topic when the faults ended
     pub(super) backlog: Vec<i64>,
@@ -330,6 +332,7 @@ impl World {
             loss: Loss::default(),
             disturbed_at: 0,
             slowness: 1,
+            backlog_of_hardware: Backlog::default(),
             is_healing: false,
             backlog: Vec::new(),
             next_leader_dies: None,
@@ -384,6 +387,7 @@ impl World {
             self.fail("TimePasses", format!("{event:?} comes again without a pause"));
         }
         self.now = self.now.max(at);
+        self.zookeeper.sync_takes = self.slow_hardware().map_or(0, |slow| slow.zookeeper_sync);
         self.fingerprint.number(self.now);
         self.handle(event);
         true

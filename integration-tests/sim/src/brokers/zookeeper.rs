@@ -1,7 +1,7 @@
-//! ZooKeeper as the brokers see it: the core of a real zk-server, whose log is always synced at once, since brokers are to
-//! be tested here and not ZooKeeper. What is written is read from its transactions.
+//! ZooKeeper as the brokers see it: the core of a real zk-server, whose log is synced at once unless the machines are
+//! slow. What is written is read from its transactions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 
 use broker_common::zk::paths;
@@ -11,7 +11,7 @@ use proto::zk::client::{Event, Session, SessionState};
 use proto_client::zk_client::ByHand;
 use zk_server::core::io::{Input, Output};
 use zk_server::core::{Server, Settings};
-use zk_server::ids::{ConnId, Now};
+use zk_server::ids::{ConnId, Now, Zxid};
 use zk_server::image::{Image, ImageSink};
 use zk_server::tree::txn::{Body, Record};
 use zk_server::tree::{Database, EphemeralTypes};
@@ -54,6 +54,9 @@ pub(super) struct ZooKeeper {
     server: Server,
     /// the connections that it reads
     open: BTreeSet<u64>,
+    pub(super) sync_takes: u64,
+    /// the transactions that wait for a slow sync, each with the end of its sync
+    unsynced: VecDeque<(u64, Zxid, Vec<Change>)>,
 }
 
 fn at(now: u64) -> Now {
@@ -73,7 +76,12 @@ impl ZooKeeper {
             digest_enabled: false,
             ..Settings::default()
         };
-        Self { server: Server::new(settings, database, at(now)), open: BTreeSet::new() }
+        Self {
+            server: Server::new(settings, database, at(now)),
+            open: BTreeSet::new(),
+            sync_takes: 0,
+            unsynced: VecDeque::new(),
+        }
     }
 
     pub(super) fn image(&self) -> Image {
@@ -98,7 +106,8 @@ impl ZooKeeper {
 
     /// When it wants to be woken. With any input it does what is due, too: sessions end, and others hear of it.
     pub(super) fn next(&self) -> Option<u64> {
-        self.server.next_deadline()
+        let synced_at = self.unsynced.front().map(|(at, ..)| *at);
+        self.server.next_deadline().into_iter().chain(synced_at).min()
     }
 
     pub(super) fn tick(&mut self, now: u64) -> (Vec<Sent>, Vec<Change>) {
@@ -132,9 +141,27 @@ impl ZooKeeper {
         self.handle(now, Input::Frames { conn, frames })
     }
 
+    /// A transaction that comes during a sync is in the sync after it.
+    fn end_of_next_sync(&self, now: u64) -> u64 {
+        match (self.unsynced.front(), self.unsynced.back()) {
+            (Some(&(running, ..)), Some(&(last, ..)))
+                if running < last || running == now + self.sync_takes =>
+            {
+                last
+            }
+            (Some(&(running, ..)), _) => running + self.sync_takes,
+            _ => now + self.sync_takes,
+        }
+    }
+
     fn handle(&mut self, now: u64, input: Input) -> (Vec<Sent>, Vec<Change>) {
         let (mut sent, mut changes) = (Vec::new(), Vec::new());
         let mut inputs = vec![input];
+        let synced = self.unsynced.iter().take_while(|(at, ..)| *at <= now).count();
+        for (_, zxid, written) in self.unsynced.drain(..synced) {
+            changes.extend(written);
+            inputs.insert(1, Input::Logged { zxid });
+        }
         while let Some(input) = inputs.pop() {
             let mut out = Vec::new();
             self.server.handle(at(now), input, &mut out);
@@ -143,6 +170,12 @@ impl ZooKeeper {
                 match output {
                     Output::Send { conn, bytes } => sent.push((conn.0, Some(bytes))),
                     Output::Close { conn } => sent.push((conn.0, None)),
+                    Output::Append { zxid, record }
+                        if self.sync_takes > 0 || !self.unsynced.is_empty() =>
+                    {
+                        let at = self.end_of_next_sync(now);
+                        self.unsynced.push_back((at, zxid, changes_of(&record)));
+                    }
                     Output::Append { zxid, record } => {
                         changes.extend(changes_of(&record));
                         logged = Some(Input::Logged { zxid });

@@ -435,3 +435,8 @@ mod unreached {
         is_found(Mutant::TakeLateRecords, "KIP-890", &["StableMovesOn", "TransactionsAreWhole"]);
     }
 }
+
+#[test]
+fn late_renewal_refuses_requests() {
+    is_found(Mutant::RefuseWhileInDoubt, "slow-machines", &["LeaseOutlastsLoad"]);
+}

@@ -85,6 +85,12 @@ fn share_group_survives_lost_answers_and_moving_coordinators() {
 }
 
 #[test]
+fn slow_machines_delay_requests_and_refuse_none() {
+    let events = ["message waited on a narrow link", "request waited for a lease"];
+    exercise("slow-machines", 4, &events, &["LeaseOutlastsLoad", "AcknowledgedIsCommitted"]);
+}
+
+#[test]
 fn accidents_destroy_no_intact_copy() {
     let first = seed() % 1_000_000_000;
     println!("TEST_SEED={first}");

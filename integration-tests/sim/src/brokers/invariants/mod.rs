@@ -18,6 +18,7 @@ mod isr_is_alive;
 mod last_replica_keeps_leading;
 mod leader_has_all;
 mod leader_is_in_sync;
+mod lease_outlasts_load;
 mod live_is_not_dead;
 mod live_leader_loses_nothing;
 mod missing_logs;
@@ -77,6 +78,7 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("LiveLeaderLosesNothing", live_leader_loses_nothing::check),
     ("LastReplicaKeepsLeading", last_replica_keeps_leading::check),
     ("SessionOutlastsCut", session_outlasts_cut::check),
+    ("LeaseOutlastsLoad", lease_outlasts_load::check),
     ("ProducersOutlastFullDisk", producers_outlast_full_disk::check),
     ("FullReplicaFreesRoom", full_replica_frees_room::check),
     ("OneOwner", one_owner::check),

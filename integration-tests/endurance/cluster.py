@@ -1,8 +1,10 @@
 """Configures ZooKeeper and a broker on each machine, and reports their roles and their health. Both sides get the same files."""
 
+import io
 import logging
 import re
 import socket
+import struct
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
@@ -22,6 +24,7 @@ TOPICS = [*CHECKED_TOPICS, *INTERNAL_TOPICS, "bulk"]
 # Each broker leads one partition of each topic. So a fault hits the same share of the clients on any machine.
 REPLICAS = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
 START_WAIT_S = 120
+METADATA_KEY = 3
 CLIENT_SETTINGS = {"bootstrap.servers": BROKERS, "logger": logging.getLogger("librdkafka"), "log_level": 0}
 
 
@@ -111,6 +114,36 @@ def find_roles():
     return {"leader": [leader], "follower": [plain], "controller": [controller], "broker": [plain], "all": NUMBERS}
 
 
+class Survivors:
+    """Asks the machines that a fault of one machine spares. It connects before that fault."""
+
+    def __init__(self, failed):
+        self.machines = [machine for machine in NUMBERS if machine != failed]
+        self.connection = socket.create_connection((address_of(self.machines[0]), KAFKA_PORT), 10)
+
+    def has_zookeeper_leader(self):
+        return sorted(ask_mode(machine) or "" for machine in self.machines) == ["follower", "leader"]
+
+    def has_partition_leaders(self):
+        """Sends Metadata of version 0 itself, because librdkafka might ask the broker that has failed."""
+        topic = CHECKED_TOPICS[0].encode()
+        request = struct.pack(">hhihih", METADATA_KEY, 0, 0, 0, 1, len(topic)) + topic
+        self.connection.sendall(struct.pack(">i", len(request)) + request)
+        with self.connection.makefile("rb") as answer:
+            (size,) = struct.unpack(">i", answer.read(4))
+            partitions = io.BytesIO(answer.read(size).partition(topic)[2])
+
+        def read(layout):
+            return struct.unpack(layout, partitions.read(struct.calcsize(layout)))
+
+        leaders = []
+        for _ in range(*read(">i")):
+            leaders.append(read(">hii")[2])
+            for _replicas_and_isr in range(2):
+                read(f">{read('>i')[0]}i")
+        return len(leaders) == len(REPLICAS) and all(leader in self.machines for leader in leaders)
+
+
 def create_topics():
     admin = AdminClient(CLIENT_SETTINGS)
     configs = dict.fromkeys(INTERNAL_TOPICS, {"cleanup.policy": "compact"})
@@ -138,7 +171,7 @@ def read_stored():
     return stored
 
 
-def start_servers(machines, commands, tick_ms, journal):
+def start_servers(machines, commands, tick_ms, further_settings, journal):
     """Starts a healthy cluster with its topics, and returns its servers by service and machine."""
     servers = {}
     for machine in NUMBERS:
@@ -149,7 +182,7 @@ def start_servers(machines, commands, tick_ms, journal):
             ("zookeeper", card / "zoo.cfg", zookeeper_settings(card / "data/zookeeper", tick_ms)),
             ("broker", card / "server.properties", broker_settings(card / "data/broker", machine)),
         ]:
-            file.write_text("\n".join(settings) + "\n")
+            file.write_text("\n".join(settings + further_settings.get(service, [])) + "\n")
             command = machines.command_on(machine, [*commands[service], file])
             servers[service, machine] = Server(f"{service}-{machine}", command, card / f"{service}.log", journal)
     # This order gives both sides the same roles: machine 3 leads the ensemble, and machine 1 is the controller.

@@ -44,10 +44,12 @@ class Step:
     amount: float = 0
     service: str = "both"
 
+    def describe(self):
+        return DESCRIPTIONS[self.kind].format(amount=self.amount, machine=MACHINE_NAMES[self.role], service=SERVICE_NAMES[self.service])
+
     def __str__(self):
-        names = {"machine": MACHINE_NAMES[self.role], "service": SERVICE_NAMES[self.service]}
         duration = f" for {self.seconds:g} s" if self.seconds else ""
-        return f"at {self.at:g} s{duration}: " + DESCRIPTIONS[self.kind].format(amount=self.amount, **names)
+        return f"at {self.at:g} s{duration}: {self.describe()}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -75,6 +77,19 @@ SHORT_PLAN = Plan(
         [Step("sync", 0, 9, amount=0.4), Step("kill", 1, 8, "broker", service="broker")],
         [Step("narrow", 0, 16, amount=20), Step("bulk", 0, 16, service="zookeeper")],
         [Step("stall", 0, 10, "leader")],
+    ],
+)
+
+# failover.py lets each of these faults last until the other machines have taken over.
+FAILOVER_PLAN = Plan(
+    "failover",
+    cores=4,
+    tick_ms=500,
+    rounds=[
+        [Step("kill", 0, 0, "leader", service="zookeeper")],
+        [Step("pause", 0, 0, "leader", service="zookeeper")],
+        [Step("kill", 0, 0, "controller", service="broker")],
+        [Step("unplug", 0, 0, "leader")],
     ],
 )
 

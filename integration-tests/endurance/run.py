@@ -15,8 +15,9 @@ import sys
 import tempfile
 import time
 
+import failover
 import programs
-from plan import SHORT_PLAN, make_plan
+from plan import FAILOVER_PLAN, SHORT_PLAN, make_plan
 from report import SIDE_NAMES, repeat_command, report_plan, report_sum
 
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
@@ -60,10 +61,32 @@ class PlanRun:
             shutil.rmtree(data)
 
 
+def make_order(side):
+    return {"card": programs.build_card(), "java_clients": programs.build_java_clients(), "servers": programs.find_servers(side)}
+
+
+def run_failovers(sides):
+    """Prints the times to fail over, and returns whether each variant has finished."""
+    variants = {name: settings for name, settings in failover.VARIANTS.items() if name.split()[0] in sides}
+    orders = {name: make_order(name.split()[0]) | {"settings": settings} for name, settings in variants.items()}
+    run = PlanRun(FAILOVER_PLAN, programs.install_python(), orders)
+    try:
+        while not run.is_over():
+            time.sleep(0.2)
+    finally:
+        run.stop()
+        run.remove_data()
+    results = run.read_results()
+    problems = {name: result["problem"] for name, result in results.items() if "problem" in result}
+    print(failover.format_times({name: result for name, result in results.items() if name not in problems}))
+    for name, problem in problems.items():
+        print(f"FAILED {name}: {problem}; its files are in {run.folder}")
+    return not problems
+
+
 def run_plans(names, sides, jobs):
     """Runs some plans at a time, and returns their outcomes."""
-    common = {"card": programs.build_card(), "java_clients": programs.build_java_clients()}
-    orders = {side: common | {"servers": programs.find_servers(side)} for side in sides}
+    orders = {side: make_order(side) for side in sides}
     python = programs.install_python()
     running, outcomes = [], []
     try:
@@ -99,12 +122,12 @@ def draw_seeds(minutes):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("minutes", help='the time in which further plans begin; 0 is one plan, and "short" is the short plan')
+    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or short, or failover")
     minutes = parser.parse_args().minutes
     is_short = minutes == SHORT_PLAN.name
     side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_short else "both")
-    if side not in [*SIDE_NAMES, "both"] or not (is_short or minutes.isdigit()):
-        parser.error("the argument is a number or short, and ENDURANCE_SIDE is ours, apache or both")
+    if side not in [*SIDE_NAMES, "both"] or not (is_short or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
+        parser.error("the argument is a number, short or failover, and ENDURANCE_SIDE is ours, apache or both")
     sides = list(SIDE_NAMES) if side == "both" else [side]
     sys.stdout.reconfigure(line_buffering=True)
     for ending in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
@@ -114,6 +137,8 @@ def main():
         may_skip = is_short and os.environ.get("CI") != "true"
         print(f"SKIPPED: endurance: {obstacle}\n0 passed, {int(not may_skip)} failed, {int(may_skip)} skipped")
         sys.exit(not may_skip)
+    if minutes == FAILOVER_PLAN.name:
+        sys.exit(not run_failovers(sides))
     names = iter([minutes]) if is_short else draw_seeds(int(minutes))
     outcomes = run_plans(names, sides, int(os.environ.get("TEST_THREADS") or 1))
     has_sum_passed = report_sum(outcomes, sides)

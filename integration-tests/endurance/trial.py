@@ -13,10 +13,11 @@ import time
 import traceback
 
 import cluster
+import failover
 import ledger
 from conditions import Round
 from machines import Machines
-from plan import make_plan
+from plan import FAILOVER_PLAN, make_plan
 from workload import Clients, Journal
 
 RECOVERY_WAIT_S = 180
@@ -44,7 +45,7 @@ def run_plan(folder, order):
     plan = make_plan(order["plan"])
     journal = Journal(folder / "events.jsonl")
     machines = Machines(folder, order["card"], plan.cores)
-    servers = cluster.start_servers(machines, order["servers"], plan.tick_ms, journal)
+    servers = cluster.start_servers(machines, order["servers"], plan.tick_ms, {}, journal)
     clients = Clients(folder, order["java_clients"], journal)
     for number, steps in enumerate(plan.rounds, 1):
         clients.renew_sessions(number)
@@ -67,6 +68,22 @@ def run_plan(folder, order):
     return {"ledger": whole, "rounds": rounds}
 
 
+def measure_failovers(folder, order):
+    journal = Journal(folder / "events.jsonl")
+    machines = Machines(folder, order["card"], FAILOVER_PLAN.cores)
+    servers = cluster.start_servers(machines, order["servers"], FAILOVER_PLAN.tick_ms, order["settings"], journal)
+    clients = Clients(folder, order["java_clients"], journal)
+    times = []
+    for number, (step,) in enumerate(FAILOVER_PLAN.rounds * failover.REPEATS, 1):
+        clients.renew_sessions(number)
+        await_health(clients)
+        roles = cluster.find_roles()
+        others = cluster.Survivors(*roles[step.role])
+        times.append(failover.measure(step, Round(machines, servers, clients, roles), others, journal))
+        await_health(clients)
+    return {"times": times}
+
+
 def end_with_parent():
     """Ends this process when run.py closes the pipe or ends, even by SIGKILL."""
     os.read(0, 1)
@@ -77,7 +94,8 @@ def main():
     threading.Thread(target=end_with_parent, daemon=True).start()
     folder = pathlib.Path(sys.argv[1])
     try:
-        result = run_plan(folder, json.loads((folder / "order.json").read_text()))
+        order = json.loads((folder / "order.json").read_text())
+        result = (measure_failovers if order["plan"] == FAILOVER_PLAN.name else run_plan)(folder, order)
     except Exception as error:
         traceback.print_exc()
         result = {"problem": str(error) if isinstance(error, cluster.Unhealthy) else repr(error)}

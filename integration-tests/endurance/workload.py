@@ -32,9 +32,9 @@ class Journal:
             elif event["event"] == "served":
                 self.last_served[event["client"]] = event["at"]
 
-    def find_unserved(self, since):
+    def find_unserved(self, since, prefix=""):
         with self.lock:
-            return next((client for client, at in self.last_served.items() if at < since), None)
+            return next((client for client, at in self.last_served.items() if at < since and client.startswith(prefix)), None)
 
 
 class Program:

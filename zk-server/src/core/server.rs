@@ -253,7 +253,7 @@ impl Server {
                     self.remove_connection(slot, false);
                 }
             }
-            Input::Waiting { conn } => self.on_waiting(conn),
+            Input::Waiting { conn } => self.on_waiting(conn, out),
             Input::Drained { conn } => self.on_drained(conn, out),
             Input::Logged { zxid } => {
                 if self.mode == Mode::Standalone {
@@ -332,10 +332,12 @@ impl Server {
     }
 
     /// Keeps the session alive whose requests the server has no time for yet.
-    fn on_waiting(&mut self, conn: ConnId) {
-        let conn = self.by_id.get(&conn).and_then(|&slot| self.conns.get(slot));
-        if let Some(conn) = conn.filter(|conn| matches!(conn.phase, Phase::Open) && !conn.ending) {
+    fn on_waiting(&mut self, id: ConnId, out: &mut Vec<Output>) {
+        let Some(slot) = self.slot_of(id) else { return };
+        let is_open = |conn: &&super::conn::Conn| matches!(conn.phase, Phase::Open) && !conn.ending;
+        if let Some(conn) = self.conns.get(slot).filter(is_open) {
             self.touch_session(conn.session, conn.timeout_ms);
+            self.report_if_late(slot, out);
         }
     }
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -21,7 +21,6 @@ use super::Net;
 use super::frames::{FrameBuffer, LenError};
 use super::outbox::Conn;
 use super::sniff::{SniffedProtocol, detect_protocol};
-use crate::threads::deferred_flush;
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
@@ -277,13 +276,21 @@ fn must_wait(net: &Net) -> bool {
     net.turns.has_queue() || net.core.is_timer_late()
 }
 
+/// Does `work` in the connection's turn, unless the connection ends before. Earlier replies are written meanwhile.
 async fn run_in_turn(conn: &Conn, net: &Net, work: impl FnOnce()) {
-    let work = || {
-        // This thread does not go to sleep between turns, so it sends now what it has left for then.
-        deferred_flush::flush();
-        work();
-    };
-    net.turns.run(|| net.core.on_waiting(conn.id), work).await;
+    let mut turn = pin!(net.turns.run(|| net.core.on_waiting(conn.id), work));
+    loop {
+        let todo = conn.pending_io();
+        if todo.end {
+            return;
+        }
+        tokio::select! {
+            biased;
+            () = &mut turn => return,
+            () = resume_writing(conn), if todo.write => {}
+            () = conn.wake.notified() => {}
+        }
+    }
 }
 
 /// Writes what waits once the socket takes bytes again. On the heap, since few connections ever wait for that.

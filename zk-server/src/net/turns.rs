@@ -1,19 +1,25 @@
 //! Turns for clients that keep the server busy. The runtime runs its tasks in the order in which their sockets became ready.
 //! So a thousand large reads would hold up the timer and the other servers for as long as all of them take. While the timer
-//! is late, clients wait in this queue instead, and the runtime does its other work between each two of them.
+//! is late, clients wait in this queue instead, and the runtime does its other work between their turns.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
+
+use crate::threads::deferred_flush;
 
 /// Interval at which a client that waits counts as alive. It is shorter than any sensible session.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Quick turns follow each other for this time, so a queue of small requests empties at once.
+const SLICE: Duration = Duration::from_millis(1);
+
 /// The clients that wait for their turn, in the order of their arrival.
 #[derive(Debug, Default)]
 pub struct Turns {
-    queue: Mutex<()>,
+    /// the moment at which the runtime has last done its other work
+    queue: Mutex<Option<Instant>>,
     waiting: AtomicUsize,
 }
 
@@ -37,13 +43,18 @@ impl Turns {
         self.waiting.fetch_add(1, Ordering::Relaxed);
         let _ticket = Ticket(&self.waiting);
         let mut next_in_line = std::pin::pin!(self.queue.lock());
-        let _turn = loop {
+        let mut yielded_at = loop {
             keep_alive();
             if let Ok(turn) = tokio::time::timeout(KEEP_ALIVE_INTERVAL, &mut next_in_line).await {
                 break turn;
             }
         };
-        tokio::task::yield_now().await;
+        if yielded_at.is_none_or(|at| at.elapsed() >= SLICE) {
+            tokio::task::yield_now().await;
+            // This thread does not sleep between turns, so it sends now what it has left for then.
+            deferred_flush::flush();
+            *yielded_at = Some(Instant::now());
+        }
         work();
     }
 }
@@ -67,7 +78,11 @@ mod tests {
         let (turns, sender) = (Arc::new(Turns::default()), Arc::new(sender));
         for client in 0..CLIENTS {
             let (turns, sender) = (turns.clone(), sender.clone());
-            let work = move || std::io::Write::write_all(&mut &*sender, &[client as u8]).unwrap();
+            let work = move || {
+                let began = Instant::now();
+                while began.elapsed() < SLICE {}
+                std::io::Write::write_all(&mut &*sender, &[client as u8]).unwrap();
+            };
             tokio::spawn(async move { turns.run(|| {}, work).await });
         }
         let mut order = Vec::new();

@@ -619,7 +619,12 @@ impl Core {
                 () = tokio::time::sleep_until(self.clock.instant(at).into()) => {
                     self.feed_input(Input::Tick);
                 }
-                () = self.rearm.notified() => {}
+                () = self.rearm.notified() => {
+                    // Each input asks for a deadline that has passed, and would put the tick off again.
+                    if self.clock.mono_us() >= at {
+                        self.feed_input(Input::Tick);
+                    }
+                }
             }
         }
     }

@@ -100,6 +100,8 @@ pub struct Server {
     pub(crate) touched: HashMap<SessionId, i32>,
     /// learner: sessions of the ensemble whose CreateSession has not come here yet
     pub(crate) upgrading: HashSet<SessionId>,
+    /// bytes that the reads of the present input have written or scanned
+    pub(crate) read_bytes: usize,
     /// leader: what a reconfig looks at
     pub(crate) views: Option<Box<Views>>,
     /// alone or leader: owners of ephemerals that have no session
@@ -202,6 +204,7 @@ impl Server {
             revalidations: HashMap::new(),
             touched: HashMap::new(),
             upgrading: HashSet::new(),
+            read_bytes: 0,
             views: None,
             orphans,
             abandoned: false,
@@ -227,6 +230,7 @@ impl Server {
                 self.push_event(Event::Stalled { ms: gap / 1000 });
             }
         }
+        self.read_bytes = 0;
         self.check_leases(out);
         let turn = self.begin_turn();
         // Before anyone can meet what they left behind.

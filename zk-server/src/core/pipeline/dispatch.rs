@@ -27,6 +27,8 @@ const HEADER: usize = 8;
 /// make the server build more answers than it reads. Bytes that are scanned for the replies count too, because no other
 /// client is answered meanwhile.
 const MAX_REPLIES: usize = 1 << 20;
+/// The same for all connections, in one input. One commit can release the reads of thousands of clients.
+const MAX_REPLIES_OF_ALL: usize = 8 << 20;
 /// Bytes of records that may wait for the disk before further requests are begun: one of sixty bytes can
 /// become a record of two megabytes.
 const MAX_UNLOGGED: usize = 256 << 20;
@@ -265,8 +267,9 @@ impl Server {
     fn choke_if_full(&mut self, slot: u32, out: &mut Vec<Output>) {
         if let Some(conn) = self.conns.get_mut(slot) {
             // A write that is on its way finds its place at the head of the queue.
-            let full = conn.out.len() + conn.looked_at as usize >= MAX_REPLIES && !conn.choked;
-            if full && !conn.queue.has_writes() {
+            let full = conn.out.len() + conn.looked_at as usize >= MAX_REPLIES
+                || self.read_bytes >= MAX_REPLIES_OF_ALL;
+            if full && !conn.choked && !conn.queue.has_writes() {
                 conn.choked = true;
                 self.stuck += conn.queue.len();
                 out.push(Output::Choke { conn: conn.id });

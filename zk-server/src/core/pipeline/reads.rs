@@ -139,6 +139,7 @@ impl Server {
             reply::write_error(&mut conn.out, xid, zxid, code);
             full = code == ErrorCode::SystemError;
         }
+        self.read_bytes += conn.out.len() - start + looked_at;
         let looked_at = u32::try_from(looked_at).unwrap_or(u32::MAX);
         conn.looked_at = conn.looked_at.saturating_add(looked_at);
         let client = conn.peer;

@@ -298,6 +298,29 @@ fn a_write_does_not_overtake_answers_that_wait_for_their_client() {
     }
 }
 
+#[test]
+fn one_commit_answers_only_some_of_many_large_reads() {
+    let mut w = World::new();
+    let mut clients: Vec<_> = (0..40).map(|_| w.client()).collect();
+    w.create(&mut clients[0], "/big", 0).unwrap();
+    w.set(&mut clients[0], "/big", &vec![7; 900_000], -1).unwrap();
+    w.auto_sync = false;
+    let read = PathWatchRequest { path: "/big", watch: false }.to_vec();
+    for (n, c) in clients.iter_mut().enumerate() {
+        let create = c.frame(OpCode::Create, &create_body(&format!("/{n}"), 0));
+        let frames = [create, c.frame(OpCode::GetData, &read)];
+        w.send(c.conn, &frames);
+    }
+    w.sync();
+    let count = |w: &mut World| clients.iter().map(|c| w.take(c.conn).len()).sum::<usize>();
+    let at_once = count(&mut w);
+    assert!((41..=50).contains(&at_once), "{at_once}");
+    while let Some(conn) = w.choked.pop() {
+        w.input(Input::Drained { conn });
+    }
+    assert_eq!(at_once + count(&mut w), 80);
+}
+
 /// Short answers can be as much work as long ones.
 #[test]
 fn one_whose_reads_are_much_work_gives_others_their_turn() {

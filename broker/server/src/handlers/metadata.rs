@@ -136,14 +136,15 @@ fn topics_to_create(
     allowed
 }
 
-/// The broker that asks for a vouch and gets none. An answer that lists it is a vouch.
-fn refused_vouch(call: &Call, image: &ClusterImage) -> Option<i32> {
-    let asker = call.client_id.as_ref()?.strip_prefix(VOUCH_CLIENT_PREFIX)?;
-    let asker: i32 = asker.parse().ok()?;
-    let vouches = image.nodes.contains_key(&asker)
-        && call.is_from_broker()
-        && call.broker.lease.with(|lease, now| lease.vouch_for(BrokerId(asker), now));
-    (!vouches).then_some(asker)
+/// Whether a broker of the metadata asks for a vouch, and gets none. The answer then lists no broker at all: one that lists
+/// the asker is a vouch, and one that lists only others shows that the asker was replaced.
+fn withholds_vouch(call: &Call, image: &ClusterImage) -> bool {
+    let asker = call.client_id.as_ref().and_then(|id| id.strip_prefix(VOUCH_CLIENT_PREFIX));
+    let asker = asker.and_then(|id| id.parse().ok()).filter(|id| image.nodes.contains_key(id));
+    asker.is_some_and(|asker| {
+        !call.is_from_broker()
+            || !call.broker.lease.with(|lease, now| lease.vouch_for(BrokerId(asker), now))
+    })
 }
 
 fn respond(
@@ -153,8 +154,8 @@ fn respond(
     known: &Known,
 ) -> MetadataResponse {
     let view = View { call, image, has_operations: request.include_topic_authorized_operations };
-    let unvouched = refused_vouch(call, image);
-    let nodes = image.nodes.values().filter(|node| Some(node.id) != unvouched);
+    let lists_brokers = !withholds_vouch(call, image);
+    let nodes = image.nodes.values().filter(|_| lists_brokers);
     let brokers = nodes.filter_map(|node| {
         let point = node.end_point(&call.peer.listener)?;
         Some(MetadataResponseBroker {

@@ -31,7 +31,7 @@ pub struct Lease {
     informed_epoch: BrokerEpoch,
     /// ends of the vouches for this broker, by the broker that gave them
     vouches: BTreeMap<BrokerId, u64>,
-    /// brokers that have answered without a vouch since the last renewal
+    /// brokers whose metadata has dropped this one since the last renewal
     deniers: BTreeSet<BrokerId>,
     /// ends of this broker's vouches for others
     given: BTreeMap<BrokerId, u64>,
@@ -131,9 +131,11 @@ impl Lease {
         self.deniers.remove(&peer);
     }
 
-    /// `peer` has listed other brokers, and not this one.
+    /// `peer` has listed other brokers, and not this one. If it has never vouched, it may not know this registration yet.
     pub fn on_vouch_denied(&mut self, peer: BrokerId) {
-        self.deniers.insert(peer);
+        if self.vouches.contains_key(&peer) {
+            self.deniers.insert(peer);
+        }
     }
 
     /// Notes an ISR that this broker, as leader, is about to ask for in place of the one of `partition_epoch`.
@@ -270,6 +272,9 @@ mod tests {
         lease.on_watcher_lost(1000);
         assert!(lease.may_be_renewed(1500 + SESSION_MS - 1));
         assert!(!lease.may_be_renewed(1500 + SESSION_MS));
+        lease.on_vouch_denied(BrokerId(2));
+        assert!(lease.may_be_renewed(1600), "broker 2 may have older metadata");
+        lease.on_vouch(BrokerId(2), 1000);
         lease.on_vouch_denied(BrokerId(2));
         assert!(!lease.may_be_renewed(1600));
         lease.on_vouch(BrokerId(2), 1600);

@@ -81,7 +81,8 @@ pub(super) enum Answer {
     /// what it still leads
     ShutDown(Result<Vec<TopicPartition>, ErrorCode>),
     Pong,
-    Vouch(bool),
+    /// `None`: the metadata does not list the asker
+    Vouch(Option<bool>),
     /// broker and leader epoch
     Leader(Option<(i32, i32)>),
     Produced(Result<i64, ErrorCode>),

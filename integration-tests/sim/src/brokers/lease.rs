@@ -237,11 +237,14 @@ impl World {
         }
     }
 
-    pub(super) fn vouch_answered(&mut self, node: usize, peer: BrokerId, vouches: bool) {
+    pub(super) fn vouch_answered(&mut self, node: usize, peer: BrokerId, vouches: Option<bool>) {
         let Some(process) = self.at(node) else { return };
         let voucher = process.vouchers.get_mut(&peer);
         let sent_ms = voucher.and_then(|voucher| voucher.busy_since_ms.take());
-        if let Some(sent_ms) = sent_ms.filter(|_| vouches) {
+        if vouches.is_none() {
+            process.lease.machine.borrow_mut().on_vouch_denied(peer);
+        }
+        if let Some(sent_ms) = sent_ms.filter(|_| vouches == Some(true)) {
             process.lease.machine.borrow_mut().on_vouch(peer, sent_ms);
             self.coverage.happened("broker vouched for another");
         }

@@ -72,6 +72,7 @@ use std::future::Future;
 use std::hash::Hash;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker_common::names::TRANSACTIONS_TOPIC;
@@ -460,7 +461,8 @@ fn has_lease_for(broker: &Broker, key: ApiKey) -> bool {
 }
 
 /// Time that a request waits for a starting broker to receive its cluster's metadata: less than clients wait for an
-/// answer. Where there is no controller (one that was killed has its session still), they get what is known.
+/// answer. The connection is then closed, so that the client asks another broker. Any answer would deny topics and groups
+/// that exist.
 const CLUSTER_WAIT: Duration = Duration::from_secs(10);
 
 /// Whether an answer takes more than what a process knows that has just started. What a controller
@@ -486,7 +488,15 @@ fn needs_cluster(key: ApiKey) -> bool {
 /// A lease that is in doubt delays a request too, and all that come after it on its connection.
 async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handled {
     let broker = &call.broker;
-    let _ = tokio::time::timeout(CLUSTER_WAIT, broker.cluster_known.wait()).await;
+    if tokio::time::timeout(CLUSTER_WAIT, broker.cluster_known.wait()).await.is_err() {
+        if !broker.logged_unknown_cluster.swap(true, Ordering::Relaxed) {
+            warn!(
+                "This broker closes the connections of clients until it has registered and a controller has sent it the \
+                 cluster's metadata. If that takes longer than zookeeper.session.timeout.ms, run kafka-doctor.sh"
+            );
+        }
+        return Handled::Close;
+    }
     broker.lease.wait_until(|| has_lease_for(broker, api.key)).await;
     (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }

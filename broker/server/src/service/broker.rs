@@ -64,8 +64,10 @@ pub struct Broker {
     pub metadata: MetadataCache,
     /// open once the controller has sent the metadata of a cluster that this broker belongs to
     pub(crate) cluster_known: Latch,
-    /// registered, and the controller is elected, with all its work done where it is this broker
-    has_joined: AtomicBool,
+    /// open once registered, and the controller is elected, with all its work done where it is this broker
+    pub(super) joined: Latch,
+    /// a log line has named why clients are disconnected before `cluster_known`
+    pub(crate) logged_unknown_cluster: AtomicBool,
     pub metrics: Arc<Metrics>,
     pub(crate) curves: Curves,
     pub replicas: ReplicaManager,
@@ -138,7 +140,8 @@ impl Broker {
             metadata: MetadataCache::default(),
             registered: Latch::default(),
             cluster_known: Latch::default(),
-            has_joined: AtomicBool::new(false),
+            joined: Latch::default(),
+            logged_unknown_cluster: AtomicBool::new(false),
             metrics: Arc::default(),
             curves: Curves::default(),
             shards: shards.clone(),
@@ -167,20 +170,9 @@ impl Broker {
         this
     }
 
-    /// Marks this broker as registered, with metadata from a controller.
+    /// Marks this broker as registered, and the election of the controller as decided.
     pub(crate) fn mark_joined(&self) {
-        self.has_joined.store(true, Ordering::Release);
-        self.update_cluster_known();
-    }
-
-    /// A controller first sends the brokers, and the topics a moment later: an image counts only from
-    /// [`Self::mark_joined`] on.
-    fn update_cluster_known(&self) {
-        let known = self.has_joined.load(Ordering::Acquire)
-            && self.metadata.load().nodes.contains_key(&self.id);
-        if known && !self.cluster_known.is_open() {
-            self.cluster_known.open();
-        }
+        self.joined.open();
     }
 
     pub fn shards(&self) -> &Shards {
@@ -408,7 +400,6 @@ impl Broker {
             groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
         }
         self.shares.on_metadata(&image, self.id);
-        self.update_cluster_known();
         UpdateMetadataResponse::default()
     }
 }

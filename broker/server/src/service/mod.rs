@@ -3,6 +3,7 @@
 //! | file | what |
 //! | --- | --- |
 //! | `broker` | the state that all handlers share |
+//! | `first_metadata` | the moment from which a broker that has started knows its cluster |
 //! | `access_control` | the ACLs in force |
 //! | `token_store` | the delegation tokens |
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
@@ -27,6 +28,7 @@ mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
 pub(crate) mod end_offsets;
+pub(crate) mod first_metadata;
 pub(crate) mod full_disk;
 mod group_support;
 pub(crate) mod inquiry;

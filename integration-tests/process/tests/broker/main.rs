@@ -49,6 +49,7 @@ mod tls_stores;
 mod tokens;
 mod transactions;
 mod transcript;
+mod unknown_cluster;
 mod zk;
 mod zk_away;
 mod zk_protected;

@@ -265,6 +265,10 @@ fn followers_serve_until_they_replace_a_silent_leader() {
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java).line("syncLimit=24");
         let leader = ensemble.start_all_led_by_highest(&kinds);
         let mut holder = Holder::new(&ensemble, 2, HOLDER_MS);
+        // The first sync causes a ping. After the second, the follower knows whether a member of Apache's has joined.
+        for _ in 0..2 {
+            assert!(holder.client.synced(&holder.path).unwrap().is_some());
+        }
         ensemble.pause(leader);
         wait_until("the follower to close the connection", || !holder.is_served());
         let text = "leader 3 has been silent for ";

@@ -81,7 +81,7 @@ pub(super) enum Answer {
     /// what it still leads
     ShutDown(Result<Vec<TopicPartition>, ErrorCode>),
     Pong,
-    /// `None`: the metadata does not list the asker
+    /// `None`: the metadata lists other brokers, and not the asker
     Vouch(Option<bool>),
     /// broker and leader epoch
     Leader(Option<(i32, i32)>),

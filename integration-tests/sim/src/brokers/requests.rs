@@ -50,7 +50,8 @@ impl World {
             Ask::Vouch(peer) => {
                 let mut lease = process.lease.machine.borrow_mut();
                 let is_listed = process.image.nodes.contains_key(&peer.get());
-                Answer::Vouch(is_listed.then(|| lease.vouch_for(peer, now_ms)))
+                let is_denied = !is_listed && !process.image.nodes.is_empty();
+                Answer::Vouch((!is_denied).then(|| is_listed && lease.vouch_for(peer, now_ms)))
             }
             Ask::Leader(_) if !may_serve => Answer::Leader(None),
             Ask::Produce { .. } if !may_serve => {

@@ -55,9 +55,9 @@ impl Fingerprint {
         Some(Self { digest: has_digest.then_some(digest), transactions })
     }
 
-    /// Whether the learner, whose history ends at `end`, differs from the master at that point. `log` has transactions that are
-    /// older than those in the memory of `db`.
-    pub(super) fn differs_at(&self, end: Zxid, db: &Database, log: &[(Zxid, Bytes)]) -> bool {
+    /// Whether the learner, whose history ends at `end`, is known to have the master's history up to that point. `log` has
+    /// transactions that are older than those in the memory of `db`.
+    pub(super) fn agrees_at(&self, end: Zxid, db: &Database, log: &[(Zxid, Bytes)]) -> bool {
         let logged = log.iter().map(|(zxid, record)| (*zxid, record));
         let known = logged.chain(db.committed().iter()).filter(|(zxid, _)| *zxid <= end);
         let last = known.max_by_key(|(zxid, _)| *zxid);
@@ -66,8 +66,13 @@ impl Fingerprint {
             false => last.and_then(|(_, record)| Record::tree_digest(record)),
         };
         let last = last.map(|(zxid, record)| (zxid, checksum(record)));
-        digest.zip(self.digest).is_some_and(|(ours, theirs)| ours != theirs)
-            || last.zip(self.transactions.last()).is_some_and(|(ours, theirs)| ours != *theirs)
+        let has_same_digest = digest.zip(self.digest).map(|(ours, theirs)| ours == theirs);
+        let has_same_end = last.zip(self.transactions.last()).map(|(ours, theirs)| ours == *theirs);
+        match (has_same_digest, has_same_end) {
+            // A learner that has started from a snapshot knows no transaction, and a transaction may have no digest.
+            (None, None) => end <= Zxid::ZERO,
+            (digest, last) => digest != Some(false) && last != Some(false),
+        }
     }
 
     /// Whether the learner is known to have the last transaction of `db`.
@@ -98,7 +103,7 @@ mod tests {
         for (author, is_same) in [(1, true), (2, false)] {
             for end in [3, 5] {
                 let learner = Fingerprint::new(&history(author, end));
-                assert_eq!(learner.differs_at(Zxid(end), &leader, &[]), !is_same);
+                assert_eq!(learner.agrees_at(Zxid(end), &leader, &[]), is_same);
             }
             assert_eq!(Fingerprint::new(&history(author, 9)).contains_end_of(&leader), is_same);
         }

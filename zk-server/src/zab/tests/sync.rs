@@ -64,6 +64,25 @@ fn learner_gets_its_missing_transactions() {
 /// ZOOKEEPER-3104, 4925, TLA+ issues 1 and 2: proposals go on while a learner is brought up to
 /// date.
 #[test]
+fn learner_gets_a_snapshot_if_its_history_cannot_be_compared() {
+    let zxids = [z(1, 1), z(1, 2), z(1, 3)];
+    let mut world = World::new(view(3, 0));
+    for id in [1, 3] {
+        world.give(id, 1, &history(&zxids));
+    }
+    world.lead(1);
+    world.follow(3, 1);
+    world.settle();
+    // The transactions have no digests, and the learner remembers none of them, as after a start from a snapshot.
+    world.give(2, 1, &history(&zxids[..2]));
+    world.forget(2, 0);
+    world.follow(2, 1);
+    world.settle();
+    assert_eq!(kinds(&world, 2), [Snap]);
+    assert!(world.node(2).serving);
+}
+
+#[test]
 fn a_late_joiner_sees_every_proposal_once() {
     for joins_after in 0..8 {
         let mut world = World::new(view(3, 1));

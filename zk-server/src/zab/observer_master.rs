@@ -338,7 +338,7 @@ impl ObserverMaster {
         if self.next_ping_us <= now.mono_us {
             self.next_ping_us = now.mono_us + self.settings.ticks_us(1) / 2;
             // Observers owe no ACKs, so that none is late.
-            self.observers.ping(self.last_committed, None, now, out);
+            self.observers.ping(self.last_committed, self.last_committed, None, now, out);
         }
     }
 

@@ -213,14 +213,22 @@ impl Handlers {
     }
 
     /// PING to all that are sent commits, or to those of one role. Returns those that have owed an ACK for too long.
+    ///
+    /// That is `syncLimit` for a proposal up to `committed`. A later one gets `initLimit` more: no quorum has logged it, so an
+    /// election would wait for the same disks, and no server would answer reads meanwhile.
     pub(super) fn ping(
         &mut self,
         zxid: Zxid,
+        committed: Zxid,
         only: Option<Role>,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Vec<LinkId> {
-        let limit = self.settings.ticks_us(self.settings.sync_limit);
+        let settings = &self.settings;
+        let is_overdue = |(awaited, sent_us): (Zxid, u64)| {
+            let extra_us = u64::from(committed < awaited) * settings.ticks_us(settings.init_limit);
+            sent_us + settings.ticks_us(settings.sync_limit) + extra_us <= now.mono_us
+        };
         let mut late = Vec::new();
         for (&link, learner) in &mut self.all {
             if !learner.is_forwarding() || learner.stage == Stage::Syncing && learner.is_snap() {
@@ -229,7 +237,7 @@ impl Handlers {
             if only.is_some_and(|role| role != learner.role) {
                 continue;
             }
-            if learner.acks.waiting_us(now.mono_us) >= limit {
+            if learner.acks.awaited().is_some_and(is_overdue) {
                 late.push(link);
             } else {
                 learner.sent += 1;

@@ -161,8 +161,8 @@ impl AckCheck {
         }
     }
 
-    /// Microseconds since the proposal was sent that is waited for.
-    pub(in crate::zab) fn waiting_us(&self, now_us: u64) -> u64 {
-        self.current.map_or(0, |(_, at)| now_us.saturating_sub(at))
+    /// Returns the proposal that is waited for, and when it was sent.
+    pub(in crate::zab) fn awaited(&self) -> Option<(Zxid, u64)> {
+        self.current
     }
 }

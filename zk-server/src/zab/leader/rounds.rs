@@ -70,7 +70,7 @@ impl Leader {
         self.rounds.sent_us = now.mono_us.max(self.rounds.sent_us + 1);
         self.rounds.is_wanted = false;
         let zxid = renewal::ping_zxid(self.rounds.sent_us);
-        for link in self.learners.ping(zxid, only, now, out) {
+        for link in self.learners.ping(zxid, self.last_committed, only, now, out) {
             let reason = "Closing connection to peer due to transaction timeout.";
             self.close(link, reason.to_owned(), out);
         }

@@ -95,6 +95,31 @@ fn silent_followers_are_closed_when_they_owe_an_ack() {
     assert!(world.node(4).serving && world.node(1).serving);
 }
 
+#[test]
+fn leader_waits_longer_while_no_quorum_logs_a_proposal() {
+    let mut world = World::new(view(3, 0));
+    world.establish();
+    let Settings { sync_limit, init_limit, .. } = Settings::DEFAULT;
+    // All servers answer pings, and no disk finishes.
+    let stall = |world: &mut World, ticks| {
+        for _ in 0..ticks * 2 {
+            world.pass(50);
+            for link in world.links() {
+                while world.deliver(link, false) || world.deliver(link, true) {}
+            }
+        }
+    };
+    world.write(1);
+    stall(&mut world, sync_limit + init_limit - 1);
+    assert!(world.nodes.iter().all(|node| node.serving));
+    world.settle();
+    assert_eq!(world.committed.len(), 1);
+
+    world.write(1);
+    stall(&mut world, sync_limit + init_limit + 2);
+    assert!(world.node(1).abandoned.is_some());
+}
+
 /// A leader by itself, with followers 2 and 3 on links of these numbers.
 pub(super) struct Alone {
     pub(super) leader: Leader,

@@ -261,6 +261,10 @@ impl View<'_> {
             if let OwnLog::Missing { run } = self.log {
                 next.reports.set(self.id, Some(Report::Missing { run: Some(run) }));
             }
+        } else if next.isr.len() == 1 {
+            // The leader may have lost power too. This broker may then have more, on this disk or on one that is absent.
+            let leader_epoch = next.leader_epoch.next();
+            next.before = Some(IsrBefore { leader_epoch, isr: vec![self.id] });
         }
     }
 

@@ -172,6 +172,17 @@ fn witness_restores_the_isr_that_elections_of_dead_brokers_have_erased() {
 }
 
 #[test]
+fn member_that_left_a_dead_leader_alone_is_awaited_after_a_restart() {
+    let mut partition = Partition::new(&[1, 2], &[1, 2]);
+    partition.state.leader = BrokerId(1);
+    partition.start(2, log(Unsynced, 5, 69));
+    partition.start(2, MISSING);
+    partition.start(1, log(Unsynced, 5, 31));
+    assert_eq!((partition.wait(true, true), partition.awaited()), (-1, vec![2]));
+    assert_eq!(partition.start(2, log(Unsynced, 5, 69)), 2);
+}
+
+#[test]
 fn missing_log_hands_nothing_on_and_leads_when_its_disk_returns() {
     let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
     partition.start(1, MISSING);

@@ -80,6 +80,11 @@ impl World {
             return;
         };
         let in_sync: Vec<usize> = state.isr.iter().map(|id| *id as usize - 1).collect();
+        // A leader that has deleted a record no longer compares it. Its followers delete theirs with the next answer.
+        let leader = usize::try_from(state.leader - 1).ok();
+        if leader.is_some_and(|leader| self.has_expired(leader, partition, offset)) {
+            return;
+        }
         for broker in in_sync {
             let node = &self.nodes[broker];
             let has_log = |process: &Process| process.shard.has_partition(partition);

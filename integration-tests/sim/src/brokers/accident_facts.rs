@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
-use broker_common::zk::log_reports::Report;
+use broker_common::zk::log_reports::{Position, Report};
 
 use super::facts::Entry;
 
@@ -56,7 +56,7 @@ pub struct Commit {
 pub struct Election {
     pub since: u64,
     /// the ends of the logs that brokers have reported
-    pub reported: BTreeMap<usize, i64>,
+    pub reported: BTreeMap<usize, Position>,
 }
 
 #[derive(Debug, Default)]
@@ -124,8 +124,8 @@ impl AccidentFacts {
         let election = self.elections.entry(partition.clone()).or_insert_with(new);
         for (id, report) in &state.reports.logs {
             let end = match report {
-                Report::Present(_, position) => position.end,
-                Report::Missing { .. } => -1,
+                Report::Present(_, position) => *position,
+                Report::Missing { .. } => Position::EMPTY,
             };
             election.reported.insert(id.get() as usize - 1, end);
         }

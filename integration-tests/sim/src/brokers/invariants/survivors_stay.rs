@@ -22,6 +22,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let facts = &facts.accidents;
     let is_excused = is_operators_choice(facts)
         || facts.is_misled(broker, partition)
+        || has_later_epoch(facts, record, broker, holders)
         || is_unsynced_and_away(facts, record, holders, replicas, now);
     match is_excused {
         true => Verdict::Silent,
@@ -39,6 +40,23 @@ fn is_operators_choice(facts: &AccidentFacts) -> bool {
     facts.has_wrong_remedy || facts.has_unclean_election
 }
 
+/// The leader's log ends in a later epoch than each log that has the record. The only log that could show the commit, that of
+/// a still later leader, is lost.
+fn has_later_epoch(
+    facts: &AccidentFacts,
+    record: &Record,
+    leader: usize,
+    holders: &[usize],
+) -> bool {
+    let (partition, offset, _) = record;
+    let report = |broker: &usize| facts.elections.get(partition)?.reported.get(broker);
+    let is_outranked = |holder| {
+        let logs = report(holder).zip(report(&leader));
+        logs.is_some_and(|(held, leading)| held.end > *offset && held.epoch < leading.epoch)
+    };
+    holders.iter().all(is_outranked)
+}
+
 /// A power cut has taken the record from replicas, and no broker that has it has reported that. The partition does not wait
 /// for ever: it continues if most replicas have lost the record, and else after a session timeout at the earliest.
 fn is_unsynced_and_away(
@@ -52,7 +70,7 @@ fn is_unsynced_and_away(
     let Some(election) = facts.elections.get(partition) else {
         return false;
     };
-    let has_reported = |holder| election.reported.get(holder).is_some_and(|end| end > offset);
+    let has_reported = |holder| election.reported.get(holder).is_some_and(|log| log.end > *offset);
     let torn = facts.torn.get(record).copied().unwrap_or(0);
     let has_waited = now >= election.since + facts.session_timeout;
     !holders.iter().any(has_reported) && (2 * torn > replicas || torn > 0 && has_waited)

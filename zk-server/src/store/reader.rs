@@ -14,6 +14,7 @@ use simd_adler32::adler32;
 use super::disk::{Access, Disk, DiskFile, clamp_len};
 use super::error::StoreError;
 use super::record::HEADER_LEN;
+use super::reserve::last_nonzero;
 use super::txnlog::{END_MARK, FILE_HEADER_LEN, MAGIC, MAX_BATCH_RECORDS, PREFIX_LEN};
 use crate::ids::Zxid;
 
@@ -332,13 +333,7 @@ impl LogReader {
         let mut at = from;
         while at < self.len {
             let n = clamp_len(CHUNK, self.len - at);
-            let bytes = self.bytes_at(at, n)?;
-            // Most of it was reserved and never written: compared as a whole, which is much faster than byte by byte.
-            let zeros = bytes[0] == 0 && bytes[1..] == bytes[..n - 1];
-            if !zeros {
-                let last = bytes.iter().rposition(|b| *b != 0);
-                used = last.map_or(used, |i| at + i as u64 + 1);
-            }
+            used = last_nonzero(self.bytes_at(at, n)?).map_or(used, |i| at + i as u64 + 1);
             at += n as u64;
         }
         Ok(used)

@@ -41,6 +41,16 @@ pub(super) fn trim_preallocation(
     Ok(())
 }
 
+/// Returns the position of the last byte that is not zero.
+pub(super) fn last_nonzero(bytes: &[u8]) -> Option<usize> {
+    // Most of a log was reserved and never written. Comparing it as a whole is much faster than byte by byte.
+    let (first, rest) = bytes.split_first()?;
+    if *first == 0 && *rest == bytes[..rest.len()] {
+        return None;
+    }
+    bytes.iter().rposition(|byte| *byte != 0)
+}
+
 /// Where the last record ends, if nothing but zeros follow it.
 fn end_of_records(file: &dyn DiskFile) -> io::Result<Option<u64>> {
     let len = file.size()?;
@@ -55,7 +65,7 @@ fn end_of_records(file: &dyn DiskFile) -> io::Result<Option<u64>> {
         let part = clamp_len(CHUNK, end);
         let start = end - part as u64;
         let read = file.read_at(&mut bytes[..part], start)?;
-        if let Some(at) = bytes[..read].iter().rposition(|byte| *byte != 0) {
+        if let Some(at) = last_nonzero(&bytes[..read]) {
             return Ok((bytes[at] == END_MARK).then_some(start + at as u64 + 1));
         }
         end = start;

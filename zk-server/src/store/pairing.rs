@@ -70,6 +70,8 @@ pub(super) struct Pairing {
     log_dir: PathBuf,
     snap_dir: PathBuf,
     id: i64,
+    /// the random step by which a cut changes the id
+    id_step: i64,
     /// a power cut takes no synced transaction away (`forceSync`)
     is_log_synced: bool,
     /// the content of the files, `dataDir` first
@@ -94,6 +96,7 @@ impl Pairing {
             log_dir,
             snap_dir,
             id,
+            id_step: id | 1,
             is_log_synced,
             marks: [None; 2],
             is_in_doubt: false,
@@ -161,12 +164,12 @@ impl Pairing {
         self.write(if self.is_log_synced { mark } else { mark.without_log_bounds() })
     }
 
-    /// Gives up the bounds, before logs or snapshots are cut.
+    /// Gives up the bounds, before logs or snapshots are cut. The id changes too, because an earlier copy of one folder may
+    /// have the same zxids of the history that is cut.
     pub(super) fn lower(&mut self) -> Result<(), StoreError> {
-        match self.marks[0] {
-            Some(mark) => self.write(Mark { snapshot: Zxid::ZERO, ..mark.without_log_bounds() }),
-            None => Ok(()),
-        }
+        let Some(mark) = self.marks[0] else { return Ok(()) };
+        self.id = self.id.wrapping_add(self.id_step);
+        self.write(Mark { id: self.id, snapshot: Zxid::ZERO, ..mark.without_log_bounds() })
     }
 
     fn write(&mut self, mark: Mark) -> Result<(), StoreError> {

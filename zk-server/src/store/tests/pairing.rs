@@ -113,6 +113,22 @@ fn wrong_disk_is_refused_until_the_right_one_returns() {
 }
 
 #[test]
+fn snapshot_of_a_replaced_history_is_not_combined_with_later_logs() {
+    let machine = Machine::new();
+    let mut store = machine.log(4..=5);
+    store.snapshots().write(&Model::at(4, 1)).unwrap();
+    store.close().unwrap();
+    let replaced = copy(&machine.data);
+    store.truncate(Zxid(3)).unwrap();
+    drop(store);
+    machine.log(4..=6).close().unwrap();
+    let own = mount(&machine.data, &replaced);
+    machine.assert_refused(Mismatch::OtherServer);
+    mount(&machine.data, &own);
+    assert_eq!(machine.start().unwrap(), 6);
+}
+
+#[test]
 fn removed_pairing_accepts_a_lost_disk_and_never_mixes_it_in_later() {
     let machine = Machine::new();
     let own = mount(&machine.logs, &Image::new());

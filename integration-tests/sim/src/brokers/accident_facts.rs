@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
-use broker_common::zk::log_reports::{Position, Report};
+use broker_common::zk::log_reports::{Condition, Position, Report};
 
 use super::facts::Entry;
 
@@ -57,6 +57,8 @@ pub struct Election {
     pub since: u64,
     /// the ends of the logs that brokers have reported
     pub reported: BTreeMap<usize, Position>,
+    /// the members of the last ISR that have reported a recent log
+    pub members: BTreeSet<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -128,6 +130,11 @@ impl AccidentFacts {
                 Report::Missing { .. } => Position::EMPTY,
             };
             election.reported.insert(id.get() as usize - 1, end);
+            let is_recent =
+                matches!(report, Report::Present(condition, _) if *condition < Condition::Older);
+            if is_recent && state.reports.last_isr.contains(id) {
+                election.members.insert(id.get() as usize - 1);
+            }
         }
     }
 

@@ -16,10 +16,15 @@ use crate::controller::election::NO_LEADER;
 /// that are away may have later epochs than this broker, and so may clients.
 const EPOCH_JUMP: i32 = 1000;
 
+/// The number of a log's earlier epochs whose ends are compared with other logs.
+const MAX_EARLIER_EPOCHS: usize = 6;
+
 /// The facts about a log that the rules need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogSummary {
     pub position: Position,
+    /// The ends of the epochs before the latest one, the last one first.
+    pub earlier_ends: [Option<Position>; MAX_EARLIER_EPOCHS],
     /// The latest leader epoch that the log knows, with or without records.
     pub latest_epoch: LeaderEpoch,
     /// See [`Partition::last_active_epoch`].
@@ -31,6 +36,7 @@ pub struct LogSummary {
 impl LogSummary {
     pub(super) const EMPTY: Self = Self {
         position: Position::EMPTY,
+        earlier_ends: [None; MAX_EARLIER_EPOCHS],
         latest_epoch: LeaderEpoch::NONE,
         active_epoch: LeaderEpoch::NONE,
         is_leader: false,
@@ -43,8 +49,14 @@ impl LogSummary {
         // A log that begins at its leader's start has no epoch yet. It must not pass for one in an old format.
         let is_begun = log.log_end() > 0 && log.log_start() == log.log_end();
         let epoch = epoch.or(is_begun.then_some(LeaderEpoch(0)));
+        let mut ends = log
+            .leader_epochs()
+            .windows(2)
+            .rev()
+            .map(|pair| Position { epoch: pair[0].epoch, end: pair[1].start_offset });
         Self {
             position: Position { epoch: epoch.unwrap_or(LeaderEpoch::NONE), end: log.log_end() },
+            earlier_ends: std::array::from_fn(|_| ends.next()),
             latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
             active_epoch: partition.last_active_epoch(),
             is_leader: matches!(partition.role(), Role::Leader(_)),
@@ -297,7 +309,10 @@ impl View<'_> {
         if next.reports.is_empty() && !next.isr.is_empty() && !is_missing {
             return;
         }
-        let Some(report) = self.own_report(next.reports.of(self.id)) else { return };
+        let Some(mut report) = self.own_report(next.reports.of(self.id)) else { return };
+        if let Report::Present(_, position) = &mut report {
+            *position = self.point_of_divergence(&next.reports).unwrap_or(*position);
+        }
         next.reports.set(self.id, Some(report));
         // The last member has synced all that the previous members have, if it is known to have lived after they left.
         if let (Report::Present(Condition::Whole | Condition::Unsynced, _), Some(log)) =
@@ -306,6 +321,20 @@ impl View<'_> {
             let was_last = next.isr.is_empty() && next.reports.last_isr.contains(&self.id);
             next.before.take_if(|before| was_last && log.active_epoch >= before.leader_epoch);
         }
+    }
+
+    /// Returns the point at which the log of a replica outside the last ISR parts from the recent log of a member. Its later
+    /// records come from a leader that was replaced, so their epoch does not make it more complete.
+    fn point_of_divergence(&self, reports: &LogReports) -> Option<Position> {
+        let log = self.summary().filter(|_| !reports.last_isr.contains(&self.id))?;
+        let recent = |id: &BrokerId| match reports.of(*id)? {
+            Report::Present(condition, position) if condition < Condition::Older => Some(position),
+            _ => None,
+        };
+        let member = reports.last_isr.iter().filter_map(recent).max()?;
+        let common =
+            log.earlier_ends.into_iter().flatten().find(|end| end.epoch <= member.epoch)?;
+        (member.epoch < log.position.epoch && common < member).then_some(common)
     }
 
     fn elect(&self, next: &mut LeaderAndIsr) -> News {

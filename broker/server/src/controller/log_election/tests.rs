@@ -16,7 +16,12 @@ fn log(condition: Condition, epoch: i32, end: i64) -> OwnLog {
     let position = Position { epoch, end };
     OwnLog::Present(
         condition,
-        Some(LogSummary { position, latest_epoch: epoch, active_epoch: epoch, is_leader: false }),
+        Some(LogSummary {
+            position,
+            latest_epoch: epoch,
+            active_epoch: epoch,
+            ..LogSummary::EMPTY
+        }),
     )
 }
 
@@ -180,6 +185,24 @@ fn member_that_left_a_dead_leader_alone_is_awaited_after_a_restart() {
     partition.start(1, log(Unsynced, 5, 31));
     assert_eq!((partition.wait(true, true), partition.awaited()), (-1, vec![2]));
     assert_eq!(partition.start(2, log(Unsynced, 5, 69)), 2);
+}
+
+#[test]
+fn later_epoch_outside_the_isr_leads_only_if_it_continues_the_log_of_the_members() {
+    for (end_of_first_epoch, leader) in [(5, 1), (6, 2)] {
+        for order in [[1, 2, 3], [2, 1, 3], [1, 3, 2]] {
+            let mut outsider = log(Unsynced, 2, 8);
+            if let OwnLog::Present(_, Some(summary)) = &mut outsider {
+                let end = Position { epoch: LeaderEpoch(1), end: end_of_first_epoch };
+                summary.earlier_ends[0] = Some(end);
+            }
+            let mut partition = Partition::new(&[1, 2, 3], &[1, 3]);
+            for id in order {
+                partition.start(id, if id == 2 { outsider } else { log(Unsynced, 1, 6) });
+            }
+            assert_eq!(partition.settle(), leader, "{order:?}");
+        }
+    }
 }
 
 #[test]

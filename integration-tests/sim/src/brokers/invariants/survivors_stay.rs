@@ -40,8 +40,8 @@ fn is_operators_choice(facts: &AccidentFacts) -> bool {
     facts.has_wrong_remedy || facts.has_unclean_election
 }
 
-/// The leader's log ends in a later epoch than each log that has the record. The only log that could show the commit, that of
-/// a still later leader, is lost.
+/// The members of the last ISR have lost the record, so no log shows its commit. The leader's log ends in a later epoch than
+/// each log that has it.
 fn has_later_epoch(
     facts: &AccidentFacts,
     record: &Record,
@@ -49,10 +49,13 @@ fn has_later_epoch(
     holders: &[usize],
 ) -> bool {
     let (partition, offset, _) = record;
-    let report = |broker: &usize| facts.elections.get(partition)?.reported.get(broker);
-    let is_outranked = |holder| {
-        let logs = report(holder).zip(report(&leader));
-        logs.is_some_and(|(held, leading)| held.end > *offset && held.epoch < leading.epoch)
+    let Some(election) = facts.elections.get(partition) else {
+        return false;
+    };
+    let is_outranked = |holder: &usize| {
+        let logs = election.reported.get(holder).zip(election.reported.get(&leader));
+        !election.members.contains(holder)
+            && logs.is_some_and(|(held, leading)| held.end > *offset && held.epoch < leading.epoch)
     };
     holders.iter().all(is_outranked)
 }

@@ -149,7 +149,8 @@ impl Mismatch {
             ),
             Self::OtherServer => format!(
                 "The logs in {logs} do not belong to the snapshots in {snapshots}: mount this server's own disks, or correct \
-                 dataDir and dataLogDir. If its own logs are lost for good, move {logs} away and start again"
+                 dataDir and dataLogDir. One of the two may also be an older copy. If its own logs are lost for good, move \
+                 {logs} away and start again"
             ),
         }
     }

@@ -72,6 +72,8 @@ pub(super) struct Pairing {
     id: i64,
     /// the random step by which a cut changes the id
     id_step: i64,
+    /// a cut has changed the id, so that a retry of it keeps the files that it has written
+    is_cutting: bool,
     /// a power cut takes no synced transaction away (`forceSync`)
     is_log_synced: bool,
     /// the content of the files, `dataDir` first
@@ -97,6 +99,7 @@ impl Pairing {
             snap_dir,
             id,
             id_step: id | 1,
+            is_cutting: false,
             is_log_synced,
             marks: [None; 2],
             is_in_doubt: false,
@@ -149,6 +152,7 @@ impl Pairing {
 
     /// Records the present files. All transactions up to `end` are synced.
     pub(super) fn raise(&mut self, end: Zxid) -> Result<(), StoreError> {
+        self.is_cutting = false;
         if self.log_dir == self.snap_dir {
             if std::mem::take(&mut self.marks) != [None; 2] {
                 remove_durably(&*self.disk, &self.snap_dir, PAIRING)?;
@@ -168,7 +172,9 @@ impl Pairing {
     /// have the same zxids of the history that is cut.
     pub(super) fn lower(&mut self) -> Result<(), StoreError> {
         let Some(mark) = self.marks[0] else { return Ok(()) };
-        self.id = self.id.wrapping_add(self.id_step);
+        if !std::mem::replace(&mut self.is_cutting, true) {
+            self.id = self.id.wrapping_add(self.id_step);
+        }
         self.write(Mark { id: self.id, snapshot: Zxid::ZERO, ..mark.without_log_bounds() })
     }
 

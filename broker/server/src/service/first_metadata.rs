@@ -1,7 +1,8 @@
 //! Decides when a broker that has started knows its cluster. It answers no client before that.
 //!
-//! A new controller first sends the brokers alone, then the roles, and then all partitions in one request. So metadata
-//! without topics is complete only if ZooKeeper has no topic that the controller is going to send.
+//! A new controller first sends the brokers alone, then the roles, and then the partitions. So metadata without topics is
+//! complete only if ZooKeeper has no topic that the controller is going to send. Apache's controller may send the partitions
+//! without a live replica a moment after the others.
 #![allow(clippy::disallowed_methods, reason = "a driver: starts a task")]
 
 use std::collections::HashSet;

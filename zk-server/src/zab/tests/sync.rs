@@ -61,8 +61,6 @@ fn learner_gets_its_missing_transactions() {
     }
 }
 
-/// ZOOKEEPER-3104, 4925, TLA+ issues 1 and 2: proposals go on while a learner is brought up to
-/// date.
 #[test]
 fn learner_gets_a_snapshot_if_its_history_cannot_be_compared() {
     let zxids = [z(1, 1), z(1, 2), z(1, 3)];
@@ -82,6 +80,8 @@ fn learner_gets_a_snapshot_if_its_history_cannot_be_compared() {
     assert!(world.node(2).serving);
 }
 
+/// ZOOKEEPER-3104, 4925, TLA+ issues 1 and 2: proposals go on while a learner is brought up to
+/// date.
 #[test]
 fn a_late_joiner_sees_every_proposal_once() {
     for joins_after in 0..8 {

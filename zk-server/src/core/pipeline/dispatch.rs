@@ -27,7 +27,7 @@ const HEADER: usize = 8;
 /// make the server build more answers than it reads. Bytes that are scanned for the replies count too, because no other
 /// client is answered meanwhile.
 const MAX_REPLIES: usize = 1 << 20;
-/// The same for all connections, in one input. One commit can release the reads of thousands of clients.
+/// Limit for all connections together, in one input. One commit can release the reads of thousands of clients.
 const MAX_REPLIES_OF_ALL: usize = 8 << 20;
 /// Bytes of records that may wait for the disk before further requests are begun: one of sixty bytes can
 /// become a record of two megabytes.

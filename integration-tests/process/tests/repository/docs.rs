@@ -437,7 +437,8 @@ fn guarantees_name_tests_that_exist() {
     let crates = ["zk-server", "broker", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
     let page = read("docs/guarantees.md");
-    let rows = page.lines().filter(|line| line.starts_with("| "));
+    let tables = page.split("\n\n").filter(|block| block.contains("| test |\n"));
+    let rows = tables.flat_map(str::lines).filter(|line| line.starts_with("| "));
     let cells = rows.filter_map(|row| row.rsplit('|').nth(1).map(str::trim));
     let mut complaints = Vec::new();
     for cell in cells.filter(|cell| !["test", "---"].contains(cell)) {

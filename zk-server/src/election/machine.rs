@@ -126,8 +126,9 @@ impl Election {
 
     /// Begins a new round.
     pub fn start_round(&mut self, basis: Basis, now: Now, out: &mut Vec<Effect>) {
-        // Peers can send any round, even the largest number: the round then wraps around, as in Java.
-        self.round = self.round.wrapping_add(1);
+        // Peers can send any round, even the largest number: the rounds then begin again. Java's wrap around to the smallest
+        // numbers, which mark the messages of `peer/vouches.rs` here.
+        self.round = self.round.checked_add(1).unwrap_or(1);
         self.state = PeerState::Looking;
         self.backers = None;
         self.passed_over.begin_new_round(now.mono_us);

@@ -473,6 +473,7 @@ fn rounds_wrap_around_after_the_last_number() {
         table.run_for(1000);
         for id in 1..=3 {
             table.look(id);
+            table.with(id, |e, _, _| assert!(e.own_notification().round > 0));
         }
         table.decide(1000);
         assert_eq!(table.leader(), 3);

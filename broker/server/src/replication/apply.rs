@@ -1,14 +1,19 @@
 //! Changes of followers' logs for a fetcher, on the threads of their shards. Refused where the partition has got
 //! another leader epoch meanwhile. Mirrors the log's half of kafka.server.ReplicaFetcherThread.
 
+use std::os::unix::fs::FileExt;
+
 use broker_common::ids::LeaderEpoch;
-use broker_storage::log::{Log, LogError};
+use broker_storage::log::{Disk, Isolation, Log, LogError};
 use broker_storage::partition::follower::{
     EpochEnd, OwnLog, Range, cut_by_epoch, cut_to_bounds, later_epoch,
 };
 use broker_storage::shard::{Partition, Role};
 use bytes::Bytes;
+use proto::records::{BatchHeader, V2_OVERHEAD};
 use tracing::warn;
+
+use super::fork_search::is_other_batch;
 
 /// One thing to do to one log.
 #[derive(Debug)]
@@ -23,6 +28,10 @@ pub(super) enum Work {
         high_watermark: i64,
         log_start: i64,
     },
+    /// changes nothing: the leader has sent this batch for an offset that the log has already
+    Compare(i64, Box<BatchHeader>),
+    /// the leader has other records from this offset on
+    CutAtFork(i64),
     CutByEpoch(EpochEnd),
     CutToHighWatermark,
     /// the leader's log starts and ends there
@@ -36,7 +45,7 @@ pub(super) enum Work {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Done {
     pub(super) log: OwnLog,
-    /// after a cut: what is left is the leader's too
+    /// after a cut: what is left is the leader's too. After a comparison: that batch is
     pub(super) compared: bool,
     pub(super) has_room: bool,
     /// epoch of the last record, if it is later than that of the role: the log was not changed
@@ -85,6 +94,11 @@ pub(super) fn apply(
                 now_ms,
             )?;
         }
+        Work::Compare(offset, leaders) => {
+            let own = read_header(log, offset)?;
+            compared = !own.is_some_and(|own| is_other_batch(offset, &own, &leaders));
+        }
+        Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
         Work::CutByEpoch(leader) => {
             let own_end = leader.epoch.and_then(|epoch| log.end_offset_for_epoch(epoch));
             let cut = cut_by_epoch(leader, own_end, log.log_end(), log.high_watermark());
@@ -113,6 +127,15 @@ pub(super) fn apply(
     })
 }
 
+/// Reads the header of the first batch that ends at `offset` or later.
+fn read_header(log: &mut Log, offset: i64) -> Result<Option<BatchHeader>, LogError> {
+    let plan = log.read(offset, V2_OVERHEAD, Isolation::LogEnd, false, Disk::Wait)?;
+    let Some(file) = plan.file else { return Ok(None) };
+    let mut bytes = vec![0; plan.len];
+    file.read_exact_at(&mut bytes, plan.position)?;
+    Ok(BatchHeader::parse(&bytes).ok().flatten())
+}
+
 fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
     let (high_watermark, end) = (log.high_watermark(), log.log_end());
     log.truncate_to(offset, now_ms)?;
@@ -138,9 +161,10 @@ mod tests {
     use broker_storage::partition::Assignment;
     use broker_storage::partition::follower::LeaderFeatures;
     use broker_storage::shard::SimShard;
-    use proto::records::{BatchBuilder, BatchOptions, Origin};
+    use proto::kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+    use proto::records::{BatchBuilder, BatchOptions, Origin, set_base_offset, set_leader_epoch};
 
-    use super::super::sim::{Request, SimFetcher};
+    use super::super::sim::{LeaderAnswer, Request, SimFetcher};
     use super::*;
 
     /// Returns a shard whose log has a record of each of the epochs 2 and 7. Its broker has then led in epoch 9.
@@ -191,6 +215,53 @@ mod tests {
             let done = shard.run_on(&partition, |hosted| apply(hosted, LeaderEpoch(6), work, 0));
             let Done { log, later_epoch, .. } = done.unwrap();
             assert_eq!((log.start, log.end, later_epoch), (0, 2, Some(LeaderEpoch(7))));
+        }
+    }
+
+    /// Returns a leader's answer with one record for `t-0`.
+    fn answer_with(offset: i64, epoch: i32, value: &[u8]) -> FetchResponse {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(0, None, Some(value), std::iter::empty());
+        let mut batch = batch.build().unwrap();
+        set_base_offset(&mut batch, offset);
+        set_leader_epoch(&mut batch, epoch);
+        let data = PartitionData { records: Bytes::from(batch).into(), ..Default::default() };
+        let topic = FetchableTopicResponse {
+            topic: "t".into(),
+            partitions: vec![data],
+            ..Default::default()
+        };
+        FetchResponse { responses: vec![topic], ..Default::default() }
+    }
+
+    #[test]
+    fn follower_cuts_other_records_of_the_same_epoch_after_a_jump() {
+        for (value, fetched, end) in [(b"a", &[1][..], 2), (b"b", &[1, 0, 0], 1)] {
+            let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+            let mut shard = shard_with_log(dir.path(), &partition);
+            let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
+            let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));
+            follow(&mut shard, &partition, LeaderEpoch(1010));
+            fetcher.follow(partition.clone(), LeaderEpoch(1010));
+            let requests = fetcher.next_requests(&mut shard, 0);
+            assert!(matches!(requests[..], [Request::EndOfEpoch { .. }]), "{requests:?}");
+            let answer = Ok(LeaderAnswer::EndOfEpoch { epoch: 7, end: 2 });
+            fetcher.on_offset_answer(partition.clone(), answer, &mut shard, 0);
+            let next_offset = |fetcher: &mut SimFetcher, shard: &mut SimShard| {
+                let requests = fetcher.next_requests(shard, 0);
+                let [Request::Fetch(fetch)] = &requests[..] else { panic!("{requests:?}") };
+                fetch.topics[0].partitions[0].fetch_offset
+            };
+            for offset in fetched {
+                assert_eq!(next_offset(&mut fetcher, &mut shard), *offset);
+                let answer = match offset {
+                    0 => answer_with(0, 2, b"a"),
+                    _ => answer_with(1, 7, value),
+                };
+                fetcher.on_fetch_response(answer, &mut shard, 0);
+            }
+            assert_eq!(next_offset(&mut fetcher, &mut shard), end);
+            assert_eq!(shard.offsets()[&partition].log_end, end);
         }
     }
 

@@ -15,11 +15,13 @@ use broker_storage::partition::follower::{EpochEnd, Follower, LeaderFeatures, Ne
 use broker_storage::shard::Throttle;
 use proto::kafka::messages::fetch::{FetchPartition, PartitionData};
 use proto::kafka::{ErrorCode, Uuid};
+use proto::records::BatchHeader;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use super::apply::{Done, Work};
 use super::fetch_session::{Changes, FetchSession};
+use super::fork_search::{ForkSearch, SearchStep};
 use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
 
@@ -47,6 +49,8 @@ struct FollowedPartition {
     topic_id: Uuid,
     /// none until its log was looked at
     follower: Option<Follower>,
+    /// until its records are known to be the leader's, after a jump of the leader epoch
+    search: Option<ForkSearch>,
     /// what was last requested of the leader in this session; none: it does not know this partition
     requested: Option<FetchPartition>,
     /// high watermark and log start of the leader
@@ -62,6 +66,23 @@ struct FollowedPartition {
 }
 
 impl FollowedPartition {
+    fn search_step(&self) -> SearchStep {
+        self.search.as_ref().map_or(SearchStep::Finish, ForkSearch::next_step)
+    }
+
+    /// Returns the follower's next step. A search begins only when the epochs are compared, and a fetch that compares them
+    /// could add the follower to the ISR.
+    fn next_action(&self, mut leader: LeaderFeatures) -> Option<Next> {
+        leader.compares_on_fetch &= self.search.is_none();
+        let mut next = self.follower.as_ref()?.next_action(leader);
+        if let (Next::Fetch { offset, .. }, SearchStep::Compare(at)) =
+            (&mut next, self.search_step())
+        {
+            *offset = at;
+        }
+        Some(next)
+    }
+
     /// Committed records that are not here, by the leader's last answer.
     fn lag(&self) -> Option<i64> {
         let end = self.follower.as_ref()?.log().end;
@@ -75,6 +96,7 @@ pub(super) enum Step {
     Look,
     CheckRoom,
     Append,
+    Compare(i64),
     Cut,
 }
 
@@ -84,7 +106,11 @@ impl Step {
             Work::Look => Self::Look,
             Work::CheckRoom => Self::CheckRoom,
             Work::Append { .. } => Self::Append,
-            Work::CutByEpoch(_) | Work::CutToHighWatermark | Work::CutToBounds { .. } => Self::Cut,
+            Work::Compare(offset, _) => Self::Compare(*offset),
+            Work::CutAtFork(_)
+            | Work::CutByEpoch(_)
+            | Work::CutToHighWatermark
+            | Work::CutToBounds { .. } => Self::Cut,
         }
     }
 }
@@ -155,6 +181,7 @@ impl Followers {
             leader_epoch,
             topic_id,
             follower: None,
+            search: None,
             requested: None,
             seen: (-1, -1),
             failures: 0,
@@ -299,7 +326,7 @@ impl Followers {
             let Some(followed) = self.partitions.get(&partition).filter(|f| !f.paused) else {
                 continue;
             };
-            let question = match followed.follower.as_ref().map(|f| f.next_action(leader)) {
+            let question = match followed.next_action(leader) {
                 None => {
                     todo.works.push((partition, Work::Look));
                     continue;
@@ -309,7 +336,10 @@ impl Followers {
                     continue;
                 }
                 Some(Next::Fetch { .. }) => {
-                    self.ready.push(partition);
+                    match followed.search_step() {
+                        SearchStep::Cut(at) => todo.works.push((partition, Work::CutAtFork(at))),
+                        _ => self.ready.push(partition),
+                    }
                     continue;
                 }
                 Some(Next::CutToHighWatermark) => {
@@ -367,8 +397,8 @@ impl Followers {
         let Some(followed) = followed.filter(|f| !f.paused) else {
             return;
         };
-        let next = followed.follower.as_ref().map(|f| f.next_action(leader));
-        let Some(Next::Fetch { offset, last_epoch, log_start }) = next else {
+        let Some(Next::Fetch { offset, last_epoch, log_start }) = followed.next_action(leader)
+        else {
             return;
         };
         let partition_max_bytes = match (followed.has_room, partition_max_bytes) {
@@ -403,6 +433,9 @@ impl Followers {
         let followed = self.partitions.get_mut(partition)?;
         // for one that has come back meanwhile nothing is requested yet
         let asked = followed.requested.as_ref()?.fetch_offset;
+        if followed.search_step() == SearchStep::Compare(asked) {
+            return self.read_for_search(partition, asked, &data, now);
+        }
         let follower = followed.follower.as_mut().filter(|f| f.expects_offset(asked))?;
         match data.error_code {
             ErrorCode::NONE => {}
@@ -456,6 +489,29 @@ impl Followers {
         })
     }
 
+    /// Applies the answer to a fetch of a batch that the log has already.
+    fn read_for_search(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+        data: &PartitionData,
+        now: Instant,
+    ) -> Option<Work> {
+        match data.error_code {
+            // The answer may have had no room for this partition. The next fetch asks again.
+            ErrorCode::NONE => {
+                let header = BatchHeader::parse(data.records.bytes()?).ok()??;
+                return Some(Work::Compare(offset, Box::new(header)));
+            }
+            ErrorCode::OFFSET_OUT_OF_RANGE => {
+                self.partitions.get_mut(partition)?.search.as_mut()?.on_deleted(offset);
+                self.due.push(partition.clone());
+            }
+            code => self.pause(partition, &format_args!("{code:?}"), now),
+        }
+        None
+    }
+
     /// Something was done to a log, which ends there then.
     pub(super) fn on_step_done(
         &mut self,
@@ -504,8 +560,16 @@ impl Followers {
         }
         (followed.has_room, followed.is_room_check_due) = (done.has_room, false);
         followed.is_missing_records &= !done.has_room;
+        match (step, &mut followed.search) {
+            (Step::Compare(offset), Some(search)) => search.on_compared(offset, done.compared),
+            (Step::Look, search) | (Step::Cut, search @ Some(_)) => {
+                *search = ForkSearch::begin(done.log, followed.leader_epoch);
+            }
+            _ => {}
+        }
+        followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
         match (step, &mut followed.follower) {
-            (Step::CheckRoom, Some(_)) => {}
+            (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
             (Step::Append, Some(follower)) => {
                 follower.on_fetched(done.log);
                 followed.failures = 0;

@@ -15,6 +15,7 @@
 //!   nothing (`apply.rs`).
 //! - Two logs that have a record with the same offset and epoch are equal up to it. So a follower compares its last epoch with
 //!   the leader's log, and cuts where they diverge. It cuts to its high watermark only if there is no epoch to compare.
+//!   An older ZooKeeper breaks that premise, so after its repair a follower also compares records (`fork_search.rs`).
 //! - Log start <= high watermark <= log end holds on a follower too: it limits both offsets of its leader to its own log.
 //! - A leader's proposals never remove it from its ISR. At most one of them is pending.
 //!
@@ -43,6 +44,7 @@ mod fetch_session;
 pub(crate) mod fetcher;
 pub(crate) mod fetchers;
 mod followers;
+mod fork_search;
 mod lag_diagnosis;
 mod log_dirs;
 pub mod missing_logs;

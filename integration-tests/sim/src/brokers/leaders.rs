@@ -70,6 +70,10 @@ impl Leaders {
     }
 
     fn learn_of_state(&mut self, partition: &TopicPartition, before: i32, state: &LeaderAndIsr) {
+        // An unclean election takes a replica that no lease has asked for a vouch.
+        if state.recovery == 1 {
+            self.deposed.retain(|(of, _), _| of != partition);
+        }
         let Some(former) = usize::try_from(before - 1).ok() else {
             return;
         };

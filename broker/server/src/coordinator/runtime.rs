@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "reads the clock and starts the timer's task")]
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -44,6 +45,10 @@ pub struct Coordinator<M: Machine> {
     others: EffectHandler<M>,
     compression: Compression,
     started: Instant,
+    /// the sum of the times for which the machine's clock was stopped
+    stopped_ms: AtomicU64,
+    /// the latest time that this clock has shown
+    shown_ms: AtomicU64,
     /// the earliest deadline may have changed
     changed: Notify,
 }
@@ -89,6 +94,8 @@ impl<M: Machine> Coordinator<M> {
             others,
             compression,
             started,
+            stopped_ms: AtomicU64::new(0),
+            shown_ms: AtomicU64::new(0),
             changed: Notify::new(),
         });
         tokio::spawn(run_timers(Arc::downgrade(&coordinator)));
@@ -96,7 +103,15 @@ impl<M: Machine> Coordinator<M> {
     }
 
     pub fn now(&self) -> Now {
-        now_since(self.started)
+        let now = now_since(self.started);
+        let mono_ms = now.mono_ms.saturating_sub(self.stopped_ms.load(Ordering::Relaxed));
+        Now { mono_ms: self.shown_ms.fetch_max(mono_ms, Ordering::Relaxed).max(mono_ms), ..now }
+    }
+
+    /// Stops the machine's monotonic clock for a while, so that each of its deadlines is that much later.
+    pub fn stop_clock_for(&self, time: Duration) {
+        self.shown_ms.fetch_max(self.now().mono_ms, Ordering::Relaxed);
+        self.stopped_ms.fetch_add(time.as_millis() as u64, Ordering::Relaxed);
     }
 
     /// A request that is answered at once.
@@ -265,6 +280,17 @@ mod tests {
         let random = Box::new(|| "id".to_owned());
         let machine = |now| GroupCoordinator::new(Config::default(), now, random);
         Coordinator::start(machine, Compression::None, log, Box::new(|_| {}))
+    }
+
+    #[tokio::test]
+    async fn stopped_clock_neither_advances_nor_goes_back() {
+        let groups = groups(Box::new(Never));
+        while groups.now().mono_ms == 0 {}
+        groups.stop_clock_for(Duration::from_secs(3600));
+        let stopped_at = groups.now().mono_ms;
+        while now_since(groups.started).mono_ms < stopped_at + 2 {}
+        assert!(stopped_at > 0);
+        assert_eq!(groups.now().mono_ms, stopped_at);
     }
 
     #[tokio::test]

@@ -23,6 +23,8 @@ pub struct Lease {
     /// of the last renewal, but for the short phase
     period_ms: u64,
     until_ms: Option<u64>,
+    /// the last moment at which the session was known to have a connection
+    connected_ms: u64,
     /// renewals that are sent before this moment are short
     short_until_ms: u64,
     /// the last broker epoch whose partitions others may have taken over
@@ -55,6 +57,14 @@ impl Lease {
         let until_ms = sent_ms.saturating_add(self.period_at(sent_ms));
         self.until_ms = self.until_ms.max(Some(until_ms));
         self.deniers.clear();
+    }
+
+    /// The session has a connection, so a renewal that is late only waits for ZooKeeper's disks. An announced lease is for quick
+    /// machines, and ends long before a session notices a lost connection.
+    pub fn on_connected(&mut self, now_ms: u64) {
+        if self.announced_ms == 0 {
+            self.connected_ms = now_ms;
+        }
     }
 
     fn period_at(&self, now_ms: u64) -> u64 {
@@ -107,13 +117,13 @@ impl Lease {
         }
     }
 
-    /// Whether a renewal may still come, so that requests wait for it. That lasts for one more period after the lease,
-    /// unless another broker takes this one for replaced.
+    /// Whether a renewal may still come, so that requests wait for it. That lasts for one more period after the lease and
+    /// after the last connection to ZooKeeper, unless another broker takes this one for replaced.
     pub fn may_be_renewed(&self, now_ms: u64) -> bool {
         !self.is_lost()
             && !mutants::is_active(Mutant::RefuseWhileInDoubt)
             && self.deniers.is_empty()
-            && now_ms < self.valid_until_ms().saturating_add(self.period_ms)
+            && now_ms < self.valid_until_ms().max(self.connected_ms).saturating_add(self.period_ms)
     }
 
     /// The moment from which this broker asks for vouches, so that it has them when the lease ends.
@@ -281,6 +291,15 @@ mod tests {
         assert!(lease.may_be_renewed(1600));
         lease.on_registration_lost(BrokerEpoch(7));
         assert!(!lease.may_be_renewed(1600));
+    }
+
+    #[test]
+    fn requests_wait_for_as_long_as_zookeeper_is_connected() {
+        let mut lease = renewed_at_zero(0);
+        lease.on_connected(10 * SESSION_MS);
+        assert!(!may_lead(&lease, &[1, 2], 10 * SESSION_MS));
+        assert!(lease.may_be_renewed(11 * SESSION_MS - 1));
+        assert!(!lease.may_be_renewed(11 * SESSION_MS));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
+use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto_client::kafka_client::{CallError, Connection, Options};
 use proto_client::zk_client::ZkClient;
@@ -20,7 +21,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::session::Inbox;
-use crate::lease::{self, Renewal};
+use crate::lease::{self, Lease, Renewal};
 use crate::replication::fetcher::Peers;
 use crate::service::Broker;
 use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
@@ -37,7 +38,10 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts the lease of a registration that was sent at `sent_ms`, or extends it.
 pub(super) fn record_renewal(broker: &Broker, client: &ZkClient, sent_ms: u64) {
     let session_ms = u64::try_from(client.session_timeout().as_millis()).unwrap_or(u64::MAX);
-    broker.lease.with(|lease, _| lease.on_renewed(sent_ms, session_ms));
+    broker.lease.with(|lease, now_ms| {
+        lease.on_renewed(sent_ms, session_ms);
+        lease.on_connected(now_ms);
+    });
     broker.lease.wake_requests();
 }
 
@@ -59,7 +63,7 @@ pub(super) async fn keep(
     }
     tokio::select! {
         never = renew(broker, client, info, inbox) => never,
-        never = collect_vouches(broker) => never,
+        never = collect_vouches(broker, client) => never,
     }
 }
 
@@ -112,7 +116,7 @@ fn report_replacement() {
 }
 
 /// Asks each other broker for vouches while the lease is about to end, or has ended.
-async fn collect_vouches(broker: &Arc<Broker>) -> Infallible {
+async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible {
     let mut shortened = broker.lease.watch_shortened();
     let due_in_ms = || {
         let lease = &broker.lease;
@@ -141,6 +145,15 @@ async fn collect_vouches(broker: &Arc<Broker>) -> Infallible {
                     "The lease of this broker has ended, since ZooKeeper does not answer in time. Requests wait for it, \
                      unless this broker reaches all replicas that could take over"
                 );
+            }
+            if client.state().is_connected() {
+                broker.lease.with(Lease::on_connected);
+            }
+            // A member must not time out while its heartbeat waits for the lease.
+            let heartbeats_wait =
+                broker.lease.is_in_doubt() && !broker.may_coordinate(OFFSETS_TOPIC);
+            if let Some(groups) = broker.groups.get().filter(|_| heartbeats_wait) {
+                groups.stop_clock_for(RETRY_BACKOFF);
             }
             sleep(RETRY_BACKOFF).await;
             broker.lease.wake_requests();

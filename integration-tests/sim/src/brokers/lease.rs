@@ -61,13 +61,14 @@ impl Member {
         tokio::select! {
             biased;
             never = self.renew(client) => never,
-            never = self.collect_vouches() => never,
+            never = self.collect_vouches(client) => never,
         }
     }
 
     pub(super) fn record_renewal(&self, sent_ms: u64) {
         let mut machine = self.lease.machine.borrow_mut();
         machine.on_renewed(sent_ms, self.session_ms);
+        machine.on_connected(self.shared.uptime_ms());
     }
 
     pub(super) fn record_loss(&self) {
@@ -114,12 +115,15 @@ impl Member {
         }
     }
 
-    async fn collect_vouches(&self) -> Infallible {
+    async fn collect_vouches(&self, client: &ZkClient) -> Infallible {
         let mut shortened = self.lease.shortened.subscribe();
         loop {
             let now_ms = self.shared.uptime_ms();
             let due_ms = self.lease.machine.borrow().vouches_due_ms(now_ms);
             if due_ms <= now_ms {
+                if client.state().is_connected() {
+                    self.lease.machine.borrow_mut().on_connected(now_ms);
+                }
                 self.shared.out(Output::AskForVouches);
                 pause(ASK_INTERVAL).await;
                 continue;

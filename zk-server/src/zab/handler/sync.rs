@@ -81,7 +81,9 @@ impl Handlers {
         let fingerprint = self.all.get_mut(&link).and_then(|learner| learner.fingerprint.take());
         let fingerprint = fingerprint.filter(|_| !mutants::is_active(Mutant::TrustZxid));
         match (&plan, fingerprint) {
-            (Plan::Diff { .. }, Some(theirs)) if !theirs.agrees_at(zxid, db, log) => Plan::Snap,
+            (Plan::Diff { then, .. }, Some(theirs)) if !theirs.agrees_at(zxid, db, log, then) => {
+                Plan::Snap
+            }
             (Plan::Trunc { .. }, Some(theirs)) if !theirs.contains_end_of(db) => Plan::Snap,
             _ => plan,
         }

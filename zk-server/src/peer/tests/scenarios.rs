@@ -332,6 +332,17 @@ fn inapplicable_transaction_is_not_logged() {
     assert!(events.iter().any(gave_up), "{events:?}");
 }
 
+#[test]
+fn leader_that_has_waited_for_a_quorum_is_not_passed_over() {
+    let mut alone = Alone::new(2, &three(2888, ""), 0);
+    let link = alone.follows_one_of_three();
+    let ms = 4 + zab::Settings::DEFAULT.tick_time_ms * zab::Settings::DEFAULT.init_limit;
+    alone.gets(ms, PeerInput::Gone { link, reason: "closed".to_owned() });
+    alone.done(ms);
+    assert!(alone.peer.is_looking());
+    alone.elects_server_1(ms);
+}
+
 /// A member with data from before a reconfig, or with another server's port in its configuration, is refused until an
 /// operator fixes it.
 #[test]

@@ -276,7 +276,9 @@ impl Learner {
             }
             return;
         }
-        if self.phase == Phase::Registering {
+        // A refusal arrives at once. A leader that has kept the connection was waiting for a quorum, and is not to be passed over.
+        let has_waited = self.is_silent(now) && self.masters.is_empty();
+        if self.phase == Phase::Registering && !has_waited {
             self.phase = Phase::Connecting {
                 dials: self.dialled,
                 give_up_us: self.give_up_us,

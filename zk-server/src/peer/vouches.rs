@@ -9,6 +9,7 @@
 //!
 //! A question is a vote of a round below all real ones. Apache's servers count no such vote, and reply with their own. That
 //! reply counts as an answer that covers everything, so next to them only a server that is cut off from a quorum stops early.
+//! A vote may be older than the question, so it counts only where a voter is known to be one of Apache's.
 
 use std::collections::BTreeMap;
 
@@ -131,14 +132,14 @@ impl Peer {
         let Some(asked_us) = self.vouches.asked_us.remove(&from) else {
             return;
         };
-        let all_keep_leases = match &self.role {
-            Role::Leading(leader) => leader.all_keep_leases(),
-            Role::Learning(learner) => learner.all_keep_leases(),
+        let is_reply = match &self.role {
+            Role::Leading(leader) => leader.replies_with_vote(from),
+            Role::Learning(learner) => learner.has_foreign_voter(),
             Role::Looking(_) | Role::Retiring(_) => return,
         };
         let has_no_other_leader =
             vote.state == PeerState::Looking || Some(ServerId(vote.leader)) == self.leader_id();
-        if !all_keep_leases && has_no_other_leader && Epoch(vote.peer_epoch) <= self.current_epoch {
+        if is_reply && has_no_other_leader && Epoch(vote.peer_epoch) <= self.current_epoch {
             let answer = Answer { no_later_epoch_us: asked_us, covers_us: asked_us };
             self.record_answer(from, answer, out);
         }

@@ -8,6 +8,9 @@ use crate::ids::{SessionId, Zxid};
 /// A REVALIDATE of this session is a renewal. No session has this id, so Java's leaders answer that it is not valid.
 pub(super) const RENEWAL_SESSION: SessionId = SessionId::NONE;
 
+/// Length of Java's answer: a session and a bool.
+const ANSWER_BYTES: usize = 9;
+
 /// Bits in the timeout of a renewal.
 const URGENT: i32 = 1;
 const ALL_KEEP_LEASES: i32 = 2;
@@ -38,6 +41,15 @@ pub(super) fn all_keep_leases(ask: Revalidate) -> bool {
 pub(super) fn answer(age_us: u64, all_keep_leases: bool) -> QuorumPacket {
     let answer = Revalidated { session: RENEWAL_SESSION.0, valid: all_keep_leases };
     QuorumPacket { zxid: i64::try_from(age_us).unwrap_or(i64::MAX), ..answer.packet() }
+}
+
+/// Adds a byte to an answer, which states that each voter answers questions (`peer/vouches.rs`).
+pub(super) fn with_all_vouching(answer: QuorumPacket) -> QuorumPacket {
+    QuorumPacket { data: Some([answer.bytes(), &[1]].concat().into()), ..answer }
+}
+
+pub(super) fn are_all_vouching(answer: &QuorumPacket) -> bool {
+    answer.bytes().get(ANSWER_BYTES) == Some(&1)
 }
 
 /// The age in an answer, or `None` if the leader keeps no lease: it returns the request's zxid, which is negative.

@@ -343,6 +343,26 @@ fn leader_that_has_waited_for_a_quorum_is_not_passed_over() {
     alone.elects_server_1(ms);
 }
 
+#[test]
+fn follower_assumes_a_foreign_voter_only_after_its_leaders_answer() {
+    for (rest, is_foreign) in [(&[0u8][..], true), (&[0, 1], false), (&[1], false)] {
+        let mut alone = Alone::new(2, &three(2888, ""), 0);
+        let link = alone.follows_one_of_three();
+        for packet in [
+            QuorumPacket::leader_info(5),
+            QuorumPacket::new(PacketType::Diff, 0),
+            QuorumPacket::new(PacketType::NewLeader, 5 << 32),
+            QuorumPacket::new(PacketType::UpToDate, -1),
+            QuorumPacket::with_data(PacketType::Revalidate, 0, [&[0; 8], rest].concat()),
+        ] {
+            assert!(!alone.peer.learner().unwrap().has_foreign_voter());
+            alone.gets(7, PeerInput::Packet { link, packet });
+            alone.done(7);
+        }
+        assert_eq!(alone.peer.learner().unwrap().has_foreign_voter(), is_foreign);
+    }
+}
+
 /// A member with data from before a reconfig, or with another server's port in its configuration, is refused until an
 /// operator fixes it.
 #[test]

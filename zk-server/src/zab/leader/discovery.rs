@@ -154,6 +154,12 @@ impl Leader {
         let zxid = Zxid(packet.zxid);
         let server = self.learners.get(&link).and_then(|l| l.server);
         let server = server.unwrap_or_default();
+        let is_foreign = self.learners.get(&link).is_some_and(|l| l.fingerprint.is_none());
+        if is_foreign && self.views.has_member(server) && !self.views.active.is_observer(server) {
+            self.foreign_voters.insert(server);
+        } else {
+            self.foreign_voters.remove(&server);
+        }
         if !matches!(self.phase, Phase::Accepting | Phase::Electing) {
             self.synchronize(link, zxid, db, now, out);
             return Ok(());

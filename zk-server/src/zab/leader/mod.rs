@@ -69,6 +69,8 @@ pub struct Leader {
     electing: BTreeSet<ServerId>,
     /// have the leader's history on their disks
     established: BTreeSet<ServerId>,
+    /// have sent no fingerprint: Apache's servers, and those of earlier releases
+    foreign_voters: BTreeSet<ServerId>,
     learners: Handlers,
     outstanding: Outstanding,
     last_proposed: Zxid,
@@ -104,6 +106,7 @@ impl Leader {
             connecting: BTreeSet::new(),
             electing: BTreeSet::new(),
             established: BTreeSet::new(),
+            foreign_voters: BTreeSet::new(),
             learners: Handlers::new(settings),
             outstanding: Outstanding::default(),
             last_proposed: Zxid::ZERO,

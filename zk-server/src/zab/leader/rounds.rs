@@ -7,7 +7,7 @@ use proto::quorum::payload::{Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now, SessionId, Zxid};
+use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::zab::handler::send;
 use crate::zab::io::Effect;
@@ -159,9 +159,9 @@ impl Leader {
         }
     }
 
-    /// Whether all learners keep leases, as of the last renewal.
-    pub fn all_keep_leases(&self) -> bool {
-        self.rounds.all_keep_leases
+    /// Whether that voter is known to reply to a question with its vote.
+    pub fn replies_with_vote(&self, voter: ServerId) -> bool {
+        !self.rounds.all_keep_leases && self.foreign_voters.contains(&voter)
     }
 
     /// Lets followers leave early while all learners keep leases. Returns whether that has changed.
@@ -240,6 +240,9 @@ impl Leader {
             let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
             let packet = match has_age {
+                true if !self.rounds.all_keep_leases && self.foreign_voters.is_empty() => {
+                    renewal::with_all_vouching(renewal::answer(age_us, false))
+                }
                 true => renewal::answer(age_us, self.rounds.all_keep_leases),
                 false => answer.packet(),
             };

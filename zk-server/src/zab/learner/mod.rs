@@ -104,6 +104,8 @@ pub struct Learner {
     renewals: VecDeque<Option<LinkId>>,
     /// the leader has reported that it and all its learners keep leases
     all_keep_leases: bool,
+    /// the leader's last answer has shown that some voter is one of Apache's
+    has_foreign_voter: bool,
     /// the number of dials when the last connection was accepted
     dialled: u64,
     /// how long `Connecting` may last
@@ -170,6 +172,7 @@ impl Learner {
             silence: Silence::new(now),
             renewals: VecDeque::new(),
             all_keep_leases: false,
+            has_foreign_voter: false,
             dialled: 0,
             give_up_us,
             has_reached_no_server_yet: false,

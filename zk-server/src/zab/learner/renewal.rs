@@ -40,6 +40,7 @@ impl Learner {
             return;
         };
         self.all_keep_leases = all_keep_leases;
+        self.has_foreign_voter = !all_keep_leases && !renewal::are_all_vouching(&answer);
         if let (true, Some(observers)) = (self.renewals.is_empty(), &mut self.observers) {
             observers.on_caught_up();
         }
@@ -49,9 +50,9 @@ impl Learner {
         }
     }
 
-    /// Whether the leader has reported that it and all its learners keep leases.
-    pub fn all_keep_leases(&self) -> bool {
-        self.all_keep_leases
+    /// Whether some voter is known to reply to a question with its vote.
+    pub fn has_foreign_voter(&self) -> bool {
+        self.has_foreign_voter
     }
 
     /// A client depends on a confirmation, and has no lease once the leader has been silent for `lease_ms`. Its session may

@@ -74,7 +74,7 @@ pub enum Mutant {
     LearnerWithoutLease,
     /// a server whose renewals are late asks no voter, and closes its connections
     NoVouches,
-    /// a follower that hears the leader lets a server that is cut off from the leader keep its clients
+    /// a follower that hears the leader lets a server that is cut off from the leader keep its clients, and does not report that
     CoverWhileHearingLeader,
     /// a new leader gives sessions a third of their timeout
     SessionsKeepAge,

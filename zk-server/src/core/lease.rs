@@ -20,8 +20,7 @@ use super::server::Server;
 const RENEW_DIVISOR: u64 = 3;
 /// The longest time that a renewal may take before the voters are asked, and between two questions.
 const ASK_INTERVAL_US: u64 = 250_000;
-/// Time by which a confirmation may be late before a leader stops the clock of its sessions. It is below the silence after
-/// which a follower covers the reports of another, so no session expires in between.
+/// Time by which a confirmation may be late before a leader stops the clock of its sessions.
 const CONFIRMATION_SLACK_US: u64 = 100_000;
 
 /// The lease of one connection.
@@ -66,6 +65,8 @@ struct Report {
 pub(crate) struct Leases {
     confirmed_us: u64,
     vouched_us: u64,
+    /// Leader: until this time a learner may have served sessions whose reports are still missing.
+    pub(super) covered_us: Option<u64>,
     /// when the voters were asked last
     asked_us: u64,
     /// Learner: a client came late at this time, and neither a renewal nor a vouch has covered its report.
@@ -177,6 +178,11 @@ impl Server {
             return true;
         };
         let (session, timeout_ms) = (conn.session, conn.timeout_ms);
+        // The session may have expired while the request waited.
+        if self.mode == Mode::Leading && !self.tracker.is_alive(session) {
+            self.close(slot, out);
+            return true;
+        }
         if let Some(timeout_ms) = self.lease_timeout_ms(conn) {
             let now_us = self.now.mono_us;
             if self.is_learner() && report_end_us(conn) <= now_us {
@@ -340,6 +346,9 @@ impl Server {
             // Without a quorum this server turns clients away, so their silence says nothing.
             let pause_us = self.settings.tick_time_ms * 1000 / 2 + CONFIRMATION_SLACK_US;
             self.tracker.stop_clock_at(self.now.mono_us.max(at_us) + pause_us);
+            for session in self.tracker.expire_overdue(at_us, self.leases.covered_us) {
+                self.expire_session(session, out);
+            }
         }
         self.answer_handshakes(out);
     }

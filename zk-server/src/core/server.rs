@@ -15,7 +15,7 @@ use super::containers::ContainerSweep;
 use super::events::{Event, QuotaExceeded, QuotaWarnings};
 use super::forwards::Forwards;
 use super::growth::Growth;
-use super::io::{Input, Mode, Output};
+use super::io::{Input, Mode, Output, ToQuorum};
 use super::lease::Leases;
 use super::overlay::Overlay;
 use super::proposals::Proposals;
@@ -472,14 +472,28 @@ impl Server {
     }
 
     fn expire_sessions(&mut self, out: &mut Vec<Output>) {
+        let mut needs_round = false;
         for session in self.tracker.expire() {
-            self.stats.sessions_expired += 1;
-            self.push_event(Event::SessionExpired { session });
-            if let Some(timeout_ms) = self.tracker.local_timeout_ms(session) {
-                self.note_expiry(session, timeout_ms);
+            let is_shared = self.mode == Mode::Leading && !self.tracker.is_local(session);
+            if is_shared && !mutants::leads_without_lease() {
+                self.tracker.defer_expiry(session);
+                needs_round = true;
+            } else {
+                self.expire_session(session, out);
             }
-            self.end_session(session, out);
         }
+        if needs_round {
+            out.push(Output::Quorum(ToQuorum::Renew));
+        }
+    }
+
+    pub(super) fn expire_session(&mut self, session: SessionId, out: &mut Vec<Output>) {
+        self.stats.sessions_expired += 1;
+        self.push_event(Event::SessionExpired { session });
+        if let Some(timeout_ms) = self.tracker.local_timeout_ms(session) {
+            self.note_expiry(session, timeout_ms);
+        }
+        self.end_session(session, out);
     }
 
     pub(super) fn end_session(&mut self, session: SessionId, out: &mut Vec<Output>) {

@@ -5,14 +5,14 @@ use bytes::Bytes;
 
 use crate::core::Server;
 use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
-use crate::ids::{Epoch, LinkId, Zxid};
+use crate::ids::{Epoch, LinkId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::dropped::Replacement;
 use crate::store::orders::DiskOrder;
 use crate::tree::txn::Record;
 use crate::zab::{self, Effect, Learner};
-use crate::zab::{DISK_FULL, TOUCH_ALL};
+use crate::zab::{COVERED, DISK_FULL};
 
 use super::events::PeerEvent;
 use super::io::{PeerOutput, Port};
@@ -86,7 +86,9 @@ impl Peer {
                 let message = FromQuorum::Touch { session, timeout_ms };
                 self.notify_server(message, out);
             }
-            Effect::TouchAll => self.notify_server(FromQuorum::TouchAll, out),
+            Effect::Covered { until_us } => {
+                self.notify_server(FromQuorum::Covered { until_us }, out)
+            }
             Effect::Revalidate { link, session, timeout_ms } => {
                 let message = FromQuorum::Revalidate { link, session, timeout_ms };
                 self.notify_server(message, out);
@@ -329,8 +331,8 @@ impl Peer {
         };
         let mut touched = server.take_report(self.now.mono_us);
         touched.extend(reports_disk.then_some(DISK_FULL));
-        let has_covered = std::mem::take(&mut self.vouches.has_covered);
-        touched.extend(has_covered.then_some(TOUCH_ALL));
+        let covered = std::mem::take(&mut self.vouches.covered);
+        touched.extend(covered.into_iter().map(|server| (SessionId(server.0), COVERED)));
         let mut effects = std::mem::take(&mut self.spare);
         learner.answer_ping(ping.unwrap_or(learner.applied()), touched, &mut effects);
         learner.renew(observer, is_urgent, self.now, &mut effects);

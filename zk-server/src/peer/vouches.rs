@@ -4,20 +4,21 @@
 //!
 //! - The voter has accepted no later epoch. If a quorum says so, no later leader existed when the question left.
 //! - It *covers* the asker's reports up to some time. The leader covers those that have reached it.
-//!   Another voter covers them only if it does not hear the leader either. A leader that a quorum does not hear can
-//!   end no session, and each of those voters has it renew all sessions when it returns.
+//!   Another voter covers them only if it does not hear the leader either. It names the asker in its next
+//!   report, and the leader ends no session before a quorum has reported (`zab/leader/covers.rs`).
 //!
 //! A question is a vote of a round below all real ones. Apache's servers count no such vote, and reply with their own. That
 //! reply counts as an answer that covers everything, so next to them only a server that is cut off from a quorum stops early.
 //! A vote may be older than the question, so it counts only where a voter is known to be one of Apache's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::quorum::{Notification, PeerState};
 
 use crate::core::io::FromQuorum;
 use crate::ids::{Epoch, ServerId};
 use crate::mutants::{self, Mutant};
+use crate::zab::NON_MEMBER;
 
 use super::io::PeerOutput;
 use super::machine::{Peer, Role};
@@ -40,8 +41,8 @@ pub(super) struct Vouches {
     answers: BTreeMap<ServerId, Answer>,
     /// When the oldest open question to each voter left. A reply of Apache's does not name its question.
     asked_us: BTreeMap<ServerId, u64>,
-    /// Whether this server has covered the reports of another, and has not told its leader yet.
-    pub(super) has_covered: bool,
+    /// Servers whose reports this one has covered since its own last report.
+    pub(super) covered: BTreeSet<ServerId>,
 }
 
 impl Peer {
@@ -103,14 +104,13 @@ impl Peer {
         let asked_us = question.zxid.abs_diff(i64::MIN);
         let covers_us = match &self.role {
             Role::Leading(leader) => leader.reported_us(from).unwrap_or(0).min(asked_us),
-            Role::Learning(learner)
-                if learner.leader_silence_us(self.now) == 0
-                    && !mutants::is_active(Mutant::CoverWhileHearingLeader) =>
-            {
-                0
-            }
+            _ if mutants::is_active(Mutant::CoverWhileHearingLeader) => asked_us,
+            Role::Learning(learner) if learner.leader_silence_us(self.now) == 0 => 0,
             _ => {
-                self.vouches.has_covered |= from != ServerId(question.leader);
+                if from != ServerId(question.leader) {
+                    let is_member = self.active.server(from).or(self.seen.server(from)).is_some();
+                    self.vouches.covered.insert(if is_member { from } else { NON_MEMBER });
+                }
                 asked_us
             }
         };

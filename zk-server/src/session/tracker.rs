@@ -8,6 +8,9 @@
 //! which stands still while the server does: when an input comes later than the time for which
 //! the server asked to be woken by more than half a tick, the gap since the last input is taken
 //! out of every deadline. The clock also stands still while a leader has no quorum.
+//!
+//! On a leader, a session whose deadline has passed is *overdue*. It expires when a quorum has answered a later ping, because
+//! those answers name each learner that may still serve it (`peer/vouches.rs`).
 
 use std::collections::BTreeMap;
 
@@ -16,6 +19,9 @@ use proto::zk::ErrorCode;
 
 use crate::ids::{LinkId, SessionId};
 use crate::mutants::{self, Mutant};
+
+/// Bucket of an overdue session. Any touch lists it in an earlier one.
+const UNLISTED: u64 = u64::MAX;
 
 /// Through which server a session's client talks (Java: `SessionImpl.owner`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,15 +36,13 @@ pub enum Owner {
 struct TrackedSession {
     timeout_ms: i32,
     closing: bool,
-    /// it got its timeout again without a sign of life, and has shown none since
-    is_extended: bool,
     /// known to this server alone (Java: `LocalSessionTracker`)
     local: bool,
     /// `None` until the first write of the session
     owner: Option<Owner>,
     /// end of the bucket in which it expires
     deadline: u64,
-    /// the bucket that lists it
+    /// the bucket that lists it, or `UNLISTED`
     listed: u64,
 }
 
@@ -55,6 +59,8 @@ pub struct SessionTracker {
     stalled_us: u64,
     /// time after this one does not count, on the caller's clock
     stop_us: u64,
+    /// since when each session is overdue, on the caller's clock
+    overdue: BTreeMap<SessionId, u64>,
 }
 
 impl SessionTracker {
@@ -68,6 +74,7 @@ impl SessionTracker {
             last_seen_us: mono_us,
             stalled_us: 0,
             stop_us: u64::MAX,
+            overdue: BTreeMap::new(),
         }
     }
 
@@ -110,7 +117,6 @@ impl SessionTracker {
             TrackedSession {
                 timeout_ms,
                 closing: false,
-                is_extended: false,
                 local: false,
                 owner: None,
                 deadline: bucket,
@@ -118,17 +124,6 @@ impl SessionTracker {
             },
         );
         self.buckets.entry(bucket).or_default().push(id);
-    }
-
-    /// Gives each session of the ensemble its whole timeout again, but only once after its last sign of life. So a link that
-    /// fails again and again keeps no dead session.
-    pub fn touch_all(&mut self) {
-        let global = self.sessions.iter().filter(|(_, one)| !one.local && !one.is_extended);
-        let global: Vec<_> = global.map(|(&id, session)| (id, session.timeout_ms)).collect();
-        for (id, timeout_ms) in global {
-            self.touch(id, timeout_ms);
-            self.sessions.entry(id).and_modify(|session| session.is_extended = true);
-        }
     }
 
     /// Renews the deadline of a session. False when it is unknown or about to be closed.
@@ -141,7 +136,6 @@ impl SessionTracker {
             return false;
         }
         session.timeout_ms = timeout_ms;
-        session.is_extended = false;
         session.deadline = bucket;
         // A client may come back with a shorter timeout.
         if bucket < session.listed {
@@ -247,6 +241,40 @@ impl SessionTracker {
         expired
     }
 
+    /// Takes back the expiry of a session that `expire` has just returned, and makes it overdue.
+    pub fn defer_expiry(&mut self, id: SessionId) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            (session.closing, session.listed) = (false, UNLISTED);
+            self.overdue.insert(id, self.last_seen_us);
+        }
+    }
+
+    /// Returns the sessions that have been overdue since `confirmed_us` or longer; they are closing from here on. Any session
+    /// may have shown life at `covered_us`, so none expires within its timeout of that.
+    pub fn expire_overdue(&mut self, confirmed_us: u64, covered_us: Option<u64>) -> Vec<SessionId> {
+        let next_bucket = self.expiry_bucket(0);
+        let mut expired = Vec::new();
+        self.overdue.retain(|&id, &mut since_us| {
+            let session = self.sessions.get_mut(&id);
+            let Some(session) = session.filter(|one| one.listed == UNLISTED && !one.closing) else {
+                return false;
+            };
+            if confirmed_us < since_us {
+                return true;
+            }
+            let timeout_us = u64::try_from(session.timeout_ms).unwrap_or(0) * 1000;
+            if covered_us.is_some_and(|at_us| confirmed_us < at_us + timeout_us) {
+                (session.deadline, session.listed) = (next_bucket, next_bucket);
+                self.buckets.entry(next_bucket).or_default().push(id);
+            } else {
+                session.closing = true;
+                expired.push(id);
+            }
+            false
+        });
+        expired
+    }
+
     /// When `expire` has work, on the caller's clock.
     pub fn next_deadline(&self) -> Option<u64> {
         self.first_bucket_us().filter(|&at| at <= self.stop_us)
@@ -299,15 +327,40 @@ mod tests {
         expired
     }
 
-    #[test]
-    fn silent_session_is_extended_only_once() {
+    /// Returns a tracker whose session 1 has a timeout of 4 s, and has become overdue at 5 s.
+    fn with_overdue_session() -> SessionTracker {
         let mut t = SessionTracker::new(1000, 0);
         t.track(SessionId(1), 4000);
-        for ms in [3000, 6000] {
-            assert_eq!(run_to(&mut t, ms), []);
-            t.touch_all();
+        assert_eq!(run_to(&mut t, 5000), [(5000, 1)]);
+        t.defer_expiry(SessionId(1));
+        t
+    }
+
+    #[test]
+    fn overdue_session_expires_with_a_later_confirmation() {
+        let mut t = with_overdue_session();
+        assert_eq!(t.expire_overdue(4999 * MS, None), []);
+        assert_eq!(t.expire_overdue(5000 * MS, Some(1000 * MS)), [SessionId(1)]);
+        assert!(!t.is_alive(SessionId(1)));
+    }
+
+    #[test]
+    fn touch_saves_an_overdue_session() {
+        let mut t = with_overdue_session();
+        assert!(t.touch(SessionId(1), 4000));
+        assert_eq!(t.expire_overdue(5000 * MS, None), []);
+        assert_eq!(run_to(&mut t, 20_000), [(10_000, 1)]);
+    }
+
+    #[test]
+    fn each_cover_delays_an_expiry_until_the_reports_arrive() {
+        let mut t = with_overdue_session();
+        for ms in (5000..20_000).step_by(1000) {
+            assert_eq!(t.expire_overdue(ms * MS, Some((ms - 3999) * MS)), []);
+            assert_eq!(run_to(&mut t, ms + 1000), [(ms + 1000, 1)]);
+            t.defer_expiry(SessionId(1));
         }
-        assert_eq!(run_to(&mut t, 20_000), [(8000, 1)]);
+        assert_eq!(t.expire_overdue(20_000 * MS, None), [SessionId(1)]);
     }
 
     #[test]

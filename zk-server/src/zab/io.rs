@@ -95,8 +95,10 @@ pub enum Effect {
         session: SessionId,
         timeout_ms: i32,
     },
-    /// Leader: each session gets its whole timeout again.
-    TouchAll,
+    /// Leader: until that time a learner may have served sessions whose reports are still missing. `None`: all have arrived.
+    Covered {
+        until_us: Option<u64>,
+    },
     /// Leader: a voter's disk has become nearly full, or has room again.
     RoomChanged,
     /// Leader: a learner asks whether this session lives; the answer goes back by `on_revalidated`.

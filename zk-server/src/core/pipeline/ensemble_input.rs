@@ -36,7 +36,7 @@ impl Server {
             FromQuorum::Synced => self.on_sync_reply(out),
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
             FromQuorum::Vouched { at_us } => self.on_vouched(at_us, out),
-            FromQuorum::TouchAll => self.tracker.touch_all(),
+            FromQuorum::Covered { until_us } => self.leases.covered_us = until_us,
             FromQuorum::Touch { session, timeout_ms } => {
                 if !mutants::is_active(Mutant::ForgetTouches) {
                     self.tracker.touch(session, timeout_ms);
@@ -77,7 +77,7 @@ impl Server {
                 self.touch_session(session, timeout_ms);
             }
             FromQuorum::Remote(_)
-            | FromQuorum::TouchAll
+            | FromQuorum::Covered { .. }
             | FromQuorum::Revalidate { .. }
             | FromQuorum::Views { .. }
             | FromQuorum::SyncedLearners(_) => {}

@@ -336,8 +336,10 @@ pub(super) fn parse_learner_info(
 /// leaders pass over it.
 pub(crate) const DISK_FULL: (SessionId, i32) = (SessionId::NONE, 0);
 
-/// Stands there once after a voter has let another server keep its clients without the leader.
-pub(crate) const TOUCH_ALL: (SessionId, i32) = (SessionId::NONE, 1);
+/// Stands in the place of a timeout, behind the id of a server whose reports the voter has covered. Java's leaders find no such session.
+pub(crate) const COVERED: i32 = i32::MIN;
+/// Stands for all covered servers that no configuration lists.
+pub(crate) const NON_MEMBER: ServerId = ServerId(i64::MIN);
 
 /// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
 pub(super) fn read_ping_reply(
@@ -349,8 +351,7 @@ pub(super) fn read_ping_reply(
         let touch = touch.map_err(|error| error.to_string())?;
         match (SessionId(touch.session), touch.timeout_ms) {
             DISK_FULL => is_disk_full = true,
-            TOUCH_ALL => out.push(Effect::TouchAll),
-            (SessionId::NONE, _) => {}
+            (SessionId::NONE, _) | (_, COVERED) => {}
             (session, timeout_ms) => out.push(Effect::Touch { session, timeout_ms }),
         }
     }

@@ -95,6 +95,7 @@ impl Leader {
                 if std::mem::replace(&mut learner.is_disk_full, is_full) != is_full {
                     out.push(Effect::RoomChanged);
                 }
+                self.read_covers(packet, now, out);
                 self.on_ping_reply(link, Zxid(packet.zxid), now, out);
             }
             PacketType::Revalidate => {

@@ -5,6 +5,7 @@
 
 mod acks;
 mod broadcast;
+mod covers;
 mod discovery;
 mod proposal;
 mod quorum;
@@ -29,6 +30,7 @@ use crate::quorum::View;
 use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
+use covers::Covers;
 use proposal::Outstanding;
 use quorum::Views;
 use restore::RestoreStep;
@@ -81,6 +83,7 @@ pub struct Leader {
     /// a reconfiguration has made another server the leader
     resigned: bool,
     rounds: Rounds,
+    covers: Covers,
     ticks: u64,
     /// a learner's connection has ended since the last half tick
     has_lost_learner: bool,
@@ -115,6 +118,7 @@ impl Leader {
             ack_ms: BTreeMap::new(),
             resigned: false,
             rounds: Rounds::default(),
+            covers: Covers::default(),
             ticks: 0,
             has_lost_learner: false,
             quorum_heard_us: None,

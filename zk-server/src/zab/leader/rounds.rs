@@ -101,6 +101,9 @@ impl Leader {
         let round = renewal::ping_sent_us(zxid).filter(|&us| us <= self.rounds.sent_us);
         if let (Some(round_us), Some(learner)) = (round, self.learners.get_mut(&link)) {
             learner.answered_us = learner.answered_us.max(round_us);
+            if let Some(server) = learner.server {
+                self.covers.end(server, round_us, out);
+            }
             self.confirm(round_us, now, out);
         }
     }
@@ -148,6 +151,9 @@ impl Leader {
     ) {
         if let Some(learner) = self.learners.get_mut(&link) {
             learner.keeps_lease = renewal::all_keep_leases(ask);
+            if let Some(member) = learner.server.filter(|&id| self.views.has_member(id)) {
+                self.covers.on_renewal(member, now);
+            }
         }
         let has_changed = self.update_early_detection();
         let round_us = self.rounds.sent_us + u64::from(renewal::is_urgent(ask));

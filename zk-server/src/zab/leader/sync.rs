@@ -86,6 +86,7 @@ impl Leader {
     ) -> Result<(), String> {
         self.learners.on_new_leader_ack(link, packet, self.epoch, now)?;
         if self.phase == Phase::Serving {
+            self.assume_covers(link, now, out);
             self.learners.activate(link, self.ticks, now, out);
         } else {
             let server = self.learners.get(&link).and_then(|l| l.server);

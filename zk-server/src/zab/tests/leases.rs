@@ -70,6 +70,27 @@ fn renewal_that_a_later_round_or_proposal_releases_has_no_age() {
     }
 }
 
+#[test]
+fn cover_lasts_until_its_learner_answers_a_later_ping() {
+    let covers = |alone: &Alone| -> Vec<Option<u64>> {
+        let until = |effect: &Effect| match effect {
+            Effect::Covered { until_us } => Some(*until_us),
+            _ => None,
+        };
+        alone.out.iter().filter_map(until).collect()
+    };
+    let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
+    alone.leader.tick(at(1001), &mut alone.out);
+    let notice = [&3i64.to_be_bytes()[..], &crate::zab::COVERED.to_be_bytes()].concat();
+    alone.gets_at(1100, 2, QuorumPacket::with_data(Ping, 0, notice));
+    alone.answers_ping(1200, 3);
+    alone.leader.tick(at(2002), &mut alone.out);
+    alone.answers_ping(2003, 2);
+    assert_eq!(covers(&alone), [Some(1_100_000)]);
+    alone.answers_ping(2003, 3);
+    assert_eq!(covers(&alone), [Some(1_100_000), None]);
+}
+
 /// Java's observer master reports session 0 with the timeout of a renewal that was answered as valid.
 #[test]
 fn forwarded_renewal_is_not_taken_for_a_full_disk() {

@@ -5,6 +5,7 @@
 
 mod acks;
 mod broadcast;
+mod covers;
 mod discovery;
 mod proposal;
 mod quorum;
@@ -29,6 +30,7 @@ use crate::quorum::View;
 use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
+use covers::Covers;
 use proposal::Outstanding;
 use quorum::Views;
 use restore::RestoreStep;
@@ -69,6 +71,8 @@ pub struct Leader {
     electing: BTreeSet<ServerId>,
     /// have the leader's history on their disks
     established: BTreeSet<ServerId>,
+    /// have sent no fingerprint: Apache's servers, and those of earlier releases
+    foreign_voters: BTreeSet<ServerId>,
     learners: Handlers,
     outstanding: Outstanding,
     last_proposed: Zxid,
@@ -79,6 +83,7 @@ pub struct Leader {
     /// a reconfiguration has made another server the leader
     resigned: bool,
     rounds: Rounds,
+    covers: Covers,
     ticks: u64,
     /// a learner's connection has ended since the last half tick
     has_lost_learner: bool,
@@ -104,6 +109,7 @@ impl Leader {
             connecting: BTreeSet::new(),
             electing: BTreeSet::new(),
             established: BTreeSet::new(),
+            foreign_voters: BTreeSet::new(),
             learners: Handlers::new(settings),
             outstanding: Outstanding::default(),
             last_proposed: Zxid::ZERO,
@@ -112,6 +118,7 @@ impl Leader {
             ack_ms: BTreeMap::new(),
             resigned: false,
             rounds: Rounds::default(),
+            covers: Covers::default(),
             ticks: 0,
             has_lost_learner: false,
             quorum_heard_us: None,

@@ -7,7 +7,7 @@ use proto::quorum::payload::{Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now, SessionId, Zxid};
+use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::zab::handler::send;
 use crate::zab::io::Effect;
@@ -101,6 +101,9 @@ impl Leader {
         let round = renewal::ping_sent_us(zxid).filter(|&us| us <= self.rounds.sent_us);
         if let (Some(round_us), Some(learner)) = (round, self.learners.get_mut(&link)) {
             learner.answered_us = learner.answered_us.max(round_us);
+            if let Some(server) = learner.server {
+                self.covers.end(server, round_us, out);
+            }
             self.confirm(round_us, now, out);
         }
     }
@@ -148,6 +151,9 @@ impl Leader {
     ) {
         if let Some(learner) = self.learners.get_mut(&link) {
             learner.keeps_lease = renewal::all_keep_leases(ask);
+            if let Some(member) = learner.server.filter(|&id| self.views.has_member(id)) {
+                self.covers.on_renewal(member, now);
+            }
         }
         let has_changed = self.update_early_detection();
         let round_us = self.rounds.sent_us + u64::from(renewal::is_urgent(ask));
@@ -159,9 +165,9 @@ impl Leader {
         }
     }
 
-    /// Whether all learners keep leases, as of the last renewal.
-    pub fn all_keep_leases(&self) -> bool {
-        self.rounds.all_keep_leases
+    /// Whether that voter is known to reply to a question with its vote.
+    pub fn replies_with_vote(&self, voter: ServerId) -> bool {
+        !self.rounds.all_keep_leases && self.foreign_voters.contains(&voter)
     }
 
     /// Lets followers leave early while all learners keep leases. Returns whether that has changed.
@@ -240,6 +246,9 @@ impl Leader {
             let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
             let packet = match has_age {
+                true if !self.rounds.all_keep_leases && self.foreign_voters.is_empty() => {
+                    renewal::with_all_vouching(renewal::answer(age_us, false))
+                }
                 true => renewal::answer(age_us, self.rounds.all_keep_leases),
                 false => answer.packet(),
             };

@@ -72,7 +72,8 @@ pub enum FromQuorum {
     /// Leader: a learner has got something from the client of this session.
     Touch { session: SessionId, timeout_ms: i32 },
     /// Leader: until that time a learner may have served sessions whose reports are still missing. `None`: all have arrived.
-    Covered { until_us: Option<u64> },
+    /// A learner whose reports take longer than `max_report_ms` has stopped serving.
+    Covered { until_us: Option<u64>, max_report_ms: u64 },
     /// Leader: a learner asks whether this session lives, and owns it then.
     Revalidate { link: LinkId, session: SessionId, timeout_ms: i32 },
     /// Learner: the leader's answer to [`ToQuorum::Revalidate`].

@@ -67,6 +67,8 @@ pub(crate) struct Leases {
     vouched_us: u64,
     /// Leader: until this time a learner may have served sessions whose reports are still missing.
     pub(super) covered_us: Option<u64>,
+    /// Leader: the longest time for which such a report can be missing.
+    pub(super) max_report_ms: u64,
     /// when the voters were asked last
     asked_us: u64,
     /// Learner: a client came late at this time, and neither a renewal nor a vouch has covered its report.
@@ -346,7 +348,8 @@ impl Server {
             // Without a quorum this server turns clients away, so their silence says nothing.
             let pause_us = self.settings.tick_time_ms * 1000 / 2 + CONFIRMATION_SLACK_US;
             self.tracker.stop_clock_at(self.now.mono_us.max(at_us) + pause_us);
-            for session in self.tracker.expire_overdue(at_us, self.leases.covered_us) {
+            let Leases { covered_us, max_report_ms, .. } = self.leases;
+            for session in self.tracker.expire_overdue(at_us, covered_us, max_report_ms) {
                 self.expire_session(session, out);
             }
         }

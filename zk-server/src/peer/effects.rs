@@ -87,7 +87,10 @@ impl Peer {
                 self.notify_server(message, out);
             }
             Effect::Covered { until_us } => {
-                self.notify_server(FromQuorum::Covered { until_us }, out)
+                // The leader drops a silent learner after `syncLimit`, and that learner leaves after another one.
+                let zab = &self.settings.zab;
+                let max_report_ms = 2 * zab.sync_limit * zab.tick_time_ms;
+                self.notify_server(FromQuorum::Covered { until_us, max_report_ms }, out);
             }
             Effect::Revalidate { link, session, timeout_ms } => {
                 let message = FromQuorum::Revalidate { link, session, timeout_ms };

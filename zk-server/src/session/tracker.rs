@@ -250,8 +250,14 @@ impl SessionTracker {
     }
 
     /// Returns the sessions that have been overdue since `confirmed_us` or longer; they are closing from here on. Any session
-    /// may have shown life at `covered_us`, so none expires within its timeout of that.
-    pub fn expire_overdue(&mut self, confirmed_us: u64, covered_us: Option<u64>) -> Vec<SessionId> {
+    /// may have shown life at `covered_us`, so none expires within its timeout of that. Covers can follow each other without
+    /// end, but a report takes `max_report_ms` at most. That limits the delay.
+    pub fn expire_overdue(
+        &mut self,
+        confirmed_us: u64,
+        covered_us: Option<u64>,
+        max_report_ms: u64,
+    ) -> Vec<SessionId> {
         let next_bucket = self.expiry_bucket(0);
         let mut expired = Vec::new();
         self.overdue.retain(|&id, &mut since_us| {
@@ -263,8 +269,9 @@ impl SessionTracker {
                 return true;
             }
             let timeout_us = u64::try_from(session.timeout_ms).unwrap_or(0) * 1000;
-            if covered_us.is_some_and(|at_us| confirmed_us < at_us + timeout_us) {
-                (session.deadline, session.listed) = (next_bucket, next_bucket);
+            let is_covered = covered_us.is_some_and(|at_us| confirmed_us < at_us + timeout_us);
+            if is_covered && self.now_ms < session.deadline + timeout_us / 1000 + max_report_ms {
+                session.listed = next_bucket;
                 self.buckets.entry(next_bucket).or_default().push(id);
             } else {
                 session.closing = true;
@@ -339,8 +346,8 @@ mod tests {
     #[test]
     fn overdue_session_expires_with_a_later_confirmation() {
         let mut t = with_overdue_session();
-        assert_eq!(t.expire_overdue(4999 * MS, None), []);
-        assert_eq!(t.expire_overdue(5000 * MS, Some(1000 * MS)), [SessionId(1)]);
+        assert_eq!(t.expire_overdue(4999 * MS, None, 20_000), []);
+        assert_eq!(t.expire_overdue(5000 * MS, Some(1000 * MS), 20_000), [SessionId(1)]);
         assert!(!t.is_alive(SessionId(1)));
     }
 
@@ -348,7 +355,7 @@ mod tests {
     fn touch_saves_an_overdue_session() {
         let mut t = with_overdue_session();
         assert!(t.touch(SessionId(1), 4000));
-        assert_eq!(t.expire_overdue(5000 * MS, None), []);
+        assert_eq!(t.expire_overdue(5000 * MS, None, 20_000), []);
         assert_eq!(run_to(&mut t, 20_000), [(10_000, 1)]);
     }
 
@@ -356,11 +363,22 @@ mod tests {
     fn each_cover_delays_an_expiry_until_the_reports_arrive() {
         let mut t = with_overdue_session();
         for ms in (5000..20_000).step_by(1000) {
-            assert_eq!(t.expire_overdue(ms * MS, Some((ms - 3999) * MS)), []);
+            assert_eq!(t.expire_overdue(ms * MS, Some((ms - 3999) * MS), 20_000), []);
             assert_eq!(run_to(&mut t, ms + 1000), [(ms + 1000, 1)]);
             t.defer_expiry(SessionId(1));
         }
-        assert_eq!(t.expire_overdue(20_000 * MS, None), [SessionId(1)]);
+        assert_eq!(t.expire_overdue(20_000 * MS, None, 20_000), [SessionId(1)]);
+    }
+
+    #[test]
+    fn endless_covers_keep_no_dead_session() {
+        let mut t = with_overdue_session();
+        for ms in (5000..29_000).step_by(1000) {
+            assert_eq!(t.expire_overdue(ms * MS, Some(ms * MS), 20_000), []);
+            assert_eq!(run_to(&mut t, ms + 1000), [(ms + 1000, 1)]);
+            t.defer_expiry(SessionId(1));
+        }
+        assert_eq!(t.expire_overdue(29_000 * MS, Some(29_000 * MS), 20_000), [SessionId(1)]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use proto::records::{BatchHeader, V2_OVERHEAD};
 use tracing::warn;
 
-use super::fork_search::is_other_batch;
+use super::fork_search::is_same_batch;
 
 /// One thing to do to one log.
 #[derive(Debug)]
@@ -32,6 +32,8 @@ pub(super) enum Work {
     Compare(i64, Box<BatchHeader>),
     /// the leader has other records from this offset on
     CutAtFork(i64),
+    /// the leader has deleted the records below this offset, and may have had others there
+    BeginAt(i64),
     CutByEpoch(EpochEnd),
     CutToHighWatermark,
     /// the leader's log starts and ends there
@@ -45,8 +47,10 @@ pub(super) enum Work {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Done {
     pub(super) log: OwnLog,
-    /// after a cut: what is left is the leader's too. After a comparison: that batch is
+    /// after a cut: what is left is the leader's too
     pub(super) compared: bool,
+    /// after a comparison: whether the log has the leader's batch, if that is known
+    pub(super) is_same_batch: Option<bool>,
     pub(super) has_room: bool,
     /// epoch of the last record, if it is later than that of the role: the log was not changed
     pub(super) later_epoch: Option<LeaderEpoch>,
@@ -71,7 +75,7 @@ pub(super) fn apply(
             current,
         });
     }
-    let mut compared = true;
+    let (mut compared, mut is_same) = (true, None);
     let log = &mut partition.log;
     // Premise: the leader was elected after all records of this log were written, so its log replaces them.
     let later_epoch = match work {
@@ -96,9 +100,17 @@ pub(super) fn apply(
         }
         Work::Compare(offset, leaders) => {
             let own = read_header(log, offset)?;
-            compared = !own.is_some_and(|own| is_other_batch(offset, &own, &leaders));
+            is_same = own.and_then(|own| is_same_batch(offset, &own, &leaders));
         }
         Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
+        Work::BeginAt(offset) => {
+            match log.truncate_to(log.log_start(), now_ms) {
+                // Premise: no record is known to differ, and the leader has deleted all these offsets. That has to free a full disk.
+                Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
+                set_aside => _ = set_aside?,
+            }
+            log.truncate_fully(offset, now_ms)?;
+        }
         Work::CutByEpoch(leader) => {
             let own_end = leader.epoch.and_then(|epoch| log.end_offset_for_epoch(epoch));
             let cut = cut_by_epoch(leader, own_end, log.log_end(), log.high_watermark());
@@ -122,6 +134,7 @@ pub(super) fn apply(
     Ok(Done {
         log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
         compared,
+        is_same_batch: is_same,
         has_room: partition.has_room(),
         later_epoch,
     })
@@ -263,6 +276,17 @@ mod tests {
             assert_eq!(next_offset(&mut fetcher, &mut shard), end);
             assert_eq!(shard.offsets()[&partition].log_end, end);
         }
+    }
+
+    #[test]
+    fn records_that_the_leader_cannot_confirm_are_set_aside_and_keep_their_offsets() {
+        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let mut shard = shard_with_log(dir.path(), &partition);
+        follow(&mut shard, &partition, LeaderEpoch(1010));
+        let done =
+            shard.run_on(&partition, |one| apply(one, LeaderEpoch(1010), Work::BeginAt(2), 0));
+        assert_eq!(done.unwrap().log, OwnLog { start: 2, end: 2, last_epoch: None });
+        assert_eq!(broker_common::set_aside::list(dir.path()).unwrap().len(), 1);
     }
 
     #[test]

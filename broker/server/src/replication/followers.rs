@@ -37,6 +37,9 @@ const NO_ROOM: Duration = Duration::from_secs(1);
 /// Number of consecutive failures that the spread of an election's result no longer explains.
 const PERSISTENT_FAILURES: u32 = 5;
 
+/// Number of answers without a batch after which a search takes it for removed. Earlier answers may have been full or throttled.
+const MAX_EMPTY_ANSWERS: u32 = 30;
+
 /// The pause after `failures` failures, up to `most` (replica.fetch.backoff.ms).
 pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
     let grown = FIRST_PAUSE.saturating_mul(1 << failures.saturating_sub(1).min(16));
@@ -108,6 +111,7 @@ impl Step {
             Work::Append { .. } => Self::Append,
             Work::Compare(offset, _) => Self::Compare(*offset),
             Work::CutAtFork(_)
+            | Work::BeginAt(_)
             | Work::CutByEpoch(_)
             | Work::CutToHighWatermark
             | Work::CutToBounds { .. } => Self::Cut,
@@ -338,6 +342,7 @@ impl Followers {
                 Some(Next::Fetch { .. }) => {
                     match followed.search_step() {
                         SearchStep::Cut(at) => todo.works.push((partition, Work::CutAtFork(at))),
+                        SearchStep::BeginAt(at) => todo.works.push((partition, Work::BeginAt(at))),
                         _ => self.ready.push(partition),
                     }
                     continue;
@@ -497,18 +502,27 @@ impl Followers {
         data: &PartitionData,
         now: Instant,
     ) -> Option<Work> {
-        match data.error_code {
-            // The answer may have had no room for this partition. The next fetch asks again.
-            ErrorCode::NONE => {
-                let header = BatchHeader::parse(data.records.bytes()?).ok()??;
+        let followed = self.partitions.get_mut(partition)?;
+        let search = followed.search.as_mut()?;
+        let header = data.records.bytes().and_then(|bytes| BatchHeader::parse(bytes).ok()?);
+        match (data.error_code, header) {
+            (ErrorCode::NONE, Some(header)) => {
                 return Some(Work::Compare(offset, Box::new(header)));
             }
-            ErrorCode::OFFSET_OUT_OF_RANGE => {
-                self.partitions.get_mut(partition)?.search.as_mut()?.on_deleted(offset);
-                self.due.push(partition.clone());
+            (ErrorCode::NONE, None) if followed.failures >= MAX_EMPTY_ANSWERS => {
+                search.on_compared(offset, None);
             }
-            code => self.pause(partition, &format_args!("{code:?}"), now),
+            (ErrorCode::OFFSET_OUT_OF_RANGE, _) => search.on_deleted(offset),
+            (code, _) => {
+                let why =
+                    format!("the leader has not sent offset {offset} for a comparison ({code:?})");
+                self.pause(partition, &why, now);
+                return None;
+            }
         }
+        followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
+        // A session would leave out a second answer without records.
+        self.delay_until(partition, now);
         None
     }
 
@@ -561,7 +575,10 @@ impl Followers {
         (followed.has_room, followed.is_room_check_due) = (done.has_room, false);
         followed.is_missing_records &= !done.has_room;
         match (step, &mut followed.search) {
-            (Step::Compare(offset), Some(search)) => search.on_compared(offset, done.compared),
+            (Step::Compare(offset), Some(search)) => {
+                search.on_compared(offset, done.is_same_batch);
+                followed.failures = 0;
+            }
             (Step::Look, search) | (Step::Cut, search @ Some(_)) => {
                 *search = ForkSearch::begin(done.log, followed.leader_epoch);
             }
@@ -628,68 +645,4 @@ impl Followers {
 }
 
 #[cfg(test)]
-mod tests {
-    use broker_common::ids::BrokerId;
-    use bytes::Bytes;
-    use proto::kafka::Records;
-    use proto::records::{BatchBuilder, BatchOptions};
-
-    use super::*;
-    use broker_storage::partition::follower::OwnLog;
-    use broker_storage::shard::Window;
-
-    const LEADER: LeaderFeatures = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
-
-    fn ends_at(end: i64) -> Result<Done, LogError> {
-        let log = OwnLog { end, ..OwnLog::default() };
-        Ok(Done { log, compared: true, has_room: true, later_epoch: None })
-    }
-
-    #[test]
-    fn lagging_replica_waits_while_replication_is_throttled() {
-        let throttle = Throttle::new(Window::default());
-        throttle.set_replicas("t", Some("*"), BrokerId(1));
-        throttle.set_limit(Some(0));
-        let now = Instant::now();
-        let partition = TopicPartition::new("t", 0);
-        let mut followers = Followers::new("test".into());
-        followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(5));
-        let fetches = |followers: &mut Followers, now| {
-            while followers.next_work(LEADER).is_some() {}
-            followers.session_changes(LEADER, 1000, &throttle, now).is_some()
-        };
-        followers.next_work(LEADER);
-        followers.on_step_done(partition.clone(), Step::Look, ends_at(0), now);
-        assert!(fetches(&mut followers, now), "nothing was taken before");
-
-        let mut batch = BatchBuilder::new(BatchOptions::default());
-        batch.append(0, None, Some(b"a"), std::iter::empty());
-        let records = Bytes::from(batch.build().unwrap());
-        throttle.record(records.len());
-        let answer = |followers: &mut Followers, high_watermark| {
-            let data = PartitionData {
-                high_watermark,
-                records: Records::Bytes(records.clone()),
-                ..PartitionData::default()
-            };
-            followers.read(&partition, data, now)
-        };
-        assert!(answer(&mut followers, 9).is_some());
-        followers.on_step_done(partition.clone(), Step::Append, ends_at(1), now);
-        assert!(!fetches(&mut followers, now), "8 records are missing");
-        assert_eq!(followers.failing_count(), 0);
-
-        let later = followers.next_resumes().unwrap();
-        followers.resume(later);
-        assert!(!fetches(&mut followers, later), "the limit is exceeded still");
-        throttle.set_limit(None);
-        let later = followers.next_resumes().unwrap();
-        followers.resume(later);
-        assert!(fetches(&mut followers, later));
-
-        throttle.set_limit(Some(0));
-        assert!(answer(&mut followers, 2).is_some());
-        followers.on_step_done(partition.clone(), Step::Append, ends_at(2), later);
-        assert!(fetches(&mut followers, later), "it has all that is committed");
-    }
-}
+mod tests;

@@ -18,6 +18,8 @@ pub(super) enum SearchStep {
     Compare(i64),
     /// Set the records from this offset on aside.
     Cut(i64),
+    /// Set all records aside, and continue at this offset. The leader has deleted those below it.
+    BeginAt(i64),
     /// The leader has the log's records.
     Finish,
 }
@@ -27,8 +29,9 @@ pub(super) struct ForkSearch {
     log: OwnLog,
     /// The records below this offset are the leader's too, or the leader has deleted them.
     low: i64,
-    /// The records from this offset on are not the leader's.
+    /// The record at this offset is not the leader's, or cannot be compared.
     high: i64,
+    has_other_record: bool,
     /// The leader has deleted the record below `low`, so the logs may part earlier.
     is_low_deleted: bool,
 }
@@ -37,7 +40,13 @@ impl ForkSearch {
     /// Begins a search if the log ends before a jump of the leader epoch.
     pub(super) fn begin(log: OwnLog, role: LeaderEpoch) -> Option<Self> {
         let has_jumped = role.get().saturating_sub(log.last_epoch?.get()) >= MIN_EPOCH_JUMP;
-        let search = Self { log, low: log.start, high: log.end, is_low_deleted: false };
+        let search = Self {
+            log,
+            low: log.start,
+            high: log.end,
+            has_other_record: false,
+            is_low_deleted: false,
+        };
         (has_jumped && log.start < log.end).then_some(search)
     }
 
@@ -45,18 +54,22 @@ impl ForkSearch {
         match (self.low < self.high, self.high < self.log.end) {
             (true, false) => SearchStep::Compare(self.high - 1),
             (true, true) => SearchStep::Compare(self.low + (self.high - self.low) / 2),
+            // Each replica compacts for itself, so a missing batch alone proves nothing.
+            (false, true) if !self.has_other_record => SearchStep::Finish,
             // The follower would take the leader's start, and so delete records that the leader may never have had.
-            (false, _) if self.is_low_deleted => SearchStep::Cut(self.log.start),
+            (false, _) if self.is_low_deleted => SearchStep::BeginAt(self.low),
             (false, true) => SearchStep::Cut(self.high),
             (false, false) => SearchStep::Finish,
         }
     }
 
-    pub(super) fn on_compared(&mut self, offset: i64, is_same: bool) {
+    /// `is_same` is `None` if one of the logs has no batch with this offset.
+    pub(super) fn on_compared(&mut self, offset: i64, is_same: Option<bool>) {
         debug_assert!((self.low..self.high).contains(&offset), "{offset} in {self:?}");
         match is_same {
-            true => (self.low, self.is_low_deleted) = (offset + 1, false),
-            false => self.high = offset,
+            Some(true) => (self.low, self.is_low_deleted) = (offset + 1, false),
+            Some(false) => (self.high, self.has_other_record) = (offset, true),
+            None => self.high = offset,
         }
     }
 
@@ -66,9 +79,9 @@ impl ForkSearch {
     }
 }
 
-/// Whether the first batches of two reads at `offset` prove that the logs differ. Each replica compacts for itself. That removes
-/// batches, removes records from a batch, or sets an attribute, and keeps a batch's offsets and its producer.
-pub(super) fn is_other_batch(offset: i64, own: &BatchHeader, leaders: &BatchHeader) -> bool {
+/// Whether the first batches of two reads at `offset` are one batch. `None`: compaction has removed that offset from a log. It may
+/// also remove records from a batch or set an attribute, but it keeps a batch's offsets and its producer.
+pub(super) fn is_same_batch(offset: i64, own: &BatchHeader, leaders: &BatchHeader) -> Option<bool> {
     let has_offset = |batch: &BatchHeader| batch.magic >= 2 && batch.offset <= offset;
     let origin = |batch: &BatchHeader| {
         let offsets = (batch.offset, batch.last_offset_delta);
@@ -77,7 +90,8 @@ pub(super) fn is_other_batch(offset: i64, own: &BatchHeader, leaders: &BatchHead
     let is_as_written =
         |batch: &BatchHeader| batch.count > batch.last_offset_delta && !batch.has_delete_horizon();
     let has_other_records = is_as_written(own) && is_as_written(leaders) && own.crc != leaders.crc;
-    has_offset(own) && has_offset(leaders) && (origin(own) != origin(leaders) || has_other_records)
+    let is_same = origin(own) == origin(leaders) && !has_other_records;
+    (has_offset(own) && has_offset(leaders)).then_some(is_same)
 }
 
 #[cfg(test)]
@@ -103,15 +117,28 @@ mod tests {
             while let SearchStep::Compare(offset) = search.next_step() {
                 match offset < leader_start {
                     true => search.on_deleted(offset),
-                    false => search.on_compared(offset, offset < fork),
+                    false => search.on_compared(offset, Some(offset < fork)),
                 }
             }
             let expected = match fork {
-                _ if fork <= leader_start => SearchStep::Cut(LOG.start),
+                _ if fork <= leader_start && leader_start > LOG.start => {
+                    SearchStep::BeginAt(leader_start.min(LOG.end))
+                }
                 20 => SearchStep::Finish,
                 _ => SearchStep::Cut(fork),
             };
             assert_eq!(search.next_step(), expected, "{fork} {leader_start}");
+        }
+    }
+
+    #[test]
+    fn removed_batches_neither_hide_a_fork_nor_cause_a_cut() {
+        for (fork, expected) in [(12, SearchStep::Cut(12)), (20, SearchStep::Finish)] {
+            let mut search = ForkSearch::begin(LOG, LeaderEpoch(1005)).unwrap();
+            while let SearchStep::Compare(offset) = search.next_step() {
+                search.on_compared(offset, (offset < 15).then_some(offset < fork));
+            }
+            assert_eq!(search.next_step(), expected);
         }
     }
 
@@ -123,11 +150,17 @@ mod tests {
         }
         let own = BatchHeader::parse(&batch.build().unwrap()).unwrap().unwrap();
         let crc = !own.crc;
-        assert!(!is_other_batch(1, &own, &own));
-        assert!(!is_other_batch(1, &own, &BatchHeader { crc, count: 1, ..own }));
-        assert!(!is_other_batch(1, &own, &BatchHeader { crc, attributes: 0x40, ..own }));
-        assert!(!is_other_batch(1, &own, &BatchHeader { crc, offset: 2, ..own }));
-        assert!(is_other_batch(1, &own, &BatchHeader { crc, ..own }));
-        assert!(is_other_batch(1, &own, &BatchHeader { count: 1, producer_id: 7, ..own }));
+        assert_eq!(is_same_batch(1, &own, &own), Some(true));
+        assert_eq!(is_same_batch(1, &own, &BatchHeader { crc, count: 1, ..own }), Some(true));
+        assert_eq!(
+            is_same_batch(1, &own, &BatchHeader { crc, attributes: 0x40, ..own }),
+            Some(true)
+        );
+        assert_eq!(is_same_batch(1, &own, &BatchHeader { crc, offset: 2, ..own }), None);
+        assert_eq!(is_same_batch(1, &own, &BatchHeader { crc, ..own }), Some(false));
+        assert_eq!(
+            is_same_batch(1, &own, &BatchHeader { count: 1, producer_id: 7, ..own }),
+            Some(false)
+        );
     }
 }

@@ -1,0 +1,91 @@
+//! The followers of one fetcher, with answers that the test gives.
+
+use broker_common::ids::BrokerId;
+use bytes::Bytes;
+use proto::kafka::Records;
+use proto::records::{BatchBuilder, BatchOptions};
+
+use super::*;
+use broker_storage::partition::follower::OwnLog;
+use broker_storage::shard::Window;
+
+const LEADER: LeaderFeatures = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
+
+fn ends_at(end: i64) -> Result<Done, LogError> {
+    let log = OwnLog { end, ..OwnLog::default() };
+    Ok(Done { log, compared: true, is_same_batch: None, has_room: true, later_epoch: None })
+}
+
+#[test]
+fn lagging_replica_waits_while_replication_is_throttled() {
+    let throttle = Throttle::new(Window::default());
+    throttle.set_replicas("t", Some("*"), BrokerId(1));
+    throttle.set_limit(Some(0));
+    let now = Instant::now();
+    let partition = TopicPartition::new("t", 0);
+    let mut followers = Followers::new("test".into());
+    followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(5));
+    let fetches = |followers: &mut Followers, now| {
+        while followers.next_work(LEADER).is_some() {}
+        followers.session_changes(LEADER, 1000, &throttle, now).is_some()
+    };
+    followers.next_work(LEADER);
+    followers.on_step_done(partition.clone(), Step::Look, ends_at(0), now);
+    assert!(fetches(&mut followers, now), "nothing was taken before");
+
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch.append(0, None, Some(b"a"), std::iter::empty());
+    let records = Bytes::from(batch.build().unwrap());
+    throttle.record(records.len());
+    let answer = |followers: &mut Followers, high_watermark| {
+        let data = PartitionData {
+            high_watermark,
+            records: Records::Bytes(records.clone()),
+            ..PartitionData::default()
+        };
+        followers.read(&partition, data, now)
+    };
+    assert!(answer(&mut followers, 9).is_some());
+    followers.on_step_done(partition.clone(), Step::Append, ends_at(1), now);
+    assert!(!fetches(&mut followers, now), "8 records are missing");
+    assert_eq!(followers.failing_count(), 0);
+
+    let later = followers.next_resumes().unwrap();
+    followers.resume(later);
+    assert!(!fetches(&mut followers, later), "the limit is exceeded still");
+    throttle.set_limit(None);
+    let later = followers.next_resumes().unwrap();
+    followers.resume(later);
+    assert!(fetches(&mut followers, later));
+
+    throttle.set_limit(Some(0));
+    assert!(answer(&mut followers, 2).is_some());
+    followers.on_step_done(partition.clone(), Step::Append, ends_at(2), later);
+    assert!(fetches(&mut followers, later), "it has all that is committed");
+}
+
+#[test]
+fn search_ends_although_the_leader_has_no_batch_to_compare() {
+    let (throttle, mut now) = (Throttle::new(Window::default()), Instant::now());
+    let partition = TopicPartition::new("t", 0);
+    let mut followers = Followers::new("test".into());
+    followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(1005));
+    let log = OwnLog { start: 0, end: 1, last_epoch: Some(LeaderEpoch(4)) };
+    for step in [Step::Look, Step::Cut] {
+        followers.on_step_done(
+            partition.clone(),
+            step,
+            ends_at(1).map(|done| Done { log, ..done }),
+            now,
+        );
+    }
+    for round in 0..=MAX_EMPTY_ANSWERS + 1 {
+        now += Duration::from_secs(1);
+        followers.resume(now);
+        while followers.next_work(LEADER).is_some() {}
+        followers.session_changes(LEADER, 1000, &throttle, now).unwrap();
+        let asked = followers.partitions[&partition].requested.as_ref().unwrap().fetch_offset;
+        assert_eq!(asked, i64::from(round > MAX_EMPTY_ANSWERS));
+        followers.read(&partition, PartitionData::default(), now);
+    }
+}

@@ -55,10 +55,13 @@ missing_replicas() {
   awk -F'\t' '
     { delete field; for (n = 1; n <= NF; n++) { split($n, pair, ": "); field[pair[1]] = pair[2] } }
     !("Partition" in field) { next }
+    field["Leader"] !~ /^[0-9]+$/ && !hint {
+      hint = "; " field["Topic"] "-" field["Partition"] " has no leader, and the log of broker " field["Replicas"] " says why"
+    }
     field["Leader"] !~ /^[0-9]+$/ || split(field["Isr"], ids, ",") < split(field["Replicas"], ids, ",") {
       if (!count++) first = field["Topic"] "-" field["Partition"]
     }
-    END { if (count) print "replicas are not in sync: " first (count > 1 ? " and " count - 1 " more" : "") }' <<< "$partitions"
+    END { if (count) print "replicas are not in sync: " first (count > 1 ? " and " count - 1 " more" : "") hint }' <<< "$partitions"
 }
 
 # Waits for some seconds. Fails with what is still missing.

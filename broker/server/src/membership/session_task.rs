@@ -202,8 +202,8 @@ impl ClusterMembership {
         let (settings, id) = (&self.broker.config().settings, self.broker.id);
         match obstacle {
             Obstacle::Taken(by) => warn!(
-                "{}: broker.id={id} is taken {by}; waiting for that session to end. If another broker \
-                 has it, give this one a number of its own",
+                "{}: broker.id={id} is taken {by}; waiting for that session to end. After a power cut that is the \
+                 session of this broker's former run. If another broker has it, give this one a number of its own",
                 settings.location_of("broker.id")
             ),
             Obstacle::Refused(why) => error!(

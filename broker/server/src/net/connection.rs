@@ -4,6 +4,7 @@
 
 mod direct_send;
 mod in_progress;
+mod produce_window;
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -14,7 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use broker_storage::metrics::{Account, RequestTimer};
-use proto::kafka::FrameOut;
+use proto::kafka::{ApiKey, FrameOut};
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -35,6 +36,7 @@ use crate::handlers::{Answer, Handled, dispatch, may_overlap};
 use crate::service::Broker;
 use direct_send::Loan;
 use in_progress::{InProgress, LazyClock, Work};
+use produce_window::{ProduceWindow, Span};
 
 /// Bytes of answers that may wait to be written, or for their turn, before no further request is begun.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -87,6 +89,10 @@ pub(super) struct Connection {
     rung: Vec<u64>,
     /// API key of the request that was begun last
     last_key: i16,
+    /// its place in the window, if it is a produce
+    last_span: Option<Span>,
+    /// `None` with `log.flush.before.ack`: requests that overlap share one sync
+    window: Option<ProduceWindow>,
     /// behind those in progress
     entering: Option<PendingBarrier>,
     outbox: Outbox,
@@ -119,6 +125,7 @@ impl Connection {
         activity: Arc<Activity>,
     ) -> Self {
         let outbox = Outbox::new(rules.readers.clone());
+        let window = (!broker.config().log_flush_before_ack).then(ProduceWindow::new);
         Self {
             activity,
             stream: Arc::new(stream),
@@ -133,6 +140,8 @@ impl Connection {
             signals: Signals::default(),
             rung: Vec::new(),
             last_key: -1,
+            last_span: None,
+            window,
             entering: None,
             outbox,
             reserved: None,
@@ -309,6 +318,12 @@ impl Connection {
             && self.outbox.len() + self.answered < MAX_UNSENT_BYTES
             && self.in_progress.len() < self.rules.max_in_progress
             && self.is_next_in_turn()
+            && self.has_room_in_window()
+    }
+
+    fn has_room_in_window(&self) -> bool {
+        let oldest = self.in_progress.front().and_then(|request| request.span);
+        self.window.as_ref().zip(oldest).is_none_or(|(window, oldest)| window.has_room(oldest))
     }
 
     /// Whether the request at the start of the buffer need not wait for the answers to those before it.
@@ -346,6 +361,8 @@ impl Connection {
                 session.check_request(&self.buf.bytes, self.read_at)?;
             }
             self.last_key = frames::peek_api_key(&self.buf.bytes).unwrap_or(-1);
+            let window = self.window.as_mut().filter(|_| self.last_key == ApiKey::Produce as i16);
+            self.last_span = window.map(|window| window.begin(size, self.read_at));
             let frame = frames::take_frame(&mut self.buf.bytes, size);
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);
@@ -388,7 +405,7 @@ impl Connection {
         };
         // asked before the next one is begun: what it does at once is done in the order of the requests
         let mut request = InProgress::new(work, timed, reserved);
-        request.is_direct = is_direct;
+        (request.is_direct, request.span) = (is_direct, self.last_span);
         let (place, mut clock) = (self.in_progress.len(), LazyClock::default());
         self.answered += request.answer_len();
         self.answered += if place < MAX_POLLED_REQUESTS {
@@ -542,6 +559,9 @@ impl Connection {
             };
             self.oldest += 1;
             self.answered -= request.answer_len();
+            if let Some((window, span)) = self.window.as_mut().zip(request.span) {
+                window.on_answer(span, clock.now());
+            }
             match request.work {
                 Work::Answered(Answer::Frame(frame, _)) => {
                     if let Some(timed) = &mut request.timed {

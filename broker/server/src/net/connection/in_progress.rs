@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use broker_storage::metrics::RequestTimer;
 
+use super::produce_window::Span;
 use crate::handlers::Answer;
 use crate::net::memory::Reservation;
 use crate::net::signals::Signal;
@@ -24,6 +25,8 @@ pub(super) struct InProgress {
     pub(super) is_fresh: bool,
     /// another thread may finish it and write its answer
     pub(super) is_direct: bool,
+    /// of a produce
+    pub(super) span: Option<Span>,
 }
 
 pub(super) enum Work {
@@ -33,7 +36,7 @@ pub(super) enum Work {
 
 impl InProgress {
     pub(super) fn new(work: Work, timed: Option<RequestTimer>, reserved: Reservation) -> Self {
-        Self { work, timed, reserved, signal: None, is_fresh: false, is_direct: false }
+        Self { work, timed, reserved, signal: None, is_fresh: false, is_direct: false, span: None }
     }
 
     /// Asks for the answer; how many bytes it has, if it is here now.

@@ -38,7 +38,7 @@ pub(super) enum Appended {
     /// Tombstones that a `DeleteGroups` or `OffsetDelete` waits for.
     Deletion(Token),
     /// States of a share group, or their tombstones.
-    ShareStates(Token),
+    ShareStates(Arc<str>, Option<Token>),
     /// The end of a transaction that offsets were committed in.
     TransactionEnd {
         token: Token,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_storage::metadata::OFFSETS_TOPIC;
+use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use bytes::Bytes;
 use proto::kafka::encode::EncodeError;
 use proto::kafka::error::ErrorCode;
@@ -424,9 +424,14 @@ impl Machine for GroupCoordinator {
                 let error = result.err().map_or(ErrorCode::NONE, group_error);
                 self.ctx.reply(token, Reply::Deleted(error));
             }
-            Some(Appended::ShareStates(token)) => {
-                let error = result.err().map_or(ErrorCode::NONE, commit_error);
-                self.ctx.reply(token, Reply::ShareStates(error));
+            Some(Appended::ShareStates(group_id, token)) => {
+                if let Some(group) = self.groups.get_mut(&group_id) {
+                    group.offsets.has_unstored_states |= result.is_err();
+                }
+                if let Some(token) = token {
+                    let error = result.err().map_or(ErrorCode::NONE, commit_error);
+                    self.ctx.reply(token, Reply::ShareStates(error));
+                }
             }
             Some(Appended::TransactionEnd { token, partition, producer_id, commit }) => {
                 if result.is_ok() {
@@ -490,6 +495,7 @@ impl Machine for GroupCoordinator {
         };
         for mut group in loading.into_groups(partition, now.wall_ms) {
             group.on_loaded(&mut self.ctx);
+            group.start_new_partitions(&ClusterImage::default(), &mut self.ctx);
             for producer_id in group.offsets.transactional.keys() {
                 self.open.insert((partition, *producer_id));
                 let groups = self.in_transactions.entry(*producer_id).or_default();

@@ -31,6 +31,8 @@ pub(super) struct Offsets {
     pub(super) pending: HashMap<AppendId, PendingCommit>,
     /// of transactions that have not ended, by producer id
     pub(super) transactional: HashMap<i64, HashMap<TopicPartition, Entry>>,
+    /// An append of a share group's states has failed.
+    pub(super) has_unstored_states: bool,
 }
 
 impl Offsets {

@@ -5,12 +5,17 @@
 //! reader gets every write that was accepted before, and all later writes of former readers are refused.
 //!
 //! The offsets in memory change when an append begins. Each decision sees all earlier ones, in the order of the log.
+//!
+//! **All partitions of a topic get their states together**, most of them without a start offset. So a partition that has no
+//! state next to others with one was added later. It starts at offset 0, whatever `share.auto.offset.reset` says.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::share_state::{ShareState, StoredShareState};
+use broker_storage::metadata::ClusterImage;
 use proto::kafka::{ErrorCode, Uuid};
 
 use super::context::{Appended, GroupContext};
@@ -48,6 +53,116 @@ impl Group {
             Some(_) => Err(ShareState::WITHOUT_START),
             None => Err(ShareState::starting_at(value.offset.max(-1))),
         }
+    }
+
+    /// Whether the partition has a state of the topic with this id, or an offset that a consumer has committed.
+    fn has_share_state(&self, at: &TopicPartition, id: Uuid) -> bool {
+        self.share_state(at, id) != Err(ShareState::WITHOUT_START)
+    }
+
+    /// The partitions of a topic that have no state, and whether others have one.
+    fn missing_share_states(
+        &self,
+        name: &Arc<str>,
+        metadata: &ClusterImage,
+    ) -> (Vec<TopicPartition>, bool) {
+        let Some(topic) = metadata.topic(name).filter(|topic| !topic.id.is_zero()) else {
+            return (Vec::new(), false);
+        };
+        let all = topic
+            .partitions
+            .keys()
+            .map(|&partition| TopicPartition { topic: name.clone(), partition });
+        let missing: Vec<_> = all.filter(|at| !self.has_share_state(at, topic.id)).collect();
+        let is_known = missing.len() < topic.partitions.len();
+        (missing, is_known)
+    }
+
+    /// Gives each of the partitions its first state, and returns the records.
+    fn create_share_states(
+        &mut self,
+        partitions: &[TopicPartition],
+        start: &ShareState,
+        ctx: &mut GroupContext,
+    ) -> Vec<Record> {
+        let create = |at: &TopicPartition| {
+            let stored = StoredShareState {
+                topic_id: ctx.topics.topic_id(&at.topic),
+                leader_epoch: LeaderEpoch::NONE,
+                state_epoch: first_state_epoch(ctx),
+                state: start.clone(),
+            };
+            self.set_share_state(at, &stored, ctx.now.wall_ms).ok()
+        };
+        partitions.iter().filter_map(create).collect()
+    }
+
+    /// Gives a state to all partitions of the topic, if this partition has none. Returns the records.
+    fn begin_topic_of(
+        &mut self,
+        at: &TopicPartition,
+        id: Uuid,
+        ctx: &mut GroupContext,
+    ) -> Vec<Record> {
+        if self.has_share_state(at, id) {
+            return Vec::new();
+        }
+        let (missing, is_known) = self.missing_share_states(&at.topic, &ctx.topics);
+        let start = if is_known { ShareState::starting_at(0) } else { ShareState::WITHOUT_START };
+        self.create_share_states(&missing, &start, ctx)
+    }
+
+    /// Starts partitions at offset 0 that were added to the topics of a share group, or whose topic was created since
+    /// `before` while members subscribed to it. Their lag so counts before the first fetch.
+    pub(super) fn start_new_partitions(&mut self, before: &ClusterImage, ctx: &mut GroupContext) {
+        let Some(members) = self.modern().filter(|group| group.kind() == GroupKind::Share) else {
+            return;
+        };
+        let is_created = |name: &&Arc<str>| {
+            before.generation > 0
+                && before.topic(name).is_none()
+                && ctx.topics.topic(name).is_some()
+        };
+        let created: BTreeSet<_> = members.subscribed_names().filter(is_created).collect();
+        let size =
+            |image: &ClusterImage, name: &str| image.topic(name).map(|one| one.partitions.len());
+        let read = self.offsets.committed.keys().map(|at| &at.topic);
+        let grown: BTreeSet<_> =
+            read.filter(|name| size(before, name) != size(&ctx.topics, name)).collect();
+        let mut added = Vec::new();
+        for name in created.union(&grown) {
+            let (missing, is_known) = self.missing_share_states(name, &ctx.topics);
+            if is_known || created.contains(name) {
+                added.extend(missing);
+            }
+        }
+        let records = self.create_share_states(&added, &ShareState::starting_at(0), ctx);
+        if !records.is_empty() {
+            self.append_share_states(records, None, ctx);
+        }
+    }
+
+    /// After a failed append, this one also has the states that no leader has read. No leader would write them again.
+    fn append_share_states(
+        &mut self,
+        mut records: Vec<Record>,
+        token: Option<Token>,
+        ctx: &mut GroupContext,
+    ) {
+        if std::mem::take(&mut self.offsets.has_unstored_states) {
+            let is_unread = |(_, Entry { value, .. }): &(&TopicPartition, &Entry)| {
+                let stored = StoredShareState::parse(value.offset, &value.metadata);
+                stored.is_some_and(|stored| stored.leader_epoch == LeaderEpoch::NONE)
+            };
+            let mut unread: Vec<_> = self.offsets.committed.iter().filter(is_unread).collect();
+            unread.sort_unstable_by_key(|(at, _)| *at);
+            records.extend(unread.into_iter().map(|(at, entry)| Record::Offset {
+                group: self.id.clone(),
+                at: at.clone(),
+                value: Some(entry.value.clone()),
+            }));
+        }
+        ctx.append(self.partition, records, Appended::ShareStates(self.id.clone(), token));
     }
 
     /// Sets a state in memory, and returns its record.
@@ -108,8 +223,7 @@ impl GroupCoordinator {
         if let Some(group) = self.groups.get_mut(group_id).filter(|_| checked.is_ok()) {
             results = change(group, &mut self.ctx, &mut records);
             if !records.is_empty() {
-                let then = Appended::ShareStates(token);
-                self.ctx.append(group.partition, records, then);
+                group.append_share_states(records, Some(token), &mut self.ctx);
                 return results;
             }
         }
@@ -129,6 +243,7 @@ impl GroupCoordinator {
         let checked = self.check_share_group(group_id).map(drop);
         self.change_share_group(token, group_id, checked, |group, ctx, records| {
             let read = |led: &LedBy| {
+                records.extend(group.begin_topic_of(&led.at, led.topic_id, ctx));
                 let (state_epoch, state) = match group.share_state(&led.at, led.topic_id) {
                     Ok(last) if last.leader_epoch > led.leader_epoch => {
                         return Err(ErrorCode::FENCED_LEADER_EPOCH);
@@ -196,6 +311,7 @@ impl GroupCoordinator {
         self.change_share_group::<()>(token, group_id, checked, |group, ctx, records| {
             let state_epoch = first_state_epoch(ctx);
             for (at, topic_id, offset) in offsets {
+                records.extend(group.begin_topic_of(at, *topic_id, ctx));
                 let stored = StoredShareState {
                     topic_id: *topic_id,
                     leader_epoch: LeaderEpoch::NONE,

@@ -399,6 +399,9 @@ impl Broker {
             let gone = gone.collect();
             groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
         }
+        if let Some(groups) = self.groups.get().filter(|_| self.cluster_known.is_open()) {
+            groups.with_machine(|coordinator, _| coordinator.set_topics(&image));
+        }
         self.shares.on_metadata(&image, self.id);
         UpdateMetadataResponse::default()
     }

@@ -97,9 +97,13 @@ fn call_local<P, T: Send + 'static>(
     }
     let mut results = Vec::new();
     let groups = broker.groups.get();
-    let groups = groups.filter(|_| broker.may_coordinate(OFFSETS_TOPIC));
+    let groups =
+        groups.filter(|_| broker.may_coordinate(OFFSETS_TOPIC) && broker.cluster_known.is_open());
     let reply = groups.map(|groups| {
-        groups.submit_request(|machine, now, token| results = call(machine, now, token, known))
+        groups.submit_request(|machine, now, token| {
+            machine.set_topics(&image);
+            results = call(machine, now, token, known);
+        })
     });
     let broker = broker.clone();
     Box::pin(async move {

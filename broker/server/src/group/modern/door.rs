@@ -12,10 +12,13 @@ use crate::group::effect::{GroupKind, Now, Reply, Token};
 use crate::group::state::{Group, Membership};
 
 impl GroupCoordinator {
-    /// Sets the topics that groups assign. A group looks at them when its next heartbeat arrives.
+    /// Sets the topics that groups assign. The next heartbeat of a group changes its targets.
     pub fn set_topics(&mut self, metadata: &Arc<ClusterImage>) {
         if metadata.generation > self.ctx.topics.generation {
-            self.ctx.topics = metadata.clone();
+            let before = std::mem::replace(&mut self.ctx.topics, metadata.clone());
+            for group in self.groups.values_mut() {
+                group.start_new_partitions(&before, &mut self.ctx);
+            }
         }
     }
 

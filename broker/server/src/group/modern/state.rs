@@ -86,6 +86,11 @@ impl ModernGroup {
         self.members.values().any(|one| one.subscribes_to(topic))
     }
 
+    /// The topics of all members. A name may occur several times.
+    pub(crate) fn subscribed_names(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.members.values().flat_map(Member::topics)
+    }
+
     pub(crate) fn held_bytes(&self) -> usize {
         self.id.len() + self.members.values().map(Member::held_bytes).sum::<usize>()
     }

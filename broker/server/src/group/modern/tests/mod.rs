@@ -3,6 +3,7 @@
 mod consumer;
 mod histories;
 mod mixed;
+mod queues;
 mod storage;
 
 use std::collections::{HashMap, VecDeque};

@@ -165,7 +165,10 @@ impl Group {
             Some(at) => {
                 clock.age_ms(value.commit_timestamp) >= at.saturating_sub(value.commit_timestamp)
             }
-            None => clock.age_ms(since_empty.unwrap_or(value.commit_timestamp)) >= retention,
+            None => {
+                let is_old = |at_ms| clock.age_ms(at_ms) >= retention;
+                is_old(value.commit_timestamp) && since_empty.is_none_or(is_old)
+            }
         };
         self.offsets
             .committed

@@ -29,7 +29,7 @@ pub(super) enum Membership {
 pub(super) enum Retention {
     Forever,
     SinceCommit,
-    /// since this time of day, or since the commit if it is unknown
+    /// since this time of day, or since the commit if that is later
     SinceEmpty(Option<i64>),
     /// since the commit, in topics that no member subscribes to
     UnlessSubscribed,

@@ -3,6 +3,7 @@
 mod consumer;
 mod histories;
 mod mixed;
+mod offsets;
 mod queues;
 mod storage;
 

@@ -81,6 +81,9 @@ impl GroupCoordinator {
     /// Removes the offsets of deleted partitions, so that new partitions with the same names start without any.
     pub fn on_partitions_deleted(&mut self, now: Now, gone: &HashSet<TopicPartition>) {
         self.ctx.now = now;
+        for deleted in self.deleted_during_load.values_mut() {
+            deleted.extend(gone.iter().cloned());
+        }
         self.forget_offsets(|group, _| group.offsets.committed_among(gone));
     }
 

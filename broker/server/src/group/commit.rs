@@ -26,11 +26,15 @@ impl Group {
             return ctx.reply(token, Reply::Commit(vec![error; count]));
         }
         let limit = ctx.config.offset_metadata_max_bytes;
+        let deleted =
+            self.modern().map(|group| group.commits_of_deleted_topics(&request, &ctx.topics));
+        let deleted = deleted.unwrap_or_default();
         let results: Vec<ErrorCode> = request
             .offsets
             .iter()
-            .map(|(_, o)| match o.metadata.encode_utf16().count() > limit {
+            .map(|(at, o)| match o.metadata.encode_utf16().count() > limit {
                 true => ErrorCode::OFFSET_METADATA_TOO_LARGE,
+                false if deleted.contains(at) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 false => ErrorCode::NONE,
             })
             .collect();
@@ -187,10 +191,14 @@ impl Group {
     pub(super) fn remove_offsets(&mut self, partitions: &[TopicPartition]) -> Vec<Record> {
         let mut records = Vec::new();
         for at in partitions {
+            let mut is_in_log = self.offsets.committed.remove(at).is_some();
             for transaction in self.offsets.transactional.values_mut() {
-                transaction.remove(at);
+                is_in_log |= transaction.remove(at).is_some();
             }
-            if self.offsets.committed.remove(at).is_some() {
+            for commit in self.offsets.pending.values_mut() {
+                is_in_log |= commit.offsets.swap_remove(at).is_some();
+            }
+            if is_in_log {
                 let group = self.id.clone();
                 records.push(Record::Offset { group, at: at.clone(), value: None });
             }

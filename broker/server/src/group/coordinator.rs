@@ -43,6 +43,8 @@ pub struct GroupCoordinator {
     /// partitions and the ids of producers whose transactions are open there
     open: HashSet<(i32, i64)>,
     ends: Ends,
+    /// for each partition that is being loaded, the partitions of topics that were deleted meanwhile
+    pub(super) deleted_during_load: HashMap<i32, HashSet<TopicPartition>>,
     /// upper bound of the bytes that members hold: members that left are not subtracted
     held: usize,
 }
@@ -62,6 +64,7 @@ impl GroupCoordinator {
             in_transactions: HashMap::new(),
             open: HashSet::new(),
             ends: Ends::default(),
+            deleted_during_load: HashMap::new(),
             held: 0,
         }
     }
@@ -170,7 +173,6 @@ impl GroupCoordinator {
 
     pub fn commit(&mut self, now: Now, token: Token, request: CommitRequest) {
         self.ctx.now = now;
-        let count = request.offsets.len();
         let error = match self.check_group(&request.group_id, true) {
             Ok(partition) if !self.is_txn_open(partition, request.producer) => {
                 ErrorCode::INVALID_TXN_STATE
@@ -197,7 +199,11 @@ impl GroupCoordinator {
             }
             Err(error) => error,
         };
-        self.ctx.reply(token, Reply::Commit(vec![error; count]));
+        self.refuse_commit(token, &request, error);
+    }
+
+    pub fn refuse_commit(&mut self, token: Token, request: &CommitRequest, error: ErrorCode) {
+        self.ctx.reply(token, Reply::Commit(vec![error; request.offsets.len()]));
     }
 
     /// Whether a producer's transaction is open in the partition of this group, and the number of transactions that have
@@ -477,6 +483,7 @@ impl Machine for GroupCoordinator {
     fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         self.unload(partition);
         self.partitions.begin_load(partition, epoch);
+        self.deleted_during_load.insert(partition, HashSet::new());
     }
 
     fn load(&mut self, partition: i32, epoch: LeaderEpoch, stored: Vec<Stored<Record>>) -> bool {
@@ -493,7 +500,12 @@ impl Machine for GroupCoordinator {
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
         };
+        let deleted = self.deleted_during_load.remove(&partition).unwrap_or_default();
         for mut group in loading.into_groups(partition, now.wall_ms) {
+            let tombstones = group.remove_offsets(&group.offsets.committed_among(&deleted));
+            if !tombstones.is_empty() {
+                self.ctx.append(partition, tombstones, Appended::Tombstones);
+            }
             group.on_loaded(&mut self.ctx);
             group.start_new_partitions(&ClusterImage::default(), &mut self.ctx);
             for producer_id in group.offsets.transactional.keys() {
@@ -507,6 +519,7 @@ impl Machine for GroupCoordinator {
 
     fn unload(&mut self, partition: i32) {
         self.partitions.remove(partition);
+        self.deleted_during_load.remove(&partition);
         self.open.retain(|(of, _)| *of != partition);
         let ctx = &mut self.ctx;
         self.groups.retain(|_, group| {

@@ -46,7 +46,15 @@ impl Loading {
                 let entry = value.map(|value| Entry { value, log_offset });
                 match producer {
                     Some(id) => self.transactions.entry(id).or_default().push((group, at, entry)),
-                    None => self.put_offset(group, at, entry),
+                    None => {
+                        // A tombstone also ends earlier commits of open transactions, as it does in compaction.
+                        if entry.is_none() {
+                            for commits in self.transactions.values_mut() {
+                                commits.retain(|one| one.1 != at || one.0 != group);
+                            }
+                        }
+                        self.put_offset(group, at, entry);
+                    }
                 }
             }
         }

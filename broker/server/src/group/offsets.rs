@@ -48,11 +48,12 @@ impl Offsets {
         self.pending.values().any(|p| p.offsets.contains_key(at))
     }
 
-    /// Partitions among `gone` that have a committed offset. A topic may have thousands of partitions, and each
-    /// group is asked.
+    /// Partitions among `gone` that have an offset, or are about to get one. A topic may have thousands of
+    /// partitions, and each group is asked.
     pub(super) fn committed_among(&self, gone: &HashSet<TopicPartition>) -> Vec<TopicPartition> {
         let in_transactions = self.transactional.values().flat_map(HashMap::keys);
-        let known = self.committed.keys().chain(in_transactions);
+        let pending = self.pending.values().flat_map(|commit| commit.offsets.keys());
+        let known = self.committed.keys().chain(in_transactions).chain(pending);
         known.filter(|at| gone.contains(at)).cloned().collect()
     }
 

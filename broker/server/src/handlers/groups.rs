@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use broker_storage::metadata::OFFSETS_TOPIC;
-use proto::kafka::{Message, Str};
+use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
+use proto::kafka::{ErrorCode, Message, Str};
 use tokio::sync::oneshot;
 
 use super::{Call, Handled};
 use crate::group::Groups;
-use crate::group::effect::Identity;
+use crate::group::effect::{CommitRequest, Identity, Reply};
+
+/// From this version on OffsetCommit and OffsetFetch name topics by their ids.
+pub(super) const WITH_TOPIC_IDS: i16 = 10;
 
 /// The coordinator, with the topics of this moment; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
@@ -20,6 +23,28 @@ pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
         groups.with_machine(|coordinator, _| coordinator.set_topics(&metadata));
     }
     Some(groups.clone())
+}
+
+/// Submits offsets whose topics were found in `checked_in`. If one was deleted since then, the client has to retry: the
+/// coordinator may have removed its offsets already.
+pub(super) fn submit_commit(
+    call: &Call,
+    groups: &Arc<Groups>,
+    checked_in: &ClusterImage,
+    commit: CommitRequest,
+) -> oneshot::Receiver<Reply> {
+    groups.submit_request(|coordinator, now, token| {
+        let current = call.broker.metadata.load();
+        let is_same =
+            |name: &str| current.topic(name).is_some_and(|one| one.id == checked_in.topic_id(name));
+        if current.generation == checked_in.generation
+            || commit.offsets.iter().all(|(at, _)| is_same(&at.topic))
+        {
+            coordinator.commit(now, token, commit);
+        } else {
+            coordinator.refuse_commit(token, &commit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+        }
+    })
 }
 
 /// Waits for a reply of the coordinator of `topic`. Returns `None` if the broker stops, or may have been replaced meanwhile.

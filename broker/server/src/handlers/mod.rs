@@ -351,7 +351,9 @@ impl Api {
     fn served_versions(&self, broker: &Broker) -> Option<VersionRange> {
         let is_new = self.key as i16 >= ApiKey::ConsumerGroupHeartbeat as i16;
         match self.key {
-            _ if !is_new || broker.config().new_group_protocols_enable => Some(self.versions),
+            _ if broker.config().new_group_protocols_enable => Some(self.versions),
+            ApiKey::OffsetCommit | ApiKey::OffsetFetch => Some(VersionRange { min: 0, max: 9 }),
+            _ if !is_new => Some(self.versions),
             ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe => {
                 Some(VersionRange { min: 0, max: 0 })
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker_common::names::TopicPartition;
 use broker_common::security::{Operation, ResourceType};
 use broker_common::zk::consumer_offsets;
-use broker_storage::metadata::OFFSETS_TOPIC;
+use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto::kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -14,7 +14,9 @@ use proto::kafka::messages::offset_commit::{
 use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
-use super::groups::{answer_when_ready, group_coordinator, identity};
+use super::groups::{
+    WITH_TOPIC_IDS, answer_when_ready, group_coordinator, identity, submit_commit,
+};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::effect::{CommitRequest, CommittedOffset, Reply};
@@ -22,32 +24,41 @@ use crate::group::effect::{CommitRequest, CommittedOffset, Reply};
 /// Whether offsets of a partition may be committed. Those that may not are refused one by one; the rest is committed.
 type Checked = Result<(), ErrorCode>;
 
-pub(super) fn handle(call: Call, request: OffsetCommitRequest) -> Handled {
+pub(super) fn handle(call: Call, mut request: OffsetCommitRequest) -> Handled {
     if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
         return call.answer_now(&response(&request, || ErrorCode::GROUP_AUTHORIZATION_FAILED));
     }
     if request.group_instance_id.is_some() && call.api_version < 7 {
         return call.answer_now(&response(&request, || ErrorCode::UNSUPPORTED_VERSION));
     }
-    let checked = check(&call, &request);
+    let metadata = call.broker.metadata.load();
+    if call.api_version >= WITH_TOPIC_IDS {
+        for topic in &mut request.topics {
+            topic.name = metadata.topic_name(&topic.topic_id).cloned().unwrap_or_default();
+        }
+    }
+    let checked = check(&call, &request, &metadata);
     if !checked.iter().any(Result::is_ok) {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     }
     match call.api_version {
         0 => commit_to_zookeeper(call, request, checked),
-        _ => commit_to_coordinator(call, request, checked),
+        _ => commit_to_coordinator(call, request, checked, &metadata),
     }
 }
 
 /// One result for each partition of the request in its order.
-fn check(call: &Call, request: &OffsetCommitRequest) -> Vec<Checked> {
-    let metadata = call.broker.metadata.load();
-    let names = request.topics.iter().map(|topic| &topic.name);
+fn check(call: &Call, request: &OffsetCommitRequest, metadata: &ClusterImage) -> Vec<Checked> {
+    let has_unknown_id = |name: &Str| call.api_version >= WITH_TOPIC_IDS && name.is_empty();
+    let names = request.topics.iter().map(|topic| &topic.name).filter(|name| !has_unknown_id(name));
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
     let topics = request.topics.iter();
     let checked = topics.flat_map(|topic| {
         let partitions = topic.partitions.iter();
-        partitions.map(|p| check_allowed(&denied, &metadata, &topic.name, p.partition_index))
+        partitions.map(|p| match has_unknown_id(&topic.name) {
+            true => Err(ErrorCode::UNKNOWN_TOPIC_ID),
+            false => check_allowed(&denied, metadata, &topic.name, p.partition_index),
+        })
     });
     checked.collect()
 }
@@ -81,6 +92,7 @@ fn commit_to_coordinator(
     call: Call,
     request: OffsetCommitRequest,
     checked: Vec<Checked>,
+    checked_in: &ClusterImage,
 ) -> Handled {
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
@@ -92,8 +104,7 @@ fn commit_to_coordinator(
         producer: None,
         offsets: offsets_to_commit(&request, &checked, groups.now().wall_ms),
     };
-    let reply =
-        groups.submit_request(|coordinator, now, token| coordinator.commit(now, token, commit));
+    let reply = submit_commit(&call, &groups, checked_in, commit);
     answer_when_ready(call, OFFSETS_TOPIC, reply, move |call, reply| {
         // Older versions do not have the errors of consumer groups.
         let known = |code| match code {
@@ -193,6 +204,7 @@ fn response(
             .collect();
         topics.push(OffsetCommitResponseTopic {
             name: topic.name.clone(),
+            topic_id: topic.topic_id,
             partitions,
             ..OffsetCommitResponseTopic::default()
         });

@@ -8,14 +8,14 @@ use broker_common::security::{Operation, ResourceType};
 use broker_common::zk::consumer_offsets;
 use indexmap::{IndexMap, IndexSet};
 use proto::kafka::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
     OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
     OffsetFetchResponseTopics,
 };
 use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
-use super::groups::{group_coordinator, to_wire_str};
+use super::groups::{WITH_TOPIC_IDS, group_coordinator, to_wire_str};
 use super::{Call, Handled, unique_by};
 use crate::group::effect::{CommittedOffset, FetchedOffset};
 
@@ -25,15 +25,17 @@ type Wanted = Option<Vec<(Str, Vec<i32>)>>;
 pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
     let stable = request.require_stable;
     if call.api_version >= 8 {
-        let one = |group: &proto::kafka::messages::offset_fetch::OffsetFetchRequestGroup| {
-            let topics = group.topics.as_ref();
-            let wanted = topics.map(|topics| {
+        let one = |group: &OffsetFetchRequestGroup| {
+            if call.api_version >= WITH_TOPIC_IDS {
+                return fetch_by_ids(&call, group, stable);
+            }
+            let wanted = group.topics.as_ref().map(|topics| {
                 topics.iter().map(|t| (t.name.clone(), t.partition_indexes.clone())).collect()
             });
-            // Administrators name no member.
-            let member = (group.member_id.is_some() || group.member_epoch >= 0)
-                .then(|| (group.member_id.as_deref().unwrap_or_default(), group.member_epoch));
-            group_response(&group.group_id, fetch(&call, &group.group_id, member, wanted, stable))
+            group_response(
+                &group.group_id,
+                fetch(&call, &group.group_id, member_of(group), wanted, stable),
+            )
         };
         let groups = unique_by(&request.groups, |group| &group.group_id);
         let groups = groups.map(one).collect();
@@ -47,6 +49,60 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
     }
     let fetched = fetch(&call, &request.group_id, None, wanted.clone(), stable);
     call.answer_now(&single_response(call.api_version, wanted, fetched))
+}
+
+/// The id and the epoch of the asking member. Administrators name no member.
+fn member_of(group: &OffsetFetchRequestGroup) -> Option<(&str, i32)> {
+    (group.member_id.is_some() || group.member_epoch >= 0)
+        .then(|| (group.member_id.as_deref().unwrap_or_default(), group.member_epoch))
+}
+
+fn fetch_by_ids(
+    call: &Call,
+    group: &OffsetFetchRequestGroup,
+    require_stable: bool,
+) -> OffsetFetchResponseGroup {
+    let id = &group.group_id;
+    // Without the topics, the answer would say that the group has no offsets.
+    if !call.broker.cluster_known.is_open() {
+        return group_response(id, Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+    }
+    let metadata = call.broker.metadata.load();
+    let wanted = group.topics.as_ref().map(|topics| {
+        let known = topics.iter().filter_map(|t| {
+            Some((metadata.topic_name(&t.topic_id)?.clone(), t.partition_indexes.clone()))
+        });
+        known.collect()
+    });
+    let mut response =
+        group_response(id, fetch(call, id, member_of(group), wanted, require_stable));
+    if response.error_code.is_some() {
+        return response;
+    }
+    response.topics.retain(|topic| metadata.topic(&topic.name).is_some());
+    for topic in &mut response.topics {
+        topic.topic_id = metadata.topic_id(&topic.name);
+    }
+    // Under a controller before 2.8 a topic has no id. An answer without it would hide its offsets.
+    if response.topics.iter().any(|topic| topic.topic_id.is_zero()) {
+        return group_response(id, Err(ErrorCode::UNSUPPORTED_VERSION));
+    }
+    let refused = |&partition_index: &i32| OffsetFetchResponsePartitions {
+        partition_index,
+        committed_offset: -1,
+        metadata: Some(Str::EMPTY),
+        error_code: ErrorCode::UNKNOWN_TOPIC_ID,
+        ..OffsetFetchResponsePartitions::default()
+    };
+    let unknown =
+        group.topics.iter().flatten().filter(|t| metadata.topic_name(&t.topic_id).is_none());
+    response.topics.extend(unknown.map(|t| OffsetFetchResponseTopics {
+        topic_id: t.topic_id,
+        partitions:
+            IndexSet::<&i32>::from_iter(&t.partition_indexes).into_iter().map(refused).collect(),
+        ..OffsetFetchResponseTopics::default()
+    }));
+    response
 }
 
 /// Reads the offsets that version 0 of OffsetCommit wrote

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
 use broker_common::security::{Operation, ResourceType};
-use broker_storage::metadata::OFFSETS_TOPIC;
+use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto::kafka::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::groups::{await_reply, group_coordinator, identity};
+use super::groups::{await_reply, group_coordinator, identity, submit_commit};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::Groups;
@@ -64,7 +64,8 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         offsets: offsets.collect(),
     };
     Handled::pending(async move {
-        let codes = commit_verified(&call, &coordinator, &request.transactional_id, commit).await;
+        let codes =
+            commit_verified(&call, &coordinator, &request.transactional_id, &image, commit).await;
         call.answer(&response(&call, &request, &checked, codes))
     })
 }
@@ -85,6 +86,7 @@ async fn commit_verified(
     call: &Call,
     coordinator: &Arc<Groups>,
     transactional_id: &str,
+    checked_in: &ClusterImage,
     mut commit: CommitRequest,
 ) -> Vec<ErrorCode> {
     let verifies = call.broker.config().transaction_partition_verification_enable;
@@ -111,8 +113,7 @@ async fn commit_verified(
             committer.open_at = Some(end_count);
         }
     }
-    let reply =
-        coordinator.submit_request(|machine, now, token| machine.commit(now, token, commit));
+    let reply = submit_commit(call, coordinator, checked_in, commit);
     match await_reply(call, OFFSETS_TOPIC, reply).await {
         Some(Reply::Commit(codes)) => codes,
         _ => Vec::new(),

@@ -193,6 +193,9 @@ async fn ask_leader(
     Ok(())
 }
 
+/// Later versions of OffsetCommit and OffsetFetch name topics by their ids.
+const LAST_VERSION_WITH_NAMES: i16 = 9;
+
 /// Offsets that the group has committed, of these partitions or of all; partitions without one are
 /// left out. `require_stable`: an error while a transaction may still change one.
 pub async fn fetch_committed(
@@ -201,7 +204,7 @@ pub async fn fetch_committed(
     partitions: Option<&[TopicPartition]>,
     require_stable: bool,
 ) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, CallError> {
-    let version = coordinator.version_of::<OffsetFetchRequest>()?;
+    let version = coordinator.version_of::<OffsetFetchRequest>()?.min(LAST_VERSION_WITH_NAMES);
     let topics = partitions.map(|p| group_by_topic(p.iter().map(|p| (p.clone(), ()))));
     let indexes = |p: &Vec<(i32, ())>| p.iter().map(|(index, ())| *index).collect();
     let mut request = OffsetFetchRequest {
@@ -307,7 +310,8 @@ pub async fn commit(
             .collect(),
         ..OffsetCommitRequest::default()
     };
-    let response = coordinator.call(&request).await?;
+    let version = coordinator.version_of::<OffsetCommitRequest>()?.min(LAST_VERSION_WITH_NAMES);
+    let response = coordinator.call_with_version(version, &request).await?;
     let refused = response.topics.into_iter().flat_map(|topic| {
         let name = topic.name;
         topic

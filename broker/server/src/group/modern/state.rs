@@ -1,6 +1,6 @@
 //! One consumer group or share group: its members, its epoch and its targets.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use broker_common::config::group::Assignor;
@@ -265,6 +265,31 @@ impl ModernGroup {
         };
         let all = [Assignor::Uniform, Assignor::Range].into_iter();
         all.max_by_key(votes).unwrap_or(default)
+    }
+
+    /// The partitions of a commit that belong to a deleted topic, whose name another topic has now. The member has not been
+    /// given that one's partition, and still holds one with this index in a topic that is gone.
+    pub(crate) fn commits_of_deleted_topics(
+        &self,
+        request: &CommitRequest,
+        metadata: &ClusterImage,
+    ) -> HashSet<TopicPartition> {
+        let member = self.members.get(request.member.member_id.as_str());
+        let Some(member) = member.filter(|_| metadata.generation > 0) else {
+            return HashSet::new();
+        };
+        let is_foreign = |at: &&TopicPartition| {
+            let partition = Partition { topic: metadata.topic_id(&at.topic), index: at.partition };
+            !member.assigned.contains_key(&partition) && !member.revoking.contains_key(&partition)
+        };
+        let named = request.offsets.iter().map(|(at, _)| at);
+        let mut foreign: HashSet<TopicPartition> = named.filter(is_foreign).cloned().collect();
+        if !foreign.is_empty() {
+            let gone = member.held().filter(|one| metadata.topic_name(&one.topic).is_none());
+            let indexes: HashSet<i32> = gone.map(|one| one.index).collect();
+            foreign.retain(|at| indexes.contains(&at.partition));
+        }
+        foreign
     }
 
     /// Checks the sender of a commit. An older epoch counts for the partitions that the member has held since then.

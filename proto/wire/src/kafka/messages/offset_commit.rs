@@ -3,14 +3,15 @@
 //! 0 stores in ZooKeeper, later versions in `__consumer_offsets`. 1 has a timestamp per partition,
 //! 2 to 4 a time of retention; from 5 on the broker's setting rules. 7 knows static members, 9 the
 //! errors of the next generation of groups.
+//! 10 names topics by their ids.
 
 use crate::kafka::error::ErrorCode;
 use crate::kafka::macros::messages;
-use crate::kafka::types::{Str, ThrottleTime};
+use crate::kafka::types::{Str, ThrottleTime, Uuid};
 
 messages! {
     /// Java: `OffsetCommitRequestData`.
-    struct OffsetCommitRequest (0..=9, flexible 8..) {
+    struct OffsetCommitRequest (0..=10, flexible 8..) {
         group_id: Str,
         generation_id_or_member_epoch: i32 [1.., ignorable] = -1,
         member_id: Str [1.., ignorable],
@@ -20,7 +21,8 @@ messages! {
         topics: Vec<OffsetCommitRequestTopic>,
     }
     struct OffsetCommitRequestTopic {
-        name: Str,
+        name: Str [0..=9, ignorable],
+        topic_id: Uuid [10.., ignorable],
         partitions: Vec<OffsetCommitRequestPartition>,
     }
     struct OffsetCommitRequestPartition {
@@ -31,12 +33,13 @@ messages! {
         committed_metadata: Option<Str>,
     }
     /// Java: `OffsetCommitResponseData`.
-    struct OffsetCommitResponse (0..=9, flexible 8..) {
+    struct OffsetCommitResponse (0..=10, flexible 8..) {
         throttle_time_ms: ThrottleTime [3.., ignorable],
         topics: Vec<OffsetCommitResponseTopic>,
     }
     struct OffsetCommitResponseTopic {
-        name: Str,
+        name: Str [0..=9, ignorable],
+        topic_id: Uuid [10.., ignorable],
         partitions: Vec<OffsetCommitResponsePartition>,
     }
     struct OffsetCommitResponsePartition {

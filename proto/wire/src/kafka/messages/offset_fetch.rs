@@ -2,14 +2,15 @@
 //!
 //! 0 reads from ZooKeeper, later versions from `__consumer_offsets`. From 2 on null asks for all
 //! topics; 7 can wait for pending transactions; 8 asks for several groups at once.
+//! 10 names topics by their ids.
 
 use crate::kafka::error::ErrorCode;
 use crate::kafka::macros::messages;
-use crate::kafka::types::{Str, ThrottleTime};
+use crate::kafka::types::{Str, ThrottleTime, Uuid};
 
 messages! {
     /// Java: `OffsetFetchRequestData`.
-    struct OffsetFetchRequest (0..=9, flexible 6..) {
+    struct OffsetFetchRequest (0..=10, flexible 6..) {
         group_id: Str [0..=7],
         topics: Option<Vec<OffsetFetchRequestTopic>> [0..=7, nullable 2..=7] = Some(Vec::new()),
         groups: Vec<OffsetFetchRequestGroup> [8..],
@@ -27,11 +28,12 @@ messages! {
         topics: Option<Vec<OffsetFetchRequestTopics>>,
     }
     struct OffsetFetchRequestTopics {
-        name: Str,
+        name: Str [0..=9, ignorable],
+        topic_id: Uuid [10.., ignorable],
         partition_indexes: Vec<i32>,
     }
     /// Java: `OffsetFetchResponseData`.
-    struct OffsetFetchResponse (0..=9, flexible 6..) {
+    struct OffsetFetchResponse (0..=10, flexible 6..) {
         throttle_time_ms: ThrottleTime [3.., ignorable],
         topics: Vec<OffsetFetchResponseTopic> [0..=7],
         error_code: ErrorCode [2..=7, ignorable],
@@ -54,7 +56,8 @@ messages! {
         error_code: ErrorCode,
     }
     struct OffsetFetchResponseTopics {
-        name: Str,
+        name: Str [0..=9, ignorable],
+        topic_id: Uuid [10.., ignorable],
         partitions: Vec<OffsetFetchResponsePartitions>,
     }
     struct OffsetFetchResponsePartitions {

@@ -1,7 +1,7 @@
 //! Offsets of consumer groups: commits with each kind of epoch, fetches and deletions.
 
+use harness::broker::metadata;
 use harness::proc::wait_until;
-use proto::kafka::ErrorCode;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -9,7 +9,10 @@ use proto::kafka::messages::offset_commit::{
 use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use proto::kafka::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
+use proto::kafka::{ErrorCode, Uuid};
 
 use super::Side;
 use super::consumers::{Member, join_classic};
@@ -95,6 +98,48 @@ fn note_offset_deletion(side: &mut Side, question: &str, topic: &str) {
     side.note(format!("OffsetDelete, {question}"), (answer.error_code, codes));
 }
 
+/// Fetches partition 0 of a topic, or all offsets, with version 10.
+fn note_fetch_by_id(side: &mut Side, question: &str, topic: Option<Uuid>) {
+    let mut request = fetch("ids", NO_MEMBER);
+    request.groups[0].topics = topic.map(|topic_id| {
+        vec![OffsetFetchRequestTopics {
+            topic_id,
+            partition_indexes: vec![0],
+            ..Default::default()
+        }]
+    });
+    let group = side.call(10, &request).groups.remove(0);
+    let topics = group.topics.iter().map(|topic| {
+        let first = &topic.partitions[0];
+        (side.topics.get(&topic.topic_id).cloned(), first.error_code, first.committed_offset)
+    });
+    let topics: Vec<_> = topics.collect();
+    side.note(format!("OffsetFetch v10, {question}"), (group.error_code, topics));
+}
+
+fn note_topic_ids(side: &mut Side) {
+    let by_id = |topic_id, partition| {
+        let mut request = commit("ids", NO_MEMBER, ("", partition));
+        request.topics[0].topic_id = topic_id;
+        request
+    };
+    let first = side.create("twice", 1);
+    note_commit(side, "known id", 10, &by_id(first, 0));
+    note_commit(side, "missing partition", 10, &by_id(first, 1));
+    note_fetch_by_id(side, "known id", Some(first));
+    note_fetch_by_id(side, "all topics", None);
+    side.delete("twice");
+    wait_until("the deletion to be known", || {
+        side.call(12, &metadata("twice", false)).topics[0].error_code
+            == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    });
+    let second = side.create("twice", 1);
+    note_commit(side, "id of the deleted topic", 10, &by_id(first, 0));
+    note_fetch_by_id(side, "id of the deleted topic", Some(first));
+    note_fetch_by_id(side, "id of the new topic", Some(second));
+    assert_eq!(side.call(10, &by_id(second, 0)).topics[0].topic_id, second);
+}
+
 pub(super) fn story(side: &mut Side) {
     side.create(TOPIC, 2);
     side.create("unsubscribed", 1);
@@ -139,4 +184,5 @@ pub(super) fn story(side: &mut Side) {
     side.note("classic member takes an empty group", (joined.error_code, joined.members.len()));
     side.note_listed("taken by a classic member", GROUP, &[]);
     note_fetch(side, "after the change of protocol", NO_MEMBER);
+    note_topic_ids(side);
 }

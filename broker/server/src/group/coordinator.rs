@@ -30,6 +30,9 @@ use crate::coordinator::{KeyValue, Machine, Partitions, Stored};
 /// Bytes that all members together may bring along.
 pub(super) const MEMBERS_MAX: usize = 256 << 20;
 
+/// Further bytes for running members whose subscriptions grow.
+const MEMBERS_GROWTH_BYTES: usize = 64 << 20;
+
 /// Factor by which a subscription with short names grows when it is parsed.
 const PARSED_GROWTH: usize = 16;
 
@@ -135,17 +138,18 @@ impl GroupCoordinator {
         // A consumer group keeps each name of a subscription by itself.
         let size = group.and_then(Group::modern).map_or(size, |_| size * PARSED_GROWTH);
         match group.and_then(|group| group.bytes_held_by(&request.member_id)) {
-            Some(held) => size <= held || self.reserve(size - held),
-            None => self.reserve(size + request.group_id.len()),
+            Some(held) => size <= held || self.reserve(size - held, true),
+            None => self.reserve(size + request.group_id.len(), false),
         }
     }
 
     /// Counts further bytes of members. `false`: they exceed the limit of all groups.
-    pub(super) fn reserve(&mut self, size: usize) -> bool {
-        if self.held + size > MEMBERS_MAX {
+    pub(super) fn reserve(&mut self, size: usize, is_member: bool) -> bool {
+        let limit = MEMBERS_MAX + if is_member { MEMBERS_GROWTH_BYTES } else { 0 };
+        if self.held + size > limit {
             self.held = self.groups.values().map(Group::held_bytes).sum();
         }
-        let has_room = self.held + size <= MEMBERS_MAX;
+        let has_room = self.held + size <= limit;
         self.held += if has_room { size } else { 0 };
         has_room
     }

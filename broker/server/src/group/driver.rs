@@ -39,6 +39,7 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
         group_share_max_size: usize::try_from(config.group_share_max_size).unwrap_or(0),
         default_assignor: config.consumer_assignors().first().copied().unwrap_or(Assignor::Uniform),
         migration_policy: config.migration_policy(),
+        ..Config::default()
     };
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));
     let clock = shards.clock().clone();

@@ -30,6 +30,8 @@ pub struct Config {
     /// of consumer groups whose members name none
     pub default_assignor: Assignor,
     pub migration_policy: MigrationPolicy,
+    /// A consumer group or share group up to this size writes its whole record for each change. No key sets it.
+    pub max_rewritten_bytes: usize,
 }
 
 impl Default for Config {
@@ -46,6 +48,7 @@ impl Default for Config {
             group_share_max_size: 200,
             default_assignor: Assignor::Uniform,
             migration_policy: MigrationPolicy::Bidirectional,
+            max_rewritten_bytes: 2048,
         }
     }
 }
@@ -125,8 +128,21 @@ pub struct StoredGroup {
 /// A record of `__consumer_offsets`; without a value it is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    Offset { group: Arc<str>, at: TopicPartition, value: Option<CommittedOffset> },
-    Group { group: Arc<str>, value: Option<StoredGroup> },
+    Offset {
+        group: Arc<str>,
+        at: TopicPartition,
+        value: Option<CommittedOffset>,
+    },
+    Group {
+        group: Arc<str>,
+        value: Option<StoredGroup>,
+    },
+    /// Encoded `GroupChanges`, numbered from 0 after each record of the group. Other programs see an offset's tombstone.
+    Changes {
+        group: Arc<str>,
+        number: i32,
+        changes: Bytes,
+    },
 }
 
 #[derive(Debug, Clone)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
+use bytes::Bytes;
 
 use super::effect::{Record, StoredGroup};
 use super::offsets::Entry;
@@ -18,7 +19,8 @@ type OpenCommit = (Arc<str>, TopicPartition, Option<Entry>);
 /// The state that the records read so far give.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
-    groups: HashMap<Arc<str>, StoredGroup>,
+    /// the last record of each group, and the changes after it
+    groups: HashMap<Arc<str>, (StoredGroup, Vec<Bytes>)>,
     offsets: HashMap<Arc<str>, HashMap<TopicPartition, Entry>>,
     /// of transactions that have not ended, by producer id
     transactions: HashMap<i64, Vec<OpenCommit>>,
@@ -37,8 +39,13 @@ impl Loading {
     fn record(&mut self, record: Record, log_offset: i64, producer: Option<i64>) {
         match record {
             Record::Group { group, value: Some(value) } => {
-                self.groups.insert(group, value);
+                self.groups.insert(group, (value, Vec::new()));
             }
+            // Compaction leaves changes without their record, and damage leaves gaps.
+            Record::Changes { group, number, changes } => match self.groups.get_mut(&group) {
+                Some((_, all)) if usize::try_from(number) == Ok(all.len()) => all.push(changes),
+                _ => {}
+            },
             Record::Group { group, value: None } => {
                 self.groups.remove(&group);
             }
@@ -91,7 +98,9 @@ impl Loading {
         let mut groups: HashMap<Arc<str>, Group> = self
             .groups
             .into_iter()
-            .map(|(id, stored)| (id.clone(), Group::restore(id, partition, stored)))
+            .map(|(id, (stored, changes))| {
+                (id.clone(), Group::restore(id, partition, stored, &changes))
+            })
             .collect();
         let mut group_of = |id: Arc<str>, fill: &mut dyn FnMut(&mut Group)| {
             fill(groups.entry(id.clone()).or_insert_with(|| Group::new(id, partition, wall_ms)));

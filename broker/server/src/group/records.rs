@@ -7,6 +7,7 @@ use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::Str;
 use proto::kafka::encode::EncodeError;
+use proto::kafka::internal::member_state::CHANGES_TOPIC;
 use proto::kafka::internal::offsets::{
     GroupMetadataKey, GroupMetadataValue, MemberMetadata, OffsetCommitKey, OffsetCommitValue,
     OffsetsKey,
@@ -15,6 +16,9 @@ use proto::kafka::internal::{StoredError, from_versioned, to_versioned};
 
 use super::effect::{CommittedOffset, Record, StoredGroup, StoredMember};
 use crate::coordinator::KeyValue;
+
+/// Bytes of an offset's key without its texts: the version, two lengths and the partition.
+const FIXED_KEY_BYTES: usize = 10;
 
 pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
     match record {
@@ -33,6 +37,15 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
             let value = value.as_ref().map(encode_group).transpose()?;
             Ok((to_versioned(&key, 2)?, value))
         }
+        Record::Changes { group, number, changes } => {
+            let key = OffsetCommitKey {
+                group: to_wire_str(group),
+                topic: Str::from_static(CHANGES_TOPIC),
+                partition: *number,
+                ..OffsetCommitKey::default()
+            };
+            Ok(([&to_versioned(&key, 1)?[..], &changes[..]].concat().into(), None))
+        }
     }
 }
 
@@ -40,6 +53,11 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
 pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, StoredError> {
     Ok(Some(match OffsetsKey::read(key)? {
         OffsetsKey::Unknown(_) => return Ok(None),
+        OffsetsKey::Offset(of) if of.topic == CHANGES_TOPIC && value.is_none() => Record::Changes {
+            group: to_shared_str(&of.group),
+            number: of.partition,
+            changes: key.slice(key.len().min(FIXED_KEY_BYTES + of.group.len() + of.topic.len())..),
+        },
         OffsetsKey::Offset(key) => Record::Offset {
             group: to_shared_str(&key.group),
             at: TopicPartition::new(&key.topic, key.partition),
@@ -179,6 +197,7 @@ mod tests {
             Record::Group { group: "g".into(), value: Some(group) },
             Record::Group { group: "g".into(), value: None },
             tombstone,
+            Record::Changes { group: "g".into(), number: 3, changes: Bytes::from_static(b"c") },
         ] {
             let (key, value) = encode(&record).unwrap();
             assert_eq!(decode(&key, value.as_ref()).unwrap(), Some(record));

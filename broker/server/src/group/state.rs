@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
 
 use super::classic::{self, ClassicGroup, GroupState};
@@ -46,8 +47,13 @@ impl Group {
         Self { id, partition, offsets: Offsets::default(), membership }
     }
 
-    pub(super) fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> Self {
-        let membership = match ModernGroup::restore(&id, partition, &stored) {
+    pub(super) fn restore(
+        id: Arc<str>,
+        partition: i32,
+        stored: StoredGroup,
+        changes: &[Bytes],
+    ) -> Self {
+        let membership = match ModernGroup::restore(&id, partition, &stored, changes) {
             Some(group) => Membership::Modern(group),
             None => Membership::Classic(classic::restore(id.clone(), partition, stored)),
         };

@@ -16,7 +16,7 @@ pub(super) enum Timer {
     Join { group: Arc<str> },
     /// end of the wait for members to sync
     Sync { group: Arc<str>, generation: i32 },
-    /// end of the pause between two records of a consumer group or share group
+    /// end of the pause between two records of a consumer group or share group, or the time for its whole record
     Write { group: Arc<str> },
     /// look for expired offsets
     Retention,

@@ -130,7 +130,7 @@ fn member_state_json(state: &MemberState) -> String {
     };
     let classic = state.classic.as_ref();
     let protocols = classic.map(|classic| json_array(classic.protocols.iter().map(json_string)));
-    json_object(&[
+    let mut fields = vec![
         ("epoch", state.epoch.to_string()),
         ("previousEpoch", state.previous_epoch.to_string()),
         ("sessionTimeoutMs", state.session_timeout_ms.to_string()),
@@ -142,7 +142,13 @@ fn member_state_json(state: &MemberState) -> String {
         ("assigned", topics(&state.assigned)),
         ("revoking", topics(&state.revoking)),
         ("target", topics(&state.target)),
-    ])
+    ];
+    for (name, ranges) in
+        [("namedRanges", &state.named_ranges), ("matchedRanges", &state.matched_ranges)]
+    {
+        fields.extend((!ranges.is_empty()).then(|| (name, numbers(ranges))));
+    }
+    json_object(&fields)
 }
 
 fn assignment_json(stored: &ConsumerProtocolAssignment) -> String {

@@ -37,6 +37,8 @@ pub(super) fn machine(limits: &Limits, now: u64, id: BrokerId, life: u64) -> Gro
         group_max_size: limits.group_max_size,
         offset_metadata_max_bytes: limits.offset_metadata_max_bytes,
         group_min_session_timeout_ms: 1000,
+        // The simulated groups are small. They write their changes as large ones do.
+        max_rewritten_bytes: 0,
         ..Config::default()
     };
     GroupCoordinator::new(config, at(now), Box::new(random_id))

@@ -51,16 +51,20 @@ pub(super) fn range(topics: &[Topic], members: usize) -> Vec<Partitions> {
 /// In the result no member has a partition that a member with two fewer partitions subscribes to.
 pub(super) fn uniform(topics: &[Topic], current: &[&Partitions]) -> Vec<Partitions> {
     let mut targets = vec![Partitions::new(); current.len()];
-    let mut free: Vec<(&Topic, Vec<bool>)> = Vec::new();
-    for topic in topics {
-        let mut is_free = vec![true; topic.partitions as usize];
-        for member in &topic.subscribers {
-            let kept = topic.among(current[*member]);
-            targets[*member]
-                .extend(kept.filter(|one| std::mem::take(&mut is_free[one.index as usize])));
-        }
-        free.push((topic, is_free));
+    let mut free: Vec<(&Topic, Vec<bool>)> =
+        topics.iter().map(|topic| (topic, vec![true; topic.partitions as usize])).collect();
+    let positions: HashMap<Uuid, usize> = topics.iter().map(|topic| topic.id).zip(0..).collect();
+    for (member, partitions) in current.iter().enumerate() {
+        let is_kept = |one: &&Partition| {
+            positions.get(&one.topic).is_some_and(|position| {
+                let (topic, is_free) = &mut free[*position];
+                topic.subscribers.binary_search(&member).is_ok()
+                    && is_free.get_mut(one.index as usize).is_some_and(std::mem::take)
+            })
+        };
+        targets[member].extend(partitions.iter().filter(is_kept));
     }
+    free.retain(|(_, is_free)| is_free.contains(&true));
     // Topics with few subscribers leave the least choice.
     free.sort_by_key(|(topic, _)| topic.subscribers.len());
     for (topic, is_free) in free {

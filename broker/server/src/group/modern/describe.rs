@@ -55,8 +55,8 @@ impl GroupCoordinator {
             epoch: one.epoch,
             client_id: one.client_id.clone(),
             client_host: one.client_host.clone(),
-            named_topics: one.named_topics.clone(),
-            pattern: one.pattern.text.clone(),
+            named_topics: TopicNames::clone(&one.named_topics),
+            pattern: one.pattern.clone(),
             assigned: one.assigned.keys().chain(one.revoking.keys()).copied().collect(),
             target: one.target.clone(),
             is_classic: one.classic.is_some(),
@@ -90,7 +90,7 @@ impl ModernGroup {
             group_instance_id: one.instance_id.clone(),
             client_id: one.client_id.clone(),
             client_host: one.client_host.clone(),
-            metadata: one.subscription_bytes(None),
+            metadata: one.subscription_bytes(),
             assignment: one.assignment_bytes(0, metadata),
         };
         GroupDescription {

@@ -25,7 +25,13 @@ impl GroupCoordinator {
     /// ConsumerGroupHeartbeat and ShareGroupHeartbeat.
     pub fn group_heartbeat(&mut self, now: Now, token: Token, request: &HeartbeatRequest) {
         self.ctx.now = now;
-        if let Err(refusal) = self.try_heartbeat(token, request) {
+        let result = self.try_heartbeat(token, request).or_else(|refusal| {
+            match self.leave_out_new_matches(request, &refusal) {
+                Some(smaller) => self.try_heartbeat(token, &smaller),
+                None => Err(refusal),
+            }
+        });
+        if let Err(refusal) = result {
             self.ctx.reply(token, Reply::Heartbeat(Err(refusal)));
         }
     }
@@ -76,9 +82,9 @@ impl GroupCoordinator {
     /// The member's pattern, if its topics may have changed. The caller resolves it, and adds it to the next heartbeat.
     pub fn stale_pattern(&self, now: Now, group_id: &str, member_id: &str) -> Option<Arc<str>> {
         let member = self.groups.get(group_id)?.modern()?.members.get(member_id)?;
-        let is_stale = member.pattern.generation != self.ctx.topics.generation
+        let is_stale = member.session.pattern_generation != self.ctx.topics.generation
             || member.session.pattern_expires_ms <= now.mono_ms;
-        (is_stale && !member.pattern.text.is_empty()).then(|| member.pattern.text.clone())
+        (is_stale && !member.pattern.is_empty()).then(|| member.pattern.clone())
     }
 
     /// Checks the member that an OffsetFetch names. Only consumer groups do so.

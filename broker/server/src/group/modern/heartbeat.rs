@@ -7,11 +7,12 @@ use proto::kafka::ErrorCode;
 
 use super::member::Member;
 use super::requests::{
-    AWAY_EPOCH, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partitions, Refusal,
-    TopicNames,
+    AWAY_EPOCH, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partitions, Pattern,
+    Refusal, TopicNames,
 };
 use super::state::ModernGroup;
 use super::stored::to_shared_str;
+use super::topics::TopicSets;
 use crate::group::context::GroupContext;
 use crate::group::effect::{GroupKind, Reply, Token};
 
@@ -70,7 +71,7 @@ impl ModernGroup {
         let is_new = request.epoch == JOIN_EPOCH && self.admit(id, instance_id, ctx);
         let unknown = || Refusal::from(ErrorCode::UNKNOWN_MEMBER_ID);
         let member = self.members.get_mut(id).ok_or_else(unknown)?;
-        let (is_changed, reason) = member.update(request, ctx);
+        let (is_changed, reason) = member.update(request, &mut self.topic_sets, ctx);
         if let Some(what) = if is_new { Some("joined") } else { reason } {
             let why = format!("{} {what}", member.label());
             self.raise_epoch(&why, ctx);
@@ -216,6 +217,7 @@ impl Member {
     fn update(
         &mut self,
         request: &HeartbeatRequest,
+        sets: &mut TopicSets,
         ctx: &GroupContext,
     ) -> (bool, Option<&'static str>) {
         let mut is_changed = self.classic.take().is_some();
@@ -237,21 +239,21 @@ impl Member {
             &mut self.assignor,
             (is_join || request.assignor.is_some()).then_some(request.assignor),
         );
-        let mut has_other_topics = false;
-        if is_join || request.topics.is_some() || request.pattern.is_some() {
-            let before: TopicNames = self.topics().cloned().collect();
-            let topics = request.topics.clone().or_else(|| is_join.then(TopicNames::new));
-            is_changed |= set_if_given(&mut self.named_topics, topics);
-            if let Some(pattern) =
-                request.pattern.clone().or_else(|| is_join.then(Default::default))
-            {
-                is_changed |= pattern.text != self.pattern.text;
-                self.pattern = pattern;
-                self.session.pattern_expires_ms = ctx.now.mono_ms + PATTERN_REFRESH_MS;
-            }
-            has_other_topics = before.len() != self.topics().count()
-                || !self.topics().all(|one| before.contains(one));
+        let (no_topics, no_pattern) = (TopicNames::new(), Pattern::default());
+        let (named, matched) = (self.named_topics.clone(), self.matched_topics.clone());
+        if let Some(topics) = request.topics.as_ref().or(is_join.then_some(&no_topics)) {
+            self.named_topics = sets.share(topics);
         }
+        if let Some(pattern) = request.pattern.as_ref().or(is_join.then_some(&no_pattern)) {
+            is_changed |= set_if_given(&mut self.pattern, Some(pattern.text.clone()));
+            self.matched_topics = sets.share(&pattern.topics);
+            self.session.pattern_generation = pattern.generation;
+            self.session.pattern_expires_ms = ctx.now.mono_ms + PATTERN_REFRESH_MS;
+        }
+        let has_other_sets = named != self.named_topics || matched != self.matched_topics;
+        is_changed |= has_other_sets;
+        let has_other_topics = has_other_sets
+            && !named.union(&matched).eq(self.named_topics.union(&self.matched_topics));
         let reason = match (has_other_topics, has_other_assignor) {
             (true, _) => Some("subscribes to other topics"),
             (false, true) => Some("asks for another assignor"),

@@ -8,18 +8,18 @@ use broker_common::config::group::Assignor;
 use broker_storage::mutants::{self, Mutant};
 use proto_runtime::format::text;
 
-use super::requests::{AWAY_EPOCH, Partition, Partitions, Pattern, TopicNames};
+use super::requests::{AWAY_EPOCH, Partition, Partitions, TopicNames};
 use super::sessions::Session;
 
 /// Partitions, each with the epoch in which the member got it.
 pub(super) type Held = BTreeMap<Partition, i32>;
 
 /// Memory of a member without its texts and partitions.
-pub(super) const MEMBER_BYTES: usize = 1024;
+pub(super) const MEMBER_BYTES: usize = 2048;
 /// Memory of a subscribed topic without its name.
 pub(super) const TOPIC_BYTES: usize = 48;
-/// Memory of a partition in a target, an assignment and the table of owners.
-pub(super) const PARTITION_BYTES: usize = 96;
+/// Memory of a partition in a target, an assignment, their written copies and the table of owners.
+pub(super) const PARTITION_BYTES: usize = 160;
 
 /// The part of a member that speaks the classic protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(super) struct Classic {
     pub(super) version: i16,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Member {
     pub(super) id: Arc<str>,
     pub(super) instance_id: Option<Arc<str>>,
@@ -39,8 +39,11 @@ pub(super) struct Member {
     pub(super) rack: Option<Arc<str>>,
     pub(super) session_timeout_ms: i32,
     pub(super) rebalance_timeout_ms: i32,
-    pub(super) named_topics: TopicNames,
-    pub(super) pattern: Pattern,
+    /// Members with equal topics share the set.
+    pub(super) named_topics: Arc<TopicNames>,
+    /// empty without a pattern
+    pub(super) pattern: Arc<str>,
+    pub(super) matched_topics: Arc<TopicNames>,
     pub(super) assignor: Option<Assignor>,
     pub(super) classic: Option<Classic>,
     pub(super) epoch: i32,
@@ -82,12 +85,17 @@ impl Owners {
 impl Member {
     /// The named topics, then those that only the pattern matches.
     pub(super) fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
-        let matched = self.pattern.topics.difference(&self.named_topics);
+        let matched = self.matched_topics.difference(&self.named_topics);
         self.named_topics.iter().chain(matched)
     }
 
+    /// A value that is equal for members that share their sets of topics.
+    pub(super) fn subscription_key(&self) -> [*const TopicNames; 2] {
+        [&self.named_topics, &self.matched_topics].map(Arc::as_ptr)
+    }
+
     pub(super) fn subscribes_to(&self, topic: &str) -> bool {
-        self.named_topics.contains(topic) || self.pattern.topics.contains(topic)
+        self.named_topics.contains(topic) || self.matched_topics.contains(topic)
     }
 
     /// All partitions that the member may still read.
@@ -176,13 +184,14 @@ impl Member {
         had_any
     }
 
+    /// The memory without the names of topics, which the group counts.
     pub(super) fn held_bytes(&self) -> usize {
-        let texts = [&self.id, &self.client_id, &self.pattern.text].into_iter();
+        let texts = [&self.id, &self.client_id, &self.pattern].into_iter();
         let protocols = self.classic.iter().flat_map(|classic| &classic.protocols);
         let texts = texts.chain(&self.instance_id).chain(&self.rack).chain(protocols);
-        let texts = texts.chain(&self.named_topics).chain(&self.pattern.topics);
+        let subscribed = (self.named_topics.len() + self.matched_topics.len()) * size_of::<usize>();
         let texts: usize = texts.map(|text| text.len() + TOPIC_BYTES).sum();
-        MEMBER_BYTES + texts + self.target.len() * PARTITION_BYTES
+        MEMBER_BYTES + texts + subscribed + self.target.len() * PARTITION_BYTES
     }
 
     /// `member app-1 (client app) at 10.0.0.7`. Clients choose ids that do not contain their names.

@@ -18,11 +18,10 @@ use proto::kafka::internal::{from_versioned_or_later, version_of};
 use super::heartbeat::set_if_given;
 use super::limits::MAX_RECORD_BYTES;
 use super::member::{Classic, Member};
-use super::requests::{
-    HeartbeatRequest, JOIN_EPOCH, Partition, Partitions, Pattern, Refusal, TopicNames,
-};
+use super::requests::{HeartbeatRequest, JOIN_EPOCH, Partition, Partitions, Refusal, TopicNames};
 use super::state::ModernGroup;
-use super::stored::{record_bytes, to_shared_str};
+use super::stored::to_shared_str;
+use super::topics::TopicSets;
 use crate::group::classic::{self, ClassicGroup, GroupState};
 use crate::group::context::GroupContext;
 use crate::group::effect::{
@@ -79,9 +78,10 @@ impl ModernGroup {
             return Err(Refusal::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
         }
         for member in classic.members.values() {
-            group.insert(Member::upgrade(member, classic, &ctx.topics).map_err(refusal)?);
+            let member = Member::upgrade(member, classic, &mut group.topic_sets, &ctx.topics);
+            group.insert(member.map_err(refusal)?);
         }
-        group.writes.record_bytes = record_bytes(&group.to_stored(&ctx.topics));
+        group.measure_record(&ctx.topics);
         if group.writes.record_bytes > MAX_RECORD_BYTES {
             return Err(refusal("its subscriptions are too large"));
         }
@@ -198,8 +198,10 @@ impl ModernGroup {
         let protocol = protocols.first().cloned();
         member.classic = Some(Classic { protocols, version });
         member.assignor = None;
-        let had_pattern = set_if_given(&mut member.pattern.topics, Some(Default::default()));
-        member.pattern = Pattern::default();
+        let had_pattern = !member.matched_topics.is_empty();
+        member.matched_topics = self.topic_sets.share(&TopicNames::new());
+        member.pattern = Arc::default();
+        let topics = self.topic_sets.share(&topics);
         if set_if_given(&mut member.named_topics, Some(topics)) || had_pattern || is_new {
             let what = if is_new {
                 "joined with the classic protocol"
@@ -370,6 +372,7 @@ impl Member {
     fn upgrade(
         member: &classic::member::Member,
         group: &ClassicGroup,
+        sets: &mut TopicSets,
         metadata: &ClusterImage,
     ) -> Result<Self, &'static str> {
         const MALFORMED: &str = "a member's subscription or assignment is malformed";
@@ -402,7 +405,8 @@ impl Member {
             rack: subscription.rack_id.as_ref().map(to_shared_str),
             session_timeout_ms: member.session_timeout_ms,
             rebalance_timeout_ms: member.rebalance_timeout_ms,
-            named_topics: subscription.topics.iter().map(to_shared_str).collect(),
+            named_topics: sets.share(&subscription.topics.iter().map(to_shared_str).collect()),
+            matched_topics: sets.share(&TopicNames::new()),
             classic: Some(Classic {
                 protocols: member.protocols.iter().map(|(name, _)| name.clone()).collect(),
                 version,
@@ -417,7 +421,7 @@ impl Member {
     }
 
     fn downgrade(&self, metadata: &ClusterImage) -> classic::member::Member {
-        let subscription = self.subscription_bytes(None);
+        let subscription = self.subscription_bytes();
         let protocols = self.classic.iter().flat_map(|classic| &classic.protocols);
         classic::member::Member {
             id: self.id.clone(),

@@ -23,9 +23,12 @@
 //! | `patterns` | regular expressions in subscriptions |
 //! | `mixed` | classic members in a consumer group, and the conversion in both directions |
 //! | `writes`, `stored` | one write in flight, and the replies that wait for it; the record |
+//! | `changes` | the differences that follow the record of a large group |
+//! | `topics` | subscribed topics, kept once in memory and in the log |
 //! | `describe` | a group as administrators see it |
 
 mod assignors;
+mod changes;
 pub mod describe;
 mod door;
 mod heartbeat;
@@ -37,6 +40,7 @@ pub mod requests;
 mod sessions;
 mod state;
 mod stored;
+mod topics;
 mod writes;
 
 pub(super) use state::ModernGroup;

@@ -11,7 +11,7 @@ use crate::group::context::GroupContext;
 use crate::group::timers::Timer;
 
 /// The part of a member that is not stored.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Session {
     expires_ms: u64,
     /// for a revocation, or for a classic member's next JoinGroup or SyncGroup
@@ -25,6 +25,8 @@ pub(super) struct Session {
     pub(super) needs_assignment: bool,
     /// when the pattern is due to be resolved again, for changed ACLs
     pub(super) pattern_expires_ms: u64,
+    /// the generation of the metadata in which the pattern was resolved
+    pub(super) pattern_generation: u64,
 }
 
 impl Session {

@@ -13,8 +13,9 @@ use proto::kafka::internal::member_state::SHARE_PROTOCOL_TYPE;
 use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};
-use super::member::{Member, Owners};
+use super::member::{Member, Owners, TOPIC_BYTES};
 use super::requests::{Partition, Partitions, Refusal};
+use super::topics::TopicSets;
 use super::writes::Writes;
 use crate::group::context::GroupContext;
 use crate::group::effect::{CommitRequest, GroupKind};
@@ -35,6 +36,7 @@ pub(crate) struct ModernGroup {
     /// members' ids by their instance ids
     pub(super) static_members: HashMap<Arc<str>, Arc<str>>,
     pub(super) owners: Owners,
+    pub(super) topic_sets: TopicSets,
     /// the subscribed topics from which the targets were computed, and the generation of the metadata that has them so
     topics: Option<(Vec<Topic>, u64)>,
     /// the last epoch that all members have reached
@@ -57,6 +59,7 @@ impl ModernGroup {
             members: BTreeMap::new(),
             static_members: HashMap::new(),
             owners: Owners::default(),
+            topic_sets: TopicSets::default(),
             topics: None,
             stable_epoch: epoch,
             writes: Writes::default(),
@@ -88,11 +91,15 @@ impl ModernGroup {
 
     /// The topics of all members. A name may occur several times.
     pub(crate) fn subscribed_names(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.members.values().flat_map(Member::topics)
+        let mut seen = HashSet::new();
+        let different =
+            self.members.values().filter(move |one| seen.insert(one.subscription_key()));
+        different.flat_map(Member::topics)
     }
 
     pub(crate) fn held_bytes(&self) -> usize {
-        self.id.len() + self.members.values().map(Member::held_bytes).sum::<usize>()
+        let names: usize = self.topic_sets.names().map(|name| name.len() + TOPIC_BYTES).sum();
+        self.id.len() + names + self.members.values().map(Member::held_bytes).sum::<usize>()
     }
 
     pub(crate) fn bytes_held_by(&self, member_id: &str) -> Option<usize> {
@@ -334,13 +341,18 @@ impl ModernGroup {
 
 /// The topics that can be assigned, by name. Subscribers are positions in `members`.
 fn subscribed_topics(members: &[&Member], metadata: &ClusterImage) -> Vec<Topic> {
-    let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    let mut alike: HashMap<_, Vec<usize>> = HashMap::new();
     for (position, member) in members.iter().enumerate() {
-        for name in member.topics() {
-            subscribers.entry(name).or_default().push(position);
+        alike.entry(member.subscription_key()).or_default().push(position);
+    }
+    let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for positions in alike.values() {
+        for name in members[positions[0]].topics() {
+            subscribers.entry(name).or_default().extend(positions);
         }
     }
-    let topics = subscribers.into_iter().filter_map(|(name, subscribers)| {
+    let topics = subscribers.into_iter().filter_map(|(name, mut subscribers)| {
+        subscribers.sort();
         let topic = metadata.topic(name).filter(|topic| !topic.id.is_zero())?;
         let partitions = topic.partitions.last_key_value()?.0.saturating_add(1);
         Some(Topic { id: topic.id, partitions, subscribers })

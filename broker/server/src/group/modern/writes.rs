@@ -2,11 +2,16 @@
 //!
 //! A group has one write in flight. Changes that arrive meanwhile share the next one. A failed write may still be
 //! committed later, so the group keeps its state and writes it again. To the members that waited, it is a lost reply.
+//!
+//! A large group writes only its changes. Its whole record follows when they have reached its size, after a minute, after a
+//! failed write, and on a new coordinator.
 
 use std::sync::Arc;
 
 use proto::kafka::ErrorCode;
 
+use super::changes::Written;
+use super::limits::MAX_RECORD_BYTES;
 use super::requests::Refusal;
 use super::state::ModernGroup;
 use super::stored::record_bytes;
@@ -21,11 +26,15 @@ const MAX_BYTES_PER_MS: usize = 1000;
 /// A group that has been quiet may write at once as much as the rate allows for this time.
 const BURST_MS: u64 = 1000;
 const RETRY_MS: u64 = 1000;
+/// Compaction removes changes after `delete.retention.ms`, and other programs read only whole records.
+const MAX_CHANGES_AGE_MS: u64 = 60_000;
+/// Bytes of a batch with changes, without them and the group's id.
+const FIXED_CHANGES_BYTES: usize = 90;
 
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     /// counts the changes of the group
-    last_change: u64,
+    pub(super) last_change: u64,
     committed_change: u64,
     in_flight: Option<(AppendId, u64)>,
     waiting: Vec<Waiting>,
@@ -36,6 +45,22 @@ pub(super) struct Writes {
     has_failed: bool,
     /// size of the last record, and the estimated growth since then
     pub(super) record_bytes: usize,
+    /// the change after which the record was last measured, and its size then
+    pub(super) measured: Option<(u64, usize)>,
+    /// `None`: the next write is a whole record
+    journal: Option<Box<Journal>>,
+    journal_timer: Option<Entry>,
+}
+
+/// The changes that were written after the group's last record.
+#[derive(Debug)]
+struct Journal {
+    written: Written,
+    count: i32,
+    /// bytes that further changes may take
+    room: usize,
+    /// the time at which a whole record is due
+    ends_ms: u64,
 }
 
 #[derive(Debug)]
@@ -112,23 +137,56 @@ impl ModernGroup {
 
     /// Begins the next write, if one is needed and may begin.
     pub(crate) fn write_changes(&mut self, ctx: &mut GroupContext) {
+        let now_ms = ctx.now.mono_ms;
+        if self.writes.journal.take_if(|journal| journal.ends_ms <= now_ms).is_some() {
+            self.writes.note_change();
+        }
         if self.is_stored() || self.writes.in_flight.is_some() {
             return;
         }
-        let now_ms = ctx.now.mono_ms;
         if now_ms < self.writes.paused_until_ms {
             let timer = Timer::Write { group: self.id.clone() };
             return ctx.timers.replace(&mut self.writes.pause, self.writes.paused_until_ms, timer);
         }
-        let value = self.to_stored(&ctx.topics);
+        let (record, bytes) = self.next_changes(ctx).unwrap_or_else(|| self.next_record(ctx));
+        self.topic_sets.remove_unused();
         let writes = &mut self.writes;
-        writes.record_bytes = self.id.len() + record_bytes(&value);
-        let duration_ms = (writes.record_bytes / MAX_BYTES_PER_MS) as u64;
+        let duration_ms = (bytes.min(MAX_RECORD_BYTES) / MAX_BYTES_PER_MS) as u64;
         writes.used_until_ms = writes.used_until_ms.max(now_ms) + duration_ms;
         writes.paused_until_ms = writes.used_until_ms.saturating_sub(BURST_MS);
-        let record = Record::Group { group: self.id.clone(), value: Some(value) };
         let append = ctx.append(self.partition, vec![record], Appended::Group(self.id.clone()));
         writes.in_flight = Some((append, writes.last_change));
+    }
+
+    /// Returns the changes since the last write, with their size. `None`: the whole record is due.
+    fn next_changes(&mut self, ctx: &mut GroupContext) -> Option<(Record, usize)> {
+        let mut journal = self.writes.journal.take().filter(|_| !self.members.is_empty())?;
+        let changes = journal.written.catch_up(self, self.writes.committed_change)?;
+        let bytes = FIXED_CHANGES_BYTES + self.id.len() + changes.len();
+        journal.room = journal.room.checked_sub(bytes)?;
+        let number = journal.count;
+        journal.count += 1;
+        if number == 0 {
+            journal.ends_ms = ctx.now.mono_ms + MAX_CHANGES_AGE_MS;
+            let timer = Timer::Write { group: self.id.clone() };
+            ctx.timers.replace(&mut self.writes.journal_timer, journal.ends_ms, timer);
+        }
+        self.writes.journal = Some(journal);
+        Some((Record::Changes { group: self.id.clone(), number, changes }, bytes))
+    }
+
+    /// Returns the whole record, with its size.
+    fn next_record(&mut self, ctx: &mut GroupContext) -> (Record, usize) {
+        let (value, names) = self.to_stored(&ctx.topics);
+        let bytes = self.id.len() + record_bytes(&value);
+        self.writes.record_bytes = bytes;
+        ctx.timers.remove(&mut self.writes.journal_timer);
+        if bytes > ctx.config.max_rewritten_bytes && !self.members.is_empty() {
+            let written = Written::new(self, names);
+            self.writes.journal =
+                Some(Box::new(Journal { written, count: 0, room: bytes, ends_ms: u64::MAX }));
+        }
+        (Record::Group { group: self.id.clone(), value: Some(value) }, bytes)
     }
 
     pub(crate) fn on_stored(
@@ -153,6 +211,7 @@ impl ModernGroup {
                 }
             }
             Err(error) => {
+                writes.journal = None;
                 writes.paused_until_ms = writes.paused_until_ms.max(ctx.now.mono_ms + RETRY_MS);
                 if !std::mem::replace(&mut writes.has_failed, true) {
                     ctx.log(
@@ -183,6 +242,7 @@ impl ModernGroup {
         self.refuse_waiting(&ErrorCode::NOT_COORDINATOR.into(), ctx);
         self.end_sessions(ctx);
         ctx.timers.remove(&mut self.writes.pause);
+        ctx.timers.remove(&mut self.writes.journal_timer);
     }
 }
 

@@ -6,6 +6,7 @@ use harness::peers::{Java, JavaBroker, broker_count};
 use harness::proc::{run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
+use proto::kafka::internal::member_state::CHANGES_TOPIC;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use proto::kafka::messages::describe_groups::DescribeGroupsRequest;
 use proto::kafka::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
@@ -100,6 +101,24 @@ fn cluster_with_apaches_broker_refuses_both_protocols_and_names_it() {
     await_joins(&mut broker, "during");
 }
 
+/// Adds members to the group `unchanged`, until it stores each name once and writes only its changes.
+fn enlarge_group(config: &BrokerConfig) {
+    let mut broker = RawKafka::connect(config.addr()).unwrap();
+    for member in 0..3 {
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: "unchanged".into(),
+            member_id: format!("member-{member}").into(),
+            rebalance_timeout_ms: 60_000,
+            subscribed_topic_names: Some((0..100).map(|n| format!("{n:0200}").into()).collect()),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        assert_eq!(broker.call(1, &request).unwrap().error_code, ErrorCode::NONE);
+    }
+    let segment = config.log_dir().join("__consumer_offsets-0/00000000000000000000.log");
+    assert!(String::from_utf8_lossy(&std::fs::read(segment).unwrap()).contains(CHANGES_TOPIC));
+}
+
 /// The clients of the group `changed` become classic before the broker is replaced. The other groups still have members then.
 fn swap_back(version: &str) {
     let java = java_or_skip!();
@@ -116,6 +135,7 @@ fn swap_back(version: &str) {
         ("share:queue", FIRST_FIVE),
     ];
     read_five(java, &config.bootstrap(), &steps);
+    enlarge_group(&config);
     assert!(ours.stop().success());
 
     let logs = format!("log.dirs={}", config.log_dir().display());

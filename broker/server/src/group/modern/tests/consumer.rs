@@ -185,7 +185,7 @@ fn group_refuses_members_past_its_limits() {
 fn racks_of_later_heartbeats_count_for_the_limits() {
     let mut w = World::new(Config::default());
     w.holds_appends = true;
-    let members: Vec<String> = (0..300).map(|n| n.to_string()).collect();
+    let members: Vec<String> = (0..540).map(|n| n.to_string()).collect();
     for member in &members {
         w.send(&join(member));
     }

@@ -177,7 +177,8 @@ fn owned_partitions(clients: &[Client]) -> Vec<i32> {
 fn run(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let is_mixed = seed % 3 != 0;
-    let mut w = World::new(Config::default());
+    let max_rewritten_bytes = if seed % 4 == 0 { usize::MAX } else { 0 };
+    let mut w = World::new(Config { max_rewritten_bytes, ..Config::default() });
     w.set_topic("t", TOPIC, PARTITIONS);
     let mut clients: Vec<Client> = (0..4).map(|_| Client::new(&mut dice, is_mixed)).collect();
     // The faults last less than any timeout. A member that has timed out may read until it learns so.
@@ -192,7 +193,11 @@ fn run(seed: u64) {
             2 => w.finish_append(Err(ErrorCode::NOT_ENOUGH_REPLICAS)),
             3..=4 => std::mem::replace(client, Client::new(&mut dice, is_mixed)).leave(&mut w),
             5..=8 if client.waits_for.take().is_some() => client.next = Next::Join,
-            9..=35 => w.finish_append(Ok(())),
+            9..=35 if w.in_flight.is_empty() => {}
+            9..=35 => {
+                w.finish_append(Ok(()));
+                w.assert_log_has_the_group();
+            }
             _ => match client.waits_for {
                 None => {
                     if client.protocol == Protocol::Consumer && dice.below(2) == 0 {

@@ -2,9 +2,11 @@
 
 mod consumer;
 mod histories;
+mod large;
 mod mixed;
 mod offsets;
 mod queues;
+mod released;
 mod storage;
 
 use std::collections::{HashMap, VecDeque};
@@ -27,6 +29,7 @@ use super::requests::*;
 use crate::coordinator::{KeyValue, Machine, Stored};
 use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::*;
+use crate::group::load::Loading;
 
 /// The id of the topic `t`.
 const TOPIC: Uuid = Uuid([7; 16]);
@@ -102,11 +105,39 @@ impl World {
         self.coordinator = next;
     }
 
+    fn log_bytes(&self) -> usize {
+        self.log.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len)).sum()
+    }
+
     fn records(&self) -> Vec<Record> {
         let decode = |(key, value): &KeyValue| {
             GroupCoordinator::decode(key, value.as_ref()).unwrap().unwrap()
         };
         self.log.iter().map(decode).collect()
+    }
+
+    /// Compares the running group with the one in the log, unless it has changes that are not stored.
+    #[track_caller]
+    fn assert_log_has_the_group(&self) {
+        let running = self.coordinator.groups.get("g").and_then(|group| group.modern());
+        let Some(running) = running.filter(|group| group.is_stored()) else { return };
+        let mut loading = Loading::default();
+        for record in self.records() {
+            loading.apply_stored(Stored::Record(record, 0, None));
+        }
+        let groups = loading.into_groups(0, 0);
+        let loaded = groups[0].modern().unwrap();
+        assert_eq!(
+            (loaded.epoch, loaded.assignor, &loaded.static_members),
+            (running.epoch, running.assignor, &running.static_members)
+        );
+        assert!(loaded.members.keys().eq(running.members.keys()));
+        for (found, member) in loaded.members.values().zip(running.members.values()) {
+            assert!(
+                found.has_profile_of(member) && found.has_progress_of(member),
+                "{found:?}\n{member:?}"
+            );
+        }
     }
 
     fn collect(&mut self) {

@@ -78,7 +78,7 @@ fn large_group_pauses_between_writes() {
         w.send(&join("a"));
         w.wait(50);
     }
-    let bytes: usize = w.log.iter().filter_map(|(_, value)| value.as_ref()).map(Bytes::len).sum();
+    let bytes: usize = w.log_bytes();
     assert!((1_000_000..2_500_000).contains(&bytes), "{bytes}");
 }
 

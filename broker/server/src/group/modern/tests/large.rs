@@ -1,0 +1,143 @@
+//! Groups with many members and topics: the size of their writes, and their limits.
+
+use super::*;
+
+const MEMBERS: usize = 20;
+
+/// A group whose members subscribe to 30 topics with long names, by a pattern or by name.
+struct Large {
+    w: World,
+    /// the next heartbeat of each member
+    members: Vec<HeartbeatRequest>,
+}
+
+fn names(count: usize, len: usize) -> TopicNames {
+    (0..count).map(|n| format!("{n:06}{}", "x".repeat(len)).into()).collect()
+}
+
+fn matching(topics: TopicNames, request: HeartbeatRequest) -> HeartbeatRequest {
+    let pattern = Pattern { text: "0.*".into(), topics, generation: 0 };
+    HeartbeatRequest { topics: None, pattern: Some(pattern), ..request }
+}
+
+impl Large {
+    fn new(kind: GroupKind) -> Self {
+        let mut w = World::new(Config::default());
+        let topics = names(30, 100);
+        for (name, id) in topics.iter().zip(10..) {
+            w.set_topic(name, Uuid([id; 16]), 4);
+        }
+        let member = |n: usize| {
+            let request =
+                HeartbeatRequest { kind, session_timeout_ms: i32::MAX, ..join(&format!("m{n}")) };
+            match kind {
+                GroupKind::Consumer if n % 2 == 0 => matching(topics.clone(), request),
+                _ => HeartbeatRequest { topics: Some(topics.clone()), ..request },
+            }
+        };
+        let mut large = Self { w, members: (0..MEMBERS).map(member).collect() };
+        large.reconcile();
+        large.w.wait(60_000);
+        large
+    }
+
+    fn reconcile(&mut self) {
+        for _ in 0..4 {
+            for request in &mut self.members {
+                let token = self.w.send(request);
+                self.w.wait(100);
+                match self.w.replies.remove(&token) {
+                    Some(Reply::Heartbeat(Ok(reply))) => {
+                        (request.epoch, request.owned) = (reply.epoch, reply.assignment)
+                    }
+                    other => panic!("{other:?}"),
+                }
+            }
+            self.w.assert_log_has_the_group();
+        }
+        assert_eq!(self.w.listed().1, "Stable");
+    }
+
+    fn restart_first(&mut self) {
+        let first = &mut self.members[0];
+        self.w.ask(&HeartbeatRequest { epoch: LEAVE_EPOCH, ..first.clone() }).unwrap();
+        (first.member_id, first.epoch, first.owned) =
+            ("next".into(), JOIN_EPOCH, Some(Partitions::new()));
+        self.reconcile();
+    }
+
+    fn last_record(&self) -> StoredGroup {
+        match self.w.records().pop() {
+            Some(Record::Group { value: Some(stored), .. }) => stored,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn restart_writes_changes_and_a_minute_later_one_record() {
+    for (kind, max_bytes) in [(GroupKind::Consumer, 4000), (GroupKind::Share, 30_000)] {
+        let mut large = Large::new(kind);
+        let before = large.w.log_bytes();
+        large.restart_first();
+        let added = large.w.log_bytes() - before;
+        assert!(added < max_bytes, "{kind:?}: {added}");
+        let count = large.w.log.len();
+        large.w.wait(60_000);
+        large.w.wait(60_000);
+        assert_eq!(large.w.log.len(), count + 1);
+        // Compaction removes the tombstones.
+        large.w.log.retain(|(_, value)| value.is_some());
+        large.w.assert_log_has_the_group();
+    }
+}
+
+#[test]
+fn record_has_each_subscribed_name_once() {
+    let large = Large::new(GroupKind::Consumer);
+    let count = |one: &StoredMember| {
+        from_versioned::<ConsumerProtocolSubscription>(&one.subscription).unwrap().topics.len()
+    };
+    assert_eq!(large.last_record().members.iter().map(count).sum::<usize>(), 30);
+}
+
+#[test]
+fn changed_subscriptions_and_static_members_outlive_the_coordinator() {
+    let mut large = Large::new(GroupKind::Consumer);
+    large.members[1].topics = Some(names(40, 100).into_iter().step_by(3).collect());
+    large.members[2].topics = Some(["t".into()].into());
+    large.members[3].rack = Some("r".into());
+    let fixed = |request| HeartbeatRequest { instance_id: Some("i".into()), ..request };
+    large.w.ask(&fixed(join("former"))).unwrap();
+    large.w.ask(&fixed(beat("former", AWAY_EPOCH))).unwrap();
+    large.w.assert_log_has_the_group();
+    large.members.push(fixed(join("successor")));
+    large.reconcile();
+    assert!(matches!(large.w.records().last(), Some(Record::Changes { .. })));
+    let before = large.w.coordinator.describe_modern("g", GroupKind::Consumer);
+    large.w.move_coordinator();
+    large.reconcile();
+    assert_eq!(large.w.coordinator.describe_modern("g", GroupKind::Consumer), before);
+}
+
+#[test]
+fn changes_after_a_gap_are_not_applied() {
+    let mut large = Large::new(GroupKind::Consumer);
+    let before = large.w.coordinator.describe_modern("g", GroupKind::Consumer);
+    let first_change = large.w.log.len();
+    large.restart_first();
+    large.w.log.remove(first_change);
+    large.w.move_coordinator();
+    assert_eq!(large.w.coordinator.describe_modern("g", GroupKind::Consumer), before);
+}
+
+#[test]
+fn new_topics_refuse_only_members_that_join() {
+    let mut w = World::new(Config::default());
+    let megabytes = |count: usize, request| matching(names(count * 35, 30_000), request);
+    assert_eq!(w.ask(&megabytes(1, join("a"))), assigned(2, &[]));
+    w.wait(8000);
+    assert_eq!(w.ask(&megabytes(9, beat("a", 2))), assigned(3, &[]));
+    assert_eq!(w.ask(&join("b")), Err(ErrorCode::GROUP_MAX_SIZE_REACHED));
+    assert_eq!(w.ask(&megabytes(17, beat("a", 3))), Ok((3, None)));
+}

@@ -21,7 +21,9 @@ impl GroupCoordinator {
         groups.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         let mut room = max_offsets;
         let one = |group: &super::state::Group| {
-            let offsets = &group.offsets.committed;
+            // A share group has -1 in partitions whose start is not chosen yet.
+            let started = group.offsets.committed.iter().filter(|(_, one)| one.value.offset >= 0);
+            let offsets: Vec<_> = started.map(|(at, entry)| (at.clone(), entry)).collect();
             let fits = offsets.len() <= room;
             room -= if fits { offsets.len() } else { 0 };
             let committed = offsets.iter().filter(|_| fits);

@@ -122,8 +122,12 @@ impl Side {
     }
 
     fn create(&mut self, topic: &str, partitions: usize) -> Uuid {
-        let created = self.call(5, &create_on(topic, vec![vec![0]; partitions]));
-        assert_eq!(created.topics[0].error_code, ErrorCode::NONE, "{topic}");
+        let request = create_on(topic, vec![vec![0]; partitions]);
+        wait_until("the deletion of a former topic to end", || {
+            let code = self.call(5, &request).topics[0].error_code;
+            assert!(code.is_none() || code == ErrorCode::TOPIC_ALREADY_EXISTS, "{topic}: {code}");
+            code.is_none()
+        });
         self.broker.await_leaders(topic);
         let id = self.call(12, &metadata(topic, false)).topics[0].topic_id;
         self.topics.insert(id, topic.to_owned());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_storage::metadata::OFFSETS_TOPIC;
+use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use bytes::Bytes;
 use proto::kafka::encode::EncodeError;
 use proto::kafka::error::ErrorCode;
@@ -30,6 +30,9 @@ use crate::coordinator::{KeyValue, Machine, Partitions, Stored};
 /// Bytes that all members together may bring along.
 pub(super) const MEMBERS_MAX: usize = 256 << 20;
 
+/// Further bytes for running members whose subscriptions grow.
+const MEMBERS_GROWTH_BYTES: usize = 64 << 20;
+
 /// Factor by which a subscription with short names grows when it is parsed.
 const PARSED_GROWTH: usize = 16;
 
@@ -43,6 +46,8 @@ pub struct GroupCoordinator {
     /// partitions and the ids of producers whose transactions are open there
     open: HashSet<(i32, i64)>,
     ends: Ends,
+    /// for each partition that is being loaded, the partitions of topics that were deleted meanwhile
+    pub(super) deleted_during_load: HashMap<i32, HashSet<TopicPartition>>,
     /// upper bound of the bytes that members hold: members that left are not subtracted
     held: usize,
 }
@@ -62,6 +67,7 @@ impl GroupCoordinator {
             in_transactions: HashMap::new(),
             open: HashSet::new(),
             ends: Ends::default(),
+            deleted_during_load: HashMap::new(),
             held: 0,
         }
     }
@@ -132,17 +138,18 @@ impl GroupCoordinator {
         // A consumer group keeps each name of a subscription by itself.
         let size = group.and_then(Group::modern).map_or(size, |_| size * PARSED_GROWTH);
         match group.and_then(|group| group.bytes_held_by(&request.member_id)) {
-            Some(held) => size <= held || self.reserve(size - held),
-            None => self.reserve(size + request.group_id.len()),
+            Some(held) => size <= held || self.reserve(size - held, true),
+            None => self.reserve(size + request.group_id.len(), false),
         }
     }
 
     /// Counts further bytes of members. `false`: they exceed the limit of all groups.
-    pub(super) fn reserve(&mut self, size: usize) -> bool {
-        if self.held + size > MEMBERS_MAX {
+    pub(super) fn reserve(&mut self, size: usize, is_member: bool) -> bool {
+        let limit = MEMBERS_MAX + if is_member { MEMBERS_GROWTH_BYTES } else { 0 };
+        if self.held + size > limit {
             self.held = self.groups.values().map(Group::held_bytes).sum();
         }
-        let has_room = self.held + size <= MEMBERS_MAX;
+        let has_room = self.held + size <= limit;
         self.held += if has_room { size } else { 0 };
         has_room
     }
@@ -170,7 +177,6 @@ impl GroupCoordinator {
 
     pub fn commit(&mut self, now: Now, token: Token, request: CommitRequest) {
         self.ctx.now = now;
-        let count = request.offsets.len();
         let error = match self.check_group(&request.group_id, true) {
             Ok(partition) if !self.is_txn_open(partition, request.producer) => {
                 ErrorCode::INVALID_TXN_STATE
@@ -197,7 +203,11 @@ impl GroupCoordinator {
             }
             Err(error) => error,
         };
-        self.ctx.reply(token, Reply::Commit(vec![error; count]));
+        self.refuse_commit(token, &request, error);
+    }
+
+    pub fn refuse_commit(&mut self, token: Token, request: &CommitRequest, error: ErrorCode) {
+        self.ctx.reply(token, Reply::Commit(vec![error; request.offsets.len()]));
     }
 
     /// Whether a producer's transaction is open in the partition of this group, and the number of transactions that have
@@ -424,9 +434,14 @@ impl Machine for GroupCoordinator {
                 let error = result.err().map_or(ErrorCode::NONE, group_error);
                 self.ctx.reply(token, Reply::Deleted(error));
             }
-            Some(Appended::ShareStates(token)) => {
-                let error = result.err().map_or(ErrorCode::NONE, commit_error);
-                self.ctx.reply(token, Reply::ShareStates(error));
+            Some(Appended::ShareStates(group_id, token)) => {
+                if let Some(group) = self.groups.get_mut(&group_id) {
+                    group.offsets.has_unstored_states |= result.is_err();
+                }
+                if let Some(token) = token {
+                    let error = result.err().map_or(ErrorCode::NONE, commit_error);
+                    self.ctx.reply(token, Reply::ShareStates(error));
+                }
             }
             Some(Appended::TransactionEnd { token, partition, producer_id, commit }) => {
                 if result.is_ok() {
@@ -472,6 +487,7 @@ impl Machine for GroupCoordinator {
     fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         self.unload(partition);
         self.partitions.begin_load(partition, epoch);
+        self.deleted_during_load.insert(partition, HashSet::new());
     }
 
     fn load(&mut self, partition: i32, epoch: LeaderEpoch, stored: Vec<Stored<Record>>) -> bool {
@@ -488,8 +504,14 @@ impl Machine for GroupCoordinator {
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
         };
+        let deleted = self.deleted_during_load.remove(&partition).unwrap_or_default();
         for mut group in loading.into_groups(partition, now.wall_ms) {
+            let tombstones = group.remove_offsets(&group.offsets.committed_among(&deleted));
+            if !tombstones.is_empty() {
+                self.ctx.append(partition, tombstones, Appended::Tombstones);
+            }
             group.on_loaded(&mut self.ctx);
+            group.start_new_partitions(&ClusterImage::default(), &mut self.ctx);
             for producer_id in group.offsets.transactional.keys() {
                 self.open.insert((partition, *producer_id));
                 let groups = self.in_transactions.entry(*producer_id).or_default();
@@ -501,6 +523,7 @@ impl Machine for GroupCoordinator {
 
     fn unload(&mut self, partition: i32) {
         self.partitions.remove(partition);
+        self.deleted_during_load.remove(&partition);
         self.open.retain(|(of, _)| *of != partition);
         let ctx = &mut self.ctx;
         self.groups.retain(|_, group| {

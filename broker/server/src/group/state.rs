@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
 
 use super::classic::{self, ClassicGroup, GroupState};
@@ -29,7 +30,7 @@ pub(super) enum Membership {
 pub(super) enum Retention {
     Forever,
     SinceCommit,
-    /// since this time of day, or since the commit if it is unknown
+    /// since this time of day, or since the commit if that is later
     SinceEmpty(Option<i64>),
     /// since the commit, in topics that no member subscribes to
     UnlessSubscribed,
@@ -46,8 +47,13 @@ impl Group {
         Self { id, partition, offsets: Offsets::default(), membership }
     }
 
-    pub(super) fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> Self {
-        let membership = match ModernGroup::restore(&id, partition, &stored) {
+    pub(super) fn restore(
+        id: Arc<str>,
+        partition: i32,
+        stored: StoredGroup,
+        changes: &[Bytes],
+    ) -> Self {
+        let membership = match ModernGroup::restore(&id, partition, &stored, changes) {
             Some(group) => Membership::Modern(group),
             None => Membership::Classic(classic::restore(id.clone(), partition, stored)),
         };

@@ -1,6 +1,6 @@
 //! One consumer group or share group: its members, its epoch and its targets.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use broker_common::config::group::Assignor;
@@ -13,8 +13,9 @@ use proto::kafka::internal::member_state::SHARE_PROTOCOL_TYPE;
 use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};
-use super::member::{Member, Owners};
+use super::member::{Member, Owners, TOPIC_BYTES};
 use super::requests::{Partition, Partitions, Refusal};
+use super::topics::TopicSets;
 use super::writes::Writes;
 use crate::group::context::GroupContext;
 use crate::group::effect::{CommitRequest, GroupKind};
@@ -35,6 +36,7 @@ pub(crate) struct ModernGroup {
     /// members' ids by their instance ids
     pub(super) static_members: HashMap<Arc<str>, Arc<str>>,
     pub(super) owners: Owners,
+    pub(super) topic_sets: TopicSets,
     /// the subscribed topics from which the targets were computed, and the generation of the metadata that has them so
     topics: Option<(Vec<Topic>, u64)>,
     /// the last epoch that all members have reached
@@ -57,6 +59,7 @@ impl ModernGroup {
             members: BTreeMap::new(),
             static_members: HashMap::new(),
             owners: Owners::default(),
+            topic_sets: TopicSets::default(),
             topics: None,
             stable_epoch: epoch,
             writes: Writes::default(),
@@ -86,8 +89,17 @@ impl ModernGroup {
         self.members.values().any(|one| one.subscribes_to(topic))
     }
 
+    /// The topics of all members. A name may occur several times.
+    pub(crate) fn subscribed_names(&self) -> impl Iterator<Item = &Arc<str>> {
+        let mut seen = HashSet::new();
+        let different =
+            self.members.values().filter(move |one| seen.insert(one.subscription_key()));
+        different.flat_map(Member::topics)
+    }
+
     pub(crate) fn held_bytes(&self) -> usize {
-        self.id.len() + self.members.values().map(Member::held_bytes).sum::<usize>()
+        let names: usize = self.topic_sets.names().map(|name| name.len() + TOPIC_BYTES).sum();
+        self.id.len() + names + self.members.values().map(Member::held_bytes).sum::<usize>()
     }
 
     pub(crate) fn bytes_held_by(&self, member_id: &str) -> Option<usize> {
@@ -262,6 +274,31 @@ impl ModernGroup {
         all.max_by_key(votes).unwrap_or(default)
     }
 
+    /// The partitions of a commit that belong to a deleted topic, whose name another topic has now. The member has not been
+    /// given that one's partition, and still holds one with this index in a topic that is gone.
+    pub(crate) fn commits_of_deleted_topics(
+        &self,
+        request: &CommitRequest,
+        metadata: &ClusterImage,
+    ) -> HashSet<TopicPartition> {
+        let member = self.members.get(request.member.member_id.as_str());
+        let Some(member) = member.filter(|_| metadata.generation > 0) else {
+            return HashSet::new();
+        };
+        let is_foreign = |at: &&TopicPartition| {
+            let partition = Partition { topic: metadata.topic_id(&at.topic), index: at.partition };
+            !member.assigned.contains_key(&partition) && !member.revoking.contains_key(&partition)
+        };
+        let named = request.offsets.iter().map(|(at, _)| at);
+        let mut foreign: HashSet<TopicPartition> = named.filter(is_foreign).cloned().collect();
+        if !foreign.is_empty() {
+            let gone = member.held().filter(|one| metadata.topic_name(&one.topic).is_none());
+            let indexes: HashSet<i32> = gone.map(|one| one.index).collect();
+            foreign.retain(|at| indexes.contains(&at.partition));
+        }
+        foreign
+    }
+
     /// Checks the sender of a commit. An older epoch counts for the partitions that the member has held since then.
     pub(crate) fn admit_commit(
         &self,
@@ -304,13 +341,18 @@ impl ModernGroup {
 
 /// The topics that can be assigned, by name. Subscribers are positions in `members`.
 fn subscribed_topics(members: &[&Member], metadata: &ClusterImage) -> Vec<Topic> {
-    let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    let mut alike: HashMap<_, Vec<usize>> = HashMap::new();
     for (position, member) in members.iter().enumerate() {
-        for name in member.topics() {
-            subscribers.entry(name).or_default().push(position);
+        alike.entry(member.subscription_key()).or_default().push(position);
+    }
+    let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for positions in alike.values() {
+        for name in members[positions[0]].topics() {
+            subscribers.entry(name).or_default().extend(positions);
         }
     }
-    let topics = subscribers.into_iter().filter_map(|(name, subscribers)| {
+    let topics = subscribers.into_iter().filter_map(|(name, mut subscribers)| {
+        subscribers.sort();
         let topic = metadata.topic(name).filter(|topic| !topic.id.is_zero())?;
         let partitions = topic.partitions.last_key_value()?.0.saturating_add(1);
         Some(Topic { id: topic.id, partitions, subscribers })

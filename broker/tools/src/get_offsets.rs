@@ -9,6 +9,7 @@ use proto_client::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
 use super::errors;
 use crate::errors::Failure;
+use crate::shared::listing::fetch_all_topics;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
     split_list,
@@ -76,7 +77,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let time = parse_time(options.time.as_deref().unwrap_or("latest"))?;
     let config = options.command_config.as_deref();
     let mut cluster = connect(servers.map(String::as_str), config).await?;
-    let metadata = cluster.fetch_metadata(None).await?;
+    let metadata = fetch_all_topics(&mut cluster).await?;
     let mut times = BTreeMap::new();
     for topic in metadata.topics {
         let is_left_out = options.exclude_internal_topics && topic.is_internal;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_common::arguments::asks_for_help;
 use broker_common::flags::{Table, options, takes_value, usage};
+use broker_common::names::TRANSACTIONS_TOPIC;
 use broker_common::names::TopicPartition;
 use clap::{Arg, Command};
 use proto::kafka::messages::describe_producers::{
@@ -25,6 +26,7 @@ use proto_runtime::process::clock::now_ms;
 
 use super::errors;
 use crate::errors::Failure;
+use crate::shared::listing::list_coordinators;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
@@ -166,7 +168,9 @@ async fn list_transactions(
 ) -> Result<Vec<(i32, Listed)>, Failure> {
     let failed =
         |why: &dyn std::fmt::Display| failure_with_cause("Failed to list transactions", why);
-    let brokers: Vec<i32> = cluster.brokers().iter().map(|broker| broker.node_id).collect();
+    let brokers = list_coordinators(cluster, TRANSACTIONS_TOPIC, "transactions")
+        .await
+        .map_err(|e| failed(&e))?;
     let mut all = Vec::new();
     for id in brokers {
         let connection = cluster.connect_broker(id).await.map_err(|e| failed(&e))?;

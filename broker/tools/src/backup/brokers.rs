@@ -1,9 +1,10 @@
 //! Requests of `kafka-backup` to the cluster. Each is retried while leaders and coordinators change. Prints nothing.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use broker_common::clock::Clock;
+use broker_common::names::OFFSETS_TOPIC;
 use bytes::Bytes;
 use proto::kafka::messages::alter_share_group_offsets as alter;
 use proto::kafka::messages::create_topics::{
@@ -24,6 +25,7 @@ use proto_client::kafka_client::{CallError, Cluster, Connection};
 
 use super::error::BackupError;
 use crate::configs::resource::{self, Resource};
+use crate::shared::listing;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Time to retry after one request has used the whole timeout: a dead broker leads many partitions.
@@ -135,11 +137,34 @@ impl Brokers {
         let names = topic.map(|name| [name]);
         self.retry(async |this| {
             let names = names.as_ref().map(|names| &names[..]);
-            let metadata = this.cluster.fetch_metadata(names).await?;
-            // A broker that has just started knows no brokers and no topics.
-            match metadata.brokers.is_empty() {
-                true => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
-                false => Ok(metadata),
+            Ok(this.cluster.fetch_metadata(names).await?)
+        })
+        .await
+    }
+
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Returns the partitions of which a broker has logs. Makes one attempt.
+    pub(super) async fn fetch_logs(&mut self, id: i32) -> Result<Vec<TopicPartition>, CallError> {
+        listing::fetch_logs(&self.cluster.connect_broker(id).await?).await
+    }
+
+    pub(super) async fn find_hidden(
+        &mut self,
+        topics: &BTreeSet<Str>,
+    ) -> Result<BTreeSet<Str>, BackupError> {
+        self.retry(async |this| Ok(listing::find_hidden(&mut this.cluster, topics).await?)).await
+    }
+
+    /// Waits until each group has a coordinator. No broker lists the others.
+    pub(super) async fn wait_for_coordinators(&mut self) -> Result<(), BackupError> {
+        self.retry(async |this| {
+            let metadata = this.cluster.fetch_metadata(None).await?;
+            match listing::count_leaderless(&metadata, OFFSETS_TOPIC) {
+                0 => Ok(()),
+                _ => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE.into()),
             }
         })
         .await

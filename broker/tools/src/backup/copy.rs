@@ -18,7 +18,7 @@ use super::brokers::{Brokers, is_set_for_topic};
 use super::error::{BackupError, Consequence, Damage};
 use super::manifest::{Backup, Partition, State, Topic};
 use super::segments::{self, Writer};
-use super::{topic_list, verify};
+use super::{census, topic_list, verify};
 use crate::shared::options::TopicFilter;
 
 const MAX_FETCH_BYTES: i32 = 4 << 20;
@@ -68,7 +68,8 @@ pub(super) async fn run(
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
     let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
-    let metadata = brokers.fetch_metadata(None).await?;
+    let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
+    let (metadata, doubts) = census::list_topics(brokers, &backup.manifest, is_wanted).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
     backup.begin_run()?;
     for (at, index) in findings.untidy {
@@ -82,11 +83,12 @@ pub(super) async fn run(
     let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
     let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
-    let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
+    let doubted: BTreeSet<&str> = doubts.keys().map(Str::as_str).collect();
+    topics.retain(|topic| !doubted.contains(name_of(topic)));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
-    let listed: BTreeSet<&str> = topics.iter().map(name_of).collect();
+    let listed: BTreeSet<&str> = topics.iter().map(name_of).chain(doubted).collect();
     for topic in &mut backup.manifest.topics {
         let name = topic.name.as_str();
         if topic.state == State::Current && is_wanted(name) && !listed.contains(name) {
@@ -104,6 +106,9 @@ pub(super) async fn run(
         topics: 0,
         bytes: 0,
     };
+    for (name, doubt) in &doubts {
+        run.report_failure(name, doubt);
+    }
     for part in &unmatched {
         let failure = BackupError::NoMatch(part.clone());
         match topic_list::is_name(part) || topics.is_empty() {
@@ -111,9 +116,11 @@ pub(super) async fn run(
             false => eprintln!("--topic: {failure}"),
         }
     }
-    if topics.is_empty() && filter.is_some() && unmatched.is_empty() {
+    if topics.is_empty() && filter.is_some() && unmatched.is_empty() && doubts.is_empty() {
         run.report_failure("--topic", &BackupError::NoTopics);
     }
+    // Its commits could be ahead of the topics that this run has to leave out.
+    topics.retain(|topic| doubts.is_empty() || name_of(topic) != OFFSETS_TOPIC);
     run.copy_all(&topics).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
@@ -212,6 +219,8 @@ impl Run<'_> {
     }
 
     async fn read_groups(&mut self) {
+        let coordinators = self.brokers.wait_for_coordinators().await;
+        self.ok_or_report("The list of groups", coordinators);
         let groups = self.brokers.list_groups().await;
         for (group, is_share_group) in
             self.ok_or_report("The list of groups", groups).unwrap_or_default()
@@ -239,6 +248,9 @@ impl Run<'_> {
         }
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
+        if (0..).zip(&partitions).any(|(index, one)| one.partition_index != index) {
+            return Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE));
+        }
         let mut source = Source {
             name: name.into(),
             id: id_of(topic),

@@ -76,6 +76,17 @@ pub(super) enum BackupError {
         .dir.display()
     )]
     OtherCluster { dir: PathBuf, known: String, found: String },
+    #[error(
+        "broker {0} has logs of it that are not in the metadata. The cluster is starting, or ZooKeeper no longer has the \
+         topic. Run kafka-doctor.sh, and then the backup again"
+    )]
+    UnlistedLogs(i32),
+    #[error("it is not in the metadata, and a broker that had it cannot confirm its deletion: {0}")]
+    UnconfirmedDeletion(String),
+    #[error(
+        "this user may no longer describe it, so it may still exist. Allow Describe on its name, or leave it out with --topic"
+    )]
+    Hidden,
     #[error("no topic matches {0}")]
     NoMatch(String),
     #[error("no topic matches it")]

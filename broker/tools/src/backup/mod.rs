@@ -9,6 +9,7 @@
 //! | `reader` | the batches of that log, checked against the manifest |
 //! | `verify` | the check of a whole backup |
 //! | `brokers` | requests to the cluster, with retries |
+//! | `census` | the topics of the cluster, and the check that a missing one is deleted |
 //! | `topic_list` | the parts of `--topic` that match nothing |
 //! | `copy` | one incremental backup |
 //! | `committed` | the records of a partition, without deleted ones and those of aborted transactions |
@@ -19,6 +20,7 @@
 //! | `set_aside` | the records that a broker has cut from a log and has kept |
 
 mod brokers;
+mod census;
 mod committed;
 mod copy;
 mod error;

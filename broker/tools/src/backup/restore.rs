@@ -376,17 +376,22 @@ impl Plan<'_> {
                 Some(((self.name.clone(), *index as i32), *new))
             };
             let mut offsets: BTreeMap<_, _> = offsets.iter().filter_map(translate).collect();
-            if self.begun.is_some() {
-                // The group may have read on since the interrupted restore committed its offsets.
-                let present = brokers.fetch_committed(group).await.unwrap_or_default();
-                for (partition, offset) in &mut offsets {
-                    *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
+            let is_share_group = self.topic.share_groups.contains(group);
+            let advice = if is_share_group { SHARE_GROUP_ADVICE } else { GROUP_ADVICE };
+            let commit = async {
+                if self.begun.is_some() {
+                    // The group may have read on since the interrupted restore committed its offsets.
+                    let present = brokers.fetch_committed(group).await?;
+                    for (partition, offset) in &mut offsets {
+                        *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
+                    }
                 }
-            }
-            let (result, advice) = match self.topic.share_groups.contains(group) {
-                true => (brokers.set_start_offsets(group, &offsets).await, SHARE_GROUP_ADVICE),
-                false => (brokers.commit(group, &offsets).await, GROUP_ADVICE),
+                match is_share_group {
+                    true => brokers.set_start_offsets(group, &offsets).await,
+                    false => brokers.commit(group, &offsets).await,
+                }
             };
+            let result = commit.await;
             match result {
                 Ok(()) => println!("Committed the offsets of the group {group:?}."),
                 Err(why) => {

@@ -24,6 +24,7 @@ use self::options::{Entities, Kind};
 use self::resource::Resource;
 use crate::errors::Failure;
 use crate::groups::admin::Admin;
+use crate::shared::listing::fetch_all_topics;
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse, split_list};
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
@@ -141,7 +142,7 @@ fn print_completed(entities: &Entities) {
 
 async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
     if kind == Kind::Topic {
-        let topics = cluster.fetch_metadata(None).await?.topics.into_iter();
+        let topics = fetch_all_topics(cluster).await?.topics.into_iter();
         let mut names: Vec<String> = topics.filter_map(|t| Some(t.name?.to_string())).collect();
         names.sort();
         return Ok(names);

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use broker_common::names::OFFSETS_TOPIC;
 use proto::kafka::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use proto::kafka::messages::delete_groups::DeleteGroupsRequest;
 use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -19,6 +20,7 @@ use proto_client::kafka_client::offsets::{
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 
 use crate::errors::{Failure, format_exception};
+use crate::shared::listing::list_coordinators;
 
 pub(crate) struct Admin {
     cluster: Cluster,
@@ -58,8 +60,7 @@ impl Admin {
         states: &[String],
         types: &[String],
     ) -> Result<Vec<ListedGroup>, Failure> {
-        self.cluster.fetch_metadata(Some(&[])).await?;
-        let ids: Vec<i32> = self.cluster.brokers().iter().map(|b| b.node_id).collect();
+        let ids = list_coordinators(&mut self.cluster, OFFSETS_TOPIC, "groups").await?;
         let mut groups = Vec::new();
         for id in ids {
             let broker = self.cluster.connect_broker(id).await?;

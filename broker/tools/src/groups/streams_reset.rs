@@ -18,6 +18,7 @@ use super::admin::Admin;
 use super::plan::{Offsets, read_plan};
 use super::time::{duration_ms, parse_date_time};
 use crate::errors::{Failure, exception_with_reason, format_exception};
+use crate::shared::listing::fetch_all_topics;
 use crate::shared::options::{
     AdminClient, COMMAND_CONFIG, Tool, on_standard_error, parse, split_list,
 };
@@ -117,7 +118,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
         topics: BTreeMap::new(),
     };
     reset.remove_members().await?;
-    for topic in cluster.fetch_metadata(None).await?.topics {
+    for topic in fetch_all_topics(&mut cluster).await?.topics {
         let name = topic.name.unwrap_or_default();
         let partitions = topic.partitions.iter().map(|one| (name.clone(), one.partition_index));
         reset.topics.insert(name.to_string(), partitions.collect());

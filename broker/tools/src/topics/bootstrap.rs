@@ -26,6 +26,7 @@ use super::{ensure_found, select_topics};
 use crate::errors::Failure;
 use crate::reassign::placement::{Placement, place};
 use crate::reassign::planner::Goal;
+use crate::shared::listing::fetch_all_topics;
 use crate::shared::options::AdminClient;
 
 /// Type of a topic in DescribeConfigs.
@@ -49,7 +50,7 @@ impl Bootstrap {
         &mut self,
         options: &Options,
     ) -> Result<Vec<String>, Failure> {
-        let all = self.cluster.fetch_metadata(None).await?;
+        let all = fetch_all_topics(&mut self.cluster).await?;
         let names = all.topics.into_iter().filter_map(|t| t.name).map(|n| n.to_string());
         select_topics(options, names.collect())
     }

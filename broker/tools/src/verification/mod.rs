@@ -20,6 +20,7 @@ use proto_runtime::join_bounded::join_bounded;
 
 use self::compare::{Comparison, Fetched, Progress, compare};
 use crate::errors::Failure;
+use crate::shared::listing::fetch_all_topics;
 use crate::shared::options::{ALWAYS, Parser, TopicFilter, connect, run_tool};
 
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";
@@ -106,7 +107,7 @@ fn now() -> LocalTime {
 }
 
 async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, Failure> {
-    let metadata = cluster.fetch_metadata(None).await?;
+    let metadata = fetch_all_topics(cluster).await?;
     let mut replicas =
         Replicas { of_brokers: BTreeMap::new(), ids: HashMap::new(), offsets: BTreeMap::new() };
     for topic in metadata.topics {

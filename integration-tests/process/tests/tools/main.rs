@@ -13,6 +13,7 @@ mod kafka_tools_reset;
 mod new_groups;
 mod placement;
 mod status_page;
+mod unknown_topics;
 mod why;
 mod zkcli;
 mod zkcli_terminal;

@@ -26,6 +26,8 @@ pub struct Cluster {
     connections: HashMap<i32, Connection>,
     brokers: Vec<MetadataResponseBroker>,
     controller_id: i32,
+    /// addresses that have given no metadata, and are therefore tried last
+    passed_over: usize,
 }
 
 const BOOTSTRAP: i32 = -1;
@@ -113,6 +115,7 @@ impl Cluster {
             connections: HashMap::new(),
             brokers: Vec::new(),
             controller_id: -1,
+            passed_over: 0,
         }
     }
 
@@ -128,6 +131,7 @@ impl Cluster {
                 addresses.push_back(address);
             }
         }
+        addresses.rotate_left(self.passed_over.checked_rem(addresses.len()).unwrap_or(0));
         let connection = first_of(addresses, &self.options).await?;
         self.cache_connection(BOOTSTRAP, &connection);
         Ok(connection)
@@ -311,15 +315,31 @@ impl Cluster {
         }
     }
 
-    /// Asks for the given topics, or for all. Does not create them.
+    /// Asks for the given topics, or for all. Does not create them. While brokers do not know their cluster, it asks one
+    /// after another for as long as a request may take.
     pub async fn fetch_metadata(
         &mut self,
         topics: Option<&[&str]>,
     ) -> Result<MetadataResponse, CallError> {
-        self.ask_metadata(topics, false).await
+        let (mut waited, mut pause) = (Duration::ZERO, Duration::from_millis(50));
+        loop {
+            match self.ask_metadata(topics, false).await {
+                Err(error @ CallError::UnknownCluster(_))
+                    if waited < self.options.request_timeout =>
+                {
+                    if waited < REPORT_AFTER && waited + pause >= REPORT_AFTER {
+                        tracing::warn!("{error}; retrying");
+                    }
+                }
+                answer => return answer,
+            }
+            tokio::time::sleep(pause).await;
+            waited += pause;
+            pause = (pause * 2).min(Duration::from_secs(1));
+        }
     }
 
-    /// As [`Self::fetch_metadata`], and a broker with `auto.create.topics.enable` makes what is missing.
+    /// Asks once for the given topics. A broker with `auto.create.topics.enable` makes what is missing.
     pub async fn fetch_metadata_or_create(
         &mut self,
         topics: &[&str],
@@ -350,7 +370,17 @@ impl Cluster {
             allow_auto_topic_creation: create || version < 4,
             ..MetadataRequest::default()
         };
-        let response = connection.call_with_version(version, &request).await?;
+        let answer = match connection.call_with_version(version, &request).await {
+            // Apache's broker answers like this until a controller has reached it, and denies all topics.
+            Ok(response) if response.brokers.is_empty() && response.controller_id < 0 => {
+                Err(CallError::UnknownCluster(connection.address().to_string()))
+            }
+            answer => answer,
+        };
+        let response = answer.inspect_err(|_| {
+            self.connections.remove(&BOOTSTRAP);
+            self.passed_over = self.passed_over.wrapping_add(1);
+        })?;
         self.brokers.clone_from(&response.brokers);
         self.controller_id = response.controller_id;
         Ok(response)

@@ -98,6 +98,10 @@ pub enum CallError {
     ZooKeeper(String),
     #[error("there is no broker {broker}: those that run are {running}")]
     NoSuchBroker { broker: i32, running: String },
+    #[error(
+        "{0} does not know the brokers and topics of its cluster yet: it waits for a controller"
+    )]
+    UnknownCluster(String),
     #[error("the connection to {0} is closed")]
     Closed(String),
     #[error("{address} did not answer {api:?} within {} ms", .after.as_millis())]

@@ -34,6 +34,7 @@ struct Source {
     id: Option<String>,
     time_ms: i64,
     configs: BTreeMap<String, String>,
+    /// now, or at the previous run
     is_compacted: bool,
     /// `delete.retention.ms`
     tombstone_retention_ms: i64,
@@ -305,6 +306,8 @@ impl Run<'_> {
         let mut generation = 1;
         if let Some(known) = self.backup.newest_generation(&source.name).cloned() {
             generation = known.generation + 1;
+            let policy = known.configs.get("cleanup.policy");
+            source.is_compacted |= policy.is_some_and(|policy| policy.contains("compact"));
             if known.state != State::Replaced {
                 let Some(why) = self.mismatch_reason(&known, source).await else {
                     return Ok(known);
@@ -371,11 +374,7 @@ impl Run<'_> {
         };
         let batch = Batch::first(&bytes)?;
         let header = batch.ok_or(BackupError::NoWholeBatch)?.header;
-        Ok(match header.next_offset() == tail.next_offset {
-            true if source.is_compacted => header.leader_epoch == tail.leader_epoch,
-            true => header.crc == tail.crc,
-            false => source.is_compacted && header.offset >= tail.next_offset,
-        })
+        Ok(tail.is_confirmed_by(&header, source.is_compacted))
     }
 
     async fn copy_topic(&mut self, mut source: Source) -> Result<(), BackupError> {
@@ -491,8 +490,7 @@ impl Run<'_> {
         let dir = self.backup.partition_dir(topic, index);
         let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
         let mut has_fetched = false;
-        let mut may_miss_tombstones = source.is_compacted
-            && writer.partition.tail.is_some()
+        let mut may_miss_tombstones = writer.partition.tail.is_some()
             && now_ms() - topic.time_ms > source.tombstone_retention_ms;
         loop {
             let position = writer.partition.end_offset;
@@ -528,7 +526,10 @@ impl Run<'_> {
             }
             progress::advance(offsets as u64);
             has_fetched = true;
-            if records < offsets && std::mem::take(&mut may_miss_tombstones) {
+            // The old formats do not count the records of a compressed message.
+            let has_counts = || Batches::new(&bytes).flatten().all(|one| one.header.magic >= 2);
+            let is_thinned = records < offsets && (source.is_compacted || has_counts());
+            if is_thinned && std::mem::take(&mut may_miss_tombstones) {
                 progress::suspend(|| {
                     eprintln!(
                         "{}-{index}: the previous run is older than delete.retention.ms, so the backup may miss \

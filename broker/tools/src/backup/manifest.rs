@@ -14,7 +14,7 @@ use broker_common::names::TopicPartition;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::stat::{Mode, umask};
-use proto::records::Batch;
+use proto::records::{Batch, BatchHeader};
 use proto_runtime::process::folders;
 use serde::{Deserialize, Serialize};
 
@@ -194,6 +194,22 @@ pub(super) struct Tail {
     pub(super) leader_epoch: i32,
     pub(super) timestamp: i64,
     pub(super) crc: u32,
+}
+
+impl Tail {
+    /// Whether the leader's first batch from this one's last offset on is the same batch, or what compaction leaves of it.
+    /// The batch counts more than `is_compacted`, as `cleanup.policy` can change any number of times between two runs.
+    pub(super) fn is_confirmed_by(&self, found: &BatchHeader, is_compacted: bool) -> bool {
+        if found.next_offset() != self.next_offset {
+            let has_first_offset = found.magic >= 2 || !found.is_compressed();
+            return (is_compacted || has_first_offset) && found.offset >= self.next_offset;
+        }
+        let is_rewritten = found.count <= found.last_offset_delta || found.has_delete_horizon();
+        match is_compacted || is_rewritten {
+            true => found.leader_epoch == self.leader_epoch,
+            false => found.crc == self.crc,
+        }
+    }
 }
 
 /// Names the file in an error.

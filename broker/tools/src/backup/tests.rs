@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use proto::records::{Batch, BatchBuilder, BatchOptions, set_leader_epoch};
+use proto::records::{Batch, BatchBuilder, BatchHeader, BatchOptions, set_leader_epoch};
 
 use super::manifest::{Backup, Partition, Topic};
 use super::segments::Writer;
@@ -138,4 +138,30 @@ fn topic_in_other_case_is_refused_where_case_is_ignored() {
     std::os::unix::fs::symlink("manifest.json", dir.path().join("MANIFEST.JSON")).unwrap();
     assert!(backup.check_name_is_distinct("T").is_err());
     assert!(backup.check_name_is_distinct("t").is_ok());
+}
+
+#[test]
+fn only_traces_of_compaction_excuse_another_last_batch() {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    for _ in 0..2 {
+        builder.append(1_000, None, Some(b"value"), [].into_iter());
+    }
+    let bytes = builder.build().unwrap();
+    let (batch, mut partition) = (Batch::first(&bytes).unwrap().unwrap(), Partition::default());
+    partition.count(&batch, 0);
+    let other = BatchHeader { crc: !batch.header.crc, ..batch.header };
+    for (found, is_confirmed) in [
+        (batch.header, true),
+        (other, false),
+        (BatchHeader { offset: 1, ..other }, false),
+        (BatchHeader { offset: 2, ..other }, true),
+        (BatchHeader { count: 1, ..other }, true),
+        (BatchHeader { count: 1, leader_epoch: 9, ..other }, false),
+    ] {
+        assert_eq!(
+            partition.tail.unwrap().is_confirmed_by(&found, false),
+            is_confirmed,
+            "{found:?}"
+        );
+    }
 }

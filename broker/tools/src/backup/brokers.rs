@@ -124,6 +124,11 @@ impl Brokers {
         Ok(self.cluster.connect_broker(leader).await?)
     }
 
+    /// Returns the leader that has answered the last request for a partition.
+    pub(super) fn last_leader(&self, partition: &TopicPartition) -> Option<i32> {
+        self.leaders.get(partition).copied()
+    }
+
     async fn connect_coordinator(&mut self, group: &str) -> Result<Connection, Setback> {
         let found = self.cluster.find_coordinator(group, Duration::ZERO).await?;
         found.map_err(|(code, _)| code.into())

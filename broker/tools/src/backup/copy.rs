@@ -16,6 +16,7 @@ use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};
 use super::error::{BackupError, Consequence, Damage};
+use super::lost_markers::{self, Markers};
 use super::manifest::{Backup, Partition, State, Topic};
 use super::segments::{self, Writer};
 use super::{census, topic_list, verify};
@@ -519,7 +520,10 @@ impl Run<'_> {
                 }
                 continue;
             };
-            let records = append(&mut writer, &bytes, range.end)?;
+            let markers =
+                lost_markers::find(self.brokers, &partition, &writer.partition, &bytes, &range)
+                    .await?;
+            let records = append(&mut writer, &bytes, range.end, markers)?;
             let offsets = writer.partition.end_offset - position;
             if offsets == 0 {
                 return Err(BackupError::NoWholeBatch);
@@ -542,8 +546,13 @@ impl Run<'_> {
     }
 }
 
-/// Appends the fetched batches below `end`. Returns the number of their records.
-fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, BackupError> {
+/// Appends the fetched batches below `end`, and the markers between them or in their place. Returns the number of their records.
+fn append(
+    writer: &mut Writer<'_>,
+    bytes: &[u8],
+    end: i64,
+    mut markers: Markers,
+) -> Result<i64, BackupError> {
     let mut records = 0;
     for batch in Batches::new(bytes) {
         let position = writer.partition.end_offset;
@@ -552,6 +561,13 @@ fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, Backup
         batch.check_crc().map_err(|why| damaged(why.into()))?;
         let header = &batch.header;
         if header.next_offset() <= position {
+            continue;
+        }
+        let later = markers.split_off(&header.next_offset());
+        for (offset, marker) in std::mem::replace(&mut markers, later) {
+            writer.append_abort(offset, marker)?;
+        }
+        if header.next_offset() <= writer.partition.end_offset {
             continue;
         }
         if header.offset >= end {

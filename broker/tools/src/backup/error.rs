@@ -97,6 +97,11 @@ pub(super) enum BackupError {
         "the backup has the topic {0}, and its file system ignores case. Back up this topic to another folder, with --topic"
     )]
     OtherCase(String),
+    #[error(
+        "compaction has removed records of an open transaction of the producer {0}, and has left no offset for its end. If the \
+         next run fails too, keep this backup, and name a new folder"
+    )]
+    NoOffsetForMarker(i64),
     #[error("the batch at offset {offset}: {damage}")]
     BadBatch { offset: i64, damage: Damage },
     #[error(

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use broker_common::log_files::checkpoint::format_lines;
@@ -149,6 +150,9 @@ pub(super) struct Partition {
     pub(super) tail: Option<Tail>,
     /// producer ids and epochs of the transactions that are open at the end
     pub(super) open_transactions: BTreeMap<i64, i16>,
+    /// offsets of the batches of these transactions, known once the segments are read
+    #[serde(skip)]
+    pub(super) open_offsets: BTreeMap<i64, Range<i64>>,
 }
 
 impl Partition {
@@ -178,8 +182,11 @@ impl Partition {
         let open = &mut self.open_transactions;
         if header.is_control() {
             open.remove(&header.producer_id);
+            self.open_offsets.remove(&header.producer_id);
         } else if header.is_transactional() {
             open.insert(header.producer_id, header.producer_epoch);
+            let offsets = self.open_offsets.entry(header.producer_id);
+            offsets.or_insert(header.offset..header.offset).end = header.next_offset();
         }
     }
 }

@@ -12,6 +12,7 @@
 //! | `census` | the topics of the cluster, and the check that a missing one is deleted |
 //! | `topic_list` | the parts of `--topic` that match nothing |
 //! | `copy` | one incremental backup |
+//! | `lost_markers` | the ends of transactions that compaction has removed between two fetches |
 //! | `committed` | the records of a partition, without deleted ones and those of aborted transactions |
 //! | `suspended` | the settings that a topic has during its restore |
 //! | `resume` | the check of a half-restored topic |
@@ -25,6 +26,7 @@ mod committed;
 mod copy;
 mod error;
 mod log_dir;
+mod lost_markers;
 mod manifest;
 mod reader;
 mod restore;

@@ -44,14 +44,14 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads all batches, and returns their checksum.
+    /// Reads all batches, and returns the entry that they would have in the manifest.
     pub(super) fn verify(
         dir: &'a Path,
         partition: &'a Partition,
-    ) -> Result<Option<u32>, BackupError> {
+    ) -> Result<Partition, BackupError> {
         let mut reader = Self::open(dir, partition)?;
         while reader.next_batch()?.is_some() {}
-        Ok(reader.found.checksum)
+        Ok(reader.found)
     }
 
     pub(super) fn next_batch(&mut self) -> Result<Option<Batch<'_>>, BackupError> {

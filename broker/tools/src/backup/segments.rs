@@ -102,21 +102,34 @@ fn closing_segment(partition: &Partition) -> io::Result<Option<Vec<u8>>> {
     Ok((has_gap || !markers.is_empty()).then_some(markers))
 }
 
-fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
-    let Some(tail) = partition.tail else {
-        return Ok(Vec::new());
-    };
-    let abort = EndTxnMarker { commit: false, coordinator_epoch: 0 };
-    let mut markers = Vec::new();
-    let offsets = partition.end_offset..i64::MAX;
-    for ((id, epoch), offset) in partition.open_transactions.iter().zip(offsets) {
-        let marker = control_batch(abort, tail.timestamp, *id, *epoch);
+/// A marker that the backup writes itself.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Abort {
+    /// id and epoch
+    pub(super) producer: (i64, i16),
+    pub(super) leader_epoch: i32,
+    pub(super) timestamp: i64,
+}
+
+impl Abort {
+    fn encode(self, offset: i64) -> io::Result<Vec<u8>> {
+        let abort = EndTxnMarker { commit: false, coordinator_epoch: 0 };
+        let marker = control_batch(abort, self.timestamp, self.producer.0, self.producer.1);
         let mut marker = marker.map_err(io::Error::other)?;
         set_base_offset(&mut marker, offset);
-        set_leader_epoch(&mut marker, tail.leader_epoch);
-        markers.push(marker);
+        set_leader_epoch(&mut marker, self.leader_epoch);
+        Ok(marker)
     }
-    Ok(markers)
+}
+
+fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
+    let Some(Tail { leader_epoch, timestamp, .. }) = partition.tail else {
+        return Ok(Vec::new());
+    };
+    let open = partition.open_transactions.iter();
+    let markers =
+        open.map(|(id, epoch)| Abort { producer: (*id, *epoch), leader_epoch, timestamp });
+    markers.zip(partition.end_offset..i64::MAX).map(|(marker, at)| marker.encode(at)).collect()
 }
 
 /// Makes a folder agree with the manifest: removes the bytes that it does not count, and writes the derived files.
@@ -172,6 +185,11 @@ impl<'a> Writer<'a> {
 
     pub(super) fn append(&mut self, batch: &Batch<'_>) -> Result<(), BackupError> {
         self.write(batch).map_err(error_at(self.dir))
+    }
+
+    pub(super) fn append_abort(&mut self, offset: i64, marker: Abort) -> Result<(), BackupError> {
+        let bytes = marker.encode(offset).map_err(error_at(self.dir))?;
+        self.append(&Batch::first(&bytes)?.ok_or(BackupError::NoWholeBatch)?)
     }
 
     fn write(&mut self, batch: &Batch<'_>) -> io::Result<()> {

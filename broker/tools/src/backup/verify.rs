@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::error::{BackupError, Consequence};
-use super::manifest::{Backup, Topic, error_at};
+use super::manifest::{Backup, Partition, Topic, error_at};
 use super::reader::Reader;
 use super::segments::{PARTITION_METADATA, derived_files, has_content, has_uncounted_bytes};
 
@@ -29,7 +29,8 @@ impl Findings {
     }
 }
 
-/// Reads the chosen topics. The manifest in memory gets the checksums that an earlier version did not write.
+/// Reads the chosen topics. The manifest in memory gets the checksums that an earlier version did not write, and the
+/// offsets of the open transactions.
 pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> Findings {
     let chosen = backup.manifest.topics.iter().filter(|one| is_chosen(one));
     let total = chosen.map(Topic::bytes).sum();
@@ -41,7 +42,11 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
         }
         for index in 0..backup.manifest.topics[at].partitions.len() {
             match scan_partition(backup, (at, index), &mut findings) {
-                Ok(checksum) => backup.manifest.topics[at].partitions[index].checksum = checksum,
+                Ok(found) => {
+                    let partition = &mut backup.manifest.topics[at].partitions[index];
+                    partition.checksum = found.checksum;
+                    partition.open_offsets = found.open_offsets;
+                }
                 Err(error) => findings.damage.push(error),
             }
         }
@@ -61,10 +66,10 @@ fn scan_partition(
     backup: &Backup,
     (at, index): (usize, usize),
     findings: &mut Findings,
-) -> Result<Option<u32>, BackupError> {
+) -> Result<Partition, BackupError> {
     let topic = &backup.manifest.topics[at];
     let (dir, partition) = (backup.partition_dir(topic, index), &topic.partitions[index]);
-    let checksum = Reader::verify(&dir, partition)?;
+    let found = Reader::verify(&dir, partition)?;
     let mut is_untidy = has_uncounted_bytes(&dir, partition).unwrap_or(true);
     let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
     for (path, _) in files.iter().filter(|(path, bytes)| !has_content(path, bytes)) {
@@ -77,7 +82,7 @@ fn scan_partition(
     if is_untidy {
         findings.untidy.push((at, index));
     }
-    Ok(checksum)
+    Ok(found)
 }
 
 /// Carries out `--verify`. Returns the lines of its report.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use harness::broker::{BrokerConfig, Client, Load, create_on, fetch, produce};
+use harness::broker::{BrokerConfig, Client, Load, RawKafka, create_on, fetch, produce};
 use harness::java_or_skip;
 use harness::peers::{Java, JavaBroker};
 use harness::proc::{Finished, Process, binary, run, wait_until};
@@ -117,13 +117,9 @@ impl Cluster {
         });
     }
 
-    /// Writes one record in a transaction, and commits it, aborts it or leaves it open.
-    fn transact(&mut self, topic: &str, value: &str, commits: Option<bool>) {
-        let coordinator = |client: &mut Client| {
-            let request =
-                FindCoordinatorRequest { key: topic.into(), key_type: 1, ..Default::default() };
-            Some(client.ask(2, &request).ok()?.node_id)
-        };
+    /// Writes one record in a transaction, and commits it, aborts it or leaves it open. Returns its producer.
+    fn transact(&mut self, topic: &str, value: &str, commits: Option<bool>) -> (i64, i16) {
+        let coordinator = |client: &mut Client| find_coordinator(client, topic);
         let init = InitProducerIdRequest {
             transactional_id: Some(topic.into()),
             transaction_timeout_ms: 900_000,
@@ -155,15 +151,20 @@ impl Cluster {
         };
         self.append(topic, &[value], options);
         if let Some(committed) = commits {
-            let end = EndTxnRequest {
-                transactional_id: topic.into(),
-                producer_id,
-                producer_epoch,
-                committed,
-                ..Default::default()
-            };
-            self.call((1, &end), coordinator, |answer| answer.error_code);
+            self.end_transaction(topic, (producer_id, producer_epoch), committed);
         }
+        (producer_id, producer_epoch)
+    }
+
+    fn end_transaction(&mut self, topic: &str, producer: (i64, i16), committed: bool) {
+        let end = EndTxnRequest {
+            transactional_id: topic.into(),
+            producer_id: producer.0,
+            producer_epoch: producer.1,
+            committed,
+            ..Default::default()
+        };
+        self.call((1, &end), |client| find_coordinator(client, topic), |answer| answer.error_code);
     }
 
     /// Reads all records of a partition, also those of aborted and open transactions.
@@ -227,6 +228,11 @@ impl Cluster {
             self.committed("billing", topic) == Some(7)
         });
     }
+}
+
+fn find_coordinator(client: &mut Client, id: &str) -> Option<i32> {
+    let request = FindCoordinatorRequest { key: id.into(), key_type: 1, ..Default::default() };
+    Some(client.ask(2, &request).ok()?.node_id)
 }
 
 fn manifest(backup: &Path) -> Value {
@@ -445,4 +451,67 @@ fn start_from_backup(
     let args = ["--from", text(&continued), "--restore", "kept", "--as", "copy", "--execute"];
     cluster.tool("kafka-backup", &args).success();
     assert_eq!(cluster.read("copy", 0), restored(&cluster.read("kept", 0)));
+}
+
+#[test]
+fn compaction_between_two_runs_changes_no_transaction_and_no_generation() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, backup) = (dir.path(), dir.path().join("backup"));
+    let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
+    let lines = [
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+        "transaction.state.log.num.partitions=1",
+        "log.message.timestamp.type=LogAppendTime",
+        "log.roll.ms=50",
+        "log.cleaner.backoff.ms=50",
+        "log.cleaner.delete.retention.ms=50",
+        "log.cleaner.min.cleanable.ratio=0.01",
+    ];
+    let config = BrokerConfig::new(&dir.join("broker"), 2, &zookeeper.connect_string(), &lines);
+    let mut broker = config.start();
+    let mut cluster = Cluster::new([(2, config.addr())].into());
+    let mut raw = RawKafka::connect(config.addr()).unwrap();
+    let tool = |cluster: &Cluster, name: &str, line: &str| {
+        cluster.tool(name, &line.split(' ').collect::<Vec<_>>()).success()
+    };
+    let set_policy = |cluster: &Cluster, topic: &str, policy: &str| {
+        let line = format!("--alter --topic {topic} --add-config cleanup.policy={policy}");
+        tool(cluster, "kafka-configs", &line);
+    };
+    let first_value = |cluster: &Cluster, topic: &str| {
+        let line = "--partition 0 --offset 0 --max-messages 1 --isolation-level read_committed";
+        tool(cluster, "kafka-console-consumer", &format!("--topic {topic} {line}"))
+    };
+    let from = format!("--from {} --execute", text(&backup));
+    // Offset 0 has the open transaction, 1 a record that later ones replace, and 2 the marker.
+    let cases = [("aborted", false, 2, "second\n"), ("committed", true, 1, "first\n")];
+    for (topic, commits, removed_offset, value) in cases {
+        raw.await_leaders(topic);
+        let producer = cluster.transact(topic, "first", None);
+        cluster.back_up(&backup);
+        cluster.append(topic, &["filler"], BatchOptions::default());
+        cluster.end_transaction(topic, producer, commits);
+        cluster.transact(topic, "second", Some(true));
+        set_policy(&cluster, topic, "compact");
+        wait_until("compaction", || {
+            cluster.append(topic, &["filler"], BatchOptions::default());
+            let answer = raw.call(11, &fetch(topic, removed_offset)).unwrap();
+            let bytes = answer.responses[0].partitions[0].records.bytes().unwrap();
+            Batches::new(bytes)
+                .next()
+                .is_some_and(|one| one.unwrap().header.offset > removed_offset)
+        });
+        set_policy(&cluster, topic, "delete");
+        cluster.back_up(&backup);
+        tool(&cluster, "kafka-backup", &format!("{from} --restore {topic} --as {topic}2"));
+        assert_eq!(first_value(&cluster, &format!("{topic}2")), value);
+    }
+    broker.stop();
+    fs::remove_dir_all(config.log_dir()).unwrap();
+    tool(&cluster, "kafka-backup", &format!("{from} --restore-logs {}", text(&config.log_dir())));
+    let _broker = config.start();
+    for (topic, _, _, value) in cases {
+        assert_eq!(first_value(&cluster, topic), value);
+    }
 }

@@ -5,6 +5,7 @@ pub mod arguments;
 pub mod assign;
 pub mod clock;
 pub mod config;
+pub mod extensions;
 pub mod flags;
 pub mod ids;
 pub mod java_errors;

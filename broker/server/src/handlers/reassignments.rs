@@ -1,8 +1,12 @@
 //! AlterPartitionReassignments and ListPartitionReassignments: both are the controller's. Mirrors
 //! KafkaApis.handleAlterPartitionReassignmentsRequest and handleListPartitionReassignmentsRequest.
 
+use std::collections::BTreeSet;
+
+use broker_common::extensions::Extension;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use broker_common::zk::{ZkAccess, ZkError, access, paths};
 use proto::kafka::Str;
 use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
@@ -14,7 +18,7 @@ use proto::kafka::messages::list_partition_reassignments::{
 };
 
 use super::control::ask_controller;
-use super::{Call, Handled, unique_by};
+use super::{Call, Handled, topics, unique_by};
 use crate::controller::request::ControllerRequest;
 
 pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> Handled {
@@ -65,6 +69,17 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
             error_message: Some(Str::EMPTY),
             ..ListPartitionReassignmentsResponse::default()
         };
+        if Extension::Deletions.read(&request.unknown_tags).is_some() {
+            match describe_deletions(&call.broker.zk).await {
+                Ok(lines) => response.unknown_tags = Extension::Deletions.to_tags(&lines),
+                Err(error) => {
+                    let (code, why) = topics::zk_refusal(&error);
+                    (response.error_code, response.error_message) =
+                        (code, Some(why.as_str().into()));
+                    return call.answer(&response);
+                }
+            }
+        }
         let wanted = request.topics.as_ref().map(|topics| {
             let all = topics.iter().flat_map(|topic| {
                 let indexes = topic.partition_indexes.iter();
@@ -99,4 +114,17 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
         }
         call.answer(&response)
     })
+}
+
+/// Returns the lines of [`Extension::Deletions`]. The metadata no longer has these topics.
+async fn describe_deletions(zk: &ZkAccess) -> Result<Vec<String>, ZkError> {
+    let mut lines = Vec::new();
+    for name in access::children(&zk.client()?, paths::DELETE_TOPICS, false).await? {
+        if let Some((topic, _)) = zk.read_topic(&name).await? {
+            let ids: BTreeSet<i32> =
+                topic.partitions.into_values().flat_map(|one| one.replicas).collect();
+            lines.push(ids.iter().fold(name, |line, id| format!("{line} {id}")));
+        }
+    }
+    Ok(lines)
 }

@@ -254,6 +254,18 @@ fn dead_broker_is_drained_and_unsafe_plans_are_refused() {
     tools.wait_for_counts("alone", [0, 0, 1]);
     tools.wait_for_no_throttle();
     tools.assert_records("t", 20);
+
+    // The last replica of broker 3 belongs to a deleted topic, and the advice frees its name.
+    tools.run("topics --delete --topic alone").success();
+    let waiting = ["the deletion of alone waits for broker 3"];
+    tools.prints("reassign-partitions --drain 3", 0, &waiting);
+    tools.prints(&drain, 1, &waiting);
+    let empty = BrokerConfig::new(&dir.path().join("empty"), 3, &zookeeper.connect_string(), &[]);
+    let _substitute = empty.start();
+    wait_until("the end of the deletion", || {
+        tools.run("topics --create --topic alone --replica-assignment 1").status.success()
+    });
+    tools.prints(&drain, 0, &["may be stopped"]);
 }
 
 #[test]

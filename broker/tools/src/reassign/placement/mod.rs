@@ -168,6 +168,9 @@ impl Run {
                 .collect();
             if !self.placement.executes {
                 print_preview(&layout, &plan, &running);
+                if let Some(text) = self.describe_blocked_deletions(&snapshot).await? {
+                    println!("{text}");
+                }
                 return Ok(());
             }
             self.needed_brokers =
@@ -199,7 +202,9 @@ impl Run {
         let Goal::Drain(drained) = &self.placement.goal else {
             return Ok(());
         };
+        let deletions = self.admin.list_deletions().await?.unwrap_or_default();
         let replicas = snapshot.partitions.values().flat_map(|one| &one.replicas);
+        let replicas = replicas.chain(deletions.values().flatten());
         let known: BTreeSet<i32> = replicas.chain(snapshot.brokers.keys()).copied().collect();
         let Some(id) = drained.iter().find(|id| !known.contains(id)) else {
             return Ok(());
@@ -463,6 +468,9 @@ impl Run {
                 }
             }
             Goal::Drain(brokers) => {
+                if let Some(text) = self.describe_blocked_deletions(snapshot).await? {
+                    return fail(text);
+                }
                 for id in brokers {
                     self.confirm_drain(snapshot, id).await?;
                 }
@@ -489,6 +497,38 @@ impl Run {
             println!("The preferred leader is not in sync for {}.", format_names(&failed));
         }
         Ok(())
+    }
+
+    /// Describes the deleted topics that keep a replica on a drained broker, because they wait for a broker that is away.
+    async fn describe_blocked_deletions(
+        &mut self,
+        snapshot: &Snapshot,
+    ) -> Result<Option<String>, Stop> {
+        let Goal::Drain(drained) = &self.placement.goal else {
+            return Ok(None);
+        };
+        let is_away = |id: &i32| !snapshot.brokers.contains_key(id);
+        let Some(mut deletions) = self.admin.list_deletions().await? else {
+            if drained.iter().any(is_away) {
+                println!(
+                    "This controller does not report deleted topics, which may still wait for a drained broker. zkCli.sh ls \
+                     /admin/delete_topics lists them."
+                );
+            }
+            return Ok(None);
+        };
+        deletions
+            .retain(|_, ids| ids.iter().any(is_away) && ids.iter().any(|id| drained.contains(id)));
+        let awaited: BTreeSet<i32> =
+            deletions.values().flatten().copied().filter(is_away).collect();
+        Ok((!awaited.is_empty()).then(|| {
+            format!(
+                "The replicas of a deleted topic cannot move, and the deletion of {} waits for {}. Start each such broker, and \
+                 repeat the command. If one is lost for good, start a broker with its broker.id and empty log.dirs instead.",
+                format_first_names(deletions.into_keys()),
+                format_first_names(awaited.iter().map(|id| format!("broker {id}")))
+            )
+        }))
     }
 
     /// Metadata leaves out the topics that the user may not describe, but the log directories show them.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
 use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -10,6 +11,7 @@ use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions
 use proto::kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::Connection;
@@ -137,6 +139,25 @@ impl Admin {
             }
         }
         Ok(Snapshot { brokers, partitions, reassignments })
+    }
+
+    /// Returns the brokers of each topic that is being deleted, or `None` if the controller does not report them.
+    pub(super) async fn list_deletions(
+        &mut self,
+    ) -> Result<Option<BTreeMap<String, Vec<i32>>>, RequestError> {
+        let request = ListPartitionReassignmentsRequest {
+            timeout_ms: TIMEOUT_MS,
+            topics: Some(Vec::new()),
+            unknown_tags: Extension::Deletions.to_tags(&[]),
+        };
+        let response = self.cluster.connect_controller().await?.call(&request).await?;
+        check_code(response.error_code, response.error_message)?;
+        let parse = |line: &str| {
+            let (topic, ids) = line.split_once(' ')?;
+            Some((topic.to_owned(), ids.split(' ').filter_map(|id| id.parse().ok()).collect()))
+        };
+        let text = Extension::Deletions.read(&response.unknown_tags);
+        Ok(text.map(|text| text.lines().filter_map(parse).collect()))
     }
 
     pub(super) async fn logs(&mut self, broker: i32) -> Result<Logs, RequestError> {

@@ -227,7 +227,8 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 14] = [
+const BROKER_COMMON_LAYERS: [&str; 15] = [
+    "extensions",
     "ids",
     "names",
     "clock",

@@ -1,0 +1,28 @@
+//! Questions of our tools that Kafka's protocol does not have. A request asks with an empty tagged field, and the response has
+//! lines of text under the same tag. Apache's broker skips the field.
+
+use proto::kafka::types::{TaggedField, Tags};
+
+/// A question with its tag. Apache's tags count from 0, and `proto` uses 10,000 and 10,001.
+#[derive(Debug, Clone, Copy)]
+pub enum Extension {
+    /// In ListPartitionReassignments: a line for each topic that is being deleted, with its name and the ids of its brokers.
+    /// Blanks separate them.
+    Deletions = 10_002,
+    /// In IncrementalAlterConfigs: a sentence for each key that is accepted, but has no effect on the running broker.
+    ConfigNotes = 10_003,
+}
+
+impl Extension {
+    pub fn to_tags(self, lines: &[String]) -> Tags {
+        let mut tags = Tags::default();
+        tags.insert(TaggedField { tag: self as u32, data: lines.join("\n").into() });
+        tags
+    }
+
+    /// Returns the text of the field, or `None` if the message does not have it.
+    pub fn read(self, tags: &Tags) -> Option<&str> {
+        let field = tags.as_slice().iter().find(|field| field.tag == self as u32)?;
+        std::str::from_utf8(&field.data).ok()
+    }
+}

@@ -110,12 +110,15 @@ async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), E
     Ok(())
 }
 
-/// Everything, after a time without a session: notifications may have come and gone. (A quota that was removed then stays until
-/// the next start.)
+/// Everything, after a time without a session: notifications may have come and gone.
 pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
     reload_broker(client, broker).await?;
     let all = quotas::read_all(client).await?;
     set_users(broker, &all);
+    let stored: BTreeSet<&String> = all.iter().map(|(entity, _)| entity).collect();
+    for entity in broker.quotas.entities().iter().filter(|entity| !stored.contains(entity)) {
+        set_quotas(broker, entity, &TopicOverrides::new()).await;
+    }
     for (entity, config) in &all {
         set_quotas(broker, entity, config).await;
     }
@@ -164,6 +167,7 @@ pub(crate) fn with_dynamic(config: &KafkaConfig, layers: [TopicOverrides; 2]) ->
 
 /// Applies the quotas of a user, client or address.
 pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOverrides) {
+    broker.quotas.record_entity(entity, !config.is_empty());
     let Some(name) = entity.strip_prefix("ips/") else {
         for line in broker.quotas.set(entity, config) {
             warn!("/config/{entity}: {line} is not a number and has no effect");

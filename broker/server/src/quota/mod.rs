@@ -9,7 +9,7 @@ pub mod rate;
 mod table;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -28,6 +28,8 @@ pub struct Quotas {
     are_set: AtomicBool,
     usage: Mutex<Usage>,
     addresses: ArcSwap<Addresses>,
+    /// paths below /config whose settings are in force
+    entities: Mutex<BTreeSet<String>>,
 }
 
 impl Quotas {
@@ -37,6 +39,7 @@ impl Quotas {
             are_set: AtomicBool::new(usage.has_limits()),
             usage: Mutex::new(usage),
             addresses: ArcSwap::default(),
+            entities: Mutex::default(),
         }
     }
 
@@ -56,6 +59,18 @@ impl Quotas {
             self.are_set.store(usage.has_limits(), Ordering::Relaxed);
             wrong
         })
+    }
+
+    pub(crate) fn record_entity(&self, path: &str, has_settings: bool) {
+        let mut entities = self.entities.lock().unwrap_or_else(PoisonError::into_inner);
+        match has_settings {
+            true => entities.insert(path.to_owned()),
+            false => entities.remove(path),
+        };
+    }
+
+    pub(crate) fn entities(&self) -> BTreeSet<String> {
+        self.entities.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Connections a second that may come from an address.

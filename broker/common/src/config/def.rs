@@ -111,7 +111,7 @@ impl Status {
                  unless new.group.protocols.enable is false"
             }
             Self::FormatFixed => {
-                "records are stored in format version 2, as Kafka does from 3.0 on"
+                "names a format, and records are stored in format version 2, as Kafka does from 3.0 on"
             }
             Self::FastLz4 => {
                 "chooses among lz4's slow compressors; this broker has the fast one, as Kafka has at \
@@ -226,6 +226,12 @@ fn format_java_double(value: f64) -> String {
 }
 
 impl Key {
+    /// Whether the key is a number that keeps nothing safe. The lifetime of a session does.
+    pub fn is_tuning_number(&self) -> bool {
+        self.name != "connections.max.reauth.ms"
+            && matches!(self.kind, Kind::Short | Kind::Int | Kind::Long | Kind::Double)
+    }
+
     pub const fn internal(mut self) -> Self {
         self.internal = true;
         self

@@ -6,13 +6,14 @@
 //! notes for operators who set Java's options, `providers` values from other files or from the environment, `stored`
 //! the keys of TLS and SASL in ZooKeeper, `restrictions` the Java options that end a start, `zookeeper_properties` those
 //! that stand in for keys, `security_error` the faults in the keys of TLS and SASL, `group` the settings of groups,
-//! `duration` lengths of time as Java writes them.
+//! `duration` lengths of time as Java writes them, `effect` the dynamic keys that do not act at once.
 
 mod authorizer;
 mod broker;
 pub mod def;
 pub mod describe;
 pub mod duration;
+pub mod effect;
 pub mod group;
 pub mod jvm;
 pub mod keys;

@@ -407,7 +407,7 @@ const LISTS: &[&str] = &[
 ];
 
 /// Keys that may change while a broker runs, and are read when it starts.
-const AT_START: &[&str] = &["background.threads", "num.recovery.threads.per.data.dir"];
+pub(super) const AT_START: &[&str] = &["background.threads", "num.recovery.threads.per.data.dir"];
 
 /// Either gives the other's value where only one is written (KafkaConfig.populateSynonyms).
 fn synonym_of(name: &str) -> Option<&'static str> {

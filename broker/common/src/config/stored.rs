@@ -42,7 +42,7 @@ enum DecryptError {
     Encoder(#[from] password_encoder::Error),
 }
 
-/// A change of a key of TLS or SASL that a running broker cannot put in force.
+/// A change of an address, or of a key of TLS or SASL, that a running broker cannot put in force.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{name} cannot be changed while this broker runs: {}{}",
@@ -50,8 +50,8 @@ enum DecryptError {
     if .name.contains("ssl.") { ". Changed key stores are read without that" } else { "" }
 )]
 pub struct NeedsRestart {
-    name: String,
-    is_stored: bool,
+    pub name: String,
+    pub is_stored: bool,
 }
 
 const CHANGE_STORED: &str = "stop the broker, and change it with kafka-configs.sh --zookeeper";

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use broker_common::config::def::{Key, Kind, Status, Update, Value};
 use broker_common::config::{
-    KafkaConfig, Settings, TopicConfig, TopicRefusal, keys, stored, strip_listener_prefix,
+    KafkaConfig, Settings, TopicConfig, TopicRefusal, effect, keys, stored, strip_listener_prefix,
 };
+use broker_common::extensions::Extension;
 use broker_common::security;
 use broker_common::zk::paths::DEFAULT_ENTITY;
 use indexmap::IndexMap;
@@ -106,6 +107,11 @@ pub(super) fn handle_incremental(
             resources.map(|resource| parse_incremental_change(resource, request.validate_only));
         let done = alter_all(&call, changes.collect()).await;
         let mut response = steps::IncrementalAlterConfigsResponse::default();
+        if Extension::ConfigNotes.read(&request.unknown_tags).is_some() {
+            let accepted = request.resources.iter().zip(&done).filter(|(_, done)| done.is_ok());
+            let notes: Vec<String> = accepted.flat_map(|(one, _)| effect_notes(one)).collect();
+            response.unknown_tags = Extension::ConfigNotes.to_tags(&notes);
+        }
         for (resource, done) in request.resources.iter().zip(done) {
             let (error_code, error_message) = code_and_message(done);
             response.responses.push(steps::AlterConfigsResourceResponse {
@@ -117,6 +123,20 @@ pub(super) fn handle_incremental(
             });
         }
         call.answer(&response)
+    })
+}
+
+fn effect_notes(resource: &steps::AlterConfigsResource) -> impl Iterator<Item = String> {
+    resource.configs.iter().filter_map(|config| {
+        let is_set = Operation::from_code(config.config_operation) != Operation::Delete;
+        match resource.resource_type {
+            BROKER if effect::is_read_at_start(&config.name) => {
+                Some(format!("{} applies from the broker's next start on", config.name))
+            }
+            BROKER if is_set => effect::describe_idle_broker_key(&config.name),
+            TOPIC if is_set => effect::describe_idle_topic_key(&config.name),
+            _ => None,
+        }
     })
 }
 
@@ -489,6 +509,21 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
             )));
         }
     }
+    check_addresses(&config, &next)
+}
+
+/// Refuses a change of the addresses, also by the deletion of a key. A broker binds and registers them only at its start.
+fn check_addresses(now: &KafkaConfig, next: &KafkaConfig) -> Result<(), Refused> {
+    for (name, old, new) in [
+        ("listeners", &now.listeners, &next.listeners),
+        ("advertised.listeners", &now.advertised_listeners, &next.advertised_listeners),
+    ] {
+        if old.len() != new.len() || !old.iter().all(|point| new.contains(point)) {
+            let is_stored = now.settings.dynamic_broker().contains_key(name);
+            let why = stored::NeedsRestart { name: name.to_owned(), is_stored };
+            return Err(invalid_request(why.to_string()));
+        }
+    }
     Ok(())
 }
 
@@ -522,7 +557,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
         }
         let key = keys::broker_key(base_key(name));
         if stored::is_password(name)
-            || key.is_some_and(|key| key.status == Status::Protection && !is_numeric(key))
+            || key.is_some_and(|key| key.status == Status::Protection && !key.is_tuning_number())
         {
             // Java reads changed files when it gets the values that it has
             let changed = settings.check_protection_change(name, Some(value));
@@ -531,15 +566,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
         let Some(key) = key else {
             continue;
         };
-        if LISTENERS.contains(&key.name)
-            && listener_names(value) != listener_names(&text_of(settings, key))
-        {
-            return Err(invalid_request(format!(
-                "{name} cannot get or lose a listener while this broker runs: write it to server.properties and \
-                 start the broker again"
-            )));
-        }
-        if key.default == Some(value.as_str()) || value.is_empty() || is_numeric(key) {
+        if key.default == Some(value.as_str()) || value.is_empty() || key.is_tuning_number() {
             continue;
         }
         if let (Status::JavaClass, Some(note)) = (key.status, key.status.no_effect_reason()) {
@@ -547,29 +574,6 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
         }
     }
     Ok(())
-}
-
-/// A number keeps nothing safe, except for the lifetime of a session.
-fn is_numeric(key: &Key) -> bool {
-    key.name != "connections.max.reauth.ms"
-        && matches!(key.kind, Kind::Short | Kind::Int | Kind::Long | Kind::Double)
-}
-
-/// Where listeners are listed by name. Another address for a name applies from the next start on.
-const LISTENERS: [&str; 2] = ["listeners", "advertised.listeners"];
-
-fn text_of(settings: &Settings, key: &Key) -> String {
-    let text = settings.text(key.name).map(|(text, _)| text.to_owned());
-    // unset, they are those of listeners
-    text.or_else(|| Some(settings.text("listeners")?.0.to_owned()))
-        .or_else(|| key.default.map(str::to_owned))
-        .unwrap_or_default()
-}
-
-/// `A` and `B` of `A://host:1,B://host:2`.
-fn listener_names(listeners: &str) -> BTreeSet<String> {
-    let each = listeners.split(',').map(|one| one.trim().split("://").next());
-    each.flatten().map(str::to_uppercase).collect()
 }
 
 /// The pools of threads that change by half at most, and to the double at most

@@ -191,7 +191,8 @@ impl Brokers {
         if changes.is_empty() {
             return Ok(());
         }
-        Ok(resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await?)
+        resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await?;
+        Ok(())
     }
 
     /// Returns the offset of `EARLIEST`, or the high watermark for `LATEST`.

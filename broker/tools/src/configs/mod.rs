@@ -226,7 +226,10 @@ async fn alter(
     }
     let added = added.into_iter().map(|(key, value)| (key, Some(value)));
     let deleted = deleted.into_iter().map(|key| (key, None));
-    Ok(resource::alter(cluster, resource, name, added.chain(deleted)).await?)
+    for note in resource::alter(cluster, resource, name, added.chain(deleted)).await? {
+        eprintln!("Warning: {}.", proto::escape::line(&note));
+    }
+    Ok(())
 }
 
 fn parse_changes(options: &Options) -> Result<Changes, Failure> {

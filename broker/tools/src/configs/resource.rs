@@ -1,5 +1,6 @@
 //! Configurations of topics, groups, brokers and loggers, as brokers describe and change them.
 
+use broker_common::extensions::Extension;
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
@@ -73,20 +74,20 @@ pub(crate) async fn describe(
     Ok(configs)
 }
 
-/// Sets values, and deletes each key that has no value.
+/// Sets values, and deletes each key that has no value. Returns the broker's notes on keys that do not act at once.
 pub(crate) async fn alter<K: Into<Str>>(
     cluster: &mut Cluster,
     resource: Resource,
     name: &str,
     changes: impl IntoIterator<Item = (K, Option<String>)>,
-) -> Result<(), Failure> {
+) -> Result<Vec<String>, Failure> {
     let configs = changes.into_iter().map(|(key, value)| AlterableConfig {
         name: key.into(),
         config_operation: if value.is_some() { SET } else { DELETE },
         value: value.map(|value| Str::from(value.as_str())),
         ..AlterableConfig::default()
     });
-    let request = IncrementalAlterConfigsRequest {
+    let mut request = IncrementalAlterConfigsRequest {
         resources: vec![AlterConfigsResource {
             resource_type: resource as i8,
             resource_name: name.into(),
@@ -96,10 +97,15 @@ pub(crate) async fn alter<K: Into<Str>>(
         ..IncrementalAlterConfigsRequest::default()
     };
     let connection = connect_to_owner(cluster, resource, name).await?;
+    // Version 0 has no tagged fields.
+    if connection.version_of::<IncrementalAlterConfigsRequest>()? > 0 {
+        request.unknown_tags = Extension::ConfigNotes.to_tags(&[]);
+    }
     let response = connection.call(&request).await?;
+    let notes = Extension::ConfigNotes.read(&response.unknown_tags).unwrap_or_default();
     let mut failed = response.responses.iter();
     match failed.find(|one| one.error_code.is_some()) {
         Some(one) => Err(failure(one.error_code, one.error_message.as_ref())),
-        None => Ok(()),
+        None => Ok(notes.lines().map(str::to_owned).collect()),
     }
 }

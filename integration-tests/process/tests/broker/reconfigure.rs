@@ -2,19 +2,23 @@
 //! do is logged.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use harness::broker::{BrokerConfig, RawKafka};
+use harness::broker::{BrokerConfig, RawKafka, produce};
 use harness::java_or_skip;
-use harness::proc::{Process, skipped, wait_until};
-use harness::zk::ZkConfig;
+use harness::proc::{Finished, Process, binary, run, skipped, wait_until};
+use harness::zk::{ZkClient, ZkConfig};
+use nix::sys::signal::Signal;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use proto::kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use proto::records::{BatchBuilder, BatchOptions};
+use proto::zk::OpCode;
+use proto::zk::request::DeleteRequest;
 
 const TOPIC: &str = "written";
 
@@ -145,10 +149,12 @@ fn static_key_change_is_refused_with_advice() {
     let _process = config.start();
     let mut admin = RawKafka::connect(config.addr()).unwrap();
     let more = "PLAINTEXT://127.0.0.1:1,OTHER://127.0.0.1:2";
+    let moved = "PLAINTEXT://127.0.0.1:1";
     let map = "PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT";
     for (resource, name, value, way) in [
         ((4, "0"), "listeners", more, "write it to server.properties"),
-        ((4, "0"), "advertised.listeners", more, "write it to server.properties"),
+        ((4, "0"), "listeners", moved, "write it to server.properties"),
+        ((4, "0"), "advertised.listeners", moved, "write it to server.properties"),
         ((8, "1"), "root", "DEBUG", "The request names broker 1"),
     ] {
         set(&mut admin, "message.max.bytes", "2000000");
@@ -158,6 +164,69 @@ fn static_key_change_is_refused_with_advice() {
         assert_eq!(code, ErrorCode::INVALID_REQUEST);
         assert!(why.contains(way), "{name}: {why}");
     }
+}
+
+fn alter(line: &str) -> Finished {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(["kafka-configs", "--alter"]).args(line.split(' '));
+    run(command, b"")
+}
+
+#[test]
+fn tool_reports_each_change_that_does_not_act_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &connect, &[]);
+    let address = format!("advertised.listeners=PLAINTEXT://localhost:{}", config.addr().port());
+    alter(&format!("--zookeeper {connect} --broker 0 --add-config {address}")).success();
+    let _process = config.start();
+    RawKafka::connect(config.addr()).unwrap().await_leaders("t");
+    for (line, code, text) in [
+        ("--broker 0 --delete-config advertised.listeners", 1, "kafka-configs.sh --zookeeper"),
+        (format!("--broker 0 --add-config {address}").as_str(), 0, ""),
+        ("--broker 0 --add-config log.retention.ms=-1,leader.replication.throttled.rate=9", 0, ""),
+        ("--broker 0 --add-config background.threads=11", 0, "next start"),
+        ("--broker-defaults --add-config super.users=User:a", 0, "next start"),
+        ("--broker 0 --add-config sasl.login.refresh.window.factor=0.7", 0, "next start"),
+        ("--broker 0 --add-config log.retension.ms=1", 0, "is not a key"),
+        (
+            "--broker 0 --add-config listener.name.plaintext.num.network.threads=2",
+            0,
+            "one listener",
+        ),
+        ("--topic t --add-config preallocate=true", 0, "has no effect"),
+    ] {
+        let done = alter(&format!("--bootstrap-server {} {line}", config.bootstrap()));
+        let has_text =
+            done.stderr.contains(text) && !(text.is_empty() && done.stderr.contains("Warning"));
+        assert!(done.status.code() == Some(code) && has_text, "{line}: {done:?}");
+    }
+}
+
+#[test]
+fn removed_quota_ends_although_its_notification_is_lost() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &zookeeper.connect_string(), &[]);
+    let process = config.start();
+    let connect = || RawKafka::connect(config.addr()).unwrap();
+    connect().await_leaders(TOPIC);
+    let request = produce(TOPIC, 1, batch("x"));
+    let has_quota = || connect().call(8, &request).unwrap().throttle_time_ms.0 > 0;
+    let server = config.bootstrap();
+    alter(&format!("--bootstrap-server {server} --client tests --add-config producer_byte_rate=1"))
+        .success();
+    wait_until("the quota", has_quota);
+    let mut client = ZkClient::connect(zookeeper.addr(), 30_000).unwrap();
+    let notification = "/config/changes/config_change_9999999999";
+    process.signal(Signal::SIGSTOP);
+    assert_eq!(client.create(notification, 0).unwrap(), 0);
+    for path in ["/config/clients/tests", notification] {
+        client.must(OpCode::Delete, &DeleteRequest { path, version: -1 });
+    }
+    process.signal(Signal::SIGCONT);
+    wait_until("the end of the quota", || !has_quota());
 }
 
 /// Levels of loggers, as `kafka-configs --entity-type broker-loggers` changes them.

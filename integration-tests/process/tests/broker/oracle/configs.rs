@@ -225,6 +225,12 @@ pub(crate) fn is_about_key_of_kafka_4(difference: &str) -> bool {
     known.any(|key| key.age == VersionSpan::Kafka4)
 }
 
+/// Whether a difference is the refusal of another address, which this broker cannot bind while it runs.
+pub(crate) fn is_refused_address(difference: &str) -> bool {
+    difference.contains(r#"change 4 "0" [("listeners", "#)
+        && difference.contains("while this broker runs")
+}
+
 /// Returns the fields without their names, which keeps the recording small. Java's brokers have not filled in `is_default`
 /// since 2.6.
 fn fields(config: &DescribeConfigsResourceResult) -> impl Debug {

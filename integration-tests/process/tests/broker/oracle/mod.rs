@@ -263,7 +263,9 @@ fn the_same_requests_get_the_same_answers() {
     for (name, story) in STORIES {
         let theirs = recorded(&file(name), &questions, |java| transcript(apaches(java), story));
         let differences = transcript(ours.addr(), story).differences(&theirs);
-        wrong.extend(differences.into_iter().filter(|one| !configs::is_about_key_of_kafka_4(one)));
+        wrong.extend(differences.into_iter().filter(|one| {
+            !configs::is_about_key_of_kafka_4(one) && !configs::is_refused_address(one)
+        }));
     }
     quotas::await_no_mutation_quota(ours.addr());
     let theirs = recorded(&file("texts"), &questions, |java| texts::ask(apaches(java)));

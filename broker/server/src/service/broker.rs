@@ -367,6 +367,10 @@ impl Broker {
         }
         self.replicas.record_topic_ids(request);
         let before = self.metadata.load_full();
+        // The meters exist before any client can find the topic.
+        let names = request.topic_states.iter().map(|topic| &*topic.topic_name);
+        let ungrouped = request.ungrouped_partition_states.iter().map(|one| &*one.topic_name);
+        self.metrics.topics.add(names.chain(ungrouped));
         let deleted = self.metadata.update(request);
         let image = self.metadata.load_full();
         self.roles_changed.notify_one();
@@ -386,14 +390,16 @@ impl Broker {
         let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
         logged.retain(|id| !self.metadata.load().nodes.contains_key(id));
         drop(logged);
+        let mut deleted_topics = Vec::new();
         for (topic, _) in &deleted {
             if self.metadata.load().topic(topic).is_none() {
                 // a log that is still here must not get the defaults
                 self.adopt_topic_settings(topic, Err(Unknown::NoTopic));
                 self.set_topic_overrides(topic, TopicOverrides::new());
-                self.metrics.topics.remove(topic);
+                deleted_topics.push(topic.as_str());
             }
         }
+        self.metrics.topics.remove(&deleted_topics);
         if let Some(groups) = self.groups.get().filter(|_| !deleted.is_empty()) {
             let gone = deleted.iter().map(|(t, p)| TopicPartition::new(t, *p));
             let gone = gone.collect();

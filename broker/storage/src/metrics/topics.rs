@@ -122,40 +122,45 @@ impl BrokerTopicStats {
         });
     }
 
-    /// Counts for all and for the topic, which exists: names come from logs that are open here.
+    /// Counts for all, and for the topic if it exists. A request can end after the deletion of its topic.
     fn count(&self, topic: &str, add: impl Fn(&TopicMeters)) {
         add(&self.all);
-        if let Some(meters) = self.topics.load().get(topic) {
-            return add(meters);
-        }
-        let meters = Arc::<TopicMeters>::default();
-        let topics = self.topics.rcu(|topics| {
-            let mut topics = ByTopic::clone(topics);
-            topics.entry(topic.into()).or_insert_with(|| meters.clone());
-            topics
-        });
-        drop(topics);
         if let Some(meters) = self.topics.load().get(topic) {
             add(meters);
         }
     }
 
-    /// The topic is gone.
-    pub fn remove(&self, topic: &str) {
-        if self.topics.load().contains_key(topic) {
+    /// Creates the meters of the topics that have none.
+    pub fn add<'a>(&self, names: impl Iterator<Item = &'a str>) {
+        let known = self.topics.load();
+        let new: Vec<&str> = names.filter(|name| !known.contains_key(*name)).collect();
+        self.change(&new, |topics, name| {
+            topics.entry(name.into()).or_default();
+        });
+    }
+
+    /// Removes the meters of deleted topics.
+    pub fn remove(&self, names: &[&str]) {
+        self.change(names, |topics, name| drop(topics.remove(name)));
+    }
+
+    fn change(&self, names: &[&str], change: impl Fn(&mut ByTopic, &str)) {
+        if !names.is_empty() {
             self.topics.rcu(|topics| {
                 let mut topics = ByTopic::clone(topics);
-                topics.remove(topic);
+                names.iter().for_each(|name| change(&mut topics, name));
                 topics
             });
         }
     }
 
-    /// By name.
+    /// Returns the topics that had a request on this broker, by name.
     pub fn topics(&self) -> Vec<(Box<str>, Arc<TopicMeters>)> {
         let topics = self.topics.load();
-        let mut all: Vec<_> =
-            topics.iter().map(|(name, meters)| (name.clone(), meters.clone())).collect();
+        let used = topics
+            .iter()
+            .filter(|(_, one)| one.produce_requests.get() > 0 || one.fetch_requests.get() > 0);
+        let mut all: Vec<_> = used.map(|(name, meters)| (name.clone(), meters.clone())).collect();
         all.sort_by(|a, b| a.0.cmp(&b.0));
         all
     }
@@ -168,6 +173,7 @@ mod tests {
     #[test]
     fn all_and_each_topic() {
         let stats = BrokerTopicStats::default();
+        stats.add(["a", "b", "unused"].into_iter());
         let appended = ProduceOutcome::Appended { messages: 3, bytes: 100, converted: true };
         stats.record_produce("a", appended);
         stats.record_produce("b", ProduceOutcome::Refused { our_fault: true });
@@ -183,7 +189,8 @@ mod tests {
         assert_eq!(topics[0].1.produce_requests.get(), 2);
         assert_eq!(topics[0].1.bytes_out.get(), 70);
         assert_eq!(topics[0].1.replication_bytes_out.get(), 7);
-        stats.remove("a");
+        stats.remove(&["a"]);
+        stats.record_fetch("a", (0, 0), true, false);
         assert_eq!(stats.topics().len(), 1);
         assert_eq!(stats.all().messages_in.get(), 3);
     }

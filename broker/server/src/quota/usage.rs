@@ -10,6 +10,9 @@ use super::table::{Client, Table};
 /// Time after which an inactive client is removed.
 const FORGOTTEN_MS: u64 = 60 * 60 * 1000;
 
+/// Time between two searches for such clients.
+const EXPIRY_INTERVAL_MS: u64 = 30_000;
+
 /// Clients that are known of each kind: they choose their ids. With more, those go that were silent for the longest.
 const MAX_TRACKED_CLIENTS: usize = 10_000;
 
@@ -37,6 +40,9 @@ pub struct Usage {
     windows: Windows,
     table: Table,
     accounts: [Accounts; Kind::ALL.len()],
+    next_expiry_ms: u64,
+    /// accounts that [`MAX_TRACKED_CLIENTS`] has removed before their expiry
+    evicted: u64,
 }
 
 /// Metrics of the clients that share a quota.
@@ -55,7 +61,7 @@ pub struct QuotaMetrics {
 
 impl Usage {
     pub fn new(windows: Windows, table: Table) -> Self {
-        Self { windows, table, accounts: Default::default() }
+        Self { windows, table, accounts: Default::default(), next_expiry_ms: 0, evicted: 0 }
     }
 
     pub fn has_limits(&self) -> bool {
@@ -74,14 +80,32 @@ impl Usage {
         }
     }
 
+    pub fn evicted(&self) -> u64 {
+        self.evicted
+    }
+
+    fn expire_accounts(&mut self, now_ms: u64) {
+        if now_ms < self.next_expiry_ms {
+            return;
+        }
+        self.next_expiry_ms = now_ms + EXPIRY_INTERVAL_MS;
+        for kind in Kind::ALL {
+            // A pause must not reset a quota whose window is longer.
+            let Window { samples, length_ms } = self.window(kind);
+            let silent_ms = FORGOTTEN_MS.max(length_ms.saturating_mul(samples));
+            remove_silent(&mut self.accounts[kind as usize], silent_ms, now_ms);
+        }
+    }
+
     /// The client's account, and its limit.
     fn account(&mut self, kind: Kind, client: Client, now_ms: u64) -> (&mut Account, Option<f64>) {
+        self.expire_accounts(now_ms);
         let counted = self.table.quota_entity(kind, client);
         let limit = self.table.limit(kind, counted);
         let accounts = &mut self.accounts[kind as usize];
         let known = accounts.get(counted.user);
         if !known.is_some_and(|of_user| of_user.contains_key(counted.id)) {
-            evict_accounts(accounts, now_ms);
+            self.evicted += evict_accounts(accounts, now_ms) as u64;
         }
         let of_user = accounts.entry(counted.user.to_owned()).or_default();
         let account = of_user.entry(counted.id.to_owned()).or_default();
@@ -160,6 +184,7 @@ impl Usage {
     }
 
     pub fn metrics(&mut self, now_ms: u64) -> Vec<QuotaMetrics> {
+        self.expire_accounts(now_ms);
         let mut all = Vec::new();
         for kind in Kind::ALL {
             let window = self.window(kind);
@@ -184,22 +209,26 @@ impl Usage {
     }
 }
 
-/// Makes room for one more. Down to half of what is allowed, so that it is not done for each.
-fn evict_accounts(accounts: &mut Accounts, now_ms: u64) {
+fn remove_silent(accounts: &mut Accounts, silent_ms: u64, now_ms: u64) {
+    accounts.retain(|_, of_user| {
+        of_user.retain(|_, account| now_ms.saturating_sub(account.last_ms) < silent_ms);
+        of_user.shrink_to(2 * of_user.len());
+        !of_user.is_empty()
+    });
+}
+
+/// Makes room for one more, and returns the number of removed accounts. Half of them go, so that it is not done for each.
+fn evict_accounts(accounts: &mut Accounts, now_ms: u64) -> usize {
     let count = |accounts: &Accounts| accounts.values().map(HashMap::len).sum::<usize>();
-    if count(accounts) < MAX_TRACKED_CLIENTS {
-        return;
+    let before = count(accounts);
+    if before < MAX_TRACKED_CLIENTS {
+        return 0;
     }
-    let mut silent_ms = FORGOTTEN_MS;
-    loop {
-        for of_user in accounts.values_mut() {
-            of_user.retain(|_, account| now_ms.saturating_sub(account.last_ms) < silent_ms);
-        }
-        if silent_ms == 0 || count(accounts) <= MAX_TRACKED_CLIENTS / 2 {
-            return;
-        }
-        silent_ms /= 2;
-    }
+    let all = accounts.values().flat_map(HashMap::values);
+    let mut silences: Vec<u64> = all.map(|one| now_ms.saturating_sub(one.last_ms)).collect();
+    let (_, median, _) = silences.select_nth_unstable(before / 2);
+    remove_silent(accounts, *median, now_ms);
+    before - count(accounts)
 }
 
 #[cfg(test)]
@@ -284,7 +313,18 @@ mod tests {
         }
         let clients = usage.metrics(0);
         assert!(clients.len() <= MAX_TRACKED_CLIENTS, "{}", clients.len());
+        assert_eq!(usage.evicted() as usize + clients.len(), 3 * MAX_TRACKED_CLIENTS);
         let last = (3 * MAX_TRACKED_CLIENTS - 1).to_string();
         assert!(clients.iter().any(|one| one.client == last));
+    }
+
+    #[test]
+    fn silent_clients_and_their_users_expire_with_or_without_a_scrape() {
+        let mut usage = usage(&[("users/<default>", "producer_byte_rate", "1")]);
+        usage.record(Kind::Produce, Client { user: "once", id: "c" }, 1.0, 0);
+        usage.record(Kind::Produce, CLIENT, 1.0, FORGOTTEN_MS);
+        assert_eq!(Vec::from_iter(usage.accounts[Kind::Produce as usize].keys()), ["u"]);
+        assert_eq!(usage.metrics(2 * FORGOTTEN_MS - EXPIRY_INTERVAL_MS).len(), 1);
+        assert_eq!((usage.metrics(2 * FORGOTTEN_MS).len(), usage.evicted()), (0, 0));
     }
 }

@@ -45,7 +45,9 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder) {
         return;
     }
     let now_ms = broker.uptime_ms();
-    let all = broker.quotas.with_usage(|usage| usage.metrics(now_ms));
+    let (all, evicted) = broker.quotas.with_usage(|usage| (usage.metrics(now_ms), usage.evicted()));
+    let help = "Clients whose use of a quota was forgotten early, because there were too many";
+    out.add_counter("kafka_server_quota_evicted_clients_total", help, evicted);
     for (kinds, name, help, value_of) in GAUGES {
         let found = all.iter().filter(|usage| kinds.contains(&usage.kind));
         let metrics = found.filter_map(|usage| {

@@ -1,5 +1,6 @@
 //! Members and committed offsets of all groups at one moment, for metrics. Part of the coordinator's machine.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
@@ -11,24 +12,30 @@ use super::coordinator::GroupCoordinator;
 pub(crate) struct Progress {
     pub(crate) group_id: Arc<str>,
     pub(crate) members: usize,
-    pub(crate) committed: Vec<(TopicPartition, i64)>,
+    /// `None`: the offsets exceed the limit
+    pub(crate) committed: Option<Vec<(TopicPartition, i64)>>,
 }
 
 impl GroupCoordinator {
-    /// All groups by name. The offsets of a group come whole, or not at all where `max_offsets` are exceeded.
+    /// Returns all groups: first those with members, then the others from the latest commit to the oldest.
+    /// The offsets of a group come whole, or not at all where `max_offsets` are exceeded.
     pub(crate) fn progress(&self, max_offsets: usize) -> Vec<Progress> {
         let mut groups: Vec<_> = self.groups.values().collect();
-        groups.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        groups.sort_by_cached_key(|group| {
+            let commits = group.offsets.committed.values().map(|one| one.value.commit_timestamp);
+            let active_ms = if group.member_count() > 0 { Some(i64::MAX) } else { commits.max() };
+            (Reverse(active_ms), group.id.clone())
+        });
         let mut room = max_offsets;
         let one = |group: &super::state::Group| {
             let offsets = &group.offsets.committed;
             let fits = offsets.len() <= room;
             room -= if fits { offsets.len() } else { 0 };
-            let committed = offsets.iter().filter(|_| fits);
+            let committed = offsets.iter().map(|(at, entry)| (at.clone(), entry.value.offset));
             Progress {
                 group_id: group.id.clone(),
                 members: group.member_count(),
-                committed: committed.map(|(at, entry)| (at.clone(), entry.value.offset)).collect(),
+                committed: fits.then(|| committed.collect()),
             }
         };
         groups.into_iter().map(one).collect()

@@ -13,7 +13,7 @@ use crate::service::end_offsets::{Ends, fetch_end_offsets};
 use crate::service::{Broker, Connections};
 
 /// Groups beyond this many partitions are exported without offsets and lag.
-const MAX_GROUP_PARTITIONS: usize = 10_000;
+const MAX_GROUP_PARTITIONS: usize = 100_000;
 
 /// Callers within this interval share one measurement.
 const SHARED_MS: u64 = 1000;
@@ -24,6 +24,8 @@ pub(super) struct GroupLag {
     pub(super) group_id: Arc<str>,
     pub(super) members: usize,
     pub(super) topics: BTreeMap<Arc<str>, Vec<PartitionLag>>,
+    /// `topics` is empty because of [`MAX_GROUP_PARTITIONS`]
+    pub(super) is_omitted: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -101,7 +103,9 @@ impl LagReader {
 /// The partitions of which lag is exported: all of each topic that a group has committed an offset of.
 fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize) -> Vec<GroupLag> {
     let group = |progress: Progress| {
-        let committed: HashMap<TopicPartition, i64> = progress.committed.into_iter().collect();
+        let has_offsets = progress.committed.is_some();
+        let committed: HashMap<TopicPartition, i64> =
+            progress.committed.into_iter().flatten().collect();
         let topics: HashSet<&Arc<str>> = committed.keys().map(|at| &at.topic).collect();
         let known = topics.into_iter().filter_map(|topic| Some((topic, image.topic(topic)?)));
         let topics: Vec<_> = known.collect();
@@ -122,6 +126,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
             group_id: progress.group_id,
             members: progress.members,
             topics: topics.collect(),
+            is_omitted: !(has_offsets && fits),
         }
     };
     progress.into_iter().map(group).collect()
@@ -153,10 +158,10 @@ mod tests {
         let group = |name: &str| Progress {
             group_id: name.into(),
             members: 2,
-            committed: vec![
+            committed: Some(vec![
                 (TopicPartition::new("t", 1), 7),
                 (TopicPartition::new("deleted", 0), 9),
-            ],
+            ]),
         };
         let lags = lag_partitions(vec![group("a"), group("b")], &image, 5);
         let committed = |group: &GroupLag| {
@@ -165,5 +170,6 @@ mod tests {
         };
         assert_eq!(committed(&lags[0]), [None, Some(7), None]);
         assert_eq!((lags[1].members, committed(&lags[1])), (2, Vec::new()));
+        assert_eq!((lags[0].is_omitted, lags[1].is_omitted), (false, true));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_storage::metrics::TopicMeters;
-use proto_status::page::curves::{Growth, Measure, STEP_MS, per_second};
+use proto_status::page::curves::{Growth, MAX_GROUPS, Measure, STEP_MS, per_second};
 
 use super::lag::{GroupLag, LagReader};
 use crate::service::Broker;
@@ -69,7 +69,9 @@ async fn record_lags(broker: &Arc<Broker>) {
     loop {
         let step = next_step(broker).await;
         let groups = reader.measure(broker).await;
-        let lags = groups.iter();
+        // The most active groups are first. The curves of those beyond the limit end, which makes room.
+        let with_members = groups.iter().filter(|group| group.members > 0).count();
+        let lags = groups.iter().take(MAX_GROUPS.max(with_members));
         let lags = lags.filter_map(|group| Some((&*group.group_id, total_lag(group)? as f32)));
         broker.curves.record(step, Measure::Lag, lags);
     }

@@ -19,7 +19,11 @@ use proto::kafka::ErrorCode;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
+use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use proto::kafka::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use proto::records::{BatchBuilder, BatchOptions, Compression, MessageSetBuilder};
 
 /// Names of Java that have no counterpart here, by what they begin with, and why.
@@ -377,4 +381,53 @@ fn debians_prometheus_scrapes_us() {
         "up==1",
     ];
     prometheus::knows(dir.path(), port.addr(), &queries);
+}
+
+#[test]
+fn limits_cut_the_groups_without_members_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let port = Port::reserve();
+    let line = format!("metrics.http.port={}", port.number());
+    let lines = [line.as_str(), "num.partitions=100"];
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
+    let _broker = config.start();
+    let mut client = RawKafka::connect(config.addr()).unwrap();
+    client.await_leaders("t");
+    client.await_leaders("__consumer_offsets");
+    // The running group has the oldest commit and the last name.
+    for group in ["running".to_owned()].into_iter().chain((0..1010).map(|n| format!("old{n}"))) {
+        let request = OffsetCommitRequest {
+            group_id: group.as_str().into(),
+            topics: vec![OffsetCommitRequestTopic {
+                name: "t".into(),
+                partitions: vec![OffsetCommitRequestPartition::default()],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        wait_until("the commit", || {
+            client.call(6, &request).unwrap().topics[0].partitions[0].error_code.is_none()
+        });
+    }
+    let join = JoinGroupRequest {
+        group_id: "running".into(),
+        session_timeout_ms: 300_000,
+        rebalance_timeout_ms: 300_000,
+        protocol_type: "other".into(),
+        protocols: vec![JoinGroupRequestProtocol { name: "any".into(), ..Default::default() }],
+        ..Default::default()
+    };
+    assert_eq!(client.call(1, &join).unwrap().error_code, ErrorCode::NONE);
+    let wanted = [
+        "kafka_consumergroup_lag{consumergroup=\"running\"",
+        "kafka_consumergroup_lag{consumergroup=\"old1009\"",
+        "kafka_consumergroup_lag_sum{consumergroup=\"old500\"",
+        "kafka_consumergroup_summed_groups 900.0",
+        "kafka_consumergroup_omitted_groups 11.0",
+    ];
+    wait_until("the lags", || {
+        let text = get(port.addr(), "/metrics");
+        wanted.iter().all(|line| text.contains(line))
+    });
 }

@@ -11,7 +11,7 @@ pub const STEP_MS: u64 = 10_000;
 /// Values of a curve: one hour.
 pub(super) const MAX_STEPS: u64 = 360;
 /// Groups with a curve on one coordinator.
-const MAX_GROUPS: usize = 1000;
+pub const MAX_GROUPS: usize = 1000;
 /// Topics with curves on one broker.
 const MAX_TOPICS: usize = 250;
 /// A subject with a longer name has no curve.
@@ -139,7 +139,8 @@ impl Curves {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the values of a measure by subject. At the limit a subject with a value replaces those that had only zeros.
+    /// Adds the values of a measure by subject. At the limit a new subject replaces those whose curves have ended, and one
+    /// with a value also replaces those that had only zeros.
     pub fn record<'a>(
         &self,
         step: u64,
@@ -153,11 +154,15 @@ impl Curves {
         let mut curves = self.lock();
         let all = curves.entry(measure).or_default();
         all.retain(|_, series| series.end + MAX_STEPS > step);
-        let mut has_made_room = false;
+        let latest_end = all.values().map(|series| series.end).max().unwrap_or(0);
+        let (mut has_dropped_ended, mut has_made_room) = (false, false);
         for (subject, value) in values {
             if let Some(series) = all.get_mut(subject) {
                 series.push(step, value);
                 continue;
+            }
+            if all.len() >= limit && !std::mem::replace(&mut has_dropped_ended, true) {
+                all.retain(|_, series| series.end >= latest_end);
             }
             if all.len() >= limit && value > 0.0 && !std::mem::replace(&mut has_made_room, true) {
                 all.retain(|name, series| name.is_empty() || series.peak() > 0.0);
@@ -269,5 +274,17 @@ mod tests {
         let mut growth = Growth::default();
         let grown = [5, 7, 3].map(|count| growth.advance(vec![("".into(), [count])])[0].1[0]);
         assert_eq!(grown, [5, 2, 3]);
+    }
+
+    #[test]
+    fn deleted_subjects_yield_to_new_ones() {
+        let curves = Curves::default();
+        let names: Vec<String> = (0..MAX_GROUPS).map(|n| n.to_string()).collect();
+        curves.record(0, Measure::Lag, names.iter().map(|name| (&**name, 9.0)));
+        for step in [1, 2] {
+            curves.record(step, Measure::Lag, [("new", 0.0), ("0", 9.0)]);
+        }
+        let length = |name| curves.read(2, Measure::Lag, name).map(|curve| curve.values.len());
+        assert_eq!(["new", "0", "1"].map(length), [Some(1), Some(3), None]);
     }
 }

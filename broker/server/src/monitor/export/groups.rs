@@ -5,15 +5,26 @@ use proto_runtime::metrics::telemetry::Metric;
 use super::{MetricsBuilder, count_of};
 use crate::monitor::lag::GroupLag;
 
+/// Groups beyond this many partitions have only the sums of each topic.
+const MAX_DETAILED_PARTITIONS: usize = 10_000;
+
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
 fn offset_as_f64(offset: i64) -> f64 {
     offset as f64
 }
 
+/// Exports the groups, of which the most active ones are first.
 pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
     let (mut members, mut offsets, mut offset_sums) = (Vec::new(), Vec::new(), Vec::new());
     let (mut lags, mut lag_sums) = (Vec::new(), Vec::new());
+    let (mut room, mut summed) = (MAX_DETAILED_PARTITIONS, 0);
     for group in all {
+        let count: usize = group.topics.values().map(Vec::len).sum();
+        let is_detailed = count <= room;
+        match is_detailed {
+            true => room -= count,
+            false => summed += 1,
+        }
         let of_group = |value| Metric::gauge(value).with_label("consumergroup", &group.group_id);
         members.push(of_group(count_of(group.members)));
         for (topic, partitions) in &group.topics {
@@ -25,13 +36,15 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
                         .with_label("partition", &one.partition.to_string())
                 };
                 // -1 as Kafka Exporter has it: no offset is committed
-                offsets.push(of_partition(one.committed.unwrap_or(-1)));
                 let lag = match (one.committed, one.end) {
                     (None, _) => Some(-1),
                     (Some(committed), Some(end)) => Some(end - committed),
                     (Some(_), None) => None,
                 };
-                lags.extend(lag.map(of_partition));
+                if is_detailed {
+                    offsets.push(of_partition(one.committed.unwrap_or(-1)));
+                    lags.extend(lag.map(of_partition));
+                }
                 offset_sum += one.committed.unwrap_or(0);
                 lag_sum += lag.unwrap_or(0).max(0);
             }
@@ -45,7 +58,19 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
             }
         }
     }
+    let omitted = all.iter().filter(|group| group.is_omitted).count();
+    let total = |count| vec![Metric::gauge(count_of(count))];
     for (name, help, metrics) in [
+        (
+            "summed_groups",
+            "Groups that have only sums, because of the limit on partitions",
+            total(summed),
+        ),
+        (
+            "omitted_groups",
+            "Groups without offsets and lag, because of the limit on partitions",
+            total(omitted),
+        ),
         ("members", "Members of a group", members),
         ("current_offset", "Offset that a group has committed; -1: none", offsets),
         (

@@ -165,7 +165,9 @@ async fn describe(
     let connection = asker.connect(coordinator).await?;
     let mut request = DescribeGroupsRequest::default();
     let mut is_whole = true;
-    let listed = connection.call(&ListGroupsRequest::default()).await.ok()?;
+    let mut listed = connection.call(&ListGroupsRequest::default()).await.ok()?;
+    // The limits cut the groups without members first.
+    listed.groups.sort_by_key(|group| matches!(group.group_state.as_str(), "Empty" | "Dead"));
     match name {
         Some(name) => request.groups.push(name),
         None => {
@@ -191,6 +193,8 @@ async fn describe(
             });
         }
     }
+    // Brokers before Kafka 2.6 list no states.
+    groups.sort_by_key(|group| group.described.members.is_empty());
     let mut count = 0;
     for group in groups {
         if count > MAX_OFFSETS {

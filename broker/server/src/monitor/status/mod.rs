@@ -223,6 +223,7 @@ impl StatusPage {
     async fn topic_page(&self, query: &Query, name: &str) -> Page {
         let cluster = self.cached_cluster().await;
         let partitions = cluster.topics.get(name).map_or(&[][..], |topic| &topic.partitions);
+        let is_cut = partitions.len() > MAX_TOPIC_PARTITIONS;
         let partitions = partitions.iter().take(MAX_TOPIC_PARTITIONS);
         let partitions: Vec<_> =
             partitions.map(|one| TopicPartition::new(name, one.index)).collect();
@@ -237,6 +238,11 @@ impl StatusPage {
             [first.map(|(offset, _)| *offset), end.map(|(offset, _)| *offset), oldest_ms]
         };
         let mut page = cluster.topic_page(query, name, &offsets);
+        if is_cut {
+            page.notes.push(format!(
+                "Only the first {MAX_TOPIC_PARTITIONS} partitions show their offsets."
+            ));
+        }
         if !page.is_missing {
             page.facts.push(("Retention", retention_cell(&self.asker.broker, name)));
             self.cached_groups(&cluster).await.add_to(query, &mut page, Some(name));

@@ -6,6 +6,7 @@ mod group_protocols;
 mod servers;
 mod set_aside;
 mod stores;
+mod strays;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +22,7 @@ use proto::java::properties::Properties;
 use proto_client::zk_client::ClientConfig;
 use proto_status::doctor::certificates::Stores;
 use proto_status::doctor::checks::Check;
-use proto_status::doctor::facts::{ConfigFile, Deletion, Facts, Kind, SetAside, Unanswered};
+use proto_status::doctor::facts::{ConfigFile, Deletion, Facts, Kind, SetAside, Stray, Unanswered};
 use proto_status::doctor::{self, KafkaSupport, Options, Pending};
 use proto_status::findings::Level;
 use proto_status::tool::Program;
@@ -66,6 +67,10 @@ impl KafkaSupport for Brokers {
 
     fn read_set_aside(&self, file: &ConfigFile) -> Vec<SetAside> {
         set_aside::read_set_aside(file)
+    }
+
+    fn read_strays(&self, file: &ConfigFile) -> Vec<Stray> {
+        strays::read_strays(file)
     }
 
     fn ask_brokers<'a>(&'a self, facts: &'a mut Facts, options: &'a Options) -> Pending<'a, ()> {

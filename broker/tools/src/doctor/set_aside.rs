@@ -17,16 +17,20 @@ const MAX_AGE_KEY: &str = "log.set.aside.ms";
 /// Committed cuts of one machine that get a finding of their own.
 const MAX_NAMED_CUTS: usize = 20;
 
-/// Lists the cuts in the log directories of a `server.properties`, as far as this user can read them.
-pub(super) fn read_set_aside(file: &ConfigFile) -> Vec<SetAside> {
-    let default = || keys::broker_key(MAX_AGE_KEY)?.default?.parse().ok();
-    let max_age_ms: i64 = file.number(MAX_AGE_KEY).or_else(default).unwrap_or(0);
+pub(super) fn list_log_dirs(file: &ConfigFile) -> Vec<String> {
     let mut log_dirs: Vec<String> = file.data_folders().into_iter().map(|(_, dir)| dir).collect();
     if log_dirs.is_empty() {
         log_dirs.push(DEFAULT_LOG_DIR.to_owned());
     }
+    log_dirs
+}
+
+/// Lists the cuts in the log directories of a `server.properties`, as far as this user can read them.
+pub(super) fn read_set_aside(file: &ConfigFile) -> Vec<SetAside> {
+    let default = || keys::broker_key(MAX_AGE_KEY)?.default?.parse().ok();
+    let max_age_ms: i64 = file.number(MAX_AGE_KEY).or_else(default).unwrap_or(0);
     let mut found = Vec::new();
-    for log_dir in log_dirs {
+    for log_dir in list_log_dirs(file) {
         let folders = set_aside::partition_folders(Path::new(&log_dir)).unwrap_or_default();
         for (partition, folder) in folders {
             for cut in set_aside::list(&folder).unwrap_or_default() {

@@ -8,7 +8,7 @@ use std::process::Command;
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
 use harness::peers::JavaBroker;
-use harness::proc::{Process, run, wait_until};
+use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 use proto::kafka::ErrorCode;
 use proto::records::{BatchBuilder, BatchOptions};
@@ -92,6 +92,10 @@ fn repeated_deletion_keeps_the_topic_that_was_created_again() {
     wait_for_deletion(&zk);
     assert!(stop(broker).contains("bring back ZooKeeper's latest data"));
     assert_eq!(strays(&config).len(), 1);
+    let mut doctor = Command::new(binary("kafka-tools"));
+    doctor.args(["kafka-doctor", "--config"]).arg(dir.path().join("broker/server.properties"));
+    let report = run(doctor, b"").stdout;
+    assert!(report.contains("-stray is a log (72 B)"), "{report}");
     drop(zookeeper);
 
     replace(&zk.data_dir(), &latest);

@@ -119,6 +119,15 @@ pub struct SetAside {
     pub kept_until_ms: Option<i64>,
 }
 
+/// The folder of a log that a broker has renamed to end in `-stray`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Stray {
+    pub path: String,
+    /// of its records; `None`: this user cannot read the folder
+    pub bytes: Option<u64>,
+}
+
 /// One machine and the files on it. The doctor of an older version sends fewer fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -155,6 +164,7 @@ pub struct Machine {
     pub ensemble: Ensemble,
     pub deletions: Vec<Deletion>,
     pub set_aside: Vec<SetAside>,
+    pub strays: Vec<Stray>,
 }
 
 /// A ZooKeeper server that the configuration names, asked with `srvr`.

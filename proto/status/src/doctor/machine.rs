@@ -91,6 +91,7 @@ pub(super) async fn inspect(
             (Kind::Broker, Some(kafka)) => {
                 machine.certificates.extend(certificates::read(&kafka.stores(&with_secrets)));
                 machine.set_aside.extend(kafka.read_set_aside(&file));
+                machine.strays.extend(kafka.read_strays(&file));
                 if machine.deletions.is_empty() {
                     machine.deletions = kafka.read_deletions(&file).await;
                 }

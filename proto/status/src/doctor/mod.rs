@@ -30,7 +30,7 @@ use crate::tool::remote::{self, Scripts};
 use crate::tool::{Error, NO_RESULT, Program};
 use certificates::Stores;
 use checks::Check;
-use facts::{ConfigFile, Deletion, Facts, Kind, Machine, SetAside};
+use facts::{ConfigFile, Deletion, Facts, Kind, Machine, SetAside, Stray};
 
 pub use machine::read_config_file;
 pub use report::merge_equal;
@@ -54,6 +54,8 @@ pub trait KafkaSupport {
     fn read_deletions<'a>(&'a self, file: &'a ConfigFile) -> Pending<'a, Vec<Deletion>>;
     /// Returns the records that are set aside in the log directories of a `server.properties`.
     fn read_set_aside(&self, file: &ConfigFile) -> Vec<SetAside>;
+    /// Returns the `-stray` folders in the log directories of a `server.properties`.
+    fn read_strays(&self, file: &ConfigFile) -> Vec<Stray>;
     /// Sets [`Facts::kafka`].
     fn ask_brokers<'a>(&'a self, facts: &'a mut Facts, options: &'a Options) -> Pending<'a, ()>;
 }

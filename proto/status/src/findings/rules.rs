@@ -106,6 +106,7 @@ rules! {
     FutureRecord: Some("future"), None;
     Deletion: Some("deletion"), None;
     SetAside: Some("set-aside"), None;
+    Stray: Some("stray"), None;
     Restart: Some("restart"), None;
 }
 

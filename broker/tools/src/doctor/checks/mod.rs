@@ -38,5 +38,6 @@ pub(super) const CHECKS: &[Check] = &[
     topics::check_future_timestamps,
     topics::check_stuck_deletions,
     super::set_aside::check_set_aside,
+    super::strays::check_strays,
     restart::check_restart,
 ];

@@ -375,6 +375,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "offsets 5 to 9 of old-0",
     ),
     (
+        "stray",
+        |f| {
+            let path = "/data/old-0.1f-stray".into();
+            f.machines[0].strays = vec![proto_status::doctor::facts::Stray { path, bytes: None }];
+        },
+        "old-0.1f-stray is a log (unknown size)",
+    ),
+    (
         "restart",
         |f| (f.restart, test_topic(f).partitions[0].in_sync) = (Some(2), vec![1, 2]),
         "stopping broker 2 now stops acks=all on test-0",

@@ -16,9 +16,10 @@ use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};
 use super::error::{BackupError, Consequence, Damage};
+use super::lost_markers::{self, Markers};
 use super::manifest::{Backup, Partition, State, Topic};
 use super::segments::{self, Writer};
-use super::{topic_list, verify};
+use super::{census, topic_list, verify};
 use crate::shared::options::TopicFilter;
 
 const MAX_FETCH_BYTES: i32 = 4 << 20;
@@ -34,6 +35,7 @@ struct Source {
     id: Option<String>,
     time_ms: i64,
     configs: BTreeMap<String, String>,
+    /// now, or at the previous run
     is_compacted: bool,
     /// `delete.retention.ms`
     tombstone_retention_ms: i64,
@@ -68,7 +70,8 @@ pub(super) async fn run(
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
     let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
-    let metadata = brokers.fetch_metadata(None).await?;
+    let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
+    let (metadata, doubts) = census::list_topics(brokers, &backup.manifest, is_wanted).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
     backup.begin_run()?;
     for (at, index) in findings.untidy {
@@ -82,11 +85,12 @@ pub(super) async fn run(
     let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
     let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
-    let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
+    let doubted: BTreeSet<&str> = doubts.keys().map(Str::as_str).collect();
+    topics.retain(|topic| !doubted.contains(name_of(topic)));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
-    let listed: BTreeSet<&str> = topics.iter().map(name_of).collect();
+    let listed: BTreeSet<&str> = topics.iter().map(name_of).chain(doubted).collect();
     for topic in &mut backup.manifest.topics {
         let name = topic.name.as_str();
         if topic.state == State::Current && is_wanted(name) && !listed.contains(name) {
@@ -104,6 +108,9 @@ pub(super) async fn run(
         topics: 0,
         bytes: 0,
     };
+    for (name, doubt) in &doubts {
+        run.report_failure(name, doubt);
+    }
     for part in &unmatched {
         let failure = BackupError::NoMatch(part.clone());
         match topic_list::is_name(part) || topics.is_empty() {
@@ -111,9 +118,11 @@ pub(super) async fn run(
             false => eprintln!("--topic: {failure}"),
         }
     }
-    if topics.is_empty() && filter.is_some() && unmatched.is_empty() {
+    if topics.is_empty() && filter.is_some() && unmatched.is_empty() && doubts.is_empty() {
         run.report_failure("--topic", &BackupError::NoTopics);
     }
+    // Its commits could be ahead of the topics that this run has to leave out.
+    topics.retain(|topic| doubts.is_empty() || name_of(topic) != OFFSETS_TOPIC);
     run.copy_all(&topics).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
@@ -212,6 +221,8 @@ impl Run<'_> {
     }
 
     async fn read_groups(&mut self) {
+        let coordinators = self.brokers.wait_for_coordinators().await;
+        self.ok_or_report("The list of groups", coordinators);
         let groups = self.brokers.list_groups().await;
         for (group, is_share_group) in
             self.ok_or_report("The list of groups", groups).unwrap_or_default()
@@ -239,6 +250,9 @@ impl Run<'_> {
         }
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
+        if (0..).zip(&partitions).any(|(index, one)| one.partition_index != index) {
+            return Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE));
+        }
         let mut source = Source {
             name: name.into(),
             id: id_of(topic),
@@ -293,6 +307,8 @@ impl Run<'_> {
         let mut generation = 1;
         if let Some(known) = self.backup.newest_generation(&source.name).cloned() {
             generation = known.generation + 1;
+            let policy = known.configs.get("cleanup.policy");
+            source.is_compacted |= policy.is_some_and(|policy| policy.contains("compact"));
             if known.state != State::Replaced {
                 let Some(why) = self.mismatch_reason(&known, source).await else {
                     return Ok(known);
@@ -359,11 +375,7 @@ impl Run<'_> {
         };
         let batch = Batch::first(&bytes)?;
         let header = batch.ok_or(BackupError::NoWholeBatch)?.header;
-        Ok(match header.next_offset() == tail.next_offset {
-            true if source.is_compacted => header.leader_epoch == tail.leader_epoch,
-            true => header.crc == tail.crc,
-            false => source.is_compacted && header.offset >= tail.next_offset,
-        })
+        Ok(tail.is_confirmed_by(&header, source.is_compacted))
     }
 
     async fn copy_topic(&mut self, mut source: Source) -> Result<(), BackupError> {
@@ -479,8 +491,7 @@ impl Run<'_> {
         let dir = self.backup.partition_dir(topic, index);
         let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
         let mut has_fetched = false;
-        let mut may_miss_tombstones = source.is_compacted
-            && writer.partition.tail.is_some()
+        let mut may_miss_tombstones = writer.partition.tail.is_some()
             && now_ms() - topic.time_ms > source.tombstone_retention_ms;
         loop {
             let position = writer.partition.end_offset;
@@ -509,14 +520,20 @@ impl Run<'_> {
                 }
                 continue;
             };
-            let records = append(&mut writer, &bytes, range.end)?;
+            let markers =
+                lost_markers::find(self.brokers, &partition, &writer.partition, &bytes, &range)
+                    .await?;
+            let records = append(&mut writer, &bytes, range.end, markers)?;
             let offsets = writer.partition.end_offset - position;
             if offsets == 0 {
                 return Err(BackupError::NoWholeBatch);
             }
             progress::advance(offsets as u64);
             has_fetched = true;
-            if records < offsets && std::mem::take(&mut may_miss_tombstones) {
+            // The old formats do not count the records of a compressed message.
+            let has_counts = || Batches::new(&bytes).flatten().all(|one| one.header.magic >= 2);
+            let is_thinned = records < offsets && (source.is_compacted || has_counts());
+            if is_thinned && std::mem::take(&mut may_miss_tombstones) {
                 progress::suspend(|| {
                     eprintln!(
                         "{}-{index}: the previous run is older than delete.retention.ms, so the backup may miss \
@@ -529,8 +546,13 @@ impl Run<'_> {
     }
 }
 
-/// Appends the fetched batches below `end`. Returns the number of their records.
-fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, BackupError> {
+/// Appends the fetched batches below `end`, and the markers between them or in their place. Returns the number of their records.
+fn append(
+    writer: &mut Writer<'_>,
+    bytes: &[u8],
+    end: i64,
+    mut markers: Markers,
+) -> Result<i64, BackupError> {
     let mut records = 0;
     for batch in Batches::new(bytes) {
         let position = writer.partition.end_offset;
@@ -539,6 +561,13 @@ fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, Backup
         batch.check_crc().map_err(|why| damaged(why.into()))?;
         let header = &batch.header;
         if header.next_offset() <= position {
+            continue;
+        }
+        let later = markers.split_off(&header.next_offset());
+        for (offset, marker) in std::mem::replace(&mut markers, later) {
+            writer.append_abort(offset, marker)?;
+        }
+        if header.next_offset() <= writer.partition.end_offset {
             continue;
         }
         if header.offset >= end {

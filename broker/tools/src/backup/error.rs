@@ -76,6 +76,17 @@ pub(super) enum BackupError {
         .dir.display()
     )]
     OtherCluster { dir: PathBuf, known: String, found: String },
+    #[error(
+        "broker {0} has logs of it that are not in the metadata. The cluster is starting, or ZooKeeper no longer has the \
+         topic. Run kafka-doctor.sh, and then the backup again"
+    )]
+    UnlistedLogs(i32),
+    #[error("it is not in the metadata, and a broker that had it cannot confirm its deletion: {0}")]
+    UnconfirmedDeletion(String),
+    #[error(
+        "this user may no longer describe it, so it may still exist. Allow Describe on its name, or leave it out with --topic"
+    )]
+    Hidden,
     #[error("no topic matches {0}")]
     NoMatch(String),
     #[error("no topic matches it")]
@@ -86,6 +97,11 @@ pub(super) enum BackupError {
         "the backup has the topic {0}, and its file system ignores case. Back up this topic to another folder, with --topic"
     )]
     OtherCase(String),
+    #[error(
+        "compaction has removed records of an open transaction of the producer {0}, and has left no offset for its end. If the \
+         next run fails too, keep this backup, and name a new folder"
+    )]
+    NoOffsetForMarker(i64),
     #[error("the batch at offset {offset}: {damage}")]
     BadBatch { offset: i64, damage: Damage },
     #[error(

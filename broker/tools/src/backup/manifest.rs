@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use broker_common::log_files::checkpoint::format_lines;
@@ -14,7 +15,7 @@ use broker_common::names::TopicPartition;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::stat::{Mode, umask};
-use proto::records::Batch;
+use proto::records::{Batch, BatchHeader};
 use proto_runtime::process::folders;
 use serde::{Deserialize, Serialize};
 
@@ -149,6 +150,9 @@ pub(super) struct Partition {
     pub(super) tail: Option<Tail>,
     /// producer ids and epochs of the transactions that are open at the end
     pub(super) open_transactions: BTreeMap<i64, i16>,
+    /// offsets of the batches of these transactions, known once the segments are read
+    #[serde(skip)]
+    pub(super) open_offsets: BTreeMap<i64, Range<i64>>,
 }
 
 impl Partition {
@@ -178,8 +182,11 @@ impl Partition {
         let open = &mut self.open_transactions;
         if header.is_control() {
             open.remove(&header.producer_id);
+            self.open_offsets.remove(&header.producer_id);
         } else if header.is_transactional() {
             open.insert(header.producer_id, header.producer_epoch);
+            let offsets = self.open_offsets.entry(header.producer_id);
+            offsets.or_insert(header.offset..header.offset).end = header.next_offset();
         }
     }
 }
@@ -194,6 +201,22 @@ pub(super) struct Tail {
     pub(super) leader_epoch: i32,
     pub(super) timestamp: i64,
     pub(super) crc: u32,
+}
+
+impl Tail {
+    /// Whether the leader's first batch from this one's last offset on is the same batch, or what compaction leaves of it.
+    /// The batch counts more than `is_compacted`, as `cleanup.policy` can change any number of times between two runs.
+    pub(super) fn is_confirmed_by(&self, found: &BatchHeader, is_compacted: bool) -> bool {
+        if found.next_offset() != self.next_offset {
+            let has_first_offset = found.magic >= 2 || !found.is_compressed();
+            return (is_compacted || has_first_offset) && found.offset >= self.next_offset;
+        }
+        let is_rewritten = found.count <= found.last_offset_delta || found.has_delete_horizon();
+        match is_compacted || is_rewritten {
+            true => found.leader_epoch == self.leader_epoch,
+            false => found.crc == self.crc,
+        }
+    }
 }
 
 /// Names the file in an error.

@@ -53,8 +53,11 @@ impl Jobs {
         })
     }
 
+    /// Drops the handles of the threads that have ended: each keeps its thread's stack.
     fn running(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        running.retain(|job| !job.is_finished());
+        running
     }
 
     fn reads(&self) -> MutexGuard<'_, Vec<(LinkId, Instant)>> {
@@ -167,7 +170,6 @@ impl Jobs {
 
     fn spawn(self: &Arc<Self>, job: Job, sender: Option<SnapshotSender>) -> std::io::Result<()> {
         let mut running = self.running();
-        running.retain(|job| !job.is_finished());
         // A snapshot's thread waits for the others, so that joining it waits for all of them.
         let (before, job, link) = match job {
             Job::Snapshot { snapshots, image } => {

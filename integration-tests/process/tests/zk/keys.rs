@@ -266,6 +266,18 @@ fn autopurge_keeps_the_newest_snapshots_and_their_logs() {
     assert_eq!(count(&nodes), count(&server.four_letter("srvr")));
 }
 
+#[test]
+fn purge_that_has_ended_keeps_no_stack() {
+    let (_case, server) = Case::serving(&["autopurge.purgeInterval=5ms"]);
+    let purges = || server.process.log().matches("Purge task completed").count();
+    let maps = format!("/proc/{}/maps", server.process.pid());
+    let mappings = || std::fs::read_to_string(&maps).unwrap().lines().count();
+    let (first_mappings, first_purges) = (mappings(), purges());
+    wait_until("200 purges", || purges() >= first_purges + 200);
+    // A stack has two mappings.
+    wait_until("the release of the stacks", || mappings() < first_mappings + 200);
+}
+
 /// Exit code and output of a start that must fail.
 fn refused(case: &Case) -> (Option<i32>, String) {
     let mut command = Command::new(binary("zk-server"));

@@ -36,7 +36,7 @@ pub fn version_line() -> String {
 const NAME_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The canonical name of this machine, or its local host name if the lookup fails.
-fn host_name() -> &'static str {
+pub fn host_name() -> &'static str {
     static NAME: OnceLock<String> = OnceLock::new();
     NAME.get_or_init(|| {
         let (sender, receiver) = mpsc::channel();

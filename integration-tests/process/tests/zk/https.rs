@@ -7,7 +7,7 @@ use std::process::Command;
 
 use harness::certificates::Authority;
 use harness::peers::{Java, recorded};
-use harness::proc::{Port, binary, run, wait_until};
+use harness::proc::{Port, Process, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 use proto::zk::OpCode;
 use proto::zk::acl::{Acl, Id, perms};
@@ -124,6 +124,35 @@ fn admin_server_with_tls_answers_as_java() {
     let ours = answers(None);
     assert_eq!(theirs, ours);
     assert_eq!(ours.0, [200, 200, 0, 0, 200, 403, 401]);
+}
+
+#[test]
+fn snapshot_needs_a_certificate_if_the_only_client_port_does() {
+    let (lab, secure) = (Lab::new(), Port::reserve());
+    let mut text = format!(
+        "dataDir={}\nsecureClientPort={}\nsecureClientPortAddress=127.0.0.1\nadmin.serverPort={}\n\
+         admin.serverAddress=127.0.0.1\nadmin.portUnification=true\nadmin.needClientAuth=true\n",
+        lab.dir.path().join("data").display(),
+        secure.number(),
+        lab.port.number()
+    );
+    for prefix in ["ssl", "ssl.quorum"] {
+        for (store, file) in [("keyStore", "server.pem"), ("trustStore", "ca.pem")] {
+            text += &format!("{prefix}.{store}.location={}\n", lab.ca.path(file).display());
+        }
+    }
+    let file = lab.dir.path().join("zoo.cfg");
+    std::fs::write(&file, text).unwrap();
+    let mut command = Command::new(binary("zk-server"));
+    command.arg(file);
+    let _server = Process::spawn("zk-server", command, &lab.dir.path().join("log"));
+    let path = "/commands/snapshot?streaming=false";
+    wait_until("a server that asks for a user", || lab.status("http", path, &[]) == 401);
+    assert_eq!(lab.status("http", path, &["-H", "Authorization: digest any:word"]), 403);
+    assert_eq!(
+        lab.status("https", path, &["--cert", "admin.pem", "-H", "Authorization: x509"]),
+        200
+    );
 }
 
 #[test]

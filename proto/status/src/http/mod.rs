@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "starts a task for each connection")]
 
 use std::future::Future;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio::net::TcpListener;
 
 mod body;
 mod connection_slots;
+pub mod host;
 mod socket;
 
 pub use body::{Content, RequestBody};
@@ -64,18 +65,9 @@ pub struct Request {
 impl Request {
     /// Whether `Host` is `localhost` or a loopback address. No other site can have such a name.
     pub fn is_for_localhost(&self) -> bool {
-        self.host.as_deref().is_some_and(is_localhost)
+        let name = self.host.as_deref().and_then(host::host_without_port);
+        name.is_some_and(|name| host::is_localhost(&name))
     }
-}
-
-fn is_localhost(host: &str) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    };
-    let address = name.trim_start_matches('[').trim_end_matches(']');
-    name.eq_ignore_ascii_case("localhost")
-        || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 #[derive(Debug)]

@@ -15,6 +15,7 @@ use super::query::{Query, Subject, Viewer};
 use super::{html, json};
 use crate::findings::Rule;
 use crate::history::{Answer, Question};
+use crate::http::host::host_without_port;
 use crate::http::{Request, Response};
 
 const PATHS: [&str; 7] =
@@ -264,16 +265,6 @@ impl Site {
             noticed.first_ms.insert(key, first_ms);
         }
     }
-}
-
-/// Returns the name or the address in the header `Host`, unless it has characters that neither can have.
-fn host_without_port(host: &str) -> Option<String> {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    };
-    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._[]:".contains(&byte);
-    (!name.is_empty() && name.bytes().all(is_legal)).then(|| name.to_ascii_lowercase())
 }
 
 /// Adds the headers that keep other sites and caches away from the content.

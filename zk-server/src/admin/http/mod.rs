@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use hyper::Method;
 use proto::escape;
-use proto_security::tls::Acceptor;
+use proto_security::tls::{Acceptor, Summary};
 use proto_status::http::{Https, Limits, Request, Response};
 use serde_json::{Map, Value, json};
 use tokio::net::TcpListener;
@@ -63,6 +63,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
         crowded_from: net.descriptors.crowded_threshold(),
     };
     let is_unified = admin.tls.as_ref().is_some_and(|tls| tls.is_unified);
+    let tls = port.acceptor.as_ref().map(|acceptor| acceptor.live().clone());
     let https = port.acceptor.map(|acceptor| Https {
         acceptor,
         plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
@@ -72,13 +73,14 @@ pub async fn serve(port: Port, net: Arc<Net>) {
     let serving =
         proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
             let (net, page) = (net.clone(), page.clone());
+            let certificates = tls.as_ref().map(|tls| tls.certificates()).unwrap_or_default();
             async move {
                 // The list of commands keeps its path, also where `admin.commandURL` is `/`.
                 let base = net.config.admin.command_url.trim_end_matches('/');
                 let is_list = request.path.trim_end_matches('/') == base;
                 match page.route(&request).filter(|_| !is_list) {
                     Some(route) => page.answer(route, &net).await,
-                    None => answer(request, &net).await,
+                    None => answer(request, &net, &certificates).await,
                 }
             }
         });
@@ -89,7 +91,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
 const WITHOUT_SERVER: [&str; 6] =
     ["environment", "get_trace_mask", "monitor", "set_trace_mask", "system_properties", "zabstate"];
 
-async fn answer(mut request: Request, net: &Net) -> Response {
+async fn answer(mut request: Request, net: &Net, certificates: &[Summary]) -> Response {
     let base = net.config.admin.command_url.trim_end_matches('/');
     let Some(rest) = request.path.strip_prefix(base) else {
         return Response::not_found();
@@ -121,7 +123,7 @@ async fn answer(mut request: Request, net: &Net) -> Response {
         return error_response(status, command.name, error);
     }
     if !matches!(command.run, Run::Get(_)) {
-        if let Err(access::Refused { status, why }) = access::check(&request, net) {
+        if let Err(access::Refused { status, why }) = access::check(&request, net, certificates) {
             tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
             return error_response(status, command.name, why);
         }

@@ -7,6 +7,7 @@
     reason = "a test: drives real processes"
 )]
 
+mod guards;
 mod members;
 
 use std::net::SocketAddr;

@@ -45,7 +45,10 @@ fn serves_snapshots_to_all(file: &ConfigFile) -> bool {
     let is_private = file.value("admin.serverAddress").is_some_and(is_local)
         || file.has_value("admin.forceHttps", "true")
             && file.has_value("admin.needClientAuth", "true");
-    !(is_disabled || is_private)
+    let needs_login = file.has_value("sessionRequireClientSASLAuth", "true")
+        || file.has_value("enforce.auth.enabled", "true")
+            && file.value("enforce.auth.schemes").is_some_and(|schemes| !schemes.contains("ip"));
+    !(is_disabled || is_private || needs_login)
 }
 
 /// The commands `snapshot` and `restore` accept any user that has all rights on the root.

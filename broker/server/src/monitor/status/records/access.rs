@@ -1,8 +1,7 @@
 //! The viewers that may read records. The page has no login, and reads with the broker's own rights.
 
-use std::net::IpAddr;
-
 use broker_common::config::KafkaConfig;
+use proto_status::http::host::is_own_name;
 use proto_status::page::{Audience, Viewer};
 
 const KEY: &str = "metrics.http.records";
@@ -50,30 +49,6 @@ pub(super) fn check(
                         .to_owned(),
                 ),
             }
-        }
-    }
-}
-
-/// Whether no other site can have this name. A site that points its own name at this machine could read the page in the
-/// browser of its visitor.
-fn is_own_name(host: &str, own: &[String]) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || !host.trim_end_matches(".local").contains('.')
-        || own.iter().any(|name| name.eq_ignore_ascii_case(host))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_of_other_sites_are_not_own() {
-        let own = ["Kafka.example.org".to_owned()];
-        for host in ["192.0.2.1", "[::1]", "pi-node13", "pi-node13.local", "kafka.example.org"] {
-            assert!(is_own_name(host, &own), "{host}");
-        }
-        for host in ["example.org", "192.0.2.1.example.org", "kafka.example.org.example.net"] {
-            assert!(!is_own_name(host, &own), "{host}");
         }
     }
 }

@@ -10,7 +10,7 @@ use proto_client::four_letter::{self, Limits};
 use proto_runtime::metrics::Counter;
 use proto_security::tls::{
     Accepted, Acceptor, Connector, HostError, HostRule, Password, Refusal, Remote, Settings,
-    Source, StoreSettings, Summary, TlsError, Usage, finish, is_tls,
+    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name, finish, is_tls,
 };
 use tokio::net::TcpStream;
 
@@ -124,9 +124,10 @@ impl Secure {
         let line = |name: &&str| {
             format!(
                 "{}: the certificate {} is not for {name}: clients that call this server so refuse it, unless they set \
-                 zookeeper.ssl.hostnameVerification=false; make one with {name} in its subjectAltName",
+                 zookeeper.ssl.hostnameVerification=false; make one with {} in its subjectAltName",
                 config.tls.config_line(),
-                subjects.join(" or ")
+                subjects.join(" or "),
+                describe_needed_name(name)
             )
         };
         names.iter().map(line).collect()

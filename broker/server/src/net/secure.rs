@@ -10,7 +10,8 @@ use broker_common::security::{Principal, PrincipalRules};
 use broker_storage::metrics::ListenerMeters;
 use proto_runtime::net::names::canonical_host_name;
 use proto_security::tls::{
-    Accepted, Acceptor, ClientAuth, Refusal, Summary, Usage, expiry_warnings, finish, format_date,
+    Accepted, Acceptor, ClientAuth, Refusal, Summary, Usage, describe_needed_name, expiry_warnings,
+    finish, format_date,
 };
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
@@ -102,9 +103,10 @@ impl Secure {
         let line = |host: String| {
             format!(
                 "listener {}: clients connect to {host} (advertised.listeners), and the certificate {} is not for that \
-                 name, so they refuse it: make one with {host} in its subjectAltName",
+                 name, so they refuse it: make one with {} in its subjectAltName",
                 self.listener,
-                subjects.join(" or ")
+                subjects.join(" or "),
+                describe_needed_name(&host)
             )
         };
         hosts.filter(is_missing).map(line).collect()

@@ -45,11 +45,10 @@ impl Summary {
             let common_name = name::common_name(fields.subject);
             hosts.extend(common_name.filter(|name| name.parse::<IpAddr>().is_err()));
         }
-        let addresses = addresses.iter().map(IpAddr::to_string);
         Some(Self {
             subject: name::format_name(fields.subject),
             issuer: name::format_name(fields.issuer),
-            names: hosts.into_iter().chain(addresses).collect(),
+            names: list_hosts(&hosts, &addresses),
             not_after: fields.x509.validity().not_after.timestamp(),
         })
     }
@@ -71,6 +70,23 @@ impl Summary {
 /// The subject of a certificate, as Java prints it.
 pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
     Fields::read(certificate).map(|fields| name::format_name(fields.subject))
+}
+
+/// Lists names and addresses so that no name looks like an address, or like another name.
+pub(super) fn list_hosts(names: &[String], addresses: &[IpAddr]) -> Vec<String> {
+    let names = names.iter().map(|name| match name.parse::<IpAddr>() {
+        Ok(_) => format!("DNS:{name}"),
+        Err(_) => name.escape_default().to_string(),
+    });
+    names.chain(addresses.iter().map(IpAddr::to_string)).collect()
+}
+
+/// The entry of `subjectAltName` that a host needs, for a message. An address counts only with its type.
+pub fn describe_needed_name(host: &str) -> String {
+    match host.parse::<IpAddr>() {
+        Ok(_) => format!("IP:{host}"),
+        Err(_) => host.to_owned(),
+    }
 }
 
 /// The names and addresses of a certificate, for a message.
@@ -137,10 +153,10 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// `*` stands for a part of a name without a dot.
+/// `*` stands for a part of a name without a dot. Only ASCII has a case: Unicode makes a `k` of the sign for kelvin.
 fn matches(host: &str, pattern: &str) -> bool {
-    let host = host.trim_end_matches('.').to_lowercase();
-    let pattern = pattern.to_lowercase();
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    let pattern = pattern.to_ascii_lowercase();
     let Some((before, behind)) = pattern.split_once('*') else {
         return host == pattern;
     };

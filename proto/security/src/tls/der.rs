@@ -2,6 +2,7 @@
 //! Nothing is copied but strings that come in pieces.
 
 use std::borrow::Cow;
+use std::fmt::Write;
 
 pub(super) const INTEGER: u8 = 0x02;
 pub(super) const BIT_STRING: u8 = 0x03;
@@ -134,23 +135,39 @@ pub(super) fn encode_value(tag: u8, content: &[u8]) -> Vec<u8> {
     out
 }
 
-/// `1.2.840.113549.1.9.1`
+/// `1.2.840.113549.1.9.1`. Different bytes never have the same text: a malformed identifier is written in hexadecimal, and
+/// so is one with a number of more than 128 bits.
 pub(super) fn format_oid(oid: &[u8]) -> String {
-    let mut numbers: Vec<u64> = Vec::new();
-    let mut number = 0u64;
-    for byte in oid {
-        number = number << 7 | u64::from(byte & 0x7f);
-        if byte & 0x80 == 0 {
-            numbers.push(number);
-            number = 0;
-        }
+    let numbers: Option<Vec<u128>> =
+        oid.split_inclusive(|byte| byte & 0x80 == 0).map(read_oid_number).collect();
+    let Some([first, rest @ ..]) = numbers.as_deref() else {
+        return format_hex(oid);
+    };
+    let arc = (first / 40).min(2);
+    let mut text = format!("{arc}.{}", first - 40 * arc);
+    for number in rest {
+        let _ = write!(text, ".{number}");
     }
-    if let Some(first) = numbers.first().copied() {
-        let arc = (first / 40).min(2);
-        numbers.splice(..1, [arc, first - 40 * arc]);
+    text
+}
+
+/// Returns `None` for a number that is padded, unfinished or too large.
+fn read_oid_number(digits: &[u8]) -> Option<u128> {
+    if *digits.first()? == 0x80 || digits.last()? & 0x80 != 0 {
+        return None;
     }
-    let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
-    numbers.join(".")
+    let append =
+        |number: u128, digit: &u8| Some(number.checked_mul(128)? | u128::from(digit & 0x7f));
+    digits.iter().try_fold(0, append)
+}
+
+/// `#0c0161`
+pub(super) fn format_hex(bytes: &[u8]) -> String {
+    let mut text = "#".to_owned();
+    for byte in bytes {
+        let _ = write!(text, "{byte:02x}");
+    }
+    text
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::certificate::{Fields, describe_hosts};
+use super::certificate::{Fields, describe_hosts, describe_needed_name, list_hosts};
 use super::name;
 
 /// Time for all lookups of one check.
@@ -51,7 +51,7 @@ pub enum HostError {
         "its certificate {subject} is not for {peer}, but for {}: if the machine is yours, make a certificate with {} \
          in its subjectAltName",
         describe_hosts(.hosts),
-        .peer.name()
+        .peer.needed_name()
     )]
     OtherHost { subject: String, hosts: Vec<String>, peer: Compared },
 }
@@ -70,11 +70,11 @@ pub enum Compared {
 }
 
 impl Compared {
-    fn name(&self) -> String {
+    fn needed_name(&self) -> String {
         match self {
             Self::Dialled(host, _) => host.clone(),
             Self::LookedUp(address) | Self::Unanswered(address) | Self::AddressOnly(address) => {
-                address.to_string()
+                describe_needed_name(&address.to_string())
             }
         }
     }
@@ -132,10 +132,9 @@ impl HostRule {
             (Ok(false), None) if self.allows_lookups => Compared::LookedUp(address),
             (Ok(false), None) => Compared::AddressOnly(address),
         };
-        let addresses = hosts.addresses.iter().map(IpAddr::to_string);
         Err(HostError::OtherHost {
             subject: hosts.subject.clone(),
-            hosts: hosts.names.iter().cloned().chain(addresses).collect(),
+            hosts: list_hosts(&hosts.names, &hosts.addresses),
             peer,
         })
     }
@@ -157,7 +156,8 @@ impl Hosts {
         let (mut names, mut addresses) = fields.names();
         if names.is_empty() && addresses.is_empty() {
             let common_name = name::common_name(fields.subject);
-            match common_name.as_deref().and_then(parse_address) {
+            // Name constraints take a text in brackets for no address, so it must not count as one here.
+            match common_name.as_deref().and_then(|name| name.parse().ok()) {
                 Some(address) => addresses.push(address),
                 None => names.extend(common_name),
             }

@@ -58,7 +58,7 @@ mod verify;
 mod wire;
 
 pub use accept::{Accepted, Acceptor, HandshakeError, Refusal, finish, is_tls};
-pub use certificate::{Summary, subject};
+pub use certificate::{Summary, describe_needed_name, subject};
 pub use connect::{Connector, Stream};
 pub use duplex::{Duplex, read_buf, write_all};
 pub use error::{FileError, NotCrl, ReadError, Setting, StoreError, TlsError};

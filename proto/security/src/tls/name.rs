@@ -1,21 +1,22 @@
 //! Distinguished names as Java prints and reads them (`X500Principal.getName`, RFC 2253). Access control lists
 //! compare this text.
 
-use std::fmt::Write;
+use super::der::{Der, OID, SEQUENCE, SET, Value, format_hex, format_oid};
 
-use super::der::{Der, OID, SEQUENCE, SET, format_oid};
+const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 
 /// Attributes that Java names in RFC 2253 text. All others are numbers, with their value in hexadecimal.
-const KEYWORDS: [(&str, &str); 9] = [
-    ("2.5.4.3", "CN"),
-    ("2.5.4.6", "C"),
-    ("2.5.4.7", "L"),
-    ("2.5.4.8", "ST"),
-    ("2.5.4.10", "O"),
-    ("2.5.4.11", "OU"),
-    ("2.5.4.9", "STREET"),
-    ("0.9.2342.19200300.100.1.25", "DC"),
-    ("0.9.2342.19200300.100.1.1", "UID"),
+const KEYWORDS: [(&[u8], &str); 9] = [
+    (COMMON_NAME, "CN"),
+    (&[0x55, 4, 6], "C"),
+    (&[0x55, 4, 7], "L"),
+    (&[0x55, 4, 8], "ST"),
+    (&[0x55, 4, 10], "O"),
+    (&[0x55, 4, 11], "OU"),
+    (&[0x55, 4, 9], "STREET"),
+    // 0.9.2342.19200300.100.1.25 and .1
+    (&[9, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 100, 1, 25], "DC"),
+    (&[9, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 100, 1, 1], "UID"),
 ];
 
 /// Further words that Java reads.
@@ -40,64 +41,75 @@ const UTF8_STRING: u8 = 12;
 const LATIN_STRINGS: [u8; 4] = [19, 20, 22, 27];
 const BMP_STRING: u8 = 30;
 
-/// The text of a name's DER: `CN=a,O=b,C=DE`, its last part first.
-pub fn format_name(name: &[u8]) -> String {
-    let mut parts = Vec::new();
-    let relative = Der(name).read_sequence().into_iter().flatten();
-    for part in relative.filter(|value| value.tag == SET) {
-        let attributes = Der(part.content).filter(|value| value.tag == SEQUENCE);
-        let attributes: Vec<String> =
-            attributes.filter_map(|a| format_attribute(a.content)).collect();
-        parts.push(attributes.join("+"));
+/// One type with its value.
+pub(super) struct Attribute<'a> {
+    pub(super) oid: &'a [u8],
+    pub(super) value: Value<'a>,
+}
+
+impl Attribute<'_> {
+    /// Java's word for the type.
+    pub(super) fn keyword(&self) -> Option<&'static str> {
+        KEYWORDS.iter().find(|(oid, _)| *oid == self.oid).map(|(_, word)| *word)
     }
-    parts.reverse();
-    parts.join(",")
+
+    fn format(&self) -> String {
+        let Value { tag, content, whole } = self.value;
+        match (self.keyword(), decode_string(tag, content)) {
+            (Some(word), Some(text)) => format!("{word}={}", escape_value(&text)),
+            (Some(word), None) => format!("{word}={}", format_hex(whole)),
+            (None, _) => format!("{}={}", format_oid(self.oid), format_hex(whole)),
+        }
+    }
+}
+
+/// Returns the parts of a name's DER, or `None` unless each byte belongs to one. A name of which a part is skipped would be
+/// the name of another client.
+pub(super) fn read_parts(name: &[u8]) -> Option<Vec<Vec<Attribute<'_>>>> {
+    let name = Der(name).next().filter(|value| value.whole.len() == name.len())?;
+    read_members(name, SEQUENCE)?.into_iter().map(read_part).collect()
+}
+
+fn read_part(part: Value<'_>) -> Option<Vec<Attribute<'_>>> {
+    let members = read_members(part, SET).filter(|members| !members.is_empty())?;
+    let attributes = members.into_iter().map(|member| match read_members(member, SEQUENCE)?[..] {
+        [Value { tag: OID, content: oid, .. }, value] => Some(Attribute { oid, value }),
+        _ => None,
+    });
+    attributes.collect()
+}
+
+/// Returns the values inside a value with this tag, if they fill it and each states its length.
+fn read_members(outer: Value<'_>, tag: u8) -> Option<Vec<Value<'_>>> {
+    let mut inside = Der(outer.content);
+    let members: Vec<_> = inside.by_ref().collect();
+    let have_lengths = members.iter().all(|member| member.whole.get(1) != Some(&0x80));
+    (outer.tag == tag && inside.0.is_empty() && have_lengths).then_some(members)
+}
+
+/// The text of a name's DER: `CN=a,O=b,C=DE`, its last part first. A malformed name is written in hexadecimal.
+pub fn format_name(name: &[u8]) -> String {
+    let Some(parts) = read_parts(name) else {
+        return format_hex(name);
+    };
+    let parts = parts.iter().rev();
+    let texts = parts.map(|part| Vec::from_iter(part.iter().map(Attribute::format)).join("+"));
+    Vec::from_iter(texts).join(",")
 }
 
 /// The last common name, which names a host where there are no other names.
 pub(super) fn common_name(name: &[u8]) -> Option<String> {
-    let parts = Der(name).read_sequence()?;
-    let attributes = parts.flat_map(|part| Der(part.content));
-    let values = attributes.filter_map(|attribute| {
-        let mut fields = Der(attribute.content);
-        let is_cn = fields.expect_tag(OID)? == [0x55, 4, 3];
-        let value = fields.next()?;
-        is_cn.then(|| decode_string(value.tag, value.content)).flatten()
-    });
-    values.last()
+    let last = read_parts(name)?.into_iter().flatten().rfind(|one| one.oid == COMMON_NAME)?;
+    decode_string(last.value.tag, last.value.content)
 }
 
-/// Whether Java has a word for the attribute with this identifier.
-pub(super) fn has_keyword(oid: &[u8]) -> bool {
-    match oid {
-        // the common ones without the cost of a text: each handshake asks
-        [0x55, 4, last] => matches!(last, 3 | 6..=11),
-        _ => KEYWORDS.iter().any(|(known, _)| *known == format_oid(oid)),
-    }
-}
-
-fn format_attribute(content: &[u8]) -> Option<String> {
-    let mut fields = Der(content);
-    let kind = format_oid(fields.expect_tag(OID)?);
-    let value = fields.next()?;
-    let word = KEYWORDS.iter().find(|(oid, _)| *oid == kind);
-    let (Some((_, word)), Some(text)) = (word, decode_string(value.tag, value.content)) else {
-        let mut out = format!("{}=#", word.map_or(kind.as_str(), |(_, word)| word));
-        for byte in value.whole {
-            let _ = write!(out, "{byte:02x}");
-        }
-        return Some(out);
-    };
-    Some(format!("{word}={}", escape_value(&text)))
-}
-
+/// Returns `None` for a malformed string: a replacement character would give different bytes the same text.
 fn decode_string(tag: u8, content: &[u8]) -> Option<String> {
     match tag {
-        UTF8_STRING => Some(String::from_utf8_lossy(content).into_owned()),
+        UTF8_STRING => String::from_utf8(content.to_vec()).ok(),
         BMP_STRING => {
-            let units = content.chunks_exact(2);
-            let units: Vec<u16> = units.map(|u| u16::from_be_bytes([u[0], u[1]])).collect();
-            Some(String::from_utf16_lossy(&units))
+            let units = content.chunks(2).map(|unit| unit.try_into().ok().map(u16::from_be_bytes));
+            String::from_utf16(&units.collect::<Option<Vec<u16>>>()?).ok()
         }
         tag if LATIN_STRINGS.contains(&tag) => {
             Some(content.iter().copied().map(char::from).collect())
@@ -168,7 +180,7 @@ fn is_attribute(part: &str) -> bool {
 
 /// `1.2.840`: two numbers or more, of which the first two have limits.
 fn is_object_id(text: &str) -> bool {
-    let numbers: Option<Vec<u64>> = text.split('.').map(|number| number.parse().ok()).collect();
+    let numbers: Option<Vec<u128>> = text.split('.').map(|number| number.parse().ok()).collect();
     numbers.is_some_and(|numbers| match numbers[..] {
         [0 | 1, second, ..] => second < 40,
         [2, _, ..] => true,

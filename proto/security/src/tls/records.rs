@@ -13,12 +13,13 @@ use std::sync::Arc;
 const RECORD_OVERHEAD: usize = 64;
 /// The longest content of a record.
 const RECORD: usize = 16 << 10;
-/// The longest record, with its head.
-const MAX_PENDING: usize = RECORD + 2048 + 5;
 
 /// A connection as either side has it.
 trait Connection {
     type Data;
+
+    /// Received bytes that may wait for the end of a message. Messages that share a record wait together.
+    const MAX_PENDING_BYTES: usize;
 
     fn process<'c, 'i>(
         &'c mut self,
@@ -31,6 +32,9 @@ trait Connection {
 
 impl Connection for UnbufferedServerConnection {
     type Data = ServerConnectionData;
+
+    /// A client's chain of up to 32 KB, as in Java, with its signature and the heads of the records.
+    const MAX_PENDING_BYTES: usize = 36 << 10;
 
     fn process<'c, 'i>(
         &'c mut self,
@@ -46,6 +50,9 @@ impl Connection for UnbufferedServerConnection {
 
 impl Connection for UnbufferedClientConnection {
     type Data = ClientConnectionData;
+
+    /// A server's chain and the names of its authorities, each of up to 64 KB as in rustls.
+    const MAX_PENDING_BYTES: usize = 132 << 10;
 
     fn process<'c, 'i>(
         &'c mut self,
@@ -76,7 +83,7 @@ enum Content<'a> {
 
 pub struct Records {
     side: Side,
-    /// received bytes that are no whole record yet
+    /// received bytes that are no whole record or handshake message yet
     pending: Vec<u8>,
     /// rustls gets no further bytes after an error: it would fail on the same ones again
     has_failed: bool,
@@ -251,8 +258,8 @@ fn write(
 }
 
 /// Number of used bytes, and the result.
-fn process(
-    connection: &mut impl Connection,
+fn process<C: Connection>(
+    connection: &mut C,
     bytes: &mut [u8],
     plain: &mut Vec<u8>,
     out: &mut Vec<u8>,
@@ -294,7 +301,9 @@ fn process(
         if let Some(progress) = progress {
             let progress = match failure {
                 Some(error) => Err(error),
-                None if bytes.len() - taken > MAX_PENDING && progress != Ok(Progress::Closed) => {
+                None if bytes.len() - taken > C::MAX_PENDING_BYTES
+                    && progress != Ok(Progress::Closed) =>
+                {
                     Err(Error::General("too many bytes without a whole message".to_owned()))
                 }
                 None => progress,

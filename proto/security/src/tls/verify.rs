@@ -1,6 +1,6 @@
 //! The checks of a peer that rustls asks for: its chain, by the rules of `pkix`, and its signature of the handshake.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -11,7 +11,7 @@ use rustls::{
     SignatureScheme,
 };
 
-use super::certificate::{Fields, Summary, describe_hosts};
+use super::certificate::{Fields, Summary, describe_hosts, describe_needed_name};
 use super::error::FileError;
 use super::pkix::signature::{Algorithm, Curve, Hash, PublicKey};
 use super::pkix::{Cause, Fetched, Points, Rejection, Trust, Usage, WeakAlgorithms};
@@ -26,9 +26,10 @@ pub enum Untrusted {
     #[error("its handshake was not signed with the key of its certificate {subject}")]
     Signature { subject: String },
     #[error(
-        "its certificate {subject} is not for {host}, but for {}: use one of these, or make a certificate with {host} \
+        "its certificate {subject} is not for {host}, but for {}: use one of these, or make a certificate with {} \
          in its subjectAltName",
-        describe_hosts(.names)
+        describe_hosts(.names),
+        describe_needed_name(.host)
     )]
     OtherHost { subject: String, host: String, names: Vec<String> },
 }
@@ -54,6 +55,21 @@ impl From<Untrusted> for Error {
 /// Lists that one chain may need: its links may each name several distribution points.
 const MAX_FETCHES: usize = 16;
 
+/// Bytes of the names in a request for a certificate. Java reads handshake messages of up to 32 KB.
+const MAX_AUTHORITIES_BYTES: usize = (32 << 10) - 256;
+
+/// Returns the names that a server sends when it asks for a certificate, or none if they do not fit. A client may then
+/// show any certificate, while a part of the list would exclude the clients of the other authorities.
+fn list_authorities(trusted: &[CertificateDer<'_>]) -> Vec<DistinguishedName> {
+    let mut seen = HashSet::new();
+    let subjects = trusted.iter().filter_map(|der| Some(Fields::read(der)?.subject));
+    let subjects: Vec<&[u8]> = subjects.filter(|subject| seen.insert(*subject)).collect();
+    if subjects.iter().map(|subject| 2 + subject.len()).sum::<usize>() > MAX_AUTHORITIES_BYTES {
+        return Vec::new();
+    }
+    subjects.into_iter().map(|subject| subject.to_vec().into()).collect()
+}
+
 /// Judges peers by a trust store and the lists of revoked certificates.
 #[derive(Debug)]
 pub(super) struct PeerCheck {
@@ -71,9 +87,8 @@ impl PeerCheck {
         weak: WeakAlgorithms,
         revocation: &Revocation,
     ) -> Result<Self, FileError> {
-        let subject = |der| Some(DistinguishedName::from(Fields::read(der)?.subject.to_vec()));
         Ok(Self {
-            subjects: trusted.iter().filter_map(|der| subject(der)).collect(),
+            subjects: list_authorities(&trusted),
             trust: Trust::new(place, trusted, weak).with_crls(revocation.read_file()?),
             fetcher: revocation.uses_distribution_points.then(Fetcher::default),
         })

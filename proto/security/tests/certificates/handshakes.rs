@@ -35,7 +35,7 @@ pub(crate) fn acceptor(settings: Settings) -> Acceptor {
     Acceptor::new("server", settings, Duration::from_secs(20), None).unwrap()
 }
 
-async fn accept(listener: &TcpListener, server: &Acceptor) -> Result<String, String> {
+pub(crate) async fn accept(listener: &TcpListener, server: &Acceptor) -> Result<String, String> {
     let (stream, _) = listener.accept().await.unwrap();
     match server.accept(&stream).await {
         Ok(accepted) => Ok(accepted.subject.unwrap()),
@@ -46,10 +46,19 @@ async fn accept(listener: &TcpListener, server: &Acceptor) -> Result<String, Str
 
 /// The client's subject as the server sees it, or the reason of the side that refuses.
 pub(crate) async fn shake_hands(server: &Acceptor, client: Settings) -> Result<String, String> {
+    shake_hands_with("localhost", server, client).await
+}
+
+/// Like [`shake_hands`], for a client that calls the server `host`.
+pub(crate) async fn shake_hands_with(
+    host: &str,
+    server: &Acceptor,
+    client: Settings,
+) -> Result<String, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
     let client = Connector::new("client", client).map_err(|error| error.to_string())?;
-    let connect = client.connect("localhost", stream.unwrap());
+    let connect = client.connect(host, stream.unwrap());
     match tokio::join!(accept(&listener, server), connect) {
         (_, Err(error)) if error.to_string().contains("not trusted") => Err(error.to_string()),
         (Ok(_), Err(error)) => Err(error.to_string()),

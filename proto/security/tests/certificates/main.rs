@@ -8,6 +8,8 @@
 mod cases;
 mod encode;
 mod handshakes;
+mod limits;
+mod names;
 mod pool;
 mod refusals;
 mod revocation;

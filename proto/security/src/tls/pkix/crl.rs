@@ -70,24 +70,24 @@ impl Crl {
         while rest.first() == Some(&SEQUENCE) {
             let list;
             (rest, list) = CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
-            lists.push(Self::new(place, &list));
+            lists.push(Self::new(place, &list)?);
         }
         for der in CertificateRevocationListDer::pem_slice_iter(rest) {
             let der = der.map_err(|_| NotCrl)?;
             let (_, list) = CertificateRevocationList::from_der(&der).map_err(|_| NotCrl)?;
-            lists.push(Self::new(place, &list));
+            lists.push(Self::new(place, &list)?);
         }
         (!lists.is_empty()).then_some(lists).ok_or(NotCrl)
     }
 
-    fn new(place: &str, list: &CertificateRevocationList<'_>) -> Self {
+    fn new(place: &str, list: &CertificateRevocationList<'_>) -> Result<Self, NotCrl> {
         let revoked = list.iter_revoked_certificates().map(|entry| {
             let since = entry.revocation_date.timestamp();
             (entry.serial().to_bytes_be(), since)
         });
-        Self {
+        Ok(Self {
             place: place.to_owned(),
-            issuer: Name::new(list.issuer()),
+            issuer: Name::read(list.issuer()).ok_or(NotCrl)?,
             issuer_text: format_name(list.issuer().as_raw()),
             this_update: list.last_update().timestamp(),
             next_update: list.next_update().map(|time| time.timestamp()),
@@ -97,7 +97,7 @@ impl Crl {
             signed: list.tbs_cert_list.as_ref().to_vec(),
             signature: list.signature_value.data.to_vec(),
             signer: OnceLock::new(),
-        }
+        })
     }
 
     /// A sentence from the last tenth of the list's lifetime on.
@@ -206,7 +206,7 @@ fn read_points(name: &DistributionPointName<'_>) -> Vec<Point> {
     };
     let points = names.iter().filter_map(|name| match name {
         GeneralName::URI(url) => Some(Point::Url((*url).to_owned())),
-        GeneralName::DirectoryName(name) => Some(Point::Directory(Name::new(name))),
+        GeneralName::DirectoryName(name) => Name::read(name).map(Point::Directory),
         _ => None,
     });
     points.collect()

@@ -1,5 +1,7 @@
 //! One certificate of a chain, and the rules that concern it alone.
 
+use std::cell::OnceCell;
+
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
 use super::names::Name;
@@ -41,6 +43,9 @@ pub(super) struct Link<'a> {
     pub(super) x509: X509Certificate<'a>,
     pub(super) subject: Name,
     pub(super) issuer: Name,
+    /// Each path that fails asks for these two, and a stranger's long names cost time to format.
+    subject_text: OnceCell<String>,
+    issuer_text: OnceCell<String>,
 }
 
 impl<'a> Link<'a> {
@@ -48,18 +53,20 @@ impl<'a> Link<'a> {
         let (_, x509) = X509Certificate::from_der(der).ok()?;
         Some(Self {
             der,
-            subject: Name::new(x509.subject()),
-            issuer: Name::new(x509.issuer()),
+            subject: Name::read(x509.subject())?,
+            issuer: Name::read(x509.issuer())?,
+            subject_text: OnceCell::new(),
+            issuer_text: OnceCell::new(),
             x509,
         })
     }
 
     pub(super) fn subject_text(&self) -> String {
-        shorten(format_name(self.x509.subject().as_raw()))
+        self.subject_text.get_or_init(|| shorten(format_name(self.x509.subject().as_raw()))).clone()
     }
 
     pub(super) fn issuer_text(&self) -> String {
-        shorten(format_name(self.x509.issuer().as_raw()))
+        self.issuer_text.get_or_init(|| shorten(format_name(self.x509.issuer().as_raw()))).clone()
     }
 
     pub(super) fn is_self_issued(&self) -> bool {

@@ -8,8 +8,10 @@
 //! | `names`, `policy` | name constraints, certificate policies |
 //! | `signature` | keys and algorithms |
 //! | `crl` | revocation |
+//! | `budget` | the limit of the work for one chain |
 //! | `rejection` | causes of a refusal |
 
+mod budget;
 mod crl;
 mod link;
 mod names;
@@ -23,6 +25,7 @@ use std::fmt;
 
 use rustls::pki_types::CertificateDer;
 
+use budget::Budget;
 pub use crl::Crl;
 use crl::Lists;
 pub(super) use crl::{Fetched, Points};
@@ -37,9 +40,8 @@ pub(super) use rejection::{FetchError, Obstacle};
 const MAX_LINKS: usize = 10;
 /// Authorities between the first certificate and the anchor in a chain that is out of order, as in Java.
 const MAX_SEARCHED_AUTHORITIES: usize = 5;
-/// Certificates that one search tries as the next link, and paths that it checks.
+/// Certificates that one search tries as the next link.
 const MAX_SEARCH_STEPS: usize = 100;
-const MAX_SEARCHED_PATHS: usize = 16;
 
 /// The side of a connection that shows a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,7 +148,7 @@ impl Trust {
             anchors: &anchors,
             now,
             steps_left: MAX_SEARCH_STEPS,
-            paths_left: MAX_SEARCHED_PATHS,
+            budget: Budget::new(anchors.len()),
             rejection: None,
         };
         let path = search.run()?;
@@ -190,9 +192,10 @@ pub fn check_own_chain(
     let anchor = has_root.then(|| links.pop()).flatten();
     let place = "its chain";
     let path = Path { links, anchor, place };
-    path.check_signatures()?;
+    let mut budget = Budget::new(0);
+    path.check_signatures(&mut budget)?;
     leaf.check_usage(usage).map_err(of_leaf)?;
-    path.check_rules(weak, now)
+    path.check_rules(weak, now, &mut budget)
 }
 
 fn reject(leaf: &Link<'_>, cause: Cause) -> Rejection {
@@ -226,7 +229,7 @@ struct Search<'a> {
     anchors: &'a [Link<'a>],
     now: i64,
     steps_left: usize,
-    paths_left: usize,
+    budget: Budget,
     /// the most telling fault of the paths that were tried
     rejection: Option<Rejection>,
 }
@@ -281,7 +284,7 @@ impl<'a> Search<'a> {
                 return found;
             }
         }
-        // Any other fault outranks this one, and a stranger's long names cost time to format.
+        // Any other fault outranks this one.
         if self.rejection.is_none() {
             self.note(self.unknown_issuer(links));
         }
@@ -292,19 +295,16 @@ impl<'a> Search<'a> {
         let last = *links.last()?;
         let anchors = self.anchors.iter();
         let mut anchors: Vec<_> = anchors.filter(|one| one.subject == last.issuer).collect();
-        anchors.sort_by_key(|anchor| !last.identifies(anchor));
+        anchors.sort_by_cached_key(|anchor| !last.identifies(anchor));
         for anchor in anchors {
-            if !is_ordered {
-                self.paths_left = self.paths_left.checked_sub(1)?;
-            }
             let path =
                 Path { links: links.to_vec(), anchor: Some(anchor), place: &self.trust.place };
-            let checked = path.check_signatures().and_then(|()| {
+            let checked = path.check_signatures(&mut self.budget).and_then(|()| {
                 if is_ordered && !last.identifies(anchor) {
                     let (issuer, place) = (last.issuer_text(), self.trust.place.clone());
                     return Err(path.reject(last, Cause::OtherIssuerCertificate { issuer, place }));
                 }
-                path.check_rules(self.trust.weak, self.now)?;
+                path.check_rules(self.trust.weak, self.now, &mut self.budget)?;
                 match is_ordered {
                     true => Ok(()),
                     false => self.check_searched_anchor(&path, anchor),
@@ -312,6 +312,15 @@ impl<'a> Search<'a> {
             });
             match checked {
                 Ok(()) => return Some(path),
+                Err(
+                    rejection @ Rejection {
+                        cause: Cause::TooManyPaths | Cause::TooManyNames, ..
+                    },
+                ) => {
+                    self.note(rejection);
+                    self.steps_left = 0;
+                    return None;
+                }
                 Err(rejection) => self.note(rejection),
             }
         }

@@ -2,17 +2,16 @@
 
 use std::net::IpAddr;
 
-use x509_parser::prelude::{
-    AttributeTypeAndValue, GeneralName, GeneralSubtree, NameConstraints, X509Name,
-};
+use x509_parser::prelude::{GeneralName, GeneralSubtree, X509Name};
 
 use super::Cause;
+use super::budget::Budget;
 use super::link::{Link, extension};
 use crate::tls::der::Der;
-use crate::tls::name::{common_name, format_name, has_keyword};
+use crate::tls::name::{self, common_name, format_name, read_parts};
 
-const UTF8_STRING: u32 = 12;
-const PRINTABLE_STRING: u32 = 19;
+const UTF8_STRING: u8 = 12;
+const PRINTABLE_STRING: u8 = 19;
 const NAME_CONSTRAINTS: [u8; 3] = [0x55, 0x1d, 30];
 
 /// A distinguished name in the form in which equal names have equal bytes.
@@ -23,31 +22,32 @@ pub(super) struct Name(Vec<Vec<Attribute>>);
 struct Attribute {
     oid: Vec<u8>,
     /// the type of a value that is compared byte by byte
-    tag: Option<u32>,
+    tag: Option<u8>,
     value: Vec<u8>,
 }
 
 impl Name {
-    pub(super) fn new(name: &X509Name<'_>) -> Self {
-        let parts = name.iter().map(|part| {
+    /// Returns `None` for a malformed name.
+    pub(super) fn read(name: &X509Name<'_>) -> Option<Self> {
+        let parts = read_parts(name.as_raw())?.into_iter().map(|part| {
             let mut attributes: Vec<_> = part.iter().map(Attribute::new).collect();
             attributes.sort();
             attributes
         });
-        Self(parts.collect())
+        Some(Self(parts.collect()))
     }
 }
 
 impl Attribute {
     /// Case and repeated spaces do not count in the two usual types of strings.
-    fn new(attribute: &AttributeTypeAndValue<'_>) -> Self {
-        let oid = attribute.attr_type().as_bytes().to_vec();
-        let (tag, bytes) = (attribute.attr_value().tag().0, attribute.as_slice());
-        if !matches!(tag, UTF8_STRING | PRINTABLE_STRING) || !has_keyword(&oid) {
-            let (tag, value) = (Some(tag), bytes.to_vec());
-            return Self { oid, tag, value };
-        }
-        let text = String::from_utf8_lossy(bytes);
+    fn new(attribute: &name::Attribute<'_>) -> Self {
+        let (oid, tag, bytes) =
+            (attribute.oid.to_vec(), attribute.value.tag, attribute.value.content);
+        let is_text =
+            matches!(tag, UTF8_STRING | PRINTABLE_STRING) && attribute.keyword().is_some();
+        let Some(text) = std::str::from_utf8(bytes).ok().filter(|_| is_text) else {
+            return Self { oid, tag: Some(tag), value: bytes.to_vec() };
+        };
         let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
         let value = words.join(" ").to_uppercase().to_lowercase().into_bytes();
         let tag = None;
@@ -56,7 +56,11 @@ impl Attribute {
 }
 
 /// Checks the names of `link` against the constraints of an authority above it.
-pub(super) fn check_constraints(authority: &Link<'_>, link: &Link<'_>) -> Result<(), Cause> {
+pub(super) fn check_constraints(
+    authority: &Link<'_>,
+    link: &Link<'_>,
+    budget: &mut Budget,
+) -> Result<(), Cause> {
     let Some(constraints) = extension!(authority, NameConstraints) else {
         return Ok(());
     };
@@ -83,8 +87,12 @@ pub(super) fn check_constraints(authority: &Link<'_>, link: &Link<'_>) -> Result
         None => is_host_name(&host).then_some(GeneralName::DNSName(&host)),
     };
     let implied = implied.filter(|implied| !names.iter().any(|name| is_same_kind(name, implied)));
+    let permitted = prepare_bases(constraints.permitted_subtrees.as_deref());
+    let excluded = prepare_bases(constraints.excluded_subtrees.as_deref());
+    budget.spend_comparisons(authority.der.len() + link.der.len())?;
+    budget.spend_comparisons((names.len() + 1).saturating_mul(permitted.len() + excluded.len()))?;
     let mut all = names.iter().chain(&implied);
-    match all.find(|name| !is_allowed(constraints, name)) {
+    match all.find(|name| !is_allowed(&permitted, &excluded, &Prepared::new(name))) {
         Some(name) => {
             Err(Cause::NameNotAllowed { name: describe(name), authority: authority.subject_text() })
         }
@@ -113,15 +121,40 @@ pub(super) fn check_readable(authority: &Link<'_>) -> Result<(), Cause> {
     }
 }
 
-fn is_allowed(constraints: &NameConstraints<'_>, name: &GeneralName<'_>) -> bool {
-    let covering = |subtrees: &Option<Vec<GeneralSubtree<'_>>>| -> Vec<Option<bool>> {
-        let bases = subtrees.iter().flatten().map(|subtree| &subtree.base);
-        let bases = bases.filter(|base| is_same_kind(base, name));
-        bases.map(|base| covers(base, name)).collect()
+/// A name or the base of a subtree, parsed once for all its comparisons.
+struct Prepared<'a> {
+    name: &'a GeneralName<'a>,
+    directory: Option<Name>,
+    url_host: Option<String>,
+}
+
+impl<'a> Prepared<'a> {
+    fn new(name: &'a GeneralName<'a>) -> Self {
+        let (directory, url) = match name {
+            GeneralName::DirectoryName(name) => (Name::read(name), None),
+            GeneralName::URI(url) => (None, url.parse::<hyper::Uri>().ok()),
+            _ => (None, None),
+        };
+        let url = url.filter(|url| url.scheme().is_some());
+        Self { name, directory, url_host: url.and_then(|url| url.host().map(str::to_owned)) }
+    }
+}
+
+fn prepare_bases<'a>(subtrees: Option<&'a [GeneralSubtree<'a>]>) -> Vec<Prepared<'a>> {
+    subtrees.into_iter().flatten().map(|subtree| Prepared::new(&subtree.base)).collect()
+}
+
+fn is_allowed(
+    permitted: &[Prepared<'_>],
+    excluded: &[Prepared<'_>],
+    tested: &Prepared<'_>,
+) -> bool {
+    let covering = |bases: &[Prepared<'_>]| -> Vec<Option<bool>> {
+        let bases = bases.iter().filter(|base| is_same_kind(base.name, tested.name));
+        bases.map(|base| covers(base, tested)).collect()
     };
-    let permitted = covering(&constraints.permitted_subtrees);
-    let excluded = covering(&constraints.excluded_subtrees);
-    !matches!(name, GeneralName::Invalid(..))
+    let (permitted, excluded) = (covering(permitted), covering(excluded));
+    !matches!(tested.name, GeneralName::Invalid(..))
         && excluded.iter().all(|covers| *covers == Some(false))
         && (permitted.is_empty() || permitted.contains(&Some(true)))
 }
@@ -131,9 +164,9 @@ fn is_same_kind(one: &GeneralName<'_>, other: &GeneralName<'_>) -> bool {
 }
 
 /// Whether a name is in the subtree of `base`. `None` where the two cannot be compared.
-fn covers(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
+fn covers(base: &Prepared<'_>, tested: &Prepared<'_>) -> Option<bool> {
     use GeneralName::{DNSName, DirectoryName, IPAddress, RFC822Name, URI};
-    Some(match (base, name) {
+    Some(match (base.name, tested.name) {
         (DNSName(base), DNSName(name)) => prefix_before(name, base).is_some_and(|prefix| {
             prefix.is_empty() || base.is_empty() || prefix.ends_with('.') != base.starts_with('.')
         }),
@@ -141,19 +174,15 @@ fn covers(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
             let is_domain = !base.contains('@');
             prefix.is_empty() || is_domain && (base.starts_with('.') || prefix.ends_with('@'))
         }),
-        (URI(base), URI(name)) => {
-            let url = name.parse::<hyper::Uri>().ok();
-            let host = url.as_ref().filter(|url| url.scheme().is_some())?.host()?;
-            prefix_before(host, base)
-                .is_some_and(|prefix| prefix.is_empty() || base.starts_with('.'))
-        }
+        (URI(base), URI(_)) => prefix_before(tested.url_host.as_ref()?, base)
+            .is_some_and(|prefix| prefix.is_empty() || base.starts_with('.')),
         (IPAddress(base), IPAddress(address)) => {
             let (network, mask) = base.split_at(base.len() / 2);
             let masked = address.iter().zip(mask).map(|(byte, mask)| byte & mask);
             base.len() == 2 * address.len() && masked.eq(network.iter().copied())
         }
-        (DirectoryName(base), DirectoryName(name)) => {
-            Name::new(name).0.starts_with(&Name::new(base).0)
+        (DirectoryName(_), DirectoryName(_)) => {
+            tested.directory.as_ref()?.0.starts_with(&base.directory.as_ref()?.0)
         }
         _ => return None,
     })
@@ -165,11 +194,15 @@ fn prefix_before<'a>(name: &'a str, suffix: &str) -> Option<&'a str> {
     end.eq_ignore_ascii_case(suffix).then_some(prefix)
 }
 
+/// Whether constraints for hosts apply to a common name. They must apply to `*.example.com` and `a_b.example.com`, which
+/// match hosts. As in Java, `a_b` is the name of a user.
 fn is_host_name(text: &str) -> bool {
-    text.split('.').all(|label| {
-        label.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
-    })
+    let has_only =
+        |signs: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c));
+    match text.contains(['.', '*']) {
+        true => has_only("-_.*"),
+        false => has_only("-") && text.starts_with(|c: char| c.is_ascii_alphanumeric()),
+    }
 }
 
 fn describe(name: &GeneralName<'_>) -> String {

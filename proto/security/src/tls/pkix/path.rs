@@ -1,5 +1,6 @@
 //! The rules for one path from a certificate to a trusted one (RFC 5280, 6.1; JDK: `PKIXCertPathValidator`).
 
+use super::budget::Budget;
 use super::link::{Link, extension};
 use super::policy::Policies;
 use super::{Cause, Rejection, WeakAlgorithms, names};
@@ -30,11 +31,12 @@ impl<'a> Path<'a> {
     }
 
     /// Begins at the anchor, so that no key of a stranger costs any work.
-    pub(super) fn check_signatures(&self) -> Result<(), Rejection> {
+    pub(super) fn check_signatures(&self, budget: &mut Budget) -> Result<(), Rejection> {
         for (index, link) in self.links.iter().enumerate().rev() {
             let Some(issuer) = self.issuer_of(index) else {
                 continue;
             };
+            budget.spend_signature().map_err(|cause| self.reject(self.links[0], cause))?;
             let key = issuer.key().map_err(|cause| self.reject(issuer, cause))?;
             let is_signed = link.is_signed_by(key);
             if !is_signed.map_err(|cause| self.reject(link, cause))? {
@@ -50,7 +52,12 @@ impl<'a> Path<'a> {
     }
 
     /// Of the anchor only the key and the right to sign count, as in Java: neither its dates nor its constraints.
-    pub(super) fn check_rules(&self, weak: WeakAlgorithms, now: i64) -> Result<(), Rejection> {
+    pub(super) fn check_rules(
+        &self,
+        weak: WeakAlgorithms,
+        now: i64,
+        budget: &mut Budget,
+    ) -> Result<(), Rejection> {
         if let Some(anchor) = self.anchor {
             let reject = |cause| self.reject(anchor, cause);
             anchor.check_key(weak).map_err(reject)?;
@@ -60,7 +67,7 @@ impl<'a> Path<'a> {
         }
         let mut policies = Policies::new();
         for (index, link) in self.links.iter().enumerate().rev() {
-            let checked = self.check_link(index, weak);
+            let checked = self.check_link(index, weak, budget);
             let checked = checked.and_then(|()| policies.step(link, index == 0));
             checked.map_err(|cause| self.reject(link, cause))?;
         }
@@ -71,14 +78,19 @@ impl<'a> Path<'a> {
         })
     }
 
-    fn check_link(&self, index: usize, weak: WeakAlgorithms) -> Result<(), Cause> {
+    fn check_link(
+        &self,
+        index: usize,
+        weak: WeakAlgorithms,
+        budget: &mut Budget,
+    ) -> Result<(), Cause> {
         let link = self.links[index];
         link.algorithm()?.check_strength(weak)?;
         link.check_key(weak)?;
         link.check_extensions()?;
         if index == 0 || !link.is_self_issued() {
             for authority in &self.links[index + 1..] {
-                names::check_constraints(authority, link)?;
+                names::check_constraints(authority, link, budget)?;
             }
         }
         let is_old_root =

@@ -28,6 +28,10 @@ pub enum Cause {
     MalformedExtension(&'static str),
     #[error("comes with {count} certificates, and a chain may have up to {limit}")]
     TooManyLinks { count: usize, limit: usize },
+    #[error("is in a chain with too many possible paths: send the chain in order")]
+    TooManyPaths,
+    #[error("has too many names to compare with the nameConstraints of its authorities")]
+    TooManyNames,
     #[error("is out of date: its last day was {}", format_date(*.not_after))]
     Expired { not_after: i64 },
     #[error(

@@ -107,7 +107,7 @@ fn encode_extensions(tag: u8, extensions: &Extensions) -> Vec<u8> {
     }
 }
 
-fn sign(content: Vec<u8>, key: &Key, hash: Hash) -> Vec<u8> {
+pub(crate) fn sign(content: Vec<u8>, key: &Key, hash: Hash) -> Vec<u8> {
     let signature = [vec![0], key.sign(hash, &content)].concat();
     sequence(&[content, key.algorithm(hash), value(3, &signature)])
 }

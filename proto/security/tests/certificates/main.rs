@@ -7,8 +7,10 @@
 
 mod cases;
 mod encode;
+mod exercise;
 mod handshakes;
 mod limits;
+mod mutations;
 mod names;
 mod pool;
 mod refusals;

@@ -5,10 +5,10 @@
 //! set-user-ID bit, and these limits:
 //!
 //! - It works once in each run of a container. The entry point uses that turn before it starts the server.
-//! - It takes only from [`FORMER_OWNERS`], and nothing in the image's system folders.
-//! - It follows no link, and enters no other volume.
-//! - It takes a folder only if that has the data of a server, or else no visible file. In the image's own files a folder
-//!   without data must be empty.
+//! - It takes only from [`FORMER_OWNERS`], and only on mounted volumes and in [`DATA_FOLDERS`].
+//! - It follows no link, enters no other volume, and passes no folder that the user cannot enter.
+//! - It takes a folder only if that has the data of a server, or else only folders and [`PLACEHOLDERS`]. A folder that the
+//!   user cannot read must have nothing but data. In the image's own files a folder without data must be empty.
 //! - Below a folder it takes only the data of a server, and only what the user can read already.
 #![allow(clippy::disallowed_methods, reason = "a driver: sets the process up")]
 
@@ -37,6 +37,11 @@ const FORMER_OWNERS: [u32; 2] = [0, 1001];
 /// The entries that ZooKeeper has in a folder, which other programs may share. A broker shares its folder with none.
 const ZOOKEEPER_NAMES: &str =
     "version-2 myid conf initialize zookeeper_server.pid .why-history .why-history.1";
+/// The folders in which the images keep data.
+const DATA_FOLDERS: &str = "/data /datalog /var/lib/zookeeper /var/lib/kafka /bitnami /kafka /zookeeper/data /zookeeper/txns \
+    /opt/zookeeper/data /opt/zookeeper-3.4.13/data";
+/// Hidden entries that tools, file systems and a failed start leave in a folder without data.
+const PLACEHOLDERS: &str = ".gitkeep .gitignore .keep .placeholder .DS_Store .snapshot .snapshots .zfs .lock .kafka_cleanshutdown .why-history";
 const READ: u32 = 4;
 const WRITE: u32 = 2;
 const ENTER: u32 = 1;
@@ -87,12 +92,39 @@ fn is_allowed(folder: &Path, mounts: &Mounts) -> bool {
     else {
         return false;
     };
-    let is_one_of = |names: &str| names.split(' ').any(|name| top == name);
+    let is_for_data = DATA_FOLDERS.split(' ').any(|data| folder.starts_with(data));
     // A new folder named `version-2` would make the one above it look like data.
     parts.all(|part| matches!(part, Component::Normal(name) if name != "version-2"))
-        && !is_one_of("dev proc sys version-2")
+        && !is_one_of(top, "dev proc sys version-2")
         && !folder.starts_with("/opt/container")
-        && (!is_one_of("bin etc lib lib64 root run sbin usr") || mounts.covering(folder).is_some())
+        && (is_for_data || mounts.covering(folder).is_some())
+}
+
+fn is_one_of(name: &OsStr, names: &str) -> bool {
+    names.split(' ').any(|one| name == one)
+}
+
+/// Returns the entries that are a server's data, if their folder may change its owner. The new owner can reach and replace
+/// all other entries.
+fn select_data(entries: Entries, is_on_volume: bool, is_readable: bool) -> Result<Entries> {
+    let has = |wanted: &str, kind| {
+        entries.iter().any(|(name, found)| name == wanted && kind_of(found) == kind)
+    };
+    let is_of_broker = has("meta.properties", FileType::RegularFile);
+    let has_data =
+        is_of_broker || has("version-2", FileType::Directory) || has("myid", FileType::RegularFile);
+    let (data, others): (Entries, Entries) = entries
+        .into_iter()
+        .partition(|(name, _)| is_of_broker || has_data && is_one_of(name, ZOOKEEPER_NAMES));
+    let may_stay = |(name, found): &(OsString, Stat)| {
+        let is_harmless = match name.as_bytes().starts_with(b".") {
+            true => is_one_of(name, PLACEHOLDERS),
+            // Docker also creates the bind folders of other services, which may be inside this one.
+            false => kind_of(found) == FileType::Directory,
+        };
+        (is_readable || name == "lost+found") && (has_data || is_on_volume && is_harmless)
+    };
+    others.iter().all(may_stay).then_some(data).ok_or(Errno::NOTEMPTY)
 }
 
 struct Claim {
@@ -110,32 +142,18 @@ impl Claim {
         }
         let (mut folder, mut is_new) = (open_folder(CWD, OsStr::new("/"))?, false);
         for name in path.iter().skip(1) {
+            if !self.owns_or_has_access(&fstat(&folder)?, ENTER) {
+                return Err(Errno::ACCESS);
+            }
             is_new = mkdirat(&folder, name, Mode::from_raw_mode(0o755)).is_ok();
             folder = open_folder(&folder, name)?;
         }
-        let mut entries = list(&folder)?;
-        let has = |wanted: &str, kind| {
-            entries.iter().any(|(name, found)| name == wanted && kind_of(found) == kind)
-        };
-        let is_of_broker = has("meta.properties", FileType::RegularFile);
-        let has_data = is_of_broker
-            || has("version-2", FileType::Directory)
-            || has("myid", FileType::RegularFile);
-        // Docker also creates the bind folders of other services, which may be inside this one.
-        let is_on_volume = self.mounts.covering(path).is_some();
-        let is_unused = entries.iter().all(|(name, found)| {
-            is_on_volume
-                && (kind_of(found) == FileType::Directory || name.as_bytes().starts_with(b"."))
-        });
-        // Premise: the folder whose owner changes holds this server's data, or nothing.
-        if !has_data && !is_unused {
-            return Err(Errno::NOTEMPTY);
-        }
-        entries.retain(|(name, _)| {
-            is_of_broker || has_data && ZOOKEEPER_NAMES.split(' ').any(|own| name == own)
-        });
-        let mut former = self.take_entries(&folder, path, entries, MAX_DEPTH)?;
         let found = fstat(&folder)?;
+        let is_on_volume = self.mounts.covering(path).is_some();
+        let is_readable = self.owns_or_has_access(&found, READ | ENTER);
+        // Premise: the folder whose owner changes holds this server's data, or nothing.
+        let entries = select_data(list(&folder)?, is_on_volume, is_readable)?;
+        let mut former = self.take_entries(&folder, path, entries, MAX_DEPTH)?;
         // The user may have the rights without being the owner, as in `/tmp` or on a volume of Kubernetes.
         if self.is_taken(&found) && !self.has_access(&found, READ | WRITE | ENTER) {
             fchown(&folder, Some(self.uid), Some(self.gid))?;
@@ -182,6 +200,10 @@ impl Claim {
         found.st_uid != self.uid.as_raw() && FORMER_OWNERS.contains(&found.st_uid)
     }
 
+    fn owns_or_has_access(&self, found: &Stat, rights: u32) -> bool {
+        found.st_uid == self.uid.as_raw() || self.has_access(found, rights)
+    }
+
     /// Whether the user has these rights to a file of another user.
     fn has_access(&self, found: &Stat, rights: u32) -> bool {
         let is_member =
@@ -219,18 +241,57 @@ mod tests {
     use super::*;
 
     #[test]
-    fn system_folders_are_allowed_only_on_a_volume() {
+    fn only_volumes_and_data_folders_are_allowed() {
         let mounts = Mounts::parse(
             "1 0 8:1 /a /usr/local/kafka rw - ext4 d rw\n2 0 0:1 / /proc rw - proc p rw",
         );
         let allowed = |path: &str| is_allowed(Path::new(path), &mounts);
-        for path in ["/data", "/var/lib/x", "/opt/kafka/x", "/usr/local/kafka/x"] {
+        for path in ["/data", "/var/lib/kafka/x", "/opt/zookeeper/data", "/usr/local/kafka/x"] {
             assert!(allowed(path), "{path}");
         }
         for path in
-            "/ data /data/../etc /etc /usr/lib/x /proc/1 /opt/container/x /opt/version-2".split(' ')
+            "/var/spool/x /var/lib/x /opt/kafka/x /database /data/version-2 / data /data/../etc /etc /usr/lib/x /proc/1 /opt/container/x /opt/version-2".split(' ')
         {
             assert!(!allowed(path), "{path}");
         }
+    }
+
+    #[test]
+    fn folder_with_private_or_hidden_entries_is_not_taken() {
+        // The verdicts for a folder that the user can read, and for one that it cannot.
+        for (names, expected) in [
+            ("", [true, true]),
+            ("lost+found/", [true, true]),
+            ("myid version-2/", [true, true]),
+            ("meta.properties t-0/", [true, true]),
+            ("myid key", [true, false]),
+            (".gitkeep other/", [true, false]),
+            (".profile", [false, false]),
+            (".ssh/", [false, false]),
+            ("key", [false, false]),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            for name in names.split_whitespace() {
+                match name.ends_with('/') {
+                    true => fs::create_dir(dir.path().join(name)).unwrap(),
+                    false => fs::write(dir.path().join(name), "").unwrap(),
+                }
+            }
+            let entries = list(&open_folder(CWD, dir.path().as_os_str()).unwrap()).unwrap();
+            let is_taken = |is_readable| select_data(entries.clone(), true, is_readable).is_ok();
+            assert_eq!([true, false].map(is_taken), expected, "{names}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_created_in_a_private_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        let volume = dir.path().canonicalize().unwrap();
+        rustix::fs::chmod(&volume, Mode::RWXU).unwrap();
+        let mounts = Mounts::parse(&format!("1 0 8:1 /a {} rw - ext4 d rw", volume.display()));
+        let uid = Uid::from_raw(getuid().as_raw() + 1);
+        let claim = Claim { uid, gid: getgid(), groups: Vec::new(), mounts };
+        assert!(claim.take_folder(&volume.join("new")).is_err());
+        assert!(!volume.join("new").exists());
     }
 }

@@ -1,6 +1,10 @@
 //! DescribeGroups (Java: `KafkaApis.handleDescribeGroupsRequest`).
 
 use broker_common::security::{Operation, ResourceType};
+use proto::kafka::internal::consumer_protocol::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription,
+};
+use proto::kafka::internal::from_versioned;
 use proto::kafka::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
@@ -8,7 +12,7 @@ use proto::kafka::{ErrorCode, Str};
 
 use super::groups::{group_coordinator, to_wire_str};
 use super::{Call, Handled, unique_by};
-use crate::group::effect::{DescribedMember, GroupDescription};
+use crate::group::effect::{DescribedMember, GroupDescription, GroupKind};
 
 pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
     let coordinator = group_coordinator(&call);
@@ -23,7 +27,19 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
         let is_allowed = call.authorize(Operation::Describe, ResourceType::Group, group_id);
         let description = match &coordinator {
             _ if !is_allowed => failed(ErrorCode::GROUP_AUTHORIZATION_FAILED),
-            Some(groups) => groups.with_machine(|coordinator, _| coordinator.describe(group_id)),
+            Some(groups) => {
+                let (description, is_guarded) = groups.with_machine(|coordinator, _| {
+                    let is_of = |kind| coordinator.describe_modern(group_id, kind).is_ok();
+                    let is_guarded = call.broker.access.is_some()
+                        && (is_of(GroupKind::Consumer) || is_of(GroupKind::Share));
+                    (coordinator.describe(group_id), is_guarded)
+                });
+                let mut members = description.members.iter();
+                match is_guarded && !members.all(|member| may_describe_topics(&call, member)) {
+                    true => failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+                    false => description,
+                }
+            }
             None => failed(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         };
         let mut group = described_group(group_id, description);
@@ -34,6 +50,20 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
     };
     let groups = unique_by(&request.groups, |id| id).map(one).collect();
     call.answer_now(&DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() })
+}
+
+/// Whether the client may describe each topic that the answer names for a member. Consumer groups and share groups need
+/// that, as with their own requests. Classic groups do not, as in Java.
+fn may_describe_topics(call: &Call, member: &DescribedMember) -> bool {
+    let subscription = from_versioned::<ConsumerProtocolSubscription>(&member.metadata);
+    let assignment = from_versioned::<ConsumerProtocolAssignment>(&member.assignment);
+    let (Ok(subscription), Ok(assignment)) = (subscription, assignment) else {
+        return false;
+    };
+    let assigned = assignment.assigned_partitions.iter().map(|one| &one.topic);
+    let mut names = subscription.topics.iter().chain(assigned);
+    let denied = call.denied_names(Operation::Describe, ResourceType::Topic, names.clone());
+    !names.any(|name| denied.contains(name))
 }
 
 fn described_group(group_id: &Str, description: GroupDescription) -> DescribedGroup {

@@ -13,6 +13,7 @@ use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use proto::kafka::messages::describe_groups::DescribeGroupsRequest;
 use proto::kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, IncrementalAlterConfigsRequest,
 };
@@ -230,6 +231,13 @@ fn group_is_described_and_configured_only_with_its_rights() {
         (hidden.error_code, hidden.members.len()),
         (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0)
     );
+    for (host, expected) in [(3, (allowed, 1)), (2, (hidden.error_code, 0))] {
+        let request = DescribeGroupsRequest { groups: vec!["seen".into()], ..Default::default() };
+        let mut client =
+            RawKafka::connect_from(Ipv4Addr::new(127, 0, 0, host), broker.addr()).unwrap();
+        let group = client.call(4, &request).unwrap().groups.remove(0);
+        assert_eq!((group.error_code, group.members.len()), expected);
+    }
 }
 
 /// The error codes of DescribeConfigs and IncrementalAlterConfigs for a group.

@@ -50,7 +50,7 @@ fn read_section(
     let Some(modules @ [module, ..]) = parsed.section(section) else {
         return Ok(None);
     };
-    if let Some(warning) = modules.iter().find_map(LoginModule::curly_quote_warning) {
+    if let Some(warning) = modules.iter().find_map(LoginModule::pasted_text_warning) {
         set.warn(format!("{file}, section {section}: {warning}"));
     }
     let users = modules.iter().flat_map(LoginModule::users);

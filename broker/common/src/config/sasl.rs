@@ -116,27 +116,32 @@ fn join_names(mechanisms: &[Mechanism]) -> String {
     names.join(", ")
 }
 
+/// Returns the key that lists the mechanisms of a listener, and its words. `None` stands for a word that is not served.
+fn listed_mechanisms(settings: &Settings, listener: &str) -> (String, Vec<Option<Mechanism>>) {
+    let own = key_of_listener(listener, MECHANISMS);
+    let key = if settings.protection_text(&own).is_some() { own } else { MECHANISMS.to_owned() };
+    let text = settings.protection_text(&key).or_else(|| settings.text_in(Source::Default, &key));
+    let words = text.unwrap_or_default().split(',').map(trim).filter(|word| !word.is_empty());
+    let listed = words.map(Mechanism::by_name).collect();
+    (key, listed)
+}
+
+/// Returns at least one mechanism. A word that is not served admits no client, so it is only left out.
 pub(super) fn mechanisms(
     settings: &Settings,
     listener: &str,
 ) -> Result<Vec<Mechanism>, ConfigError> {
-    let own = key_of_listener(listener, MECHANISMS);
-    let set = |name: &str| settings.protection_text(name).is_some();
-    let name = if set(&own) { &*own } else { MECHANISMS };
-    let text = settings.protection_text(name);
-    let text = text.or_else(|| settings.text_in(Source::Default, name));
-    let words = text.unwrap_or_default().split(',').map(trim);
-    let read = |word: &str| {
-        Mechanism::by_name(word).ok_or_else(|| {
-            let problem = format!(
-                "listener {listener} needs mechanisms that this version serves: write {MECHANISMS}= and those of {} that \
-                 clients use",
-                join_names(&Mechanism::ALL)
-            );
-            settings.invalid_value_error(name, problem)
-        })
-    };
-    words.map(read).collect()
+    let (key, listed) = listed_mechanisms(settings, listener);
+    let served: Vec<Mechanism> = listed.into_iter().flatten().collect();
+    if served.is_empty() {
+        let problem = format!(
+            "listener {listener} needs mechanisms that this version serves: write {MECHANISMS}= and those of {} that \
+             clients use",
+            join_names(&Mechanism::ALL)
+        );
+        return Err(settings.invalid_value_error(&key, problem));
+    }
+    Ok(served)
 }
 
 /// Refuses what this version does not serve, where ignoring it would let in other clients than the operator wants.
@@ -246,13 +251,21 @@ impl KafkaConfig {
                  set {key}"
             ));
         }
+        let (key, listed) = listed_mechanisms(&self.settings, name);
+        if listed.contains(&None) {
+            warnings.push(format!(
+                "{key} has a word that is not one of {}: clients can log in only with {}",
+                join_names(&Mechanism::ALL),
+                join_names(&mechanisms)
+            ));
+        }
         let has_kerberos = mechanisms.contains(&Mechanism::Gssapi);
         let kerberos = has_kerberos.then(|| self.read_kerberos(name)).transpose()?;
         let mut max_sessions = Vec::new();
         for mechanism in mechanisms.iter().copied() {
             let modules = self.login_modules(name, mechanism)?;
-            let of_quotes = modules.iter().find_map(LoginModule::curly_quote_warning);
-            warnings.extend(of_quotes.map(str::to_owned));
+            let pasted = modules.iter().find_map(LoginModule::pasted_text_warning);
+            warnings.extend(pasted.map(str::to_owned));
             let limit = max_session(&self.settings, name, mechanism)?;
             max_sessions.extend(limit.map(|limit| (mechanism, limit)));
             let class = lookup(&self.settings, name, mechanism, LOGIN_HANDLER);
@@ -289,7 +302,9 @@ impl KafkaConfig {
         if modules.iter().all(|module| is_known(&module.class)) {
             return Ok(());
         }
-        let problem = SaslProblem::ForeignModule(mechanism);
+        let mut garbled = modules.iter().filter(|module| !module.class.is_ascii());
+        let pasted = garbled.find_map(LoginModule::pasted_text_warning);
+        let problem = pasted.map_or(SaslProblem::ForeignModule(mechanism), SaslProblem::PastedText);
         Err(self.sasl_error(listener, mechanism, JAAS, problem))
     }
 
@@ -435,7 +450,7 @@ mod tests {
     #[test]
     fn unserved_sasl_names_the_line_to_write() {
         for (lines, part) in [
-            ("sasl.enabled.mechanisms=PLAIN,NTLM", "line 4: sasl.enabled.mechanisms=PLAIN,NTLM"),
+            ("sasl.enabled.mechanisms=NTLM", "line 4: sasl.enabled.mechanisms=NTLM"),
             (
                 "sasl.enabled.mechanisms=PLAIN",
                 "sasl.mechanism.inter.broker.protocol=GSSAPI: brokers log in",
@@ -509,5 +524,15 @@ mod tests {
         let shown = config.settings.warnings().join("\n")
             + &config.settings.effective_value_lines().join("\n");
         assert!(!shown.contains("hush"), "{shown}");
+    }
+
+    #[test]
+    fn unknown_mechanism_next_to_a_served_one_gets_a_warning() {
+        let lines =
+            "sasl.enabled.mechanisms=PLAIN,SASL_SSL,\nsasl.mechanism.inter.broker.protocol=PLAIN";
+        let config = config(lines).unwrap();
+        let sasl = config.read_sasl_settings(&config.listeners[0]).unwrap();
+        assert_eq!(sasl.mechanisms, [Mechanism::Plain]);
+        assert!(sasl.warnings[0].ends_with("only with PLAIN"), "{:?}", sasl.warnings);
     }
 }

@@ -52,6 +52,8 @@ pub enum SaslProblem {
         Login::jaas_template(*.0).0
     )]
     ForeignModule(Mechanism),
+    #[error("{0}")]
+    PastedText(&'static str),
     #[error(transparent)]
     Validator(Problem),
     #[error(transparent)]

@@ -62,6 +62,12 @@ pub enum JaasCause {
     NoModule,
     #[error("something follows the ; of the login module, and only one module is allowed")]
     SeveralModules,
+    #[error("# begins no comment here: write // before a comment, and quotes around a value")]
+    HashComment,
+    #[error(
+        "the line has a no-break space or an invisible character, as text from a web page may: type it again"
+    )]
+    InvisibleCharacter,
 }
 
 /// A login module without the options that it needs. Each text continues a sentence about its section.
@@ -121,8 +127,17 @@ impl LoginModule {
         self.options().filter_map(|(name, value)| Some((name.strip_prefix(USER_PREFIX)?, value)))
     }
 
-    /// A warning if a value has the quotes of a web page around it. Java takes them for a part of the value too.
-    pub fn curly_quote_warning(&self) -> Option<&'static str> {
+    /// A warning about the quotes and spaces of a web page. Java takes them for a part of a name or a value too.
+    pub fn pasted_text_warning(&self) -> Option<&'static str> {
+        let mut names = self.options.keys().chain([&self.class]);
+        if names.any(|name| name.contains(is_invisible))
+            || self.options.values().any(|value| value.trim_matches(is_invisible) != value)
+        {
+            return Some(
+                "a login module has a no-break space or an invisible character, which becomes a part of a name or a value: \
+                 type its lines again",
+            );
+        }
         const CURLY: [char; 8] = ['“', '”', '„', '‘', '’', '‚', '«', '»'];
         let is_quoted = |value: &String| value.starts_with(CURLY) && value.ends_with(CURLY);
         let warning = "an option of a login module has curly quotes, which become a part of its value: type \" instead";
@@ -231,6 +246,8 @@ struct Parser<'a> {
     token: Token,
     /// where `token` begins
     line: u32,
+    /// the first token that means something else than it seems to, with its line: the likely cause of an error behind it
+    suspect: Option<(u32, JaasCause)>,
 }
 
 impl<'a> Parser<'a> {
@@ -240,6 +257,7 @@ impl<'a> Parser<'a> {
             tokens: Tokens { text: text.chars().peekable(), line: 1, dialect },
             token: Token::End,
             line: 1,
+            suspect: None,
         };
         parser.next_token();
         parser
@@ -247,11 +265,20 @@ impl<'a> Parser<'a> {
 
     fn next_token(&mut self) -> Token {
         let token = self.tokens.next_token(&mut self.line);
+        let cause = match &token {
+            Token::Other('#') => Some(JaasCause::HashComment),
+            Token::Text(word, None) if word.contains(is_invisible) => {
+                Some(JaasCause::InvisibleCharacter)
+            }
+            _ => None,
+        };
+        self.suspect = self.suspect.or(cause.map(|cause| (self.line, cause)));
         std::mem::replace(&mut self.token, token)
     }
 
     fn error(&self, cause: JaasCause) -> JaasError {
-        self.error_at(self.line, cause)
+        let (line, cause) = self.suspect.unwrap_or((self.line, cause));
+        self.error_at(line, cause)
     }
 
     fn error_at(&self, line: u32, cause: JaasCause) -> JaasError {
@@ -413,6 +440,11 @@ impl Tokens<'_> {
     }
 }
 
+/// Whether a character looks like a space or like nothing, and is a letter to Java.
+fn is_invisible(c: char) -> bool {
+    !c.is_ascii() && (c.is_whitespace() || crate::escape::is_unprintable(c))
+}
+
 fn is_of_number(c: char) -> bool {
     c.is_ascii_digit() || c == '.'
 }
@@ -495,6 +527,10 @@ mod tests {
             ("Server { M a=SECRET; };", 1, JaasCause::Flag),
             ("Server { M required a=SECRET; }", 1, JaasCause::SectionEnd),
             ("Server { M required a=\"SECRET\";", 1, JaasCause::Module),
+            ("#\nS { };", 1, JaasCause::HashComment),
+            ("S { M required\n# a=SECRET\n; };", 2, JaasCause::HashComment),
+            ("S { M required a=b; # SECRET\n};", 1, JaasCause::HashComment),
+            ("S {\nM\u{a0}required\na=SECRET; };", 2, JaasCause::InvisibleCharacter),
             ("{", 1, JaasCause::Section),
             ("S { };\nS { };", 2, JaasCause::RepeatedSection),
             ("S { M required\n\n a=\"${SECRET}\"; };", 3, JaasCause::UnknownProperty),
@@ -520,5 +556,14 @@ mod tests {
         assert_eq!(cause("M required; M required;"), JaasCause::SeveralModules);
         assert_eq!(cause("M required a=b"), JaasCause::Unfinished);
         assert_eq!(cause("M required a=\"b;"), JaasCause::Option);
+    }
+
+    #[test]
+    fn invisible_characters_get_a_warning() {
+        let warning = |text| parse_value("key", text).unwrap().pasted_text_warning();
+        for text in ["M required \u{a0}a=b;", "\u{feff}M required;", "M required a=b\u{200b};"] {
+            assert!(warning(text).unwrap().contains("no-break space"), "{text}");
+        }
+        assert_eq!(warning("M required user_zoë=\" # b \";"), None);
     }
 }

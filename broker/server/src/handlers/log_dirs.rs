@@ -15,6 +15,7 @@ use proto::kafka::messages::describe_log_dirs::{
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use proto::kafka::{ErrorCode, Str};
+use proto_runtime::logging::without_hidden;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
@@ -54,7 +55,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
 }
 
 fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogDirsResult {
-    let log_dir = Str::from(dir.name.display().to_string().as_str());
+    let log_dir = Str::from(&*without_hidden(&dir.name.to_string_lossy()));
     if dir.has_failed {
         return DescribeLogDirsResult {
             error_code: ErrorCode::KAFKA_STORAGE_ERROR,

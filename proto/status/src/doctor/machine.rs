@@ -13,6 +13,7 @@ use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::net::port_holder;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::{Runner, Service};
+use proto_security::secrets::shown_value;
 
 use super::facts::{
     ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
@@ -187,7 +188,10 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
     }
     let locked = pid.map(locked_folders).unwrap_or_default();
     let omitted = locked.iter().filter(|folder| !named.contains(folder));
-    file.omitted_dirs = omitted.map(|folder| folder.display().to_string()).collect();
+    // A path that has a secret in it is known only as it is shown.
+    let shown = omitted.map(|folder| shown_value("log.dirs", &folder.to_string_lossy()));
+    file.omitted_dirs =
+        shown.filter(|shown| folders.iter().all(|(_, path)| path != shown)).collect();
 }
 
 /// Returns the folders whose `.lock` a process has open.

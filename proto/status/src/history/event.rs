@@ -5,6 +5,7 @@ use std::fmt;
 
 use proto::escape;
 use proto_runtime::format::text;
+use proto_runtime::logging::without_hidden;
 use serde::{Deserialize, Serialize};
 
 /// Bytes of the partitions that one event lists. An event with more concerns every partition, as far as is known.
@@ -153,7 +154,7 @@ impl Event {
     pub fn new(kind: Kind, sentence: &str) -> Self {
         Self {
             kind,
-            sentence: text::shorten(sentence, MAX_SENTENCE_CHARS),
+            sentence: text::shorten(&without_hidden(sentence), MAX_SENTENCE_CHARS),
             ask: None,
             subjects: Subjects::default(),
         }
@@ -216,7 +217,7 @@ impl Entry {
             count: 1,
             server: server.to_owned(),
             kind,
-            sentence: text::shorten(sentence, MAX_SENTENCE_CHARS),
+            sentence: text::shorten(&without_hidden(sentence), MAX_SENTENCE_CHARS),
             ask: None,
         }
     }

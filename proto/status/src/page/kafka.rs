@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_runtime::process::disk_space::Shortage;
 use proto_runtime::process::runner::{Runner, Service};
+use proto_security::secrets::shown_value;
 
 use super::commands::Place;
 use super::ensemble::Server;
@@ -272,7 +273,10 @@ impl Cluster {
                 broker.address_cell(),
                 self.state_cell(id, broker),
                 broker.port.map_or(Cell::Unknown, Port::cell),
-                broker.rack.as_deref().map_or(Cell::Unknown, Cell::text),
+                broker
+                    .rack
+                    .as_deref()
+                    .map_or(Cell::Unknown, |rack| Cell::text(&shown_value("broker.rack", rack))),
                 leads,
                 replicas,
                 out_of_sync,

@@ -258,7 +258,8 @@ impl Conf {
 
 fn version_dir(dir: &Path) -> String {
     let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    dir.join(crate::store::facade::VERSION_DIR).display().to_string()
+    let path = dir.join(crate::store::facade::VERSION_DIR);
+    proto_runtime::logging::without_hidden(&path.to_string_lossy()).into_owned()
 }
 
 /// Returns the bytes in the folders of snapshots and of the log. A hanging disk must not block threads that serve clients.

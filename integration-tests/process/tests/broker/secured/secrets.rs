@@ -8,7 +8,7 @@ use std::process::Command;
 use broker_common::config::keys::broker_keys;
 use harness::broker::BrokerConfig;
 use harness::certificates::Authority;
-use harness::proc::{Finished, Port, install, run, target_dir};
+use harness::proc::{Finished, Port, install, run, target_dir, wait_until};
 use harness::zk::{ZkClient, ZkConfig, http_get};
 use proto_security::secrets::is_secret;
 
@@ -243,7 +243,7 @@ fn running_servers_show_no_secret() {
 }
 
 #[test]
-fn secret_joined_to_a_path_is_in_no_log_and_no_description() {
+fn secret_joined_to_a_path_is_in_no_output() {
     let lab = Lab::new();
     let dir = lab.dir.path();
     let data = format!("dataDir={}/data\\\nssl.keyStore.password=HushZk", dir.display());
@@ -251,7 +251,21 @@ fn secret_joined_to_a_path_is_in_no_log_and_no_description() {
     let config = BrokerConfig::new(&dir.join("b"), 1, &zookeeper.connect_string(), &[]);
     let file = dir.join("b/server.properties");
     append(&file, &format!("log.dirs={}/logs\\\nssl.key.password=HushDir", dir.display()));
+    let page = Port::reserve();
+    append(&file, &format!("metrics.http.host=127.0.0.1\nmetrics.http.port={}", page.number()));
+    append(&file, "broker.rack=a\\\nssl.truststore.password=HushRack");
     let broker = config.start();
+    for path in ["/?broker=1", "/status.json?broker=1", "/metrics"] {
+        wait_until(path, || lab.get(page.addr(), path).contains("/logsssl.key.password="));
+    }
+    lab.get(page.addr(), "/");
+    lab.note("conf", zookeeper.four_letter("conf"));
+    lab.run(&format!(
+        "kafka/bin/kafka-log-dirs.sh --describe --bootstrap-server {}",
+        config.addr()
+    ))
+    .success();
+    lab.run_doctor("zk b");
     let of_broker = "--describe --all --entity-type brokers --entity-name 1";
     let described = lab.run(&format!(
         "kafka/bin/kafka-configs.sh --bootstrap-server {} {of_broker}",

@@ -1,6 +1,8 @@
 //! The messages of `io.prometheus.client` (metrics.proto), as far as they are written here. Derived
 //! by hand: no compiler of protobuf is needed to build.
 
+use crate::logging::without_hidden;
+
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct LabelPair {
     #[prost(string, optional, tag = "1")]
@@ -104,8 +106,9 @@ pub struct MetricFamily {
 }
 
 impl LabelPair {
+    /// Hides a secret that has slipped into the value, which may be a path of the configuration.
     pub fn new(name: &str, value: &str) -> Self {
-        Self { name: Some(name.to_owned()), value: Some(value.to_owned()) }
+        Self { name: Some(name.to_owned()), value: Some(without_hidden(value).into_owned()) }
     }
 }
 

@@ -7,7 +7,11 @@
 
 mod cases;
 mod encode;
+mod exercise;
 mod handshakes;
+mod limits;
+mod mutations;
+mod names;
 mod pool;
 mod refusals;
 mod revocation;

@@ -4,6 +4,7 @@ import itertools
 import random
 import sys
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
@@ -89,6 +90,15 @@ def transact(name):
             emit("fatal", client=name, error=str(error))
 
 
+def poll_for(consumer, seconds):
+    """Yields each message when it arrives. After a change of the leader, librdkafka may seek by itself, and `consume` then drops
+    the messages that it has collected."""
+    deadline = time.monotonic() + seconds
+    while (left := deadline - time.monotonic()) > 0:
+        if (message := consumer.poll(left)) is not None:
+            yield message
+
+
 def consume(name, group):
     settings = {
         "client.id": name,
@@ -98,16 +108,20 @@ def consume(name, group):
         "isolation.level": "read_committed",
         # Each fetch waits for its whole time, which keeps the load low.
         "fetch.min.bytes": 100_000,
+        # The log then has each seek, which tells a record that the client has dropped from one that a broker has left out.
+        "debug": "topic",
     }
     consumer = Consumer(SETTINGS | settings)
     consumer.subscribe(["idempotent", "transactional"])
     while True:
         records = []
-        for message in consumer.consume(10_000, 0.5):
+        for message in poll_for(consumer, 0.5):
             if not message.error():
                 records.append(message.value().decode())
             elif message.error().fatal():
                 emit("fatal", client=name, error=str(message.error()))
+            else:
+                print(name, "has got an error:", message.error(), file=sys.stderr)
         if records:
             emit("read", client=name, group=group, records=records)
             try:

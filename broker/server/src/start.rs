@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use broker_common::config::{EndPoint, KafkaConfig, TopicOverrides, jvm};
 use broker_common::ids::BrokerId;
 use broker_common::zk::json::{self, BrokerInfo};
+use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::protection::{certificate_warnings, client_config, open_secrets};
 use broker_common::zk::{access, paths, quotas};
 use broker_storage::log::LogConfig;
@@ -48,6 +49,7 @@ use crate::service::local_logs::BrokerLogs;
 use crate::service::{Broker, isr_sender};
 use crate::shutdown::shut_down;
 use crate::start_error::{StartError, to_start_error};
+use crate::txn::producer_id_blocks::skip_used_ids;
 use crate::txn::{ProducerIds, ZkBlocks};
 
 pub use config_file::read_config;
@@ -302,6 +304,14 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     }
 }
 
+/// Whether the logs are from a later time than ZooKeeper's data, or from a backup.
+async fn may_logs_be_ahead(client: &ZkClient, inventory: &Inventory) -> Result<bool, StartError> {
+    let path = paths::run_record(inventory.owner().get());
+    let node = access::get(client, &path, false).await.map_err(to_start_error)?;
+    let record = node.and_then(|(data, _)| RunRecord::decode(&data));
+    Ok(inventory.survey(record.as_ref()).may_be_ahead())
+}
+
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     warn_of(&config);
     info!("starting");
@@ -341,7 +351,12 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));
+    let former_run = inventory.run();
     inventory.join_cluster(&cluster_id);
+    // The registration ends the difference between the disks and ZooKeeper, so this comes first.
+    if inventory.run() < former_run || may_logs_be_ahead(&client, &inventory).await? {
+        skip_used_ids(&client, id).await.map_err(to_start_error)?;
+    }
     let clock_note = ClockNote::read(&log_dirs.paths().collect::<Vec<_>>(), now_ms());
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
     proto_status::history::open(&first_dir, &format!("broker {id}"));

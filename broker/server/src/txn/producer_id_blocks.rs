@@ -16,6 +16,9 @@ use super::producer_ids::{BLOCK_SIZE, Block, BlockSource};
 /// A producer waits for its id: it had better ask again than wait for ZooKeeper for ever.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// More blocks than a cluster uses in its life.
+const MIN_SKIPPED_BLOCKS: i64 = 1 << 30;
+
 /// Gives the session of the moment.
 type Session = Box<dyn Fn() -> Option<ZkClient> + Send + Sync>;
 
@@ -38,7 +41,7 @@ impl BlockSource for ZkBlocks {
 
 /// Reserves the next block for a broker. `None` (with a line in the log): not at the moment.
 pub(crate) async fn reserve(client: &ZkClient, broker: i32) -> Option<Block> {
-    match tokio::time::timeout(BLOCK_TIMEOUT, try_reserve(client, broker)).await {
+    match tokio::time::timeout(BLOCK_TIMEOUT, try_reserve(client, broker, 0)).await {
         Ok(Ok(block)) => block,
         Ok(Err(e)) => {
             warn!("no block of producer ids: {e}");
@@ -51,7 +54,16 @@ pub(crate) async fn reserve(client: &ZkClient, broker: i32) -> Option<Block> {
     }
 }
 
-async fn try_reserve(client: &ZkClient, broker: i32) -> Result<Option<Block>, Error> {
+/// Moves the counter far ahead, because ZooKeeper is older than the logs or has lost its data. A log would take the batches of a
+/// producer that gets a used id for duplicates, and acknowledge them without a write. The distance is random, because the lost
+/// state may have had such a gap too.
+pub(crate) async fn skip_used_ids(client: &ZkClient, broker: i32) -> Result<(), Error> {
+    let random = i64::from(uuid::Uuid::new_v4().as_fields().0);
+    try_reserve(client, broker, (MIN_SKIPPED_BLOCKS + random) * BLOCK_SIZE).await.map(drop)
+}
+
+/// Reserves the block that begins `gap` ids after the last one.
+async fn try_reserve(client: &ZkClient, broker: i32, gap: i64) -> Result<Option<Block>, Error> {
     loop {
         let (data, version) = match client.get_data(paths::PRODUCER_ID_BLOCK, false).await {
             Ok((data, stat)) => (data.unwrap_or_default(), Some(stat.version)),
@@ -61,13 +73,14 @@ async fn try_reserve(client: &ZkClient, broker: i32) -> Result<Option<Block>, Er
         let Some(block) = next_block(&data) else {
             return Ok(None);
         };
-        let (first, last) = (*block.start(), *block.end());
+        let last = block.end().checked_add(gap).unwrap_or(*block.end());
+        let first = last - (BLOCK_SIZE - 1);
         let json = json::encode_producer_id_block(broker, first, last);
         let written = write(client, version, &json).await;
         match written.map_err(|e| (e.code(), e)) {
             Ok(()) => {
                 info!("Acquired new producerId block {first} to {last} for broker {broker}");
-                return Ok(Some(block));
+                return Ok(Some(first..=last));
             }
             // another broker was faster, or this write came through after all: on to the next
             Err((

@@ -11,6 +11,7 @@ use harness::peers::JavaBroker;
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 use proto::zk::OpCode;
 use proto::zk::request::SetDataRequest;
@@ -148,6 +149,40 @@ fn advice_for_an_emptied_zookeeper_keeps_the_records() {
     fs::rename(&old_meta, &meta).unwrap();
     let _running = (zk.start_ours(), config.start());
     assert_eq!(read(config.addr()), ["old"]);
+}
+
+#[test]
+fn older_or_emptied_zookeeper_gives_out_no_producer_id_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let older = dir.path().join("older");
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &[]);
+    let take_id = || {
+        let (_zookeeper, broker) = (zk.start_ours(), config.start());
+        write(&config, "a");
+        let request = InitProducerIdRequest { transaction_timeout_ms: 1000, ..Default::default() };
+        let mut id = -1;
+        wait_until("a producer id", || {
+            id = RawKafka::connect(config.addr()).unwrap().call(4, &request).unwrap().producer_id;
+            id >= 0
+        });
+        stop(broker);
+        id
+    };
+    let mut ids = vec![take_id()];
+    replace(&older, &zk.data_dir());
+    ids.push(take_id());
+    assert_eq!(ids, [0, 1000], "an ordinary restart skips nothing");
+    for is_emptied in [false, false, true] {
+        replace(&zk.data_dir(), &older);
+        if is_emptied {
+            fs::remove_dir_all(zk.data_dir()).unwrap();
+            fs::remove_file(config.log_dir().join("meta.properties")).unwrap();
+        }
+        let id = take_id();
+        assert!(!ids.contains(&id), "{id} is in {ids:?}");
+        ids.push(id);
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
 use broker_common::security::TOKEN_CHANGES;
-use broker_common::zk::json::BrokerInfo;
+use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::{access, paths};
 use broker_storage::shard::{BootNotes, IdNotes};
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
@@ -262,7 +262,22 @@ impl ClusterMembership {
         None
     }
 
+    /// Returns an obstacle if ZooKeeper has got another cluster's data since this broker's start. Java checks only at a start.
+    async fn check_cluster_id(&self) -> Option<Seen> {
+        let (data, _) = access::get(&self.client, paths::CLUSTER_ID, false).await.ok()??;
+        let (found, own) = (json::decode_cluster_id(&data).ok()?, &self.broker.cluster_id);
+        (found != *own).then(|| {
+            Seen::Refused(format!(
+                "ZooKeeper now has the cluster {found}, and this broker has started in {own}. Its next start says which side \
+                 is new"
+            ))
+        })
+    }
+
     async fn register(&mut self) -> Seen {
+        if let Some(obstacle) = self.check_cluster_id().await {
+            return obstacle;
+        }
         if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }

@@ -10,6 +10,7 @@ use harness::java_or_skip;
 use harness::peers::JavaBroker;
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
+use nix::sys::signal::Signal;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::records::{BatchBuilder, BatchOptions};
@@ -183,6 +184,32 @@ fn older_or_emptied_zookeeper_gives_out_no_producer_id_again() {
         assert!(!ids.contains(&id), "{id} is in {ids:?}");
         ids.push(id);
     }
+}
+
+#[test]
+fn running_broker_does_not_register_in_another_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let settings = ["zookeeper.session.timeout.ms=6000"];
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &settings);
+    let (_zookeeper, broker) = (zk.start_ours(), config.start());
+    let mut client = connect(&zk);
+    let set_cluster = |client: &mut ZkClient, data: &[u8]| {
+        let request = SetDataRequest { path: "/cluster/id", data: Some(data), version: -1 };
+        client.must(OpCode::SetData, &request);
+    };
+    let is_registered = |client: &mut ZkClient| client.synced("/brokers/ids/0").unwrap().is_some();
+    let own = client.synced("/cluster/id").unwrap().unwrap();
+    set_cluster(&mut client, br#"{"version":"1","id":"other"}"#);
+    broker.signal(Signal::SIGSTOP);
+    wait_until("the session to expire", || !is_registered(&mut client));
+    broker.signal(Signal::SIGCONT);
+    wait_until("the refusal", || {
+        assert!(!is_registered(&mut client));
+        broker.log().contains("ZooKeeper now has the cluster other")
+    });
+    set_cluster(&mut client, &own);
+    wait_until("the registration", || is_registered(&mut client));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! much time of threads it has taken. Mirrors ThrottledChannel, and the times in RequestChannel.Request.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +24,8 @@ pub struct Peer {
     /// by the broker's uptime; 0: it is not held
     held_until_ms: AtomicU64,
     spent_ns: AtomicU64,
+    /// produce requests that may still be in flight behind one that was appended and not acknowledged
+    pub(super) behind_unacknowledged: AtomicU8,
     /// set if another broker watches this one over the connection
     pub(super) watcher: OnceLock<WatcherGuard>,
     /// ends the share sessions of the connection
@@ -40,6 +42,7 @@ impl Peer {
             access: OnceLock::new(),
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
+            behind_unacknowledged: AtomicU8::new(0),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
         }

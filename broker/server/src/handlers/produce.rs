@@ -2,6 +2,7 @@
 //! request's frame until the log writes them. Mirrors kafka.server.KafkaApis.handleProduceRequest
 //! and ReplicaManager.appendRecords.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
@@ -31,6 +32,9 @@ const ADMIN_CLIENT: &str = "__admin_client";
 
 const ACKS_ALL: i16 = -1;
 const ACKS_LEADER: i16 = 1;
+
+/// Requests that an idempotent producer has in flight on one connection.
+const MAX_IN_FLIGHT: u8 = 5;
 
 /// From this version on producers know TRANSACTION_ABORTABLE (KIP-890).
 const WITH_ABORTABLE: i16 = 11;
@@ -289,11 +293,33 @@ impl Produce {
                 self.call.account.record_conversion(time, bytes);
             }
         }
+        self.hide_gaps_behind_unacknowledged(&done);
         // Every successor has what is committed, so acks=all needs no lease.
         if self.acks == ACKS_LEADER && !self.call.broker.lease.is_valid() {
             Box::pin(self.wait_for_lease()).await;
         }
         self.respond()
+    }
+
+    /// Lets the requests behind a batch with an unknown fate be retried like that batch. If this broker has lost its leadership
+    /// and got it back meanwhile, they find a gap in their sequence. librdkafka takes a new epoch for that error, and then writes
+    /// the first batch again although it may be committed. Java's broker reports the gap.
+    fn hide_gaps_behind_unacknowledged(&mut self, done: &[Appended]) {
+        let behind = &self.call.peer.behind_unacknowledged;
+        let left = behind.load(Ordering::Relaxed);
+        let next = match done.iter().any(|appended| appended.uncommitted.is_some()) {
+            true => MAX_IN_FLIGHT - 1,
+            false => left.saturating_sub(1),
+        };
+        behind.store(next, Ordering::Relaxed);
+        if left == 0 {
+            return;
+        }
+        for answer in self.response.responses.iter_mut().flat_map(|t| &mut t.partition_responses) {
+            if answer.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
+                answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            }
+        }
     }
 
     /// Waits while the lease is in doubt, and takes back the acknowledgements of partitions that another broker may lead.

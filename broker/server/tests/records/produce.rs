@@ -102,6 +102,23 @@ async fn without_acks_there_is_no_answer_but_a_closed_connection() {
 }
 
 #[tokio::test]
+async fn gap_behind_an_unacknowledged_batch_is_retried_before_it_is_reported() {
+    let server = start();
+    server.topic("t", 1, LogConfig::default(), false).await;
+    let mut client = server.client().await;
+    let mut codes = Vec::new();
+    for base_sequence in [0, 2, 3, 4, 5, 6] {
+        let options =
+            BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence, ..Default::default() };
+        let response = client.call(9, &produce("t", 0, batch(options, &["a"]), -1)).await;
+        codes.push(response.responses[0].partition_responses[0].error_code);
+    }
+    assert_eq!(codes[0], ErrorCode::REQUEST_TIMED_OUT);
+    assert_eq!(codes[1..5], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 4]);
+    assert_eq!(codes[5], ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+#[tokio::test]
 async fn acks_all_wait_for_the_high_watermark() {
     let server = start();
     server.topic("t", 1, LogConfig::default(), false).await;

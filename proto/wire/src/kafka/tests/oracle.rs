@@ -20,6 +20,9 @@ use crate::kafka::wire::Message;
 /// Where the version has it, the comparison of bytes tells them apart.
 const NOTHING: &str = "None";
 
+/// A topic id that is not set. The oracle has no such field where only Kafka 4's versions use it.
+const NO_TOPIC_ID: &str = "topic_id:AAAAAAAAAAAAAAAAAAAAAA";
+
 /// A debug text with the two crates' differences taken out: names of types, forms of wrappers.
 fn plain(debug: &str) -> String {
     let chars: Vec<char> = debug.chars().collect();
@@ -77,7 +80,7 @@ fn sorted(rest: &mut &str) -> String {
             item = format!("{item}:{}", sorted(rest));
         }
         *rest = rest.strip_prefix(',').unwrap_or(rest);
-        if item != "unknown_tags:{}" {
+        if item != "unknown_tags:{}" && item != NO_TOPIC_ID {
             items.push(item);
         }
     }
@@ -126,13 +129,20 @@ fn keys_of_3_9() -> impl Iterator<Item = ApiKey> {
     keys.filter(|key| *key < ApiKey::ConsumerGroupHeartbeat)
 }
 
-/// Checks one message in all its versions, which the oracle must know, and gives their number.
+/// Version 10 of these two APIs is compared with bytes that Kafka 4 wrote.
+fn last_version_of_3_9(name: &str, max: i16) -> i16 {
+    let has_newer = ["OffsetCommit", "OffsetFetch"].iter().any(|api| name.starts_with(api));
+    if has_newer { 9 } else { max }
+}
+
+/// Checks one message in all its versions of Kafka 3.9, which the oracle must know, and gives their number.
 fn check<M, O>(seed: u64) -> usize
 where
     M: Message + std::fmt::Debug,
     O: oracle::Message + oracle::Encodable + oracle::Decodable + std::fmt::Debug,
 {
-    for version in M::VERSIONS.min..=M::VERSIONS.max {
+    let max = last_version_of_3_9(M::NAME, M::VERSIONS.max);
+    for version in M::VERSIONS.min..=max {
         assert!(
             O::VERSIONS.min <= version && version <= O::VERSIONS.max,
             "{} v{version} is unknown to the oracle",
@@ -140,7 +150,7 @@ where
         );
         check_one::<M, O>(version, seed);
     }
-    usize::try_from(M::VERSIONS.max - M::VERSIONS.min + 1).expect("min <= max")
+    usize::try_from(max - M::VERSIONS.min + 1).expect("min <= max")
 }
 
 fn check_one<M, O>(version: i16, seed: u64)
@@ -179,7 +189,7 @@ proptest! {
         }
         for_each_message_of_3_9!(check);
         let expected: i16 = keys_of_3_9()
-            .map(|key| 2 * (key.versions().max - key.versions().min + 1))
+            .map(|key| 2 * (last_version_of_3_9(&format!("{key:?}"), key.versions().max) - key.versions().min + 1))
             .sum();
         assert_eq!(messages, 2 * keys_of_3_9().count());
         assert_eq!(versions, usize::try_from(expected).expect("not negative"));

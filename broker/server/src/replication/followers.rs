@@ -511,6 +511,7 @@ impl Followers {
             }
             (ErrorCode::NONE, None) if followed.failures >= MAX_EMPTY_ANSWERS => {
                 search.on_compared(offset, None);
+                followed.failures = 0;
             }
             (ErrorCode::OFFSET_OUT_OF_RANGE, _) => search.on_deleted(offset),
             (code, _) => {

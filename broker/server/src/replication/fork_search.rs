@@ -27,7 +27,7 @@ pub(super) enum SearchStep {
 #[derive(Debug)]
 pub(super) struct ForkSearch {
     log: OwnLog,
-    /// The records below this offset are the leader's too, or the leader has deleted them.
+    /// The records below this offset are the leader's too, or cannot be compared.
     low: i64,
     /// The record at this offset is not the leader's, or cannot be compared.
     high: i64,
@@ -69,6 +69,8 @@ impl ForkSearch {
         match is_same {
             Some(true) => (self.low, self.is_low_deleted) = (offset + 1, false),
             Some(false) => (self.high, self.has_other_record) = (offset, true),
+            // A small fork must not cost a whole compacted log. The search after the cut looks further down.
+            None if self.has_other_record => (self.low, self.is_low_deleted) = (offset + 1, false),
             None => self.high = offset,
         }
     }
@@ -140,6 +142,15 @@ mod tests {
             }
             assert_eq!(search.next_step(), expected);
         }
+    }
+
+    #[test]
+    fn compacted_records_below_a_fork_stay() {
+        let mut search = ForkSearch::begin(LOG, LeaderEpoch(1005)).unwrap();
+        while let SearchStep::Compare(offset) = search.next_step() {
+            search.on_compared(offset, (offset >= 16).then_some(offset < 18));
+        }
+        assert_eq!(search.next_step(), SearchStep::Cut(18));
     }
 
     #[test]

@@ -15,6 +15,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
 use broker_common::security::TOKEN_CHANGES;
 use broker_common::zk::json::{self, BrokerInfo};
+use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::{access, paths};
 use broker_storage::shard::{BootNotes, IdNotes};
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
@@ -43,6 +44,7 @@ use crate::controller::request::ControllerRequest;
 use crate::service::Broker;
 use crate::service::controller_channels::{Channels, controller_rules};
 use crate::service::local_logs::BrokerLogs;
+use crate::txn::producer_id_blocks::skip_used_ids;
 
 /// Delay before a controller that had to resign starts again.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
@@ -214,6 +216,17 @@ impl ClusterMembership {
         }
     }
 
+    /// Notices an older ZooKeeper under the running broker. After the registration a start would find no difference.
+    async fn skip_forgotten_producer_ids(&self) -> Result<(), Error> {
+        let path = paths::run_record(self.broker.id);
+        let node = access::get(&self.client, &path, false).await?;
+        let record = node.and_then(|(data, _)| RunRecord::decode(&data));
+        if record.map_or(0, |record| record.run) < self.logs.inventory.run() {
+            skip_used_ids(&self.client, self.broker.id).await?;
+        }
+        Ok(())
+    }
+
     /// A new session, however long it takes.
     async fn reconnect(&mut self) -> Arc<Inbox> {
         loop {
@@ -222,6 +235,9 @@ impl ClusterMembership {
                 Ok((client, events)) => {
                     let reach = client.reach();
                     self.client = client;
+                    if let Err(e) = self.skip_forgotten_producer_ids().await {
+                        warn!("The counter of producer ids cannot be checked: {e}");
+                    }
                     return Inbox::spawn(events, self.broker.metrics.clone(), reach);
                 }
                 Err(e) => warn!("{e}; retrying"),

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use broker_common::zk::{json, paths};
+use broker_common::zk::{access, json, paths};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use tracing::{info, warn};
@@ -59,7 +59,8 @@ pub(crate) async fn reserve(client: &ZkClient, broker: i32) -> Option<Block> {
 /// state may have had such a gap too.
 pub(crate) async fn skip_used_ids(client: &ZkClient, broker: i32) -> Result<(), Error> {
     let random = i64::from(uuid::Uuid::new_v4().as_fields().0);
-    try_reserve(client, broker, (MIN_SKIPPED_BLOCKS + random) * BLOCK_SIZE).await.map(drop)
+    let gap = (MIN_SKIPPED_BLOCKS + random) * BLOCK_SIZE;
+    access::retry(|| try_reserve(client, broker, gap)).await.map(drop)
 }
 
 /// Reserves the block that begins `gap` ids after the last one.

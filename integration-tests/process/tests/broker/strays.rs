@@ -187,7 +187,7 @@ fn older_or_emptied_zookeeper_gives_out_no_producer_id_again() {
 }
 
 #[test]
-fn running_broker_does_not_register_in_another_cluster() {
+fn running_broker_notices_another_cluster_and_an_older_zookeeper() {
     let dir = tempfile::tempdir().unwrap();
     let zk = ZkConfig::new(&dir.path().join("zk"));
     let settings = ["zookeeper.session.timeout.ms=6000"];
@@ -203,6 +203,8 @@ fn running_broker_does_not_register_in_another_cluster() {
     set_cluster(&mut client, br#"{"version":"1","id":"other"}"#);
     broker.signal(Signal::SIGSTOP);
     wait_until("the session to expire", || !is_registered(&mut client));
+    let run_record = proto::zk::request::DeleteRequest { path: "/brokers/log_dirs/0", version: -1 };
+    client.must(OpCode::Delete, &run_record);
     broker.signal(Signal::SIGCONT);
     wait_until("the refusal", || {
         assert!(!is_registered(&mut client));
@@ -210,6 +212,9 @@ fn running_broker_does_not_register_in_another_cluster() {
     });
     set_cluster(&mut client, &own);
     wait_until("the registration", || is_registered(&mut client));
+    let block = client.synced("/latest_producer_id_block").unwrap().unwrap();
+    let longest_number = block.split(|byte| !byte.is_ascii_digit()).map(<[u8]>::len).max();
+    assert!(longest_number > Some(12), "{}", String::from_utf8_lossy(&block));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use broker_storage::metrics::Account;
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 
+use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
 use crate::service::Broker;
 use crate::service::shared_lease::{WATCHER_CLIENT_ID, WatcherGuard};
@@ -64,10 +65,15 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
 
 /// By rising number, as in Java.
 fn served_versions(broker: &Broker) -> Vec<ApiVersion> {
+    // Under a controller before 2.8 a topic has no id, and a client could not fetch its offsets by id.
+    let has_ids = broker.metadata.load().topics.values().all(|topic| !topic.id.is_zero());
     let served = served_apis(broker).map(|(key, versions)| ApiVersion {
         api_key: key as i16,
         min_version: versions.min,
-        max_version: versions.max,
+        max_version: match key {
+            ApiKey::OffsetCommit | ApiKey::OffsetFetch if !has_ids => WITH_TOPIC_IDS - 1,
+            _ => versions.max,
+        },
         ..ApiVersion::default()
     });
     let mut all: Vec<ApiVersion> = served.collect();

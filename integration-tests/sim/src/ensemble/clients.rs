@@ -168,7 +168,10 @@ impl World {
         }
         let number = self.next_conn;
         self.next_conn += 1;
-        let conn = Conn::new(index, &self.servers[server]);
+        let mut conn = Conn::new(index, &self.servers[server]);
+        let session = self.clients[index].view.session;
+        conn.has_local_session = self.plan.local_sessions
+            && self.facts.proposals.values().all(|proposal| proposal.session != session);
         self.conns.insert(number, conn);
         let timeout = (self.timeout_us() / MS) as i32;
         let now = self.now;
@@ -329,6 +332,10 @@ impl World {
             client.view = SessionView::default();
             client.password = vec![0; 16];
             let conn = self.conns.get(&client.conn);
+            // As with Apache's, a local session cannot move while its upgrade is on its way to the leader.
+            if conn.is_some_and(|conn| conn.has_local_session) {
+                return;
+            }
             let epoch = conn.map_or(Epoch(i64::MAX), |conn| conn.epoch);
             return self.judge([history::expired(&self.facts, session, epoch)]);
         }

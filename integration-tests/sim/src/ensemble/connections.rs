@@ -21,6 +21,8 @@ pub(super) struct Conn {
     pub(super) life: u64,
     /// of the server, when it began
     pub(super) epoch: Epoch,
+    /// no leader had proposed the client's local session when it began
+    pub(super) has_local_session: bool,
     up: Lane,
     down: Lane,
     is_paused: bool,

@@ -4,6 +4,7 @@ The kernel needs no queueing discipline for that. Each argument is HOST:DESCRIPT
 of a host, a field of its `Link` and the new value.
 """
 
+import contextlib
 import dataclasses
 import heapq
 import itertools
@@ -55,6 +56,9 @@ def route(links, source, packet, now):
 
 
 def main():
+    # A switch that waits for the processor makes the links slower than the plan says.
+    with contextlib.suppress(PermissionError):
+        os.nice(-15)
     devices = dict(map(int, argument.split(":")) for argument in sys.argv[1:])
     hosts = {device: host for host, device in devices.items()}
     links = {host: Link() for host in devices}

@@ -31,6 +31,15 @@ def await_health(clients):
     cluster.wait_for(lambda: clients.find_problem(since), RECOVERY_WAIT_S)
 
 
+def await_other_sides(folder, number):
+    """Waits until each side is ready for a round, or has ended. Other work on the host then disturbs them alike."""
+    mark = f"ready-for-round-{number}"
+    (folder / mark).touch()
+    sides = [order.parent for order in folder.parent.glob("*/order.json")]
+    while not all((side / mark).exists() or (side / "result.json").exists() for side in sides):
+        time.sleep(0.2)
+
+
 def drain(journal):
     """Returns the stored records as soon as none is missing, or after DRAIN_WAIT_S."""
     deadline = time.monotonic() + DRAIN_WAIT_S
@@ -50,6 +59,7 @@ def run_plan(folder, order):
     for number, steps in enumerate(plan.rounds, 1):
         clients.renew_sessions(number)
         await_health(clients)
+        await_other_sides(folder, number)
         roles = cluster.find_roles()
         journal.note("round", number=number, roles=roles, clock=time.strftime("%T"))
         Round(machines, servers, clients, roles).run(steps)

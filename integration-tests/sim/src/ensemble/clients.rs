@@ -170,8 +170,9 @@ impl World {
         self.next_conn += 1;
         let mut conn = Conn::new(index, &self.servers[server]);
         let session = self.clients[index].view.session;
+        let mut own = self.facts.proposals.values().filter(|proposal| proposal.session == session);
         conn.has_local_session = self.plan.local_sessions
-            && self.facts.proposals.values().all(|proposal| proposal.session != session);
+            && own.all(|proposal| proposal.op != OpCode::CreateSession.code());
         self.conns.insert(number, conn);
         let timeout = (self.timeout_us() / MS) as i32;
         let now = self.now;

@@ -13,6 +13,7 @@ use proto_client::kafka_client::offsets::delete_records;
 use super::errors;
 use crate::errors::Failure;
 use crate::shared::json_file;
+use crate::shared::moves::follow_leaders;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str =
@@ -48,7 +49,10 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     println!("Executing records delete operation");
     let offsets = offsets.into_iter();
     let offsets = offsets.map(|(tp, offset)| ((Str::from(&*tp.topic), tp.partition), offset));
-    let deleted = delete_records(&mut cluster, &offsets.collect(), OF_BROKERS).await?;
+    let deleted = follow_leaders(offsets.collect(), async |offsets| {
+        delete_records(&mut cluster, offsets, OF_BROKERS).await
+    })
+    .await?;
     println!("Records delete operation completed:");
     for ((topic, partition), begin) in deleted {
         let name = format!("partition: {topic}-{partition}");

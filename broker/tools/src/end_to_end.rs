@@ -12,13 +12,14 @@ use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest}
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::cluster::parse_addresses;
 use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher};
-use proto_client::kafka_client::offsets::{LATEST, list_offsets};
+use proto_client::kafka_client::offsets::LATEST;
 use proto_client::kafka_client::producer::{Producer, ProducerRecord};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 use proto_runtime::process::clock::now_ms;
 use tokio::time::timeout;
 
 use crate::errors::Failure;
+use crate::shared::moves::list_offsets;
 use crate::shared::options::on_standard_error;
 use crate::shared::producing::{connect, producer_options};
 use crate::shared::settings::Settings;
@@ -97,7 +98,7 @@ async fn run_benchmark(
     let partitions = ensure_topic(&mut cluster, topic).await?;
     let times: BTreeMap<_, _> = (0..partitions).map(|n| ((Str::from(topic), n), LATEST)).collect();
     let mut fetcher = Fetcher::new(cluster, FetchOptions::default());
-    for (partition, end) in list_offsets(fetcher.cluster(), &times, 0).await? {
+    for (partition, end) in list_offsets(fetcher.cluster(), times).await? {
         let end = end.map_err(|error| Failure::from_code(error, None))?;
         fetcher.seek(partition, end);
     }

@@ -27,6 +27,7 @@ use proto_runtime::process::clock::now_ms;
 use super::errors;
 use crate::errors::Failure;
 use crate::shared::listing::list_coordinators;
+use crate::shared::moves::Patience;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
@@ -206,17 +207,23 @@ async fn fetch_state(
     cluster: &mut Cluster,
     id: &str,
 ) -> Result<Option<(i32, TransactionState)>, Failure> {
-    let coordinator = cluster.find_txn_coordinator(id, COORDINATOR_TIMEOUT).await?;
-    let coordinator = coordinator.map_err(|(error, why)| {
-        Failure(if why.is_empty() { errors::message(error, None) } else { why })
-    })?;
-    let request = DescribeTransactionsRequest {
-        transactional_ids: vec![id.into()],
-        ..DescribeTransactionsRequest::default()
+    let mut patience = Patience(COORDINATOR_TIMEOUT);
+    let (coordinator, state) = loop {
+        let coordinator = cluster.find_txn_coordinator(id, COORDINATOR_TIMEOUT).await?;
+        let coordinator = coordinator.map_err(|(error, why)| {
+            Failure(if why.is_empty() { errors::message(error, None) } else { why })
+        })?;
+        let request = DescribeTransactionsRequest {
+            transactional_ids: vec![id.into()],
+            ..DescribeTransactionsRequest::default()
+        };
+        let answer = coordinator.call(&request).await?;
+        let state = answer.transaction_states.into_iter().next();
+        let state = state.ok_or_else(|| Failure::new("the coordinator's answer is empty"))?;
+        if !patience.should_retry(state.error_code).await {
+            break (coordinator, state);
+        }
     };
-    let answer = coordinator.call(&request).await?;
-    let state = answer.transaction_states.into_iter().next();
-    let state = state.ok_or_else(|| Failure::new("the coordinator's answer is empty"))?;
     let is_there = |broker: &&proto::kafka::messages::metadata::MetadataResponseBroker| {
         format!("{}:{}", broker.host, broker.port) == coordinator.address()
     };

@@ -21,6 +21,7 @@ use proto_client::kafka_client::{CallError, Cluster, Connection};
 
 use crate::errors::{Failure, format_exception};
 use crate::shared::listing::list_coordinators;
+use crate::shared::moves::Patience;
 
 pub(crate) struct Admin {
     cluster: Cluster,
@@ -118,18 +119,19 @@ impl Admin {
     }
 
     pub(super) async fn describe(&mut self, group: &str) -> Result<Description, Failure> {
-        let coordinator = self.coordinator(group).await?;
         let request = DescribeGroupsRequest {
             groups: vec![group.into()],
             ..DescribeGroupsRequest::default()
         };
-        let response = coordinator.call(&request).await?;
-        let Some(described) = response.groups.into_iter().next() else {
+        let response =
+            self.call_coordinator(group, &request, |r| r.groups.first().map(|g| g.error_code));
+        let Some(described) = response.await?.groups.into_iter().next() else {
             return Err(to_failure(ErrorCode::UNKNOWN_SERVER_ERROR));
         };
         if described.error_code.is_some() {
             return Err(to_failure(described.error_code));
         }
+        let coordinator = self.coordinator(group).await?;
         Ok(Description { group: described, coordinator: self.describe_broker(&coordinator).await? })
     }
 
@@ -204,7 +206,14 @@ impl Admin {
             topics: None,
             ..OffsetFetchRequest::default()
         };
-        let response = self.coordinator(group).await?.call_with_version(VERSION, &request).await?;
+        let mut patience = Patience(self.timeout);
+        let response = loop {
+            let coordinator = self.coordinator(group).await?;
+            let response = coordinator.call_with_version(VERSION, &request).await?;
+            if !patience.should_retry(response.error_code).await {
+                break response;
+            }
+        };
         let epochs = response.topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
             partitions
@@ -217,8 +226,13 @@ impl Admin {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-        let coordinator = self.coordinator(group).await?;
-        fetch_committed(&coordinator, group, None, false).await?.map_err(to_failure)
+        let mut patience = Patience(self.timeout);
+        loop {
+            match fetch_committed(&self.coordinator(group).await?, group, None, false).await? {
+                Err(error) if patience.should_retry(error).await => {}
+                answer => return answer.map_err(to_failure),
+            }
+        }
     }
 
     pub(super) async fn commit(
@@ -229,11 +243,15 @@ impl Admin {
         if offsets.is_empty() {
             return Ok(());
         }
-        let coordinator = self.coordinator(group).await?;
-        let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
-        match refused.into_iter().next() {
-            None => Ok(()),
-            Some((_, error)) => Err(to_failure(error)),
+        let mut patience = Patience(self.timeout);
+        loop {
+            let coordinator = self.coordinator(group).await?;
+            let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
+            match refused.into_iter().next() {
+                None => return Ok(()),
+                Some((_, error)) if patience.should_retry(error).await => {}
+                Some((_, error)) => return Err(to_failure(error)),
+            }
         }
     }
 
@@ -286,15 +304,16 @@ impl Admin {
     }
 
     pub(super) async fn delete(&mut self, group: &str) -> Result<ErrorCode, Failure> {
-        let coordinator = match self.cluster.find_coordinator(group, self.timeout).await? {
-            Ok(connection) => connection,
-            Err((error, _)) => return Ok(error),
-        };
+        if let Err((error, _)) = self.cluster.find_coordinator(group, self.timeout).await? {
+            return Ok(error);
+        }
         let request = DeleteGroupsRequest {
             groups_names: vec![group.into()],
             ..DeleteGroupsRequest::default()
         };
-        let response = coordinator.call(&request).await?;
+        let response = self
+            .call_coordinator(group, &request, |r| r.results.first().map(|g| g.error_code))
+            .await?;
         let result = response.results.first();
         Ok(result.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |r| r.error_code))
     }
@@ -305,7 +324,6 @@ impl Admin {
         group: &str,
         partitions: &[TopicPartition],
     ) -> Result<(ErrorCode, BTreeMap<TopicPartition, ErrorCode>), Failure> {
-        let coordinator = self.coordinator(group).await?;
         let mut topics: BTreeMap<&Str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
         for (topic, partition_index) in partitions {
             let one = OffsetDeleteRequestPartition {
@@ -326,7 +344,7 @@ impl Admin {
                 .collect(),
             ..OffsetDeleteRequest::default()
         };
-        let response = coordinator.call(&request).await?;
+        let response = self.call_coordinator(group, &request, |r| Some(r.error_code)).await?;
         let mut results = BTreeMap::new();
         for topic in &response.topics {
             for p in &topic.partitions {

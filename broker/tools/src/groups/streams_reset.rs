@@ -197,7 +197,7 @@ impl Reset<'_> {
             members: members.collect(),
             ..LeaveGroupRequest::default()
         };
-        let response = self.admin.coordinator(id).await?.call(&request).await?;
+        let response = self.admin.call_coordinator(id, &request, |r| Some(r.error_code)).await?;
         let codes = response.members.iter().map(|member| member.error_code);
         let mut codes = codes.chain([response.error_code]);
         // A member may have left by itself meanwhile.

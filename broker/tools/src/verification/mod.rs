@@ -13,7 +13,7 @@ use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
 };
 use proto::kafka::{Str, Uuid};
-use proto_client::kafka_client::offsets::{LATEST, group_by_topic, list_offsets};
+use proto_client::kafka_client::offsets::{LATEST, group_by_topic};
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::join_bounded::join_bounded;
@@ -21,6 +21,7 @@ use proto_runtime::join_bounded::join_bounded;
 use self::compare::{Comparison, Fetched, Progress, compare};
 use crate::errors::Failure;
 use crate::shared::listing::fetch_all_topics;
+use crate::shared::moves::list_offsets;
 use crate::shared::options::{ALWAYS, Parser, TopicFilter, connect, run_tool};
 
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";
@@ -133,7 +134,7 @@ async fn start_offsets(
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let all: BTreeSet<&TopicPartition> = replicas.of_brokers.values().flatten().collect();
     let times = all.iter().map(|tp| ((Str::from(&*tp.topic), tp.partition), time));
-    let found = list_offsets(cluster, &times.collect(), 0).await?;
+    let found = list_offsets(cluster, times.collect()).await?;
     let mut offsets = BTreeMap::new();
     for ((topic, partition), offset) in found {
         let tp = TopicPartition::new(&topic, partition);

@@ -2,6 +2,7 @@
 
 mod apaches_group_tools;
 mod backup;
+mod concurrent_changes;
 mod doctor;
 mod kafka_tools;
 mod kafka_tools_args;

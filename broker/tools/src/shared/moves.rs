@@ -1,0 +1,63 @@
+//! Requests that follow a leader or a coordinator to another broker (Java: `AdminApiDriver`).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use proto::kafka::ErrorCode;
+use proto_client::kafka_client::offsets::{self, ByPartition, TopicPartition};
+use proto_client::kafka_client::{CallError, Cluster};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Whether a broker has just given up its role, or has not taken it over yet.
+fn is_moving(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+            | ErrorCode::OFFSET_NOT_AVAILABLE
+            | ErrorCode::NOT_COORDINATOR
+            | ErrorCode::COORDINATOR_NOT_AVAILABLE
+            | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+    )
+}
+
+/// The time that is left to wait for a move.
+pub(crate) struct Patience(pub(crate) Duration);
+
+impl Patience {
+    /// Returns whether to send a request again after this answer, and pauses before that.
+    pub(crate) async fn should_retry(&mut self, code: ErrorCode) -> bool {
+        is_moving(code) && self.pause().await
+    }
+
+    async fn pause(&mut self) -> bool {
+        let Some(left) = self.0.checked_sub(RETRY_INTERVAL) else { return false };
+        self.0 = left;
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        true
+    }
+}
+
+/// Asks the leaders, and again for the partitions whose leader moves.
+pub(crate) async fn follow_leaders(
+    mut asked: BTreeMap<TopicPartition, i64>,
+    mut ask: impl AsyncFnMut(&BTreeMap<TopicPartition, i64>) -> Result<ByPartition, CallError>,
+) -> Result<ByPartition, CallError> {
+    let (mut found, mut patience) = (ByPartition::new(), Patience(LEADER_TIMEOUT));
+    loop {
+        found.extend(ask(&asked).await?);
+        asked.retain(|name, _| found.get(name).is_some_and(|answer| answer.is_err_and(is_moving)));
+        if asked.is_empty() || !patience.pause().await {
+            return Ok(found);
+        }
+    }
+}
+
+/// Returns the offset of each partition at its time.
+pub(crate) async fn list_offsets(
+    cluster: &mut Cluster,
+    times: BTreeMap<TopicPartition, i64>,
+) -> Result<ByPartition, CallError> {
+    follow_leaders(times, async |times| offsets::list_offsets(cluster, times, 0).await).await
+}

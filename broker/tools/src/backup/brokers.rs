@@ -17,9 +17,9 @@ use proto::kafka::messages::list_groups::ListGroupsRequest;
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use proto::kafka::messages::metadata::MetadataResponse;
+use proto::kafka::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use proto::kafka::{ErrorCode, Records, Str};
+use proto::kafka::{ErrorCode, Records, Str, Uuid};
 use proto_client::kafka_client::offsets::{Committer, TopicPartition, commit, fetch_committed};
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 
@@ -73,6 +73,10 @@ fn check(code: ErrorCode) -> Result<(), Setback> {
     }
 }
 
+fn ids_of(topics: &[MetadataResponseTopic]) -> HashMap<Str, Uuid> {
+    topics.iter().filter_map(|topic| Some((topic.name.clone()?, topic.topic_id))).collect()
+}
+
 /// An answer that leaves out the partition.
 const NO_ANSWER: ErrorCode = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
 
@@ -80,11 +84,35 @@ pub(super) struct Brokers {
     cluster: Cluster,
     timeout: Duration,
     leaders: HashMap<TopicPartition, i32>,
+    /// ids of the topics that a backup copies
+    expected_ids: HashMap<Str, Uuid>,
+    has_missed_topic: bool,
 }
 
 impl Brokers {
     pub(super) fn new(cluster: Cluster, timeout: Duration) -> Self {
-        Self { cluster, timeout, leaders: HashMap::new() }
+        Self {
+            cluster,
+            timeout,
+            leaders: HashMap::new(),
+            expected_ids: HashMap::new(),
+            has_missed_topic: false,
+        }
+    }
+
+    /// A request for one of these topics is no longer retried when the metadata leaves the topic out, or has another id.
+    pub(super) fn expect_topics(&mut self, topics: &[MetadataResponseTopic]) {
+        self.expected_ids = ids_of(topics);
+        self.has_missed_topic = false;
+    }
+
+    /// Whether an expected topic was missing for a request, or is missing now.
+    pub(super) async fn has_lost_topic(&mut self) -> bool {
+        self.has_missed_topic
+            || self.fetch_metadata(None).await.is_ok_and(|metadata| {
+                let ids = ids_of(&metadata.topics);
+                self.expected_ids.iter().any(|(name, id)| ids.get(name) != Some(id))
+            })
     }
 
     async fn retry<T>(
@@ -113,6 +141,14 @@ impl Brokers {
         if !self.leaders.contains_key(partition) {
             let name = &partition.0;
             for topic in self.cluster.fetch_metadata(Some(&[name.as_str()])).await?.topics {
+                let is_gone = |id: &Uuid| match topic.error_code {
+                    ErrorCode::NONE => *id != topic.topic_id,
+                    code => code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                };
+                if self.expected_ids.get(name).is_some_and(is_gone) {
+                    self.has_missed_topic = true;
+                    return Err(Setback { error: BackupError::TopicDeleted, is_retriable: false });
+                }
                 check(topic.error_code)?;
                 let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
                 let led = led.map(|one| ((name.clone(), one.partition_index), one.leader_id));

@@ -18,10 +18,12 @@ const MIN_ABSENCE: Duration = Duration::from_secs(1);
 /// Topics that may exist although the metadata leaves out some or all of their partitions, with the reason.
 type Doubts = BTreeMap<Str, BackupError>;
 
-/// Returns the metadata of all topics, and the doubts about wanted topics that have outlasted the timeout.
+/// Returns the metadata of all topics, and the doubts about wanted topics that have outlasted the timeout. `seen` has the
+/// topics of earlier passes, which the manifest may not have.
 pub(super) async fn list_topics(
     brokers: &mut Brokers,
     manifest: &Manifest,
+    seen: &[Topic],
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<(MetadataResponse, Doubts), BackupError> {
     let mut since_first_answer = None;
@@ -35,6 +37,7 @@ pub(super) async fn list_topics(
         let count_listed = |name: &str| counts.get(name).copied().unwrap_or(0);
         let current = manifest.topics.iter().filter(|one| one.state == State::Current);
         let missing: Vec<&Topic> = current
+            .chain(seen)
             .filter(|one| is_wanted(&one.name) && count_listed(&one.name) < one.partitions.len())
             .collect();
         let mut doubts = Doubts::new();

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::path::Path;
 
 use broker_common::clock::Clock;
 use broker_common::names::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -25,6 +26,8 @@ use crate::shared::options::TopicFilter;
 const MAX_FETCH_BYTES: i32 = 4 << 20;
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
 const SAVE_INTERVAL_MS: u64 = 5_000;
+/// Passes of one run. Each deletion of a topic can make another one necessary.
+const MAX_PASSES: usize = 5;
 
 /// Committed offsets by group and partition.
 type GroupOffsets = BTreeMap<String, BTreeMap<usize, i64>>;
@@ -62,16 +65,47 @@ struct Run<'a> {
     bytes: u64,
 }
 
+/// Begins again if a topic vanishes meanwhile. The census of the next pass decides whether it was deleted.
 pub(super) async fn run(
+    brokers: &mut Brokers,
+    dir: &Path,
+    list: Option<&str>,
+) -> Result<i32, BackupError> {
+    let (mut seen, mut passes) = (Vec::new(), 0);
+    loop {
+        passes += 1;
+        let mut backup = Backup::open_to_write(dir)?;
+        let result = run_pass(brokers, &mut backup, list, &mut seen).await;
+        let is_incomplete = matches!(result, Err(BackupError::PartsFailed(_)));
+        if !is_incomplete || passes == MAX_PASSES || !brokers.has_lost_topic().await {
+            return result;
+        }
+        println!("A topic has vanished during the backup, so the backup lists the topics again.");
+    }
+}
+
+/// Returns the name and the replicas of a topic.
+fn outline_topic(topic: &MetadataResponseTopic) -> Topic {
+    let partitions = topic.partitions.iter();
+    let replicas: BTreeMap<_, _> =
+        partitions.map(|one| (one.partition_index, one.replica_nodes.clone())).collect();
+    let partitions =
+        replicas.into_values().map(|replicas| Partition { replicas, ..Partition::default() });
+    Topic { name: name_of(topic).to_owned(), partitions: partitions.collect(), ..Topic::default() }
+}
+
+async fn run_pass(
     brokers: &mut Brokers,
     backup: &mut Backup,
     list: Option<&str>,
+    seen: &mut Vec<Topic>,
 ) -> Result<i32, BackupError> {
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
     let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
     let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
-    let (metadata, doubts) = census::list_topics(brokers, &backup.manifest, is_wanted).await?;
+    let (metadata, doubts) =
+        census::list_topics(brokers, &backup.manifest, seen, is_wanted).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
     backup.begin_run()?;
     for (at, index) in findings.untidy {
@@ -123,6 +157,8 @@ pub(super) async fn run(
     }
     // Its commits could be ahead of the topics that this run has to leave out.
     topics.retain(|topic| doubts.is_empty() || name_of(topic) != OFFSETS_TOPIC);
+    seen.extend(topics.iter().map(outline_topic));
+    run.brokers.expect_topics(&topics);
     run.copy_all(&topics).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());

@@ -161,8 +161,7 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         // A wrong pattern fails before the folder is created.
         options.topic.as_deref().map(TopicFilter::new).transpose()?;
         let mut brokers = connect(options).await?;
-        let mut backup = Backup::open_to_write(&to)?;
-        return copy::run(&mut brokers, &mut backup, options.topic.as_deref()).await;
+        return copy::run(&mut brokers, &to, options.topic.as_deref()).await;
     }
     let mut backup = Backup::open_to_read(&from.unwrap_or_default())?;
     if let Some(name) = &options.restore {

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use harness::broker::{BrokerConfig, RawKafka};
-use harness::proc::{Finished, Process, binary, run};
+use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use proto::kafka::ApiKey;
 use tempfile::TempDir;
@@ -138,5 +138,31 @@ fn tools_follow_a_leader_and_a_coordinator_that_move() {
     ] {
         let finished = cluster.interrupt(line, key, &mut move_all);
         assert!(finished.stdout.contains(expected), "{line}: {finished:?}");
+    }
+}
+
+#[test]
+fn backup_is_complete_although_a_topic_is_deleted_meanwhile() {
+    let cluster = GatedCluster::start(1);
+    cluster.fill("orders");
+    for (key, is_created_again) in [
+        (ApiKey::DescribeConfigs, false),
+        (ApiKey::ListOffsets, false),
+        (ApiKey::Fetch, false),
+        (ApiKey::Fetch, true),
+    ] {
+        cluster.fill("brief");
+        let change = || {
+            cluster.tool("topics --delete --topic brief");
+            wait_until("the deletion", || !cluster.tool("topics --list").contains("brief"));
+            if is_created_again {
+                cluster.fill("brief");
+            }
+        };
+        cluster.interrupt("backup --to backup --timeout 3600000", key, change).success();
+        cluster.tool("backup --from backup --verify");
+        let listed = cluster.tool("backup --from backup --list");
+        assert!(listed.contains("orders"), "{listed}");
+        assert_eq!(listed.contains("brief"), is_created_again, "{listed}");
     }
 }

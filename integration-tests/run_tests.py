@@ -1,4 +1,4 @@
-"""Runs the tests that cargo has built, the clients' own suites and the short endurance plan. scripts/test.sh calls it.
+"""Runs the tests that cargo has built, the clients' own suites and the short endurance plans. scripts/test.sh calls it.
 
 Each process test has a process and a log of its own. Most of them wait for timeouts of the servers, so a further one starts
 whenever a core is idle. Nothing is run again: a failure is final.
@@ -63,6 +63,7 @@ def find_jobs(options):
         command = [HERE / "suites" / suite / "run", *(further if options.all else [])]
         jobs.append(Job("clients", f"suites::{suite}", command, HERE.parent))
     jobs.append(Job("clients", "endurance::short_plan", [sys.executable, HERE / "endurance/run.py", "short"], HERE.parent))
+    jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
     jobs.append(Job("unit", "endurance::units", [sys.executable, HERE / "endurance/tests/run.py"], HERE.parent))
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)

@@ -18,13 +18,14 @@
 #   scripts/soak.sh MINUTES
 #   scripts/soak.sh histories [MINUTES]  only the histories; 0 minutes is one run
 #   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
+#   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
 #   scripts/soak.sh failover             the times to fail over, on the machines of the endurance test
 #
 # TEST_SEED=N begins with that seed; TEST_THREADS=N runs so many at a time.
 set -uo pipefail
 
 only=
-if [ "${1:-}" = histories ] || [ "${1:-}" = endurance ] || [ "${1:-}" = failover ]; then
+if [ "${1:-}" = histories ] || [ "${1:-}" = endurance ] || [ "${1:-}" = operator ] || [ "${1:-}" = failover ]; then
   only=$1
   shift
 fi
@@ -34,7 +35,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | failover] [MINUTES]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | operator | failover] [MINUTES]" >&2
     exit 2
     ;;
 esac
@@ -43,6 +44,10 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root" || exit 1
 # shellcheck source=scripts/setup.sh
 . scripts/setup.sh
+if [ "$only" = operator ]; then
+  [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
+  exec python3 integration-tests/endurance/run.py --operator "$minutes"
+fi
 if [ "$only" = endurance ] || [ "$only" = failover ]; then
   [ "$only" = endurance ] || minutes=failover
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || [ "${ENDURANCE_SIDE:-}" = apache ] || need_rust

@@ -30,7 +30,7 @@ clippy       the lints of that build
 release      the compiler's check of a release build; runs with all, or by its name
 unit         unit, property and golden tests of the crates
 simulation   both services in simulated worlds with faults, and known bugs put in
-clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python, librdkafka and franz-go; the short endurance plan
+clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python, librdkafka and franz-go; the short endurance plans
 integration  real processes, ours and Apache's"
 
 # The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.96.

@@ -1,4 +1,4 @@
-"""Creates three machines, each with a network namespace, a link to the switch and a memory card.
+"""Creates the machines, each with a network namespace, a link to the switch and a memory card.
 
 The caller is in namespaces of its own. It is the clients' host, and everything here ends with it.
 """
@@ -48,17 +48,20 @@ def plug_in(host):
 
 
 class Machines:
-    def __init__(self, folder, card_library, cores):
+    def __init__(self, folder, card_library, cores, numbers=NUMBERS):
         self.folder, self.card_library, self.cores = folder, card_library, cores
         for private in filter(os.path.isdir, PRIVATE_FOLDERS):
             subprocess.run(["mount", "-n", "-t", "tmpfs", "-o", "mode=755", "tmpfs", private], check=True)
-        devices = {host: plug_in(host) for host in [*NUMBERS, CLIENT_HOST]}
+        self.connect(numbers)
+        for machine in numbers:
+            self.card_of(machine).mkdir()
+            self.card_state_of(machine).write_bytes(bytes(8))
+
+    def connect(self, numbers):
+        devices = {host: plug_in(host) for host in [*numbers, CLIENT_HOST]}
         command = [sys.executable, pathlib.Path(__file__).with_name("switch.py")]
         command += [f"{host}:{device}" for host, device in devices.items()]
         self.switch = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, pass_fds=devices.values())
-        for machine in NUMBERS:
-            self.card_of(machine).mkdir()
-            self.card_state_of(machine).write_bytes(bytes(8))
 
     def card_of(self, machine):
         """Returns the folder for a machine's data and logs."""
@@ -83,3 +86,20 @@ class Machines:
 
     def set_link(self, host, field, value):
         self.switch.stdin.write(json.dumps([host, field, value]).encode() + b"\n")
+
+
+class BridgedMachines(Machines):
+    """Machines whose links have no faults. The kernel carries their packets, also while a busy host would starve the switch."""
+
+    def connect(self, numbers):
+        lines = [f"ip link add link{CLIENT_HOST} address 02:00:00:00:00:09 type bridge"]
+        for machine in numbers:
+            lines += [
+                f"ip netns add machine{machine}",
+                f"ip link add port{machine} type veth peer name link{machine} netns machine{machine}",
+                f"ip link set port{machine} master link{CLIENT_HOST} up",
+            ]
+        for host in [*numbers, CLIENT_HOST]:
+            steps = ["link set lo up", f"address add {address_of(host)}/16 dev link{host}", f"link set link{host} up"]
+            lines += [" ".join([*enter(host), "ip", step]) for step in steps]
+        subprocess.run(["sh", "-ec", "\n".join(lines)], check=True)

@@ -15,6 +15,8 @@ TARGET = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 WORK = TARGET / "endurance"
 PEERS = HERE.parent / "peers"
 PYTHON_PACKAGES = ["confluent_kafka==2.4.0", "kazoo==2.11.0"]
+# This librdkafka has the groups of Kafka 4.
+OPERATOR_PACKAGES = ["confluent_kafka==2.16.0", "kazoo==2.11.0"]
 # The needed commands, with their packages in Debian.
 COMMANDS = {"cc": "gcc", "ip": "iproute2", "javac": "default-jdk-headless", "mvn": "maven", "nsenter": "util-linux"}
 BRIEF_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
@@ -76,18 +78,18 @@ def java_command(class_path, heap_mb, log_level, main):
     return ["java", *options, "-cp", f"{PEERS / 'conf'}:{class_path}", main]
 
 
-def install_python():
+def install_python(packages=PYTHON_PACKAGES):
     def make_commands(folder):
         pip = [folder / "bin/python3", "-m", "pip", "--disable-pip-version-check", "-q", "install"]
-        return [[sys.executable, "-m", "venv", folder], [*pip, "--only-binary", "confluent_kafka", *PYTHON_PACKAGES]]
+        return [[sys.executable, "-m", "venv", folder], [*pip, "--only-binary", "confluent_kafka", *packages]]
 
-    return str(build_once("python", f"{sys.version} {PYTHON_PACKAGES}", make_commands) / "bin/python3")
+    return str(build_once("python", f"{sys.version} {packages}", make_commands) / "bin/python3")
 
 
-def build_card():
-    source = HERE / "card.c"
+def build_library(name):
+    source = HERE / f"{name}.c"
     compiler = ["cc", "-O2", "-Wall", "-shared", "-fPIC", source, "-ldl", "-o"]
-    return str(build_once("card", source.read_text(), lambda folder: [[*compiler, folder / "card.so"]]) / "card.so")
+    return str(build_once(name, source.read_text(), lambda folder: [[*compiler, folder / f"{name}.so"]]) / f"{name}.so")
 
 
 def build_java_clients():
@@ -117,3 +119,16 @@ def find_servers(side):
         if not os.access(path, os.X_OK):
             sys.exit(f"There is no program {path}. Check TEST_PREFIX and TEST_BIN_DIR.")
     return {service: [os.path.abspath(path)] for service, path in zip(["zookeeper", "broker"], paths)}
+
+
+def find_scripts(servers):
+    """Returns the folders of the shipped scripts that run the tools next to our servers."""
+    folders = [pathlib.Path(command[0]).parent for command in servers.values()]
+    if os.environ.get("TEST_PREFIX"):
+        return [str(folder.parent / "bin") for folder in folders]
+    scripts = sorted([*ROOT.glob("scripts/kafka-*.sh"), *ROOT.glob("scripts/zk*.sh")])
+
+    def make_commands(home):
+        return [["install", "-D", "-t", home / "bin", *scripts], ["ln", "-sfn", folders[0], home / "libs"]]
+
+    return [str(build_once("scripts", f"{folders[0]} {[script.read_text() for script in scripts]}", make_commands) / "bin")]

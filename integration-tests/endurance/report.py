@@ -20,9 +20,13 @@ class Outcome:
     has_passed: bool
 
 
-def repeat_command(plan):
+def format_variables():
     kept = ["TEST_PREFIX", "TEST_BIN_DIR", "ENDURANCE_SIDE"]
-    variables = "".join(f"{name}={shlex.quote(os.environ[name])} " for name in kept if os.environ.get(name))
+    return "".join(f"{name}={shlex.quote(os.environ[name])} " for name in kept if os.environ.get(name))
+
+
+def repeat_command(plan):
+    variables = format_variables()
     if plan is SHORT_PLAN:
         return f"{variables}python3 integration-tests/endurance/run.py short"
     return f"{variables}TEST_SEED={plan.name} scripts/soak.sh endurance 0"

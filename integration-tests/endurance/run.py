@@ -1,6 +1,6 @@
 """Runs plans of slow disks, slow links and faults on our servers and on Apache's, and compares what their clients see.
 
-`scripts/soak.sh endurance MINUTES` calls it. integration-tests/README.md describes the test and its variables.
+`scripts/soak.sh endurance` and `scripts/soak.sh operator` call it. integration-tests/README.md describes the test and its variables.
 """
 
 import argparse
@@ -17,8 +17,10 @@ import time
 
 import failover
 import programs
+import report
+from operating import schedule, summary
 from plan import FAILOVER_PLAN, SHORT_PLAN, make_plan
-from report import SIDE_NAMES, repeat_command, report_plan, report_sum
+from report import SIDE_NAMES
 
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
 MAX_PLAN_S = 3600
@@ -57,12 +59,17 @@ class PlanRun:
 
     def remove_data(self):
         """Removes the servers' data, which a bulk writer makes large. The logs and the events stay."""
-        for data in self.folder.glob("*/machine*/data"):
+        for data in [*self.folder.glob("*/machine*/data"), *self.folder.glob("*/desk")]:
             shutil.rmtree(data)
 
 
 def make_order(side):
-    return {"card": programs.build_card(), "java_clients": programs.build_java_clients(), "servers": programs.find_servers(side)}
+    return {"card": programs.build_library("card"), "java_clients": programs.build_java_clients(), "servers": programs.find_servers(side)}
+
+
+def make_operators_order():
+    order = make_order("ours")
+    return order | {"clock": programs.build_library("clock"), "scripts": programs.find_scripts(order["servers"])}
 
 
 def run_failovers(sides):
@@ -84,16 +91,14 @@ def run_failovers(sides):
     return not problems
 
 
-def run_plans(names, sides, jobs):
+def run_plans(plans, python, orders, reporter):
     """Runs some plans at a time, and returns their outcomes."""
-    orders = {side: make_order(side) for side in sides}
-    python = programs.install_python()
+    jobs = int(os.environ.get("TEST_THREADS") or 1)
     running, outcomes = [], []
     try:
         while True:
-            for name in itertools.islice(names, jobs - len(running)):
-                plan = make_plan(name)
-                print(f"\n{plan}\n  repeat it with: {repeat_command(plan)}")
+            for plan in itertools.islice(plans, jobs - len(running)):
+                print(f"\n{plan}\n  repeat it with: {reporter.repeat_command(plan)}")
                 running.append(PlanRun(plan, python, orders))
             if not running:
                 return outcomes
@@ -102,7 +107,7 @@ def run_plans(names, sides, jobs):
                 run.stop()
                 running.remove(run)
                 print(f"\nplan {run.plan.name} took {time.monotonic() - run.started:.0f} s; its files are in {run.folder}")
-                outcomes.append(report_plan(run.plan, run.read_results()))
+                outcomes.append(reporter.report_plan(run.plan, run.read_results()))
                 if outcomes[-1].has_passed:
                     run.remove_data()
     finally:
@@ -123,7 +128,9 @@ def draw_seeds(minutes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or short, or failover")
-    minutes = parser.parse_args().minutes
+    parser.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
+    options = parser.parse_args()
+    minutes = options.minutes
     is_short = minutes == SHORT_PLAN.name
     side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_short else "both")
     if side not in [*SIDE_NAMES, "both"] or not (is_short or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
@@ -140,11 +147,17 @@ def main():
     if minutes == FAILOVER_PLAN.name:
         sys.exit(not run_failovers(sides))
     names = iter([minutes]) if is_short else draw_seeds(int(minutes))
-    outcomes = run_plans(names, sides, int(os.environ.get("TEST_THREADS") or 1))
-    has_sum_passed = report_sum(outcomes, sides)
+    if options.operator:
+        plans, packages, reporter = map(schedule.make_plan, names), programs.OPERATOR_PACKAGES, summary
+        orders = {"ours": make_operators_order()}
+    else:
+        plans, packages, reporter = map(make_plan, names), programs.PYTHON_PACKAGES, report
+        orders = {side: make_order(side) for side in sides}
+    outcomes = run_plans(plans, programs.install_python(packages), orders, reporter)
+    has_sum_passed = reporter.report_sum(outcomes, sides)
     failed = [outcome.plan for outcome in outcomes if not outcome.has_passed]
     for plan in failed:
-        print(f"failed: {repeat_command(plan)}")
+        print(f"failed: {reporter.repeat_command(plan)}")
     print(f"{len(outcomes) - len(failed)} passed, {len(failed) or int(not has_sum_passed)} failed, 0 skipped")
     sys.exit(bool(failed) or not has_sum_passed)
 

@@ -1,5 +1,6 @@
 """Starts, stops and pauses one server, and starts it again if it ends by itself, as a service manager does."""
 
+import pathlib
 import signal
 import subprocess
 import threading
@@ -47,6 +48,10 @@ class Server:
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
+
+    def is_halted(self):
+        """Returns whether a pause has reached all threads."""
+        return all("\nState:\tT" in status.read_text() for status in pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/status"))
 
     def set_paused(self, reason, is_paused):
         """Pauses the server for as long as any reason remains."""

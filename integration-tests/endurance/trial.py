@@ -17,6 +17,7 @@ import failover
 import ledger
 from conditions import Round
 from machines import Machines
+from operating import shift
 from plan import FAILOVER_PLAN, make_plan
 from workload import Clients, Journal
 
@@ -95,7 +96,10 @@ def main():
     folder = pathlib.Path(sys.argv[1])
     try:
         order = json.loads((folder / "order.json").read_text())
-        result = (measure_failovers if order["plan"] == FAILOVER_PLAN.name else run_plan)(folder, order)
+        if "scripts" in order:
+            result = shift.run_plan(folder, order)
+        else:
+            result = (measure_failovers if order["plan"] == FAILOVER_PLAN.name else run_plan)(folder, order)
     except Exception as error:
         traceback.print_exc()
         result = {"problem": str(error) if isinstance(error, cluster.Unhealthy) else repr(error)}

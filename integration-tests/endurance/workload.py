@@ -66,10 +66,13 @@ class Program:
 
 class Clients:
     def __init__(self, folder, java_command, journal):
-        self.folder, self.journal = folder, journal
+        self.folder, self.java_command, self.journal = folder, java_command, journal
         self.programs = {}
+        self.start_all()
+
+    def start_all(self):
         self.start("librdkafka", [sys.executable, PROGRAMS / "librdkafka.py", cluster.BROKERS])
-        self.start("java", [*java_command, cluster.BROKERS])
+        self.start("java", [*self.java_command, cluster.BROKERS])
 
     def start(self, name, command):
         self.programs[name] = Program(name, command, self.folder, self.journal)
@@ -89,10 +92,10 @@ class Clients:
         writer.find_problem("ready")
         writer.kill()
 
-    def find_problem(self, since):
+    def find_problem(self, since, prefix=""):
         """Returns a problem unless every client was served after a time."""
         problems = [program.find_problem("ready") for program in self.programs.values()]
-        unserved = self.journal.find_unserved(since)
+        unserved = self.journal.find_unserved(since, prefix)
         return next(filter(None, problems), unserved and f"{unserved} is not served")
 
     def finish_producers(self, seconds):

@@ -1,5 +1,5 @@
-// Idempotent producers, transactional producers and members of groups, with Java's client. The argument names the brokers.
-// The program prints the events that ledger.py describes.
+// Idempotent producers, transactional producers and members of groups, with Java's client. The arguments are the brokers, and further
+// settings of the consumers as KEY=VALUE. The program prints the events that ledger.py describes. events.py describes its variables.
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -16,15 +16,18 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 public class JavaClients {
+    static final int SLOWDOWN = Integer.parseInt(System.getenv().getOrDefault("CLIENT_SLOWDOWN", "1"));
+    static final int FIRST_NUMBER = Integer.parseInt(System.getenv().getOrDefault("CLIENT_FIRST_NUMBER", "1"));
     static final int PARTITIONS = 3;
-    static final int RECORD_INTERVAL_MS = 600;
-    static final int TRANSACTION_INTERVAL_MS = 1200;
-    static final int COMMIT_INTERVAL_MS = 500;
+    static final int RECORD_INTERVAL_MS = 600 * SLOWDOWN;
+    static final int TRANSACTION_INTERVAL_MS = 1200 * SLOWDOWN;
+    static final int COMMIT_INTERVAL_MS = 500 * SLOWDOWN;
     static final int ABORT_EVERY = 5;
     // The other member of group-2 is librdkafka's.
     static final List<String> GROUPS = List.of("group-1", "group-1", "group-2");
 
     static String brokers;
+    static final Map<String, Object> consumerSettings = new HashMap<>();
     static volatile boolean isStopping;
 
     interface Client {
@@ -62,7 +65,7 @@ public class JavaClients {
     }
 
     static void produce(String name, int partition) throws InterruptedException {
-        int number = 0;
+        int number = FIRST_NUMBER - 1;
         while (!isStopping) {
             try (var producer = createProducer(name, Map.of())) {
                 while (!isStopping) {
@@ -120,7 +123,7 @@ public class JavaClients {
     }
 
     static void transact(String name) throws InterruptedException {
-        int number = 0;
+        int number = FIRST_NUMBER - 1;
         while (!isStopping) {
             try (var producer = createProducer(name, Map.of("transactional.id", name, "transaction.timeout.ms", 120_000))) {
                 retry(producer::initTransactions);
@@ -142,7 +145,9 @@ public class JavaClients {
                 "enable.auto.commit", false,
                 "isolation.level", "read_committed",
                 "max.poll.records", 10_000);
-        var consumer = new KafkaConsumer<>(settings(name, own), new StringDeserializer(), new StringDeserializer());
+        var all = settings(name, own);
+        all.putAll(consumerSettings);
+        var consumer = new KafkaConsumer<>(all, new StringDeserializer(), new StringDeserializer());
         consumer.subscribe(List.of("idempotent", "transactional"));
         while (true) {
             Thread.sleep(COMMIT_INTERVAL_MS);
@@ -180,6 +185,7 @@ public class JavaClients {
 
     public static void main(String[] arguments) throws Exception {
         brokers = arguments[0];
+        for (int n = 1; n < arguments.length; n++) consumerSettings.put(arguments[n].split("=")[0], arguments[n].split("=")[1]);
         var producers = new ArrayList<Thread>();
         for (int n = 0; n < PARTITIONS; n++) {
             int number = n;

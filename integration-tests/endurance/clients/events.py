@@ -7,6 +7,9 @@ import threading
 import time
 import traceback
 
+# An operator's plan stretches the clients' pauses, and gives each start of a producer higher numbers.
+SLOWDOWN = int(os.environ.get("CLIENT_SLOWDOWN", 1))
+FIRST_NUMBER = int(os.environ.get("CLIENT_FIRST_NUMBER", 1))
 LOCK = threading.Lock()
 
 

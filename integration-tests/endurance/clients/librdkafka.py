@@ -1,4 +1,7 @@
-"""Idempotent producers, transactional producers and members of groups, with librdkafka. The argument names the brokers."""
+"""Idempotent producers, transactional producers and members of groups, with librdkafka.
+
+The arguments are the brokers, and further settings of the consumers as KEY=VALUE.
+"""
 
 import itertools
 import random
@@ -8,14 +11,14 @@ import time
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
-from events import emit, start_thread
+from events import FIRST_NUMBER, SLOWDOWN, emit, start_thread
 
 PARTITIONS = 3
 IDEMPOTENT_PRODUCERS = 6
-RECORD_INTERVAL_S = 0.4
+RECORD_INTERVAL_S = 0.4 * SLOWDOWN
 # librdkafka keeps five records of a partition in flight. It spins on a processor while a further one waits.
 MAX_UNANSWERED = 5
-TRANSACTION_INTERVAL_S = 1.2
+TRANSACTION_INTERVAL_S = 1.2 * SLOWDOWN
 ABORT_EVERY = 5
 # The three groups have three coordinators. Java's clients have group-1, and the other member of group-2.
 GROUPS = ["group-0", "group-0", "group-2"]
@@ -31,7 +34,7 @@ def produce(name, partition):
             emit("acknowledged", client=name, records=[message.value().decode()])
             emit("served", client=name, service="idempotent producers")
 
-    numbers = itertools.count(1)
+    numbers = itertools.count(FIRST_NUMBER)
     while not stopping.is_set():
         producer = Producer(SETTINGS | {"client.id": name, "enable.idempotence": True})
         try:
@@ -79,7 +82,7 @@ def run_transaction(producer, name, number):
 
 
 def transact(name):
-    numbers = itertools.count(1)
+    numbers = itertools.count(FIRST_NUMBER)
     while not stopping.wait(TRANSACTION_INTERVAL_S):
         producer = Producer(SETTINGS | {"client.id": name, "transactional.id": name, "transaction.timeout.ms": 120_000})
         try:
@@ -111,11 +114,11 @@ def consume(name, group):
         # The log then has each seek, which tells a record that the client has dropped from one that a broker has left out.
         "debug": "topic",
     }
-    consumer = Consumer(SETTINGS | settings)
+    consumer = Consumer(SETTINGS | settings | dict(argument.split("=") for argument in sys.argv[2:]))
     consumer.subscribe(["idempotent", "transactional"])
     while True:
         records = []
-        for message in poll_for(consumer, 0.5):
+        for message in poll_for(consumer, 0.5 * SLOWDOWN):
             if not message.error():
                 records.append(message.value().decode())
             elif message.error().fatal():

@@ -15,12 +15,12 @@ from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import KazooException
 from kazoo.retry import KazooRetry
 
-from events import emit, start_thread
+from events import SLOWDOWN, emit, start_thread
 
 TIMEOUTS_S = [6, 18]
-READ_INTERVAL_S = 0.3
-WRITE_INTERVAL_S = 0.8
-MONITOR_INTERVAL_S = 2
+READ_INTERVAL_S = 0.3 * SLOWDOWN
+WRITE_INTERVAL_S = 0.8 * SLOWDOWN
+MONITOR_INTERVAL_S = 2 * SLOWDOWN
 SERVERS, ROOT = sys.argv[1].split(","), sys.argv[2]
 CLIENTS = []
 

@@ -1,0 +1,67 @@
+"""Members of a share group and of a group of the new consumer protocol. The arguments are the brokers and the topics."""
+
+import sys
+import threading
+
+from confluent_kafka import Consumer, KafkaException, ShareConsumer
+
+from events import emit, start_thread
+
+MEMBERS = 2
+POLL_S = 1.5
+SETTINGS = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 1000, "topic.metadata.refresh.interval.ms": 5000}
+SETTINGS |= {"fetch.min.bytes": 100_000, "fetch.wait.max.ms": 1500}
+TOPICS = sys.argv[2:]
+
+
+def report_error(name, error):
+    if error.fatal():
+        emit("fatal", client=name, error=str(error))
+        threading.Event().wait()
+    print(name, "has got an error:", error, file=sys.stderr)
+
+
+def serve(name, group, poll, commit):
+    while True:
+        try:
+            records = []
+            for message in poll():
+                if message.error():
+                    report_error(name, message.error())
+                else:
+                    records.append(message.value().decode())
+            if records:
+                emit("read", client=name, group=group, records=records)
+                commit()
+                emit("served", client=name, service="groups")
+        except KafkaException as error:
+            report_error(name, error.args[0])
+
+
+def consume(name, group):
+    own = {"group.protocol": "consumer", "auto.offset.reset": "earliest", "enable.auto.commit": False, "debug": "topic"}
+    consumer = Consumer(SETTINGS | own | {"client.id": name, "group.id": group})
+    consumer.subscribe(TOPICS)
+
+    def poll():
+        message = consumer.poll(POLL_S)
+        while message is not None:
+            yield message
+            message = consumer.poll(0)
+
+    serve(name, group, poll, lambda: consumer.commit(asynchronous=False))
+
+
+def work(name, group):
+    consumer = ShareConsumer(SETTINGS | {"client.id": name, "group.id": group})
+    consumer.subscribe(TOPICS)
+    # The next poll accepts the records.
+    serve(name, group, lambda: consumer.poll(POLL_S), lambda: None)
+
+
+for number in range(MEMBERS):
+    for function, group in [(consume, "new-protocol"), (work, "queue")]:
+        emit("started", client=f"{group}-{number}")
+        start_thread(function, f"{group}-{number}", group)
+emit("ready")
+threading.Event().wait()

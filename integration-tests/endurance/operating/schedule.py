@@ -1,0 +1,62 @@
+"""Derives an operator's plan from a seed. Each kind of operation is the name of a function in the module of its lane."""
+
+import dataclasses
+import random
+
+# The lanes run at the same time, and each does one operation after another.
+LANES = {
+    "topics": ["add_partitions", "delete_records", "delete_records", "create_topic", "delete_topic", "create_topic_again"],
+    "settings": ["change_topic_setting", "change_broker_setting", "change_group_setting", "change_acl", "change_quota", "reset_offsets"],
+    "placement": ["change_factor", "reassign", "cancel_reassignment", "balance", "drain", "move_between_disks", "elect_leaders"],
+    "backups": ["back_up_topics", "restore_topic", "back_up_znodes", "restore_znodes"],
+    "accidents": [
+        "reconfig",
+        "change_broker_id",
+        "restart_broker",
+        "empty_disk",
+        "use_older_disk",
+        "start_without_disk",
+        "lose_partition_folder",
+        "swap_disks",
+        "damage_settings",
+        "set_clock_ahead",
+        "replace_zookeeper_card",
+        "start_zookeeper_without_disk",
+        "cut_power",
+    ],
+}
+# The manual stops the clients for these, so one of them runs between the two rounds of a plan.
+DISASTERS = ["restore_cluster", "restore_older_zookeeper", "lose_zookeeper", "lose_two_members"]
+KINDS = [*dict.fromkeys(kind for kinds in LANES.values() for kind in kinds), *DISASTERS]
+# The mean pause before an operation. The accidents leave calm times, in which no command may fail.
+PAUSE_S = {"topics": 0.5, "settings": 0.6, "placement": 0.5, "backups": 2, "accidents": 5}
+ROUND_S = 70
+
+
+@dataclasses.dataclass(frozen=True)
+class OperatorPlan:
+    name: str
+    cores: int
+    lanes: dict
+    # Without a disaster the plan has one round, in which each lane does each of its kinds once.
+    disaster: str = ""
+
+    def draw(self, lane):
+        """Yields the operations of a lane: the pause before it, its kind, and the source of its choices."""
+        rng, kinds = random.Random(f"{self.name} {lane}"), self.lanes[lane]
+        while True:
+            for kind in rng.sample(kinds, len(kinds)):
+                yield rng.uniform(0, 2 * PAUSE_S[lane]), kind, random.Random(rng.random())
+            if not self.disaster:
+                return
+
+    def __str__(self):
+        rounds = f"two rounds of {ROUND_S} s, and {self.disaster} between them" if self.disaster else "one round"
+        return f"operator's plan {self.name}: machines with {self.cores} cores, {rounds}"
+
+
+def make_plan(name):
+    """Returns the plan of a seed, or the short plan for the name "short"."""
+    if name == "short":
+        return OperatorPlan(name, 2, LANES | {"accidents": ["reconfig", "change_broker_id", "empty_disk"]})
+    return OperatorPlan(str(name), random.Random(int(name)).choice([2, 4]), LANES, DISASTERS[int(name) % len(DISASTERS)])

@@ -25,6 +25,7 @@ const LINES: [&str; 4] = [
     "log.retention.ms=-1",
     "inter.broker.protocol.version=2.7",
 ];
+const TOPIC_IDS: &str = "inter.broker.protocol.version=3.9";
 const ACCEPT_LOSS: &str = "lost.partitions.start.empty=true";
 
 /// Brokers that are started one at a time, and one ZooKeeper server.
@@ -53,6 +54,30 @@ impl Machines {
 
     fn add_replicas(&mut self, ids: &[i32]) {
         ids.iter().for_each(|id| self.start(*id, &[]));
+        self.create_topic(ids);
+    }
+
+    /// Cuts the power, and gives the last broker a card from before the topic was deleted and created again.
+    fn with_card_of_former_topic(ids: &[i32]) -> Self {
+        let (mut this, last) = (Self::new(), ids[ids.len() - 1]);
+        ids.iter().for_each(|id| this.start(*id, &[TOPIC_IDS]));
+        this.create_topic(ids);
+        copy(&this.disk(last), &this.aside());
+        let mut delete = Command::new(binary("kafka-tools"));
+        delete.args(["kafka-topics", "--delete", "--topic", TOPIC, "--bootstrap-server"]);
+        delete.arg(this.running[&last].0.bootstrap());
+        run(delete, b"").success();
+        this.written = 0;
+        this.create_topic(ids);
+        this.write(5);
+        this.cut_power();
+        replace(&this.aside(), &this.disk(last));
+        fs::remove_file(this.disk(last).join(".boot-id")).unwrap();
+        ids.iter().for_each(|id| this.start(*id, &[TOPIC_IDS]));
+        this
+    }
+
+    fn create_topic(&mut self, ids: &[i32]) {
         wait_until("the topic to be created", || {
             let mut create = Command::new(binary("kafka-tools"));
             let replicas = ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(":");
@@ -232,6 +257,22 @@ fn older_card_does_not_decide_after_a_power_cut() {
     replace(&machines.aside(), &machines.disk(3));
     [1, 2, 3].into_iter().for_each(|id| machines.start(id, &[]));
     machines.assert_records(&[1, 2, 3], 20);
+}
+
+#[test]
+fn older_card_with_a_former_topic_does_not_lead_after_a_power_cut() {
+    Machines::with_card_of_former_topic(&[1, 2, 3]).assert_records(&[1, 2, 3], 15);
+}
+
+#[test]
+fn folder_of_a_former_topic_counts_as_a_missing_log() {
+    let mut machines = Machines::with_card_of_former_topic(&[1, 2]);
+    for lines in [&[TOPIC_IDS][..], &[TOPIC_IDS, ACCEPT_LOSS]] {
+        machines.await_wait(1, 2);
+        machines.stop(&[2]);
+        machines.start(2, lines);
+    }
+    machines.assert_records(&[1, 2], 15);
 }
 
 #[test]

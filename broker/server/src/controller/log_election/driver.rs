@@ -225,9 +225,19 @@ impl LogElections {
                 Some(Report::Missing { run }) => run,
                 _ => None,
             };
+            // An older disk may have the folder of a former topic in the place of this log.
+            let is_displaced = *log == LocalLog::OtherTopic
+                && replicas.len() > 1
+                && !survey.may_be_ahead()
+                && (survey.mark_of(partition) == Some(Mark::Begun)
+                    || matches!(
+                        survey.holding(partition, missed_in, None),
+                        Holding::Log(Condition::Unsynced | Condition::Older)
+                    ));
             let position = match log {
                 LocalLog::Ready(log) => Some(log.position),
                 LocalLog::Absent => Some(Position::EMPTY),
+                LocalLog::OtherTopic if is_displaced => Some(Position::EMPTY),
                 LocalLog::OtherTopic | LocalLog::WithoutId(_) => continue,
                 LocalLog::Recovering | LocalLog::Failed => None,
             };
@@ -237,6 +247,7 @@ impl LogElections {
                 || is_alone
                 || mutants::is_active(Mutant::MissingLogLeads);
             let found = match survey.holding(partition, missed_in, end) {
+                _ if is_displaced => Some(Mark::Begun),
                 Holding::Log(Condition::Whole) | Holding::NeverHad => None,
                 Holding::Log(Condition::Unsynced) => Some(Mark::Unsynced),
                 Holding::Log(Condition::Older) => {

@@ -29,8 +29,8 @@ LANES = {
 DISASTERS = ["restore_cluster", "restore_older_zookeeper", "lose_zookeeper", "lose_two_members"]
 KINDS = [*dict.fromkeys(kind for kinds in LANES.values() for kind in kinds), *DISASTERS]
 # The mean pause before an operation. The accidents leave calm times, in which no command may fail.
-PAUSE_S = {"topics": 0.5, "settings": 0.6, "placement": 0.5, "backups": 2, "accidents": 5}
-ROUND_S = 70
+PAUSE_S = {"topics": 0.3, "settings": 0.3, "placement": 0.3, "backups": 1.5, "accidents": 5}
+ROUND_S = 80
 
 
 @dataclasses.dataclass(frozen=True)

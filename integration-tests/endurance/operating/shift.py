@@ -61,16 +61,17 @@ def operate(site, module, kind, rng):
 
 def run_round(site, lanes, seconds):
     """Returns when each lane has ended its last operation, or raises the first problem."""
-    deadline, ends = time.monotonic() + seconds, queue.Queue()
+    deadline, ends, busy = time.monotonic() + seconds, queue.Queue(), set(lanes)
 
     def run_lane(lane):
         try:
             for pause_s, kind, rng in lanes[lane]:
                 time.sleep(pause_s)
                 operate(site, MODULES[lane], kind, rng)
-                # The other lanes accompany the last accident to its end.
-                if time.monotonic() > deadline and (lane == "accidents" or not site.was_disturbed(time.monotonic())):
+                # The quick changes of settings accompany the last slow operation to its end.
+                if time.monotonic() > deadline and (lane != "settings" or busy == {lane}):
                     break
+            busy.remove(lane)
             ends.put(None)
         except Exception as error:
             site.log(traceback.format_exc())
@@ -170,7 +171,10 @@ def run_plan(folder, order):
     logs = read_final_logs(site)
     (folder / "stored.txt").write_text("\n".join(audit.names_of(logs)) + "\n")
     inspect(site)
+    # A leader that has lost its role keeps its last proposals. The doctor asks to move them away when no znode is missing.
     for machine in MACHINES:
+        for file in list(site.zookeeper_disks_of(machine)[0].glob("version-2/dropped.znodes.*")):
+            site.move_away(file)
         wait_for(lambda machine=machine: ask_doctor(site, machine), SETTLE_WAIT_S)
     events = list(journal.events)
     site.clients.kill()

@@ -111,5 +111,5 @@ def compare_replicas(replicas, is_compacted, end=math.inf):
 def judge_findings(findings, events):
     """Returns a problem if the doctor has found one in the cluster. Data keeps the times of a wrong clock, as the manual says."""
     has_jumped = any(event["kind"] == "set_clock_ahead" for event in ledger.select(events, "operated"))
-    expected = HOST_FINDINGS | ({"clock"} if has_jumped else set())
+    expected = HOST_FINDINGS | ({"clock", "future"} if has_jumped else set())
     return "; ".join(f"{finding['id']}: {finding['sentence']}" for finding in findings if finding["id"] not in expected) or None

@@ -16,6 +16,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 public class JavaClients {
+    static final int COPIES = Integer.parseInt(System.getenv().getOrDefault("CLIENT_COPIES", "3"));
     static final int SLOWDOWN = Integer.parseInt(System.getenv().getOrDefault("CLIENT_SLOWDOWN", "1"));
     static final int FIRST_NUMBER = Integer.parseInt(System.getenv().getOrDefault("CLIENT_FIRST_NUMBER", "1"));
     static final int PARTITIONS = 3;
@@ -187,7 +188,7 @@ public class JavaClients {
         brokers = arguments[0];
         for (int n = 1; n < arguments.length; n++) consumerSettings.put(arguments[n].split("=")[0], arguments[n].split("=")[1]);
         var producers = new ArrayList<Thread>();
-        for (int n = 0; n < PARTITIONS; n++) {
+        for (int n = 0; n < COPIES; n++) {
             int number = n;
             producers.add(start("java-idempotent-" + number, name -> produce(name, number)));
             producers.add(start("java-transactional-" + number, JavaClients::transact));

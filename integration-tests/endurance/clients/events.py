@@ -7,7 +7,8 @@ import threading
 import time
 import traceback
 
-# An operator's plan stretches the clients' pauses, and gives each start of a producer higher numbers.
+# An operator's plan has fewer copies of each client, stretches their pauses, and gives each start of a producer higher numbers.
+COPIES = int(os.environ.get("CLIENT_COPIES", 3))
 SLOWDOWN = int(os.environ.get("CLIENT_SLOWDOWN", 1))
 FIRST_NUMBER = int(os.environ.get("CLIENT_FIRST_NUMBER", 1))
 LOCK = threading.Lock()

@@ -11,17 +11,17 @@ import time
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
-from events import FIRST_NUMBER, SLOWDOWN, emit, start_thread
+from events import COPIES, FIRST_NUMBER, SLOWDOWN, emit, start_thread
 
 PARTITIONS = 3
-IDEMPOTENT_PRODUCERS = 6
+IDEMPOTENT_PRODUCERS = 2 * COPIES
 RECORD_INTERVAL_S = 0.4 * SLOWDOWN
 # librdkafka keeps five records of a partition in flight. It spins on a processor while a further one waits.
 MAX_UNANSWERED = 5
 TRANSACTION_INTERVAL_S = 1.2 * SLOWDOWN
 ABORT_EVERY = 5
 # The three groups have three coordinators. Java's clients have group-1, and the other member of group-2.
-GROUPS = ["group-0", "group-0", "group-2"]
+GROUPS = ["group-0", "group-0", "group-2"][-1 - COPIES :]
 SETTINGS = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 1000}
 stopping = threading.Event()
 
@@ -142,7 +142,7 @@ def start_client(function, name, *arguments):
 def main():
     producers = [start_client(produce, f"rd-idempotent-{n}", n % PARTITIONS) for n in range(IDEMPOTENT_PRODUCERS)]
     # Ids that differ by one in their last character have different coordinators.
-    producers += [start_client(transact, f"rd-transactional-{n}") for n in range(PARTITIONS)]
+    producers += [start_client(transact, f"rd-transactional-{n}") for n in range(COPIES)]
     for number, group in enumerate(GROUPS):
         start_client(consume, f"rd-member-{number}", group)
     emit("ready")

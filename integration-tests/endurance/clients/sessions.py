@@ -15,7 +15,7 @@ from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import KazooException
 from kazoo.retry import KazooRetry
 
-from events import SLOWDOWN, emit, start_thread
+from events import COPIES, SLOWDOWN, emit, start_thread
 
 TIMEOUTS_S = [6, 18]
 READ_INTERVAL_S = 0.3 * SLOWDOWN
@@ -112,7 +112,7 @@ def start_lock(number, timeout):
 def main():
     logging.basicConfig(format="%(asctime)s %(message)s")
     starts = []
-    for number, server in enumerate(SERVERS):
+    for number, server in enumerate(SERVERS[:COPIES]):
         start_thread(monitor, server)
         starts.append(start_thread(start_writer, number))
         starts += [start_thread(start_lock, number, timeout) for timeout in TIMEOUTS_S]

@@ -1,4 +1,4 @@
-"""Runs the clients of the endurance test at a slower pace, with writers of further topics and the groups of Kafka 4."""
+"""Runs each kind of client of the endurance test at a slower pace, with writers of further topics and the groups of Kafka 4."""
 
 import itertools
 import sys
@@ -10,7 +10,7 @@ from workload import PROGRAMS, Clients
 from . import audit
 from .site import wait_for
 
-SLOWDOWN = 4
+SLOWDOWN = 3
 NUMBERS_OF_A_START = 100_000
 WRITTEN_TOPICS = ["idempotent", "jobs", audit.COMPACTED]
 # The groups soon notice a new partition, and a member that the operator has stopped.
@@ -24,7 +24,7 @@ class Users(Clients):
         super().__init__(folder, java_command, journal)
 
     def start(self, name, command):
-        variables = [f"CLIENT_SLOWDOWN={SLOWDOWN}", f"CLIENT_FIRST_NUMBER={next(self.starts) * NUMBERS_OF_A_START}"]
+        variables = ["CLIENT_COPIES=1", f"CLIENT_SLOWDOWN={SLOWDOWN}", f"CLIENT_FIRST_NUMBER={next(self.starts) * NUMBERS_OF_A_START}"]
         super().start(name, ["env", *variables, *command])
 
     def start_all(self):

@@ -59,6 +59,15 @@ impl Namespaces {
         }
     }
 
+    /// A namespace ends with its znode. Java keeps it, but here deleted ones would take the places of live ones.
+    pub(crate) fn record_deletion(&mut self, path: &str, bytes: usize) {
+        if let Some(name) = path.strip_prefix('/').filter(|name| !name.contains('/')) {
+            self.0.remove(name);
+        } else {
+            self.record_write(path, bytes);
+        }
+    }
+
     pub(crate) fn record_quota_exceeded(&mut self, path: &str) {
         if let Some(namespace) = self.entry_for(path) {
             *namespace.quota_exceeded.get_or_insert_default() += 1;

@@ -81,7 +81,7 @@ impl Observer for Delivery<'_> {
     fn deleted(&mut self, node: Changed<'_>, parent: &str, parent_acl: &AclList, zxid: i64) {
         let Changed { path, acl, bytes, .. } = node;
         self.stats.ttl_nodes_deleted += u64::from(node.has_ttl);
-        self.stats.namespaces.record_write(path, bytes);
+        self.stats.namespaces.record_deletion(path, bytes);
         let data = self.trigger_data_watches(path);
         let mut child = self.trigger_child_watches(path);
         self.stats.node_deleted_watches += (data.len() + child.len()) as u64;

@@ -180,6 +180,22 @@ fn a_reply_over_jute_maxbuffer_is_sent_and_reported() {
 }
 
 #[test]
+fn deleted_namespace_leaves_the_metrics() {
+    let mut w = World::with(Settings::default());
+    let mut c = w.client();
+    for path in ["/gone", "/live", "/live/child"] {
+        w.create(&mut c, path, 0).unwrap();
+    }
+    for path in ["/gone", "/live/child"] {
+        w.delete(&mut c, path, -1).unwrap();
+    }
+    let all = w.server.stats().namespaces.sorted();
+    assert_eq!(all.len(), 1);
+    let (name, live) = all[0];
+    assert_eq!((name, live.writes.as_ref().unwrap().count()), ("live", 3));
+}
+
+#[test]
 fn traffic_is_counted_by_namespace() {
     let mut w = World::with(Settings { enforce_quota: true, ..Settings::default() });
     let mut c = w.client();

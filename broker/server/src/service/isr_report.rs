@@ -57,6 +57,17 @@ impl IsrReport {
         }
     }
 
+    /// Forgets the replicas that cannot return to an ISR, because they were deleted or reassigned.
+    pub(crate) fn retain_replicas(
+        &mut self,
+        is_assigned: impl Fn(&TopicPartition, BrokerId) -> bool,
+    ) {
+        self.without.retain(|broker, partitions| {
+            partitions.retain(|partition| is_assigned(partition, *broker));
+            !partitions.is_empty()
+        });
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.left.is_empty() && self.back.is_empty()
     }
@@ -96,7 +107,6 @@ impl IsrReport {
             let partitions = partition_count_text(count);
             lines
                 .push(format!("broker {broker} has caught up: back in sync in {partitions}{rest}"));
-            self.without.retain(|_, without| !without.is_empty());
         }
         (left, lines)
     }
@@ -216,6 +226,21 @@ mod tests {
         assert_eq!(report.take_lines().1, [format!("{back}1 partition")]);
         report.record_joined(&partitions[0], BrokerId(3));
         assert!(report.is_empty(), "a new partition changes nothing");
+    }
+
+    #[test]
+    fn deleted_replicas_are_not_awaited() {
+        let mut report = IsrReport::default();
+        let partitions = ["back", "behind", "deleted"].map(|topic| TopicPartition::new(topic, 0));
+        for partition in &partitions {
+            report.record_left(partition, &[lagging(Some(1), 30_000)]);
+        }
+        report.record_joined(&partitions[0], BrokerId(3));
+        report.retain_replicas(|partition, _| *partition != partitions[2]);
+        let back = "broker 3 has caught up: back in sync in 1 partition, 1 to go";
+        assert_eq!(report.take_lines().1, [back]);
+        report.retain_replicas(|_, _| false);
+        assert!(report.without.is_empty());
     }
 
     #[test]

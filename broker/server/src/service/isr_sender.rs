@@ -148,6 +148,11 @@ impl IsrSender {
             self.report_due = None;
             let events = self.report.take_events().into_iter();
             events.for_each(proto_status::history::record);
+            let image = self.broker.metadata.load_full();
+            self.report.retain_replicas(|tp, replica| {
+                let partition = image.partition(&tp.topic, tp.partition);
+                partition.is_some_and(|partition| partition.replicas.contains(&replica.get()))
+            });
             let (left, back) = self.report.take_lines();
             left.iter().for_each(|line| warn!(target: LOGGER, "{line}"));
             back.iter().for_each(|line| info!(target: LOGGER, "{line}"));

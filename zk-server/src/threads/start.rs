@@ -10,6 +10,7 @@ use std::time::Duration;
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::limits::Descriptors;
 use tokio::net::TcpListener;
+use tokio::time::MissedTickBehavior;
 
 use super::clock::{self, Clock};
 use super::core::Core;
@@ -312,6 +313,8 @@ fn format_hours(ms: u64) -> String {
 /// At once, and then after each interval (Java: `DatadirCleanupManager`).
 pub(crate) async fn purge(interval: Duration, mut purge: impl FnMut()) {
     let mut every = tokio::time::interval(interval);
+    // After a pause of the process, all missed purges would run at once, each with a thread.
+    every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;
         purge();
@@ -334,6 +337,24 @@ fn no_port_error(config: &Config) -> StartError {
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, Instant};
+
+    #[tokio::test]
+    async fn purges_keep_their_interval_after_a_pause() {
+        const INTERVAL: Duration = Duration::from_millis(10);
+        let (sender, mut purges) = tokio::sync::mpsc::unbounded_channel();
+        let mut pause = INTERVAL * 5;
+        let purging = tokio::spawn(super::purge(INTERVAL, move || {
+            std::thread::sleep(std::mem::take(&mut pause));
+            sender.send(Instant::now()).unwrap();
+        }));
+        let resumed = purges.recv().await.unwrap();
+        let _overdue = purges.recv().await.unwrap();
+        let next = purges.recv().await.unwrap();
+        purging.abort();
+        assert!(next >= resumed + INTERVAL);
+    }
+
     #[test]
     fn intervals_are_shown_as_the_configuration_has_them() {
         let shown = [0, 7_200_000, 1_800_000].map(super::format_hours);

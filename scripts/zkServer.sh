@@ -14,10 +14,15 @@ fi
 
 usage() {
   echo "Usage: $script [--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}" >&2
-  echo "       $script [--config <conf-dir>] --check [file]: reads the configuration as a start does, and starts nothing" >&2
+  echo "       $script [--config <conf-dir>] --check [--json] [file]: reads the configuration as a start does, and starts nothing" >&2
 }
 
 command=$1
+json=()
+if [ "$1 $2" = "--check --json" ]; then
+  json=(--json)
+  set -- "$1" "${@:3}"
+fi
 for argument in "$@"; do
   case $argument in
     --check | --version | -h | --help) ;;
@@ -359,7 +364,7 @@ status() {
 }
 
 case $command in
-  --check | check) exec "$program" "${options[@]}" --check "$ZOOCFG" ;;
+  --check | check) exec "$program" "${options[@]}" --check "${json[@]}" "$ZOOCFG" ;;
   start) start ;;
   stop) stop ;;
   status) status ;;

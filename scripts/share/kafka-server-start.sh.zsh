@@ -17,6 +17,7 @@ _kafka-server-start.sh() {
     _arguments "${_arguments_options[@]}" : \
 '*--override=[Property that replaces the one in server.properties. May be repeated]:KEY=VALUE:' \
 '*--check[Read the file as a start does, print the effective settings and all warnings, and start nothing]' \
+'*--json[With --check\: print the problems and the effective settings as JSON]' \
 '*--help[Print usage information]' \
 '-daemon[Run in the background, with the output in the folder LOG_DIR]' \
 '--version[Print the version]' \

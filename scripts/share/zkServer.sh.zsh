@@ -17,6 +17,7 @@ _zkServer.sh() {
     _arguments "${_arguments_options[@]}" : \
 '--config=[Folder of zoo.cfg. Must be the first option]:DIR:_files -/' \
 '--check[Read the configuration as a start does, and start nothing. Takes the place of COMMAND]' \
+'--json[After --check\: print the problems and the effective settings as JSON]' \
 '--version[Print the version]' \
 '::COMMAND -- Action on the server:(start start-foreground stop restart status version print-cmd)' \
 '::FILE -- Configuration of the server (default\: zoo.cfg):_files' \

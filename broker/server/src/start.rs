@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "starts the broker's tasks and reads its files")]
 
 pub mod arguments;
+mod check;
 mod config_file;
 mod stored;
 
@@ -24,13 +25,13 @@ use broker_storage::metrics::BrokerState;
 use broker_storage::shard::{
     BootNotes, ClockNote, DirFacts, IdNotes, Inventory, LogDirs, LogManager, LogManagerSettings,
 };
-use proto::escape;
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders::is_tmpfs;
 use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
+use proto_status::check::{Problem, ProblemKind, Scope};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -42,7 +43,7 @@ use crate::membership::connect::{self, ConnectError};
 use crate::membership::session_task::ClusterMembership;
 use crate::membership::{acls, clock_check, configs, former_id, tokens, users};
 use crate::monitor;
-use crate::net::{Net, check_protection};
+use crate::net::Net;
 use crate::replication::fetchers::Fetchers;
 use crate::service::coordinators::{attach_groups, attach_transactions};
 use crate::service::local_logs::BrokerLogs;
@@ -52,56 +53,36 @@ use crate::start_error::{StartError, to_start_error};
 use crate::txn::producer_id_blocks::skip_used_ids;
 use crate::txn::{ProducerIds, ZkBlocks};
 
+pub use check::{check, is_known_key};
 pub use config_file::read_config;
-
-/// Describes the result of a start with this file: every warning, then the values that count. Opens no port and
-/// writes nothing.
-pub fn check(file: &Path, overrides: &[String]) -> Result<Vec<String>, StartError> {
-    let config = read_config(file, overrides)?;
-    let protection =
-        check_protection(&config).map_err(|why| stored::explain_check(&config, &why))?;
-    config.check_java_restrictions().map_err(to_start_error)?;
-    let zookeeper = client_config(&config).map_err(to_start_error)?;
-    let [others, of_folders] = warnings(&config);
-    let all = others
-        .into_iter()
-        .chain(of_folders)
-        .chain(certificate_warnings(&zookeeper))
-        .chain(protection.warnings);
-    let mut lines: Vec<String> = all.map(|warning| format!("warning: {warning}")).collect();
-    lines.extend(config.settings.effective_value_lines());
-    lines.extend(protection.users);
-    lines.push(format!("{}: right, for a broker.", file.display()));
-    let shown = |line: &String| escape::line(&config.settings.hide_secrets(line)).into_owned();
-    Ok(lines.iter().map(shown).collect())
-}
 
 /// The warnings with which a start begins.
 fn warn_of(config: &KafkaConfig) {
     let [others, of_folders] = warnings(config);
     for warning in others {
-        warn!("{}", config.settings.hide_secrets(&warning));
+        warn!("{}", config.settings.hide_secrets(&warning.message));
     }
     for warning in of_folders {
-        let warning = config.settings.hide_secrets(&warning);
+        let warning = config.settings.hide_secrets(&warning.message);
         warn!(target: proto_runtime::logging::STARTUP, "{warning}");
     }
 }
 
 /// The second part is about the log directories.
-fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
+fn warnings(config: &KafkaConfig) -> [Vec<Problem>; 2] {
     let variable =
         |name: &'static str| Some((name, proto_runtime::process::java_options::variable(name)?));
     let mut others = config.settings.warnings();
-    others.extend(config.chroot_warning());
-    others.extend(config.selector_warning());
-    others.extend(config.group_warnings());
-    others.extend(config.cleaner_warning());
-    others.extend(localhost_warning(config));
-    others.extend(jvm::ignored_option_notes(jvm::variables().filter_map(variable)));
+    let of_file = config.chroot_warning().into_iter().chain(config.selector_warning());
+    let of_file = of_file.chain(config.group_warnings()).chain(config.cleaner_warning());
+    others.extend(of_file.map(Problem::from));
+    others.extend(localhost_warning(config).map(|line| ProblemKind::Advertised.on_machine(line)));
+    let of_machine = |line: String| ProblemKind::Setting.on_machine(line);
+    let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable));
+    others.extend(ignored.into_iter().map(of_machine));
     let dirs = config.log_dirs.iter();
     let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
-    [others, volatile.chain(old_log_dir_warnings(config)).collect()]
+    [others, volatile.chain(old_log_dir_warnings(config).into_iter().map(of_machine)).collect()]
 }
 
 /// Describes the records that a power cut of all machines would lose, which no replica prevents.
@@ -145,16 +126,16 @@ fn old_log_dir_warnings(config: &KafkaConfig) -> Vec<String> {
 }
 
 /// A warning about a log directory that does not last.
-fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<String> {
-    let why = if is_tmpfs(Path::new(dir)) {
-        "is in memory (tmpfs) and lost when the machine stops"
+fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<Problem> {
+    let (scope, why) = if is_tmpfs(Path::new(dir)) {
+        (Scope::Machine, "is in memory (tmpfs) and lost when the machine stops")
     } else if ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(dir).starts_with(tmp)) {
-        "is in a folder that the system empties, at the next boot at the latest"
+        (Scope::File, "is in a folder that the system empties, at the next boot at the latest")
     } else {
         return None;
     };
     let place = config.place_of_log_dirs();
-    Some(match config.key_of_log_dirs() {
+    let message = match config.key_of_log_dirs() {
         Some(key) => {
             format!("{place}: {key}={dir} {why}, and all data with it: name a folder that lasts")
         }
@@ -162,7 +143,8 @@ fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<String> {
             "{place}: log.dirs is not set, and its default {dir} {why}, and all data with it: set log.dirs \
              to a folder that lasts"
         ),
-    })
+    };
+    Some(ProblemKind::Volatile.in_scope(scope, message))
 }
 
 /// An error with the line to change.

@@ -1,5 +1,6 @@
 //! The state of a service as operators see it: the HTTP server, the status page, the history of events, the doctor and why.
 
+pub mod check;
 pub mod doctor;
 pub mod findings;
 pub mod history;

@@ -154,7 +154,7 @@ fn sasl_can_be_proved(set: &Settings, access: &Access) -> Result<(), ConfigError
         true => "sessionRequireClientSASLAuth",
         false => "enforce.auth.schemes",
     };
-    Err(ConfigError::invalid(format!(
+    Err(ConfigError::security(format!(
         "{}: Authentication scheme sasl is not available: {missing}.",
         set.describe_key(key)
     )))

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use proto::java::properties::Properties;
 use proto::java::text::trim;
+use proto_status::check::ProblemKind;
 
 use super::error::ConfigError;
 use super::quorum::{QuorumConfig, QuorumServer, Role, find_shared_addresses, is_wildcard};
@@ -93,7 +94,8 @@ pub(super) fn read_members(
 ) -> Result<Members, ConfigError> {
     let multi = set.bool("multiAddress.enabled");
     let quorum = match files.dynamic {
-        Some(file) => read_dynamic_members(set, file, multi)?,
+        Some(file) => read_dynamic_members(set, file, multi)
+            .map_err(|error| error.on_machine(ProblemKind::Members))?,
         None => QuorumConfig::parse(set.file(), false, multi)?,
     };
     let role = set.text("peerType");
@@ -108,30 +110,29 @@ pub(super) fn read_members(
         let listed = files.server_id.and_then(|id| quorum.server(id));
         let listed = listed.map_or(Role::Participant, |server| server.role);
         if listed != role {
-            set.warn(format!(
+            set.warn(ProblemKind::Setting.on_machine(format!(
                 "{}: Peer type from servers list ({}) doesn't match peerType ({}). Defaulting to \
                  servers list.",
                 set.describe_key("peerType"),
                 role_name(listed),
                 role_name(role)
-            ));
+            )));
         }
         check(set, &quorum, files)?;
     }
     if set.bool("extendedTypesEnabled") && files.server_id.is_some_and(|id| id > 254) {
-        set.warn(
+        set.warn(ProblemKind::Setting.on_machine(
             "myid is over 254: Apache's servers do not start so where extendedTypesEnabled=true, and take this one's \
-             sessions for nodes with a time to live"
-                .to_owned(),
-        );
+             sessions for nodes with a time to live",
+        ));
     }
     let next = files.next.filter(|_| files.dynamic.is_some());
     let is_reconfig_enabled = set.bool("reconfigEnabled");
     if let Some(file) = next.filter(|_| !is_reconfig_enabled) {
-        set.warn(format!(
+        set.warn(ProblemKind::Setting.on_machine(format!(
             "{}: members that were proposed and never agreed on have no effect without reconfigEnabled=true",
             file.source()
-        ));
+        )));
     }
     let last_seen = match next.filter(|_| is_reconfig_enabled) {
         Some(file) => Some(QuorumConfig::parse(file, true, multi)?),
@@ -210,18 +211,18 @@ fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<boo
         return Ok(false);
     }
     if voters <= 2 {
-        set.warn(format!(
+        set.warn(ProblemKind::Voters.in_file(format!(
             "{}: the list has {voters} server{} with a vote. No server failure will be tolerated. You need at \
              least 3 servers.",
             quorum.servers[0].place,
             if voters == 1 { "" } else { "s" }
-        ));
+        )));
     } else if voters % 2 == 0 {
-        set.warn(format!(
+        set.warn(ProblemKind::Voters.in_file(format!(
             "{}: the list has {voters} servers with a vote. Non-optimal configuration, consider an odd number \
              of servers.",
             quorum.servers[0].place
-        ));
+        )));
     }
     Ok(true)
 }
@@ -247,10 +248,10 @@ fn check(
         }
     }
     let Some(id) = files.server_id else {
-        return Err(no_myid_error(set, files));
+        return Err(no_myid_error(set, files).on_machine(ProblemKind::MyId));
     };
     let Some(own) = quorum.server(id) else {
-        return Err(not_listed_error(set, quorum, files, id));
+        return Err(not_listed_error(set, quorum, files, id).on_machine(ProblemKind::MyId));
     };
     if let Some((host, port)) = &own.secure_client {
         return Err(ConfigError::invalid(format!(
@@ -344,16 +345,16 @@ fn warn_of_wildcards(set: &mut Settings, quorum: &QuorumConfig, me: i64) {
     for server in quorum.servers.iter().filter(has_wildcard) {
         let (id, place) = (server.id, &server.place);
         if id != me {
-            set.warn(format!(
+            set.warn(ProblemKind::Members.on_machine(format!(
                 "{place}: server.{id}={server}: this server looks for server {id} on its own machine: write the address \
                  of server {id}."
-            ));
+            )));
         } else if set.bool("reconfigEnabled") {
-            set.warn(format!(
+            set.warn(ProblemKind::Setting.on_machine(format!(
                 "{place}: server.{id}={server} with reconfigEnabled=true: when this server leads, Apache's servers take \
                  this line over and look for it on their own machines: write the address at which the others reach \
                  this machine, and quorumListenOnAllIPs=true to listen on all."
-            ));
+            )));
         }
     }
 }

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use proto_status::check::{Problem, ProblemKind, Scope};
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigErrorKind {
     /// `ExitCode.INVALID_INVOCATION`
@@ -19,12 +21,31 @@ pub struct ConfigError {
     pub kind: ConfigErrorKind,
     pub message: String,
     /// about other lines, found on the way
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Problem>,
+    pub subject: ProblemKind,
+    pub scope: Scope,
+    /// the error of the file itself that a start would find after this one
+    pub next: Option<Box<Problem>>,
 }
 
 impl ConfigError {
     fn new(kind: ConfigErrorKind, message: String) -> Self {
-        Self { kind, message, warnings: Vec::new() }
+        let (subject, scope) = (ProblemKind::Setting, Scope::File);
+        Self { kind, message, warnings: Vec::new(), subject, scope, next: None }
+    }
+
+    /// Marks an error that depends on other files or on Java options.
+    pub(super) fn on_machine(self, subject: ProblemKind) -> Self {
+        Self { subject, scope: Scope::Machine, ..self }
+    }
+
+    /// An error about logins or stores, which a JAAS file or a Java option may cause or correct.
+    pub(super) fn security(message: impl Into<String>) -> Self {
+        Self::invalid(message).on_machine(ProblemKind::Security)
+    }
+
+    pub fn problem(&self) -> Problem {
+        self.subject.in_scope(self.scope, self)
     }
 
     pub(super) fn invalid(message: impl Into<String>) -> Self {
@@ -41,15 +62,15 @@ impl ConfigError {
 
     /// With the warnings of the same start. What is known of the value that the message is about belongs to it:
     /// operators see the last line first.
-    pub(super) fn with_warnings(mut self, warnings: &[String]) -> Self {
+    pub(super) fn with_warnings(mut self, warnings: &[Problem]) -> Self {
         let (place, rest) = self.message.split_once(": ").unwrap_or_default();
         let (place, key) = (format!("{place}: "), rest.split('=').next().unwrap_or_default());
-        let of_value = |warning: &&String| {
-            let what = warning.strip_prefix(&place);
+        let of_value = |warning: &&Problem| {
+            let what = warning.message.strip_prefix(&place);
             what.is_some_and(|what| !key.is_empty() && what.contains(key))
         };
         let (more, others): (Vec<_>, Vec<_>) = warnings.iter().partition(of_value);
-        let more: Vec<&str> = more.iter().map(|warning| &warning[place.len()..]).collect();
+        let more: Vec<&str> = more.iter().map(|warning| &warning.message[place.len()..]).collect();
         self.warnings.extend(others.into_iter().cloned());
         for what in more {
             self.message.push_str(" Look: ");

@@ -10,6 +10,7 @@ use proto::java::properties::Properties;
 use proto::java::text::{decode, trim};
 use proto_runtime::process::java_options;
 use proto_security::secrets;
+use proto_status::check::ProblemKind;
 
 use super::dynamic::DynamicFiles;
 use super::error::ConfigError;
@@ -23,7 +24,7 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
     let mut variables = java_options::kafka_variables();
     variables.extend(["SERVER_JVMFLAGS", "JVMFLAGS"]);
     java_options::refuse_unreadable_files(&variables)
-        .map_err(|why| ConfigError::invalid(format!("{why}.")))?;
+        .map_err(|why| ConfigError::invalid(format!("{why}.")).on_machine(ProblemKind::File))?;
     let text = read(path)?;
     let cfg = parse(path, &text)?;
     let values: Vec<String> = secrets::harmless_values(&cfg).map(str::to_owned).collect();
@@ -34,10 +35,14 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
     let mut loaded = load_properties(path, cfg, flags);
     match &mut loaded {
         Ok(config) => {
-            let lines = [&mut config.warnings, &mut config.notes, &mut config.in_force];
-            lines.into_iter().flatten().for_each(hide);
+            let warnings = config.warnings.iter_mut().map(|warning| &mut warning.message);
+            let values = config.in_force.iter_mut().filter_map(|one| one.value.as_mut());
+            warnings.chain(values).chain(&mut config.notes).for_each(hide);
         }
-        Err(error) => error.warnings.iter_mut().chain([&mut error.message]).for_each(hide),
+        Err(error) => {
+            let others = error.warnings.iter_mut().chain(error.next.as_deref_mut());
+            others.map(|one| &mut one.message).chain([&mut error.message]).for_each(hide);
+        }
     }
     Ok((loaded?, String::from_utf8_lossy(&text).into_owned()))
 }
@@ -61,7 +66,8 @@ fn load_properties(path: &Path, cfg: Properties, flags: JvmFlags) -> Result<Conf
         _ => None,
     };
     let folders = ["dataDir", "dataLogDir"].into_iter();
-    let warnings = folders.filter_map(|key| old_folder_warning(&cfg, key)).collect();
+    let warnings = folders.filter_map(|key| old_folder_warning(&cfg, key));
+    let warnings = warnings.map(|line| ProblemKind::Setting.on_machine(line)).collect();
     let sources = Sources {
         jaas: read_jaas(&cfg, &flags)?,
         cfg,
@@ -130,6 +136,7 @@ fn read(path: &Path) -> Result<Vec<u8>, ConfigError> {
             _ => error.to_string(),
         };
         ConfigError::invalid(format!("Error processing {}: {what}.", path.display()))
+            .on_machine(ProblemKind::File)
     })
 }
 
@@ -180,7 +187,8 @@ fn read_myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
             Err(ConfigError::data_dir(format!(
                 "{}: this user may not read it: change its owner or mode.",
                 path.display()
-            )))
+            ))
+            .on_machine(ProblemKind::File))
         }
         Err(_) => Ok(None),
     }
@@ -253,7 +261,7 @@ mod tests {
         assert!(error.message.contains("myid file is missing"), "{error}");
         assert!(error.message.ends_with(end), "{error}");
         assert!(
-            error.warnings[0].ends_with(
+            error.warnings[0].message.ends_with(
                 "line 1: as in Java, the quotes are part of 4lw.commands.whitelist: take them out."
             ),
             "{:?}",
@@ -281,8 +289,8 @@ mod tests {
             std::fs::write(dir.path().join("zoo.cfg"), cfg).unwrap();
             std::fs::write(dir.path().join("myid"), "1").unwrap();
             match load(&dir.path().join("zoo.cfg"), JvmFlags::default()) {
-                Ok((config, _)) => config.warnings.join("\n"),
-                Err(error) => format!("{}\n{error}", error.warnings.join("\n")),
+                Ok((config, _)) => format!("{:?}", config.warnings),
+                Err(error) => format!("{:?}\n{error}", error.warnings),
             }
         };
         let others = "server.2=b:1:2;3\nserver.3=c:1:2;3\n";
@@ -308,10 +316,10 @@ mod tests {
         let config = warnings();
         assert_eq!(config.data_dir, dir.path().join("universit\u{c3}\u{a0}"));
         assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
-        assert!(config.warnings[0].contains("write "), "{:?}", config.warnings);
+        assert!(config.warnings[0].message.contains("write "), "{:?}", config.warnings);
         std::fs::create_dir_all(dir.path().join("universit\u{c3}/version-2")).unwrap();
         let config = warnings();
         let part = "an earlier version of this server kept its data in";
-        assert!(config.warnings[0].contains(part), "{:?}", config.warnings);
+        assert!(config.warnings[0].message.contains(part), "{:?}", config.warnings);
     }
 }

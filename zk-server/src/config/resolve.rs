@@ -7,7 +7,8 @@ use proto::java::config_lint::{
 use proto::java::properties::{Place, Properties, Repeated, decode_long, nearest_key};
 use proto::java::text::{is_word, trim};
 use proto_runtime::process::java_options;
-use proto_security::secrets::{self, HIDDEN, is_secret};
+use proto_security::secrets::{self, is_secret};
+use proto_status::check::{Effective, Problem, ProblemKind};
 
 use super::error::ConfigError;
 use super::flags::JvmFlags;
@@ -45,20 +46,20 @@ pub struct Settings {
     cfg: Properties,
     flags: JvmFlags,
     notes: Vec<String>,
-    warnings: Vec<String>,
+    warnings: Vec<Problem>,
 }
 
 impl Settings {
-    pub fn new(cfg: Properties, flags: JvmFlags, warnings: Vec<String>) -> Self {
+    pub fn new(cfg: Properties, flags: JvmFlags, warnings: Vec<Problem>) -> Self {
         Self { cfg, flags, notes: Vec::new(), warnings }
     }
 
     /// Checks every key against the table; a refused one is an error.
     pub fn check(&mut self) -> Result<(), ConfigError> {
-        self.warnings.extend(lint_warnings(&self.cfg));
-        self.warnings.extend(repeated_key_warnings(&self.cfg));
+        self.warnings.extend(lint_warnings(&self.cfg).into_iter().map(Problem::from));
+        self.warnings.extend(repeated_key_warnings(&self.cfg).into_iter().map(Problem::from));
         self.check_file()?;
-        self.check_flags()
+        self.check_flags().map_err(|error| error.on_machine(ProblemKind::Setting))
     }
 
     /// Lines about keys that are accepted without effect.
@@ -67,12 +68,12 @@ impl Settings {
     }
 
     /// Lines about values that an operator should change.
-    pub fn warnings(&self) -> &[String] {
+    pub fn warnings(&self) -> &[Problem] {
         &self.warnings
     }
 
-    pub fn warn(&mut self, text: String) {
-        self.warnings.push(text);
+    pub fn warn(&mut self, warning: impl Into<Problem>) {
+        self.warnings.push(warning.into());
     }
 
     pub fn file(&self) -> &Properties {
@@ -112,15 +113,14 @@ impl Settings {
         }
     }
 
-    /// A line for each value that counts and does something: those that are set, and defaults that operators ask for.
-    pub fn effective_value_lines(&self) -> Vec<String> {
+    /// The values that count and do something: those that are set, and defaults that operators ask for.
+    pub fn effective_values(&self) -> Vec<Effective> {
         let line = |name: &str, value: Option<Value>| match value {
-            Some(_) if is_secret(name) => format!("{name}={HIDDEN}"),
-            Some(value) => format!("{name}={} ({})", value.text, value.place),
-            None => format!("{name}={} (default)", default(name)),
+            Some(value) => Effective::new(name, &value.text, value.place),
+            None => Effective::new(name, default(name), "default"),
         };
         let effective = keys::all().filter(|key| key.status == Status::Effective);
-        let mut lines: Vec<String> = effective
+        let mut lines: Vec<Effective> = effective
             .map(|key| (key.name, self.value(key.name)))
             .filter(|(name, value)| value.is_some() || DEFAULTS.contains(name))
             .map(|(name, value)| line(name, value))
@@ -236,7 +236,7 @@ impl Settings {
                 .notes
                 .push(format!("{}: {name} is accepted and has no effect: {why}.", value.place)),
             Status::Warned { unless, why } if !is_among(&value.text, unless) => {
-                self.warnings.push(format!("{}: {name}={}: {why}.", value.place, value.text))
+                self.warn(format!("{}: {name}={}: {why}.", value.place, value.text))
             }
             Status::Refused { unless, why } if !is_among(&value.text, unless) => {
                 return Err(ConfigError::invalid(format!(
@@ -254,14 +254,14 @@ impl Settings {
 
     /// Warns about a file that `dynamicConfigFile` names as about zoo.cfg itself.
     pub(super) fn check_dynamic(&mut self, file: &Properties) {
-        self.warnings.extend(lint_warnings(file));
-        self.warnings.extend(repeated_key_warnings(file));
+        self.warnings.extend(lint_warnings(file).into_iter().map(Problem::from));
+        self.warnings.extend(repeated_key_warnings(file).into_iter().map(Problem::from));
         for property in file.iter() {
             let meant = intended_key(property).filter(|key| keys::find(key).is_some());
             if let Some(key) = meant {
                 let (source, line) = (file.source(), property.line);
                 let what = invisible_key_warning(property, &key);
-                self.warnings.push(format!("{source}, line {line}: {what}."));
+                self.warn(format!("{source}, line {line}: {what}."));
             }
         }
     }
@@ -280,7 +280,7 @@ impl Settings {
         };
         if !known {
             let [on, off] = words;
-            self.warnings.push(format!(
+            self.warn(format!(
                 "{}: {name}={text} is neither {on} nor {off}{}; as in Java, {fallback} applies.",
                 value.place,
                 stray_character_hint(text)
@@ -328,7 +328,7 @@ impl Settings {
         if let Some((property, key)) = meant.filter(|(_, key)| keys::find(key).is_some()) {
             let (source, line) = (self.cfg.source(), property.line);
             let what = invisible_key_warning(property, &key);
-            self.warnings.push(format!("{source}, line {line}: {what}."));
+            self.warn(format!("{source}, line {line}: {what}."));
             return;
         }
         let place = self
@@ -339,21 +339,19 @@ impl Settings {
         let intended = keys::all().find(|key| key.name.eq_ignore_ascii_case(bare));
         let names = keys::all().map(|key| key.name);
         match intended {
-            Some(key) => self.warnings.push(format!(
+            Some(key) => self.warn(ProblemKind::Typo.in_file(format!(
                 "{place}: {name} is not a key of zoo.cfg and has no effect: write {}.",
                 key.name
-            )),
-            None if is_number_after(name, "server") => self.warnings.push(format!(
+            ))),
+            None if is_number_after(name, "server") => self.warn(format!(
                 "{place}: {name} names no server of an ensemble: write {}, with a dot.",
                 name.replacen("server", "server.", 1)
             )),
             None => match nearest_key(bare, names) {
-                Some(key) => self.warnings.push(format!(
+                Some(key) => self.warn(ProblemKind::Typo.in_file(format!(
                     "{place}: {name} is not a key of ZooKeeper and has no effect: did you mean {key}?"
-                )),
-                None if secrets::may_be_slipped(&self.cfg, name) => self
-                    .warnings
-                    .push(format!("{place}: this line has no key of ZooKeeper, and has no effect.")),
+                ))),
+                None if secrets::may_be_slipped(&self.cfg, name) => self.warn(format!("{place}: this line has no key of ZooKeeper, and has no effect.")),
                 None => self.notes.push(format!(
                     "{place}: {name} is not a key of ZooKeeper; it is kept as the property \
                      zookeeper.{name}."
@@ -384,7 +382,7 @@ impl Settings {
             decode_long(&value.text)
         };
         read.unwrap_or_else(|| {
-            self.warnings.push(format!(
+            self.warn(format!(
                 "{}: {name}={} is not a number{}{}; the default {fallback} applies.",
                 value.place,
                 value.text,
@@ -405,8 +403,12 @@ impl Settings {
         let wide = self.long(name);
         i32::try_from(wide).unwrap_or_else(|_| {
             let fallback = default(name).parse().unwrap_or_default();
-            self.warnings
-                .push(format!("{name}={wide} is out of range; the default {fallback} applies."));
+            self.warn(
+                Problem::from(format!(
+                    "{name}={wide} is out of range; the default {fallback} applies."
+                ))
+                .with_key(name),
+            );
             fallback
         })
     }
@@ -418,7 +420,7 @@ impl Settings {
             return fallback;
         };
         value.text.parse().unwrap_or_else(|_| {
-            self.warnings.push(format!(
+            self.warn(format!(
                 "{}: {name}={} is not a number; the default {fallback} applies.",
                 value.place, value.text
             ));

@@ -13,7 +13,7 @@ pub(super) fn check(set: &Settings, config: &Config) -> Result<(), ConfigError> 
         Some((value.to_owned(), variable.to_owned()))
     };
     let checked = protection(config).check(&property);
-    checked.map_err(|why| ConfigError::invalid(format!("{why}.")))
+    checked.map_err(|why| ConfigError::security(format!("{why}.")))
 }
 
 /// A provider replaces the one that has the same scheme, and only its code says which scheme that is.

@@ -8,6 +8,7 @@ use proto::java::jaas::{JaasFile, LoginModule};
 use proto::java::text::is_word;
 use proto::zk::client::Login;
 use proto_security::kerberos::{Account, Rules, Service};
+use proto_status::check::ProblemKind;
 
 use super::error::ConfigError;
 use super::resolve::Settings;
@@ -46,12 +47,12 @@ fn read_section(
     };
     let properties: BTreeMap<String, String> = set.system_properties().into_iter().collect();
     let parsed = JaasFile::parse(file, text, |name| properties.get(name).cloned())
-        .map_err(|error| ConfigError::invalid(format!("{error}.")))?;
+        .map_err(|error| ConfigError::security(format!("{error}.")))?;
     let Some(modules @ [module, ..]) = parsed.section(section) else {
         return Ok(None);
     };
     if let Some(warning) = modules.iter().find_map(LoginModule::pasted_text_warning) {
-        set.warn(format!("{file}, section {section}: {warning}"));
+        set.warn(ProblemKind::Security.on_machine(format!("{file}, section {section}: {warning}")));
     }
     let users = modules.iter().flat_map(LoginModule::users);
     let found = Section {
@@ -62,7 +63,7 @@ fn read_section(
         return Ok(Some(found));
     }
     if !DIGEST_MODULES.contains(&module.class.as_str()) {
-        return Err(ConfigError::invalid(format!(
+        return Err(ConfigError::security(format!(
             "{file}: the section {section} has an unknown login module: write {} or \
              com.sun.security.auth.module.Krb5LoginModule.",
             DIGEST_MODULES[0]
@@ -70,7 +71,7 @@ fn read_section(
     }
     // Java's servers of 3.9.6 refuse these logins unless it is false. No operator sets it to true by accident.
     if set.value("fips-mode").is_some_and(|value| is_word(&value.text, "true")) {
-        return Err(ConfigError::invalid(format!(
+        return Err(ConfigError::security(format!(
             "{}: it forbids the logins by DIGEST-MD5 that the section {section} of {file} asks for: take one of them out.",
             set.describe_key("fips-mode")
         )));
@@ -87,14 +88,14 @@ fn server_account(
     let module = module.filter(|module| Account::is_module(module));
     let account = module.map(Account::for_server).transpose();
     account.map_err(|why| {
-        ConfigError::invalid(format!("{}: the section {section} {why}.", set.describe_key(KEY)))
+        ConfigError::security(format!("{}: the section {section} {why}.", set.describe_key(KEY)))
     })
 }
 
 fn read_kerberos_logins(set: &Settings, account: Account) -> Result<KerberosLogins, ConfigError> {
     const RULES: &str = "security.auth_to_local";
     let rules = Rules::parse_zookeeper(&set.text(RULES))
-        .map_err(|why| ConfigError::invalid(format!("{}: {why}.", set.describe_key(RULES))))?;
+        .map_err(|why| ConfigError::security(format!("{}: {why}.", set.describe_key(RULES))))?;
     // Java takes these two only in lower case.
     Ok(KerberosLogins {
         account,
@@ -112,10 +113,10 @@ pub(super) fn read_sasl_logins(
     let section = set.text("sasl.serverconfig");
     let module = read_section(set, jaas, &section)?;
     if module.is_none() && set.value(KEY).is_some() {
-        set.warn(format!(
+        set.warn(ProblemKind::Security.on_machine(format!(
             "{}: no such file with a section {section} is here, so clients cannot log in by SASL",
             set.describe_key(KEY)
-        ));
+        )));
     }
     let kerberos = match server_account(&section, module.as_ref().map(|found| &found.first), set)? {
         Some(account) => Some(read_kerberos_logins(set, account)?),
@@ -204,7 +205,7 @@ pub(super) fn read_quorum_auth(
         let section = set.text(context);
         match read_section(set, jaas, &section)? {
             Some(module) => Ok((section, module)),
-            None => Err(ConfigError::invalid(format!(
+            None => Err(ConfigError::security(format!(
                 "{}: servers log in by a JAAS file with the section {section}: name one by -D{KEY}=FILE in \
                  SERVER_JVMFLAGS.",
                 set.describe_key(ENABLED)
@@ -223,7 +224,7 @@ pub(super) fn read_quorum_auth(
     };
     let login = match set.bool(LEARNER) {
         true => Some(login.map_err(|why| {
-            ConfigError::invalid(format!(
+            ConfigError::security(format!(
                 "{}: the section {section} {why}.",
                 set.describe_key(LEARNER)
             ))

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use proto::java::config_lint::is_for_a_shell;
 use proto::java::properties::{Place, Properties};
 use proto::java::text::trim;
+use proto_status::check::{Effective, Problem, ProblemKind};
 use proto_status::page::Audience;
 
 use super::access::{Access, ThrottleSettings, read_access, read_connection_throttle};
@@ -38,7 +39,7 @@ pub struct Sources {
     /// what `dataDir` is instead of a folder, where it has no `myid`
     pub no_data_dir: Option<&'static str>,
     /// what the files themselves showed
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Problem>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -68,10 +69,10 @@ pub struct Config {
     /// system properties as Java would see them
     pub properties: Vec<(String, String)>,
     /// the values that count, with their places, as `--check` prints them
-    pub in_force: Vec<String>,
+    pub in_force: Vec<Effective>,
     /// keys that are accepted without effect
     pub notes: Vec<String>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Problem>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -212,7 +213,13 @@ impl Config {
             Ok(()) => Self::from_settings(&mut set, &sources),
             Err(error) => Err(error),
         };
-        config.map_err(|error| error.with_warnings(set.warnings()))
+        config.map_err(|error| {
+            let mut error = error.with_warnings(set.warnings());
+            if error.subject == ProblemKind::MyId {
+                error.next = check_without_id(&mut set).err().map(|next| Box::new(next.problem()));
+            }
+            error
+        })
     }
 
     fn from_settings(set: &mut Settings, sources: &Sources) -> Result<Self, ConfigError> {
@@ -258,7 +265,7 @@ impl Config {
             metrics: read_metrics(set)?,
             path_stats: read_path_stats(set),
             properties: set.system_properties(),
-            in_force: set.effective_value_lines(),
+            in_force: set.effective_values(),
             notes: Vec::new(),
             warnings: Vec::new(),
         };
@@ -275,11 +282,22 @@ impl Config {
     }
 }
 
+/// Checks the keys of a member that a start reads after `myid`. The copy of a file on another machine has no `myid`.
+fn check_without_id(set: &mut Settings) -> Result<(), ConfigError> {
+    read_core(set)?;
+    read_admin(set)?;
+    read_metrics(set)?;
+    read_client_tls(set)?;
+    read_quorum_tls(set, true)?;
+    read_quorum_auth(set, None, false)?;
+    read_access(set, None).map(drop)
+}
+
 /// The warning that proposes this key, without the punctuation at its end.
-fn typo_warning<'a>(warnings: &'a [String], key: &str) -> Option<&'a str> {
+fn typo_warning<'a>(warnings: &'a [Problem], key: &str) -> Option<&'a str> {
     let ends = [format!(" {key}."), format!(" {key}?")];
     let proposes_key = |line: &&String| ends.iter().any(|end| line.ends_with(end));
-    let line = warnings.iter().find(proposes_key)?;
+    let line = warnings.iter().map(|warning| &warning.message).find(proposes_key)?;
     Some(line.trim_end_matches(['.', '?']))
 }
 
@@ -300,7 +318,7 @@ fn warn_of_relative_path(set: &mut Settings, dir: &Path) {
     let known = format!("{text} is relative");
     if dir.is_relative()
         && !text.starts_with('.')
-        && !set.warnings().iter().any(|line| line.starts_with(&known))
+        && !set.warnings().iter().any(|one| one.message.starts_with(&known))
     {
         let more = match (text.starts_with('~'), is_for_a_shell(&text)) {
             (true, _) => {
@@ -394,6 +412,7 @@ fn server_id(myid: Option<&str>, data_dir: &Path) -> Result<Option<i64>, ConfigE
             "{}: {what}: write the N of this server's line server.N into it and nothing else.",
             data_dir.join("myid").display()
         ))
+        .on_machine(ProblemKind::File)
     })
 }
 
@@ -508,11 +527,17 @@ fn read_files(set: &mut Settings) -> Files {
     let over_0 = |value: i64| u64::try_from(value).ok().filter(|&value| value > 0);
     let retain = set.int("autopurge.snapRetainCount");
     if retain < 3 {
-        set.warn(format!("Invalid autopurge.snapRetainCount: {retain}. Defaulting to 3"));
+        set.warn(
+            Problem::from(format!("Invalid autopurge.snapRetainCount: {retain}. Defaulting to 3"))
+                .with_key("autopurge.snapRetainCount"),
+        );
     }
     let snap_count = set.int("snapCount");
     if snap_count < 2 {
-        set.warn("SnapCount should be 2 or more. Now, snapCount is reset to 2".to_owned());
+        set.warn(
+            Problem::from("SnapCount should be 2 or more. Now, snapCount is reset to 2".to_owned())
+                .with_key("snapCount"),
+        );
     }
     let mut compression = set.text("snapshot.compression.method").to_lowercase();
     if !matches!(compression.as_str(), "" | "gz" | "snappy") {

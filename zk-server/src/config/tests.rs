@@ -147,7 +147,7 @@ fn warned_keys_are_accepted_with_a_warning() {
         let warnings = |line: &str| with(line).unwrap().warnings;
         let warned = warnings(&format!("{name}={}\n", other_value(key)));
         let right = |line: &String| line.starts_with("zoo.cfg, line 3: ") && line.contains(why);
-        assert!(warned.iter().any(right), "{name}: {warned:?}");
+        assert!(warned.iter().any(|one| right(&one.message)), "{name}: {warned:?}");
         for harmless in unless {
             assert!(warnings(&format!("{name}={harmless}\n")).is_empty());
         }
@@ -347,22 +347,24 @@ fn members_make_an_ensemble() {
         ("server.3=0.0.0.0:1:2\nserver.4=0.0.0.0:1:2", ""),
     ] {
         let warnings = of(&format!("{two}{limits}{line}"), "1").unwrap().warnings;
-        let twice = warnings.iter().find(|line| line.contains("both have"));
+        let twice = warnings.iter().find(|line| line.message.contains("both have"));
         assert_eq!(twice.is_some(), !part.is_empty(), "{warnings:?}");
-        assert!(twice.is_none_or(|line| line.contains(part)), "{twice:?}");
+        assert!(twice.is_none_or(|line| line.message.contains(part)), "{twice:?}");
     }
     // A leader of Java's commits it.
     let cfg = format!("dataDir=/data\n{limits}dynamicConfigFile=zoo.cfg.dynamic\n");
     let lines = "server.1=a:1:2;2181\nserver.2=a:1:2;2182\n";
     let config = config_of(&cfg, "", Some(lines)).unwrap();
     assert!(
-        config.warnings[1].contains("line 2: server.2 and server.1 (zoo.cfg.dynamic.1f, line 1)"),
+        config.warnings[1]
+            .message
+            .contains("line 2: server.2 and server.1 (zoo.cfg.dynamic.1f, line 1)"),
         "{:?}",
         config.warnings
     );
     let config = of(&format!("{two}{limits}"), "2").unwrap();
     assert!(config.members.distributed);
-    assert!(config.warnings[0].contains("You need at least 3 servers"));
+    assert!(config.warnings[0].message.contains("You need at least 3 servers"));
     for line in ["sslQuorum=true", "portUnification=true", "quorum.auth.enableSasl=true"] {
         let error = of(&format!("{two}{limits}{line}"), "1").unwrap_err();
         assert!(error.starts_with(&format!("zoo.cfg, line 7: {line}")));
@@ -375,13 +377,13 @@ fn members_make_an_ensemble() {
     let none = format!("{two}{limits}leader.maxConcurrentSnapSyncs=0");
     let config = of(&none, "2").unwrap();
     assert_eq!(config.ensemble.max_snap_syncs, 1);
-    let warned = |part: &str| config.warnings.iter().any(|text| text.contains(part));
+    let warned = |part: &str| config.warnings.iter().any(|text| text.message.contains(part));
     assert!(warned("line 7: leader.maxConcurrentSnapSyncs=0: no observer"));
     let config = of(&format!("{two}{limits}peerType=observer"), "1").unwrap();
-    assert!(config.warnings[1].contains("doesn't match peerType"));
+    assert!(config.warnings[1].message.contains("doesn't match peerType"));
 
     let one = with("server.1=a:1:2").unwrap();
-    assert!(one.warnings[0].contains("only one server specified (ignoring)"));
+    assert!(one.warnings[0].message.contains("only one server specified (ignoring)"));
     assert!(!one.members.distributed);
     let one = format!("server.1=a:1:2\nstandaloneEnabled=false\n{limits}");
     assert!(of(&one, "1").unwrap().members.distributed);
@@ -410,7 +412,7 @@ fn unknown_keys_become_properties() {
     let set = |name: &str| config.properties.iter().any(|(known, _)| known == name);
     assert!(set("zookeeper.controlled.shutdown.enable"));
     assert!(config.notes[0].contains("zookeeper.controlled.shutdown.enable"));
-    assert!(config.warnings[0].contains("write tickTime"), "{:?}", config.warnings);
+    assert!(config.warnings[0].message.contains("write tickTime"), "{:?}", config.warnings);
 }
 
 #[test]
@@ -438,14 +440,15 @@ fn values_are_trimmed_and_bad_numbers_of_properties_fall_back() {
     let config = with("tickTime= 2000 \nsnapCount=many\n").unwrap();
     assert_eq!(config.tick_time_ms, 2000);
     assert_eq!(config.files.snap_count, 100_000);
-    assert!(config.warnings[0].contains("zoo.cfg, line 4: snapCount=many"));
+    assert!(config.warnings[0].message.contains("zoo.cfg, line 4: snapCount=many"));
 }
 
 #[test]
 fn a_server_line_without_its_dot_is_warned_about() {
     let config = with("server1=pi-node13:2888:3888\n").unwrap();
     let warned = config.warnings.iter().any(|text| {
-        text.contains("zoo.cfg, line 3") && text.contains("write server.1, with a dot")
+        text.message.contains("zoo.cfg, line 3")
+            && text.message.contains("write server.1, with a dot")
     });
     assert!(warned, "{:?}", config.warnings);
 }
@@ -456,7 +459,7 @@ fn a_comment_behind_a_folder_is_warned_about() {
     let config = config_of("dataDir=/srv/zk # fast disk\nclientPort=1", "", None).unwrap();
     assert_eq!(config.data_dir, Path::new("/srv/zk # fast disk"));
     let expected = "zoo.cfg, line 1: as in Java, what follows the # is part of dataDir";
-    let warned = config.warnings.iter().any(|text| text.contains(expected));
+    let warned = config.warnings.iter().any(|text| text.message.contains(expected));
     assert!(warned, "{:?}", config.warnings);
 }
 
@@ -465,7 +468,7 @@ fn a_tilde_is_warned_about() {
     for (dir, expected) in [("~/zookeeper", true), ("zookeeper", false), ("/~", false)] {
         let config = config_of(&format!("dataDir={dir}\nclientPort=1"), "", None).unwrap();
         assert_eq!(config.data_dir, Path::new(dir), "as Java takes it");
-        let warned = config.warnings.iter().any(|text| text.contains("not your home"));
+        let warned = config.warnings.iter().any(|text| text.message.contains("not your home"));
         assert_eq!(warned, expected, "{:?}", config.warnings);
     }
 }
@@ -483,11 +486,11 @@ fn a_switch_that_is_neither_on_nor_off_is_warned_about() {
         "zoo.cfg, line 5: enforceQuota=yes is neither true nor false; as in Java, false applies.",
         "zoo.cfg, line 6: metricsProvider.exportJvmInfo=No is neither true nor false; as in Java, false applies.",
     ];
-    let mut warnings = config.warnings;
+    let mut warnings: Vec<_> = config.warnings.iter().map(ToString::to_string).collect();
     warnings.sort();
     assert_eq!(warnings, expected);
     let right = "admin.enableServer=false\nforceSync=no\nenforceQuota=TRUE\nskipACL=yes\n";
-    assert_eq!(with(right).unwrap().warnings, Vec::<String>::new());
+    assert_eq!(with(right).unwrap().warnings, []);
     let strict = with("reconfigEnabled=ture").unwrap_err();
     assert!(strict.contains("Choose 'true' or 'false.'"), "{strict}");
 }
@@ -539,11 +542,11 @@ fn a_misspelt_key_is_warned_about() {
     ] {
         let warnings = with(line).unwrap().warnings;
         let part = format!("has no effect: did you mean {key}?");
-        assert!(warnings[0].starts_with("zoo.cfg, line 3: "), "{warnings:?}");
-        assert!(warnings[0].contains(&part), "{warnings:?}");
+        assert!(warnings[0].message.starts_with("zoo.cfg, line 3: "), "{warnings:?}");
+        assert!(warnings[0].message.contains(&part), "{warnings:?}");
     }
     for line in ["my.own.property=1", "ssl=1", "abc=1"] {
-        assert_eq!(with(line).unwrap().warnings, Vec::<String>::new());
+        assert_eq!(with(line).unwrap().warnings, []);
     }
     let error = config_of("datadir=/data", "", None).unwrap_err();
     assert!(error.contains("line 1: datadir is not a key"), "{error}");

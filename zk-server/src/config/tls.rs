@@ -8,6 +8,7 @@ use proto_security::tls::{
     ClientAuth, HostRule, Password, Revocation, Setting, Settings as TlsSettings, StoreSettings,
     TlsError, WeakAlgorithms,
 };
+use proto_status::check::ProblemKind;
 
 use super::error::ConfigError;
 use super::resolve::Settings;
@@ -183,7 +184,7 @@ fn read_revocation(set: &Settings, prefix: &str, has_tls: bool) -> Result<Revoca
         Some((value.to_owned(), variable))
     };
     let revocation = revocation.with_java_options(property);
-    revocation.map_err(|why| ConfigError::invalid(format!("{why}.")))
+    revocation.map_err(|why| ConfigError::security(format!("{why}.")))
 }
 
 fn silence_ms(set: &mut Settings, key: &str) -> u64 {
@@ -229,7 +230,7 @@ pub(super) fn read_quorum_tls(
         (&tls.settings.trust_store, "ssl.quorum.trustStore.location"),
     ] {
         if store.is_none() {
-            return Err(ConfigError::invalid(format!(
+            return Err(ConfigError::security(format!(
                 "{}: servers show each other certificates and check them: set {key}.",
                 tls.place
             )));
@@ -264,7 +265,7 @@ pub(super) fn read_client_tls(set: &mut Settings) -> Result<ClientTls, ConfigErr
 /// Errors that would stop a start, and those that would keep all clients out.
 fn check_complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError> {
     if tls.settings.key_store.is_none() {
-        return Err(ConfigError::invalid(format!(
+        return Err(ConfigError::security(format!(
             "{}: TLS needs this server's private key and certificate: set ssl.keyStore.location.",
             tls.config_line()
         )));
@@ -275,11 +276,11 @@ fn check_complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError
         ClientAuth::Need => "",
     };
     if tls.settings.trust_store.is_none() {
-        set.warn(format!(
+        set.warn(ProblemKind::Security.on_machine(format!(
             "{}: ssl.trustStore.location is not set, so clients with TLS {shown}are refused: set it, or \
              ssl.clientAuth=none",
             tls.config_line()
-        ));
+        )));
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::folders::is_tmpfs;
 use proto_runtime::process::runner::{Runner, Service};
+use proto_status::check::{Problem, ProblemKind, Scope};
 
 use crate::auth::Providers;
 use crate::auth::sasl::SaslLogins;
@@ -225,22 +226,23 @@ fn sasl_logins(config: &Config) -> SaslLogins {
 }
 
 /// A warning for each folder whose data will not last.
-pub fn folder_warnings(config: &Config) -> Vec<String> {
+pub fn folder_warnings(config: &Config) -> Vec<Problem> {
     let mut warnings = Vec::new();
     let mut folders = vec![("dataDir", &config.data_dir)];
     if config.data_log_dir != config.data_dir {
         folders.push(("dataLogDir", &config.data_log_dir));
     }
     for (key, folder) in folders {
-        let why = if is_tmpfs(folder) {
-            "is in memory (tmpfs) and is lost when the machine stops"
+        let (scope, why) = if is_tmpfs(folder) {
+            (Scope::Machine, "is in memory (tmpfs) and is lost when the machine stops")
         } else if folder.starts_with("/tmp") || folder.starts_with("/var/tmp") {
-            "is in a folder for temporary files, which systems empty"
+            (Scope::File, "is in a folder for temporary files, which systems empty")
         } else {
             continue;
         };
         let folder = proto_security::secrets::shown_value(key, &folder.to_string_lossy());
-        warnings.push(format!("{key}={folder} {why}: choose a folder that lasts"));
+        let message = format!("{key}={folder} {why}: choose a folder that lasts");
+        warnings.push(ProblemKind::Volatile.in_scope(scope, message).with_key(key));
     }
     warnings
 }

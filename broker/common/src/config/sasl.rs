@@ -497,7 +497,7 @@ mod tests {
         let rules = config.token_rules().unwrap();
         assert_eq!((&*rules.secret, rules.expiry_time_ms), ("hush", 86_400_000));
         let warnings = config.settings.warnings();
-        assert!(warnings[0].ends_with("did you mean super.users?"), "{warnings:?}");
+        assert!(warnings[0].message.ends_with("did you mean super.users?"), "{warnings:?}");
     }
 
     #[test]
@@ -521,8 +521,8 @@ mod tests {
         let error = config.read_peer_security().unwrap_err().to_string();
         assert!(error.starts_with(&format!("f, line 6: {jaas}=[hidden]: ")), "{error}");
         assert!(!error.contains("hush"), "{error}");
-        let shown = config.settings.warnings().join("\n")
-            + &config.settings.effective_value_lines().join("\n");
+        let shown =
+            format!("{:?}", (config.settings.warnings(), config.settings.effective_values()));
         assert!(!shown.contains("hush"), "{shown}");
     }
 

@@ -6,7 +6,8 @@ use proto_security::kafka::jaas::JaasFileError;
 use proto_security::kafka::ssl;
 use proto_security::kerberos::KerberosError;
 use proto_security::oauth::Problem;
-use proto_security::tls::TlsError;
+use proto_security::tls::{Setting, TlsError};
+use proto_status::check::Scope;
 
 use super::sasl::{BETWEEN_BROKERS, DISALLOWED_MODULES, MECHANISMS};
 use super::settings::{ConfigError, Settings};
@@ -39,6 +40,20 @@ pub enum SecurityError {
     NoKeytab { place: String, listener: String, key: String },
     #[error("{BETWEEN_BROKERS} is missing: listener {listener} needs it")]
     NoPeerMechanism { listener: String },
+}
+
+impl SecurityError {
+    pub fn scope(&self) -> Scope {
+        match self {
+            // A JAAS file may stand in for this key.
+            Self::Config(ConfigError::Missing { key, .. }) if key.ends_with("sasl.jaas.config") => {
+                Scope::Machine
+            }
+            Self::Config(_) | Self::NoPeerMechanism { .. } => Scope::File,
+            Self::TlsKey(key) if key.error.suspects() == [Setting::CipherSuites] => Scope::File,
+            _ => Scope::Machine,
+        }
+    }
 }
 
 /// Fault of a key of SASL. No text has its value: a URL may have a secret.

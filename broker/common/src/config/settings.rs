@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::java::config_lint::{Shape, intended_key, invisible_key_warning, lint_value};
 use proto::java::properties::{Properties, Property, nearest_key};
 use proto::java::text::trim;
-use proto_security::secrets::{self, HIDDEN, is_secret};
+use proto_security::secrets::{self, is_secret};
+use proto_status::check::{Effective, Problem, ProblemKind};
 
 use super::authorizer;
 use super::def::{Key, Kind, Status, Value};
@@ -28,6 +29,18 @@ pub enum ConfigError {
     Stored { key: String, problem: String },
     #[error("--override {0}: write it as key=value")]
     Override(String),
+}
+
+impl From<ConfigError> for Problem {
+    fn from(error: ConfigError) -> Self {
+        let problem = ProblemKind::Setting.in_file(&error);
+        match &error {
+            ConfigError::Invalid { key, .. }
+            | ConfigError::Missing { key, .. }
+            | ConfigError::Stored { key, .. } => problem.with_key(key),
+            ConfigError::Override(_) => problem,
+        }
+    }
 }
 
 /// Where the value of a key comes from (DescribeConfigsResponse.ConfigSource).
@@ -262,20 +275,24 @@ impl Settings {
     }
 
     /// Warnings about the file, for the log at a start: unknown keys, keys without effect, repeated ones.
-    pub fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<Problem> {
         let mut warnings = Vec::new();
         let repeated = self.file.repeated().iter();
         for repeated in repeated.filter(|one| !self.may_be_secret(&one.key)) {
-            warnings.push(format!(
-                "{}, line {}: {} is given again in line {}, which is the one that applies",
-                self.file.source(),
-                repeated.ignored,
-                repeated.key,
-                repeated.used
-            ));
+            warnings.push(
+                format!(
+                    "{}, line {}: {} is given again in line {}, which is the one that applies",
+                    self.file.source(),
+                    repeated.ignored,
+                    repeated.key,
+                    repeated.used
+                )
+                .into(),
+            );
         }
         for name in self.names() {
             let place = self.location_of(name);
+            let mut kind = ProblemKind::Setting;
             let found = match keys::broker_key(strip_listener_prefix(name).unwrap_or(name)) {
                 _ if authorizer::KEYS.contains(&name) => {
                     match self.warning_without_authorizer(name) {
@@ -284,9 +301,15 @@ impl Settings {
                     }
                 }
                 Some(key) => self.warnings_of(name, key),
-                None => Vec::from_iter(self.warning_of_unknown(name)),
+                None => {
+                    let Some((own_kind, warning)) = self.warning_of_unknown(name) else {
+                        continue;
+                    };
+                    kind = own_kind;
+                    vec![warning]
+                }
             };
-            warnings.extend(found.into_iter().map(|what| format!("{place}: {what}")));
+            warnings.extend(found.into_iter().map(|what| kind.in_file(format!("{place}: {what}"))));
         }
         warnings
     }
@@ -314,26 +337,28 @@ impl Settings {
         (!self.has_authorizer()).then(|| format!("{name} has no effect: {why}"))
     }
 
-    fn warning_of_unknown(&self, name: &str) -> Option<String> {
+    fn warning_of_unknown(&self, name: &str) -> Option<(ProblemKind, String)> {
+        use ProblemKind::{Setting, Typo};
         if name.starts_with(providers::KEY) {
             return None;
         }
         if name.starts_with("authorizer.zookeeper.") {
-            return Some(format!("{name} has no effect: ACLs are read through zookeeper.connect"));
+            let why = "ACLs are read through zookeeper.connect";
+            return Some((Setting, format!("{name} has no effect: {why}")));
         }
         let hidden = self.file.get(name).and_then(|property| {
             let key = intended_key(property)?;
             keys::broker_key(&key).map(|key| invisible_key_warning(property, key.name))
         });
         let known = keys::broker_keys().map(|key| key.name).chain(authorizer::KEYS);
-        hidden.or_else(|| {
-            Some(match nearest_key(strip_listener_prefix(name).unwrap_or(name), known) {
-                Some(key) => {
-                    format!("{name} is not a key of Kafka and has no effect: did you mean {key}?")
-                }
-                None if self.may_be_secret(name) => self.slipped_line_warning(name),
-                None => format!("{name} is not a key of Kafka; kept, and unused"),
-            })
+        Some(match (hidden, nearest_key(strip_listener_prefix(name).unwrap_or(name), known)) {
+            (Some(warning), _) => (Setting, warning),
+            (_, Some(key)) => (
+                Typo,
+                format!("{name} is not a key of Kafka and has no effect: did you mean {key}?"),
+            ),
+            _ if self.may_be_secret(name) => (Setting, self.slipped_line_warning(name)),
+            _ => (Setting, format!("{name} is not a key of Kafka; kept, and unused")),
         })
     }
 
@@ -356,19 +381,16 @@ impl Settings {
         }
     }
 
-    /// A line for each value that counts and does something: those that are set, and defaults that operators ask for.
-    pub fn effective_value_lines(&self) -> Vec<String> {
+    /// The values that count and do something: those that are set, and defaults that operators ask for.
+    pub fn effective_values(&self) -> Vec<Effective> {
         let effective = keys::broker_keys()
             .filter(|key| matches!(key.status, Status::Effective | Status::Protection));
         let shown = effective.filter_map(|key| {
             let name = key.name;
             match self.text(name) {
-                Some(_) if is_secret(name) => Some(format!("{name}={HIDDEN}")),
-                Some((text, _)) => {
-                    Some(format!("{name}={} ({})", trim(text), self.location_of(name)))
-                }
+                Some((text, _)) => Some(Effective::new(name, trim(text), self.location_of(name))),
                 None if DEFAULTS.contains(&name) => {
-                    Some(format!("{name}={} (default)", key.default.unwrap_or_default()))
+                    Some(Effective::new(name, key.default.unwrap_or_default(), "default"))
                 }
                 None => None,
             }
@@ -379,7 +401,7 @@ impl Settings {
             .filter(|name| self.has_authorizer() && keys::broker_key(name).is_none());
         let of_authorizer = of_authorizer.filter_map(|name| {
             let (text, _) = self.text(name)?;
-            Some(format!("{name}={} ({})", trim(text), self.location_of(name)))
+            Some(Effective::new(name, trim(text), self.location_of(name)))
         });
         shown.chain(of_authorizer).collect()
     }
@@ -446,6 +468,10 @@ mod tests {
         assert_eq!(value(both, "broker.id"), (Some("5".into()), place));
     }
 
+    fn messages(settings: &Settings) -> Vec<String> {
+        settings.warnings().into_iter().map(|warning| warning.message).collect()
+    }
+
     fn settings(text: &str, overrides: &[&str]) -> Settings {
         let file = Properties::parse("server.properties", text.as_bytes()).unwrap();
         let overrides: Vec<String> = overrides.iter().map(|s| (*s).to_owned()).collect();
@@ -502,7 +528,7 @@ mod tests {
     #[test]
     fn a_comment_behind_a_folder_gives_a_warning() {
         let settings = settings("log.dirs=/srv/kafka # fast disk\n", &[]);
-        let warnings = settings.warnings();
+        let warnings = messages(&settings);
         let expected =
             "server.properties, line 1: as in Java, what follows the # is part of log.dirs";
         assert!(warnings[0].starts_with(expected), "{warnings:?}");
@@ -512,7 +538,7 @@ mod tests {
     fn ambiguous_value_gets_a_warning() {
         let lines = "log.dirs=/a;/b\nbroker.rack=\"r1\"\n\u{a0}broker.id=1\nlisteners=${env:X}\n";
         let settings = settings(lines, &[]);
-        let warnings = settings.warnings();
+        let warnings = messages(&settings);
         for part in [
             "line 1: /a;/b is one folder to log.dirs: separate several with commas",
             "line 2: as in Java, the quotes are part of broker.rack",
@@ -537,7 +563,7 @@ mod tests {
         for name in ["log.dirs", "broker.rack"] {
             assert_eq!(settings.text(name), Some((path.as_str(), Source::Static)));
         }
-        let warnings = settings.warnings();
+        let warnings = messages(&settings);
         assert!(warnings.iter().all(|text| !text.contains("${")), "{warnings:?}");
         let settings = self::settings("config.providers=x\n", &[]);
         let error = settings.expand_variables().unwrap_err().to_string();
@@ -548,7 +574,7 @@ mod tests {
     fn warns_about_unknown_keys_and_keys_without_effect() {
         let settings =
             settings("confluent.support.metrics.enable=true\nlog.preallocate=true\n", &[]);
-        let warnings = settings.warnings();
+        let warnings = messages(&settings);
         assert_eq!(warnings.len(), 2, "{warnings:?}");
         assert!(warnings[0].starts_with("server.properties, line 1: confluent."));
         assert!(warnings[1].contains("Windows"));
@@ -563,7 +589,7 @@ mod tests {
 
     #[test]
     fn secret_on_a_line_of_its_own_is_not_printed() {
-        let warnings = settings("ssl.key.password=\nhunter2\n", &[]).warnings();
+        let warnings = messages(&settings("ssl.key.password=\nhunter2\n", &[]));
         let warnings = warnings.join("\n");
         assert!(warnings.contains("ssl.key.password is empty"), "{warnings}");
         assert!(!warnings.contains("hunter2"), "{warnings}");
@@ -572,7 +598,7 @@ mod tests {
     #[test]
     fn misspelt_keys_are_recognized() {
         let settings = settings("borker.id=1\nzookeeper.conect=a:1\n", &[]);
-        let warnings = settings.warnings();
+        let warnings = messages(&settings);
         for (warning, key) in warnings.iter().zip(["broker.id", "zookeeper.connect"]) {
             assert!(warning.ends_with(&format!("did you mean {key}?")), "{warning}");
         }

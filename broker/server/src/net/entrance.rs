@@ -9,6 +9,7 @@ use broker_common::security::Principal;
 use broker_storage::metrics::ListenerMeters;
 use proto::sasl::Mechanism;
 use proto_security::oauth::Validator;
+use proto_status::check::{Problem, ProblemKind};
 use tokio::net::TcpStream;
 
 use super::buffers::ReadBuffer;
@@ -56,7 +57,7 @@ pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, Security
 /// Result of reading key stores and users without a start.
 #[derive(Debug, Default)]
 pub struct Protection {
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Problem>,
     /// lines about the certificates and users of listeners
     pub users: Vec<String>,
 }
@@ -69,11 +70,14 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityErro
     let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
     let plain = plain.filter(|point| !entrances.contains_key(&point.name));
     found.users.extend(plain.map(|point| open_listener(&point.name)));
+    let mut warn = |kind: ProblemKind, lines: Vec<String>| {
+        found.warnings.extend(lines.iter().map(|line| kind.on_machine(line)));
+    };
     for (name, entrance) in entrances {
-        found.warnings.extend(entrance.warnings(config));
+        warn(ProblemKind::Security, entrance.warnings(config));
         if let Some(secure) = &entrance.secure {
-            found.warnings.extend(secure.store_notes());
-            found.warnings.extend(secure.expiry_warnings());
+            warn(ProblemKind::Security, secure.store_notes());
+            warn(ProblemKind::Expiry, secure.expiry_warnings());
             found.users.extend(secure.describe());
         }
         found.users.extend(entrance.describe_users(&name));

@@ -20,6 +20,7 @@ options! {
             "Property that replaces the one in server.properties. May be repeated",
         ).named("override"),
         check: bool = flag("Read the file as a start does, print the effective settings and all warnings, and start nothing"),
+        json: bool = flag("With --check: print the problems and the effective settings as JSON"),
     }
 }
 
@@ -32,6 +33,7 @@ pub struct Arguments {
     pub overrides: Vec<String>,
     /// whether the file is only checked
     pub check: bool,
+    pub json: bool,
 }
 
 /// Returns the definition for the manual page and the completions of the script `name`.
@@ -45,5 +47,5 @@ pub fn parse(args: Vec<String>) -> Result<Arguments, i32> {
     let (options, mut words) = parse_with_words::<Options>(&TOOL, args.clone())?;
     let file = (!words.is_empty()).then(|| words.remove(0));
     check_extra_words(&words, &args)?;
-    Ok(Arguments { file, overrides: options.overrides, check: options.check })
+    Ok(Arguments { file, overrides: options.overrides, check: options.check, json: options.json })
 }

@@ -6,18 +6,23 @@ use std::path::Path;
 use broker_common::config::{KafkaConfig, Settings};
 use proto::java::properties::Properties;
 use proto_security::secrets;
+use proto_status::check::{Problem, ProblemKind};
 
 use crate::start_error::{StartError, to_start_error};
 
 /// Reads and checks the file; the error names the line to change.
 pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, StartError> {
+    read(file, overrides).map_err(to_start_error)
+}
+
+pub(super) fn read(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Problem> {
     let name = file.display().to_string();
-    let text =
-        std::fs::read(file).map_err(|e| StartError(format!("{name} cannot be read: {e}")))?;
-    let properties = Properties::parse(&name, &text).map_err(to_start_error)?;
+    let text = std::fs::read(file)
+        .map_err(|e| ProblemKind::File.on_machine(format!("{name} cannot be read: {e}")))?;
+    let properties = Properties::parse(&name, &text).map_err(|e| ProblemKind::File.in_file(e))?;
     secrets::hide_in_logs(secrets::harmless_values(&properties));
-    let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
-    let settings = settings.expand_variables().map_err(to_start_error)?;
-    let settings = settings.with_zookeeper_properties().map_err(to_start_error)?;
-    KafkaConfig::new(settings).map_err(to_start_error)
+    let settings = Settings::new(properties, overrides)?.expand_variables()?;
+    let settings =
+        settings.with_zookeeper_properties().map_err(|e| ProblemKind::Setting.on_machine(e))?;
+    Ok(KafkaConfig::new(settings)?)
 }

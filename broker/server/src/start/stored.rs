@@ -6,6 +6,7 @@ use broker_common::config::{KafkaConfig, SecurityError, stored};
 use broker_common::zk::ZkAccess;
 use broker_common::zk::settings::Unknown;
 use proto_client::zk_client::ZkClient;
+use proto_status::check::{Problem, ProblemKind};
 use tracing::{info, warn};
 
 use crate::membership::configs;
@@ -75,11 +76,15 @@ pub(super) async fn mistake_in_file(config: &KafkaConfig) -> StartError {
 }
 
 /// Adds to an error of `--check` that a start may find the missing setting in ZooKeeper.
-pub(super) fn explain_check(config: &KafkaConfig, why: &SecurityError) -> StartError {
-    StartError(match config.settings.is_set(stored::SECRET) {
-        true => {
-            format!("{why}. A start also reads the settings in ZooKeeper, and this check does not")
-        }
-        false => why.to_string(),
-    })
+pub(super) fn explain_check(config: &KafkaConfig, why: SecurityError) -> Problem {
+    let problem = match config.settings.is_set(stored::SECRET) {
+        true => ProblemKind::Security.on_machine(format!(
+            "{why}. A start also reads the settings in ZooKeeper, and this check does not"
+        )),
+        false => ProblemKind::Security.in_scope(why.scope(), &why),
+    };
+    match why {
+        SecurityError::Config(error) => Problem { key: Problem::from(error).key, ..problem },
+        _ => problem,
+    }
 }

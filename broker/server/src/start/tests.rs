@@ -31,7 +31,7 @@ fn a_default_is_not_blamed_on_the_file() {
         let text = format!("zookeeper.connect=a:1\n{line}");
         let file = Properties::parse("f", text.as_bytes()).unwrap();
         let config = KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap();
-        volatile_warning(&config.log_dirs[0], &config).unwrap_or_default()
+        volatile_warning(&config.log_dirs[0], &config).map(|one| one.message).unwrap_or_default()
     };
     let unset = warning("");
     let begin = "f: log.dirs is not set, and its default /tmp/kafka-logs is in ";

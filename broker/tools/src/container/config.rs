@@ -113,15 +113,3 @@ impl Config {
         text
     }
 }
-
-/// Reads the lines `KEY=VALUE (PLACE)` of `broker --check`.
-pub(super) fn read_check_output(output: &str) -> Settings {
-    let mut settings = Settings::default();
-    for line in output.lines().filter(|line| line.ends_with(')')) {
-        let pair = line.rsplit_once(" (").and_then(|(pair, _)| pair.split_once('='));
-        if let Some((key, value)) = pair {
-            settings.set(key, value);
-        }
-    }
-    settings
-}

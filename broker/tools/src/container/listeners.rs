@@ -1,6 +1,6 @@
 //! The listeners of a configuration, as far as the entry point needs them. The broker judges their syntax.
 
-use proto_container::Settings;
+use proto_status::check::Report;
 
 pub(super) struct Listener {
     /// in capitals
@@ -50,8 +50,8 @@ pub(super) fn on_all_interfaces(advertised: &str) -> String {
 }
 
 /// Returns `PROTOCOL HOST PORT` for the health check: of the first listener without TLS, or else of the last one.
-pub(super) fn health_address(in_effect: &Settings) -> String {
-    let value = |key| in_effect.get(key);
+pub(super) fn health_address(in_effect: &Report) -> String {
+    let value = |key| in_effect.value(key);
     let (host, port) = (value("host.name").unwrap_or(""), value("port").unwrap_or("9092"));
     let legacy = format!("PLAINTEXT://{host}:{port}");
     let list = value("listeners").or(Some(&legacy));

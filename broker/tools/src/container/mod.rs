@@ -20,6 +20,7 @@ use std::process::{Command, Stdio};
 use proto_container::driver::{self, Container};
 use proto_container::variables::is_yes;
 use proto_container::{Host, Refusal, Result, Settings, Variables, refuse};
+use proto_status::check::Report;
 use tokio::signal::unix::{SignalKind, signal};
 
 use commands::Action;
@@ -78,20 +79,23 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
 
     // A mistake ends the start here, with the broker's own sentence.
     let mut check = tokio::process::Command::from(command(&start, BROKER));
-    let checked = check.args(["--check", CONFIG_FILE]).args(&options).output().await;
+    let checked = check.args(["--check", "--json", CONFIG_FILE]).args(&options).output().await;
     let checked = checked.map_err(|error| Refusal(format!("{BROKER} cannot be run: {error}.")))?;
-    if !checked.status.success() {
+    // A wrong option gives no report.
+    let Some(in_effect) = Report::parse(&checked.stdout) else {
         return refuse(String::from_utf8_lossy(&checked.stderr).trim().replace('\n', " "));
+    };
+    if let Some(error) = in_effect.errors.first() {
+        return refuse(error.message.replace('\n', " "));
     }
     for note in &start.plan.notes {
         driver::print_note(note);
     }
-    let in_effect = config::read_check_output(&String::from_utf8_lossy(&checked.stdout));
     let health = listeners::health_address(&in_effect);
     driver::write_file(&format!("{CONFIG_DIR}/health"), health.as_bytes())?;
 
-    let connect = in_effect.get("zookeeper.connect").unwrap_or_default();
-    let has_tls = in_effect.get("zookeeper.ssl.client.enable").is_some_and(is_yes);
+    let connect = in_effect.value("zookeeper.connect").unwrap_or_default();
+    let has_tls = in_effect.value("zookeeper.ssl.client.enable").is_some_and(is_yes);
     store_scram_users(&start, connect, has_tls).await?;
     if !start.topics.is_empty() {
         let mut creator = command(&start, TOOLS);

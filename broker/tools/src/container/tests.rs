@@ -4,9 +4,9 @@ use proto::java::jaas::parse_value;
 use proto::java::properties::Properties;
 use proto_container::Variables;
 use proto_container::host::FakeHost;
+use proto_status::check::{Effective, Report};
 
 use super::commands::{Action, choose};
-use super::config::read_check_output;
 use super::former::Cluster;
 use super::listeners::health_address;
 use super::mapping::{self, Start};
@@ -328,8 +328,11 @@ fn commands_of_debezium_run_the_tools() {
 
 #[test]
 fn health_check_prefers_a_listener_without_tls() {
-    let address = |output| health_address(&read_check_output(output));
-    assert_eq!(address("port=7 (f, line 1)"), "PLAINTEXT localhost 7\n");
-    let output = "listeners=A://:1,b://[::1]:2 (f)\nlistener.security.protocol.map=A:SSL, B:SASL_PLAINTEXT (f)";
-    assert_eq!(address(output), "SASL_PLAINTEXT ::1 2\n");
+    let address = |values: &[(&str, &str)]| {
+        let values = values.iter().map(|(key, value)| Effective::new(key, value, "f"));
+        health_address(&Report { values: values.collect(), ..Report::default() })
+    };
+    assert_eq!(address(&[("port", "7")]), "PLAINTEXT localhost 7\n");
+    let map = ("listener.security.protocol.map", "A:SSL, B:SASL_PLAINTEXT");
+    assert_eq!(address(&[("listeners", "A://:1,b://[::1]:2"), map]), "SASL_PLAINTEXT ::1 2\n");
 }

@@ -25,14 +25,14 @@ use serde_json::Value;
 const OF_THIS_MACHINE: [&str; 9] =
     ["disk", "fs-errors", "power", "files", "swap", "oom", "fsync", "wear", "volatile"];
 
-fn doctor(arguments: &[&str]) -> Finished {
+pub(crate) fn doctor(arguments: &[&str]) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
     command.arg("kafka-doctor").args(arguments);
     run(command, b"")
 }
 
 /// The ids of the findings, and the exit code.
-fn findings(arguments: &[&str]) -> (BTreeSet<String>, i32) {
+pub(crate) fn findings(arguments: &[&str]) -> (BTreeSet<String>, i32) {
     let finished = doctor(&[arguments, &["--json"]].concat());
     let code = finished.status.code().unwrap();
     let answer: Value = serde_json::from_str(&finished.stdout).unwrap_or_default();
@@ -111,7 +111,7 @@ fn options_in_java_env_count() {
 }
 
 #[track_caller]
-fn assert_contains(text: &str, parts: &[&str]) {
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "{part}\n{text}");
     }

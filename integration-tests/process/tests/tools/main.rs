@@ -2,6 +2,7 @@
 
 mod apaches_group_tools;
 mod backup;
+mod check_json;
 mod doctor;
 mod kafka_tools;
 mod kafka_tools_args;

@@ -6,31 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use proto_runtime::process::java_options::kafka_variables;
-use proto_security::secrets::shown_value;
 
 use super::facts::{ConfigFile, Kind};
+use crate::check::{ProblemKind, Report, Scope};
 use crate::tool::process::ServerProcess;
-
-/// Parts of the warnings about misspelt keys.
-const TYPO_MARKS: [&str; 2] = ["has no effect: did you mean ", "has no effect: write "];
-
-/// Parts, in lower case, of the messages that depend on a machine's other files or on its Java options.
-const MACHINE_MARKS: [&str; 14] = [
-    "myid",
-    "os error",
-    "tmpfs",
-    "own machine",
-    "dynamic",
-    "provider",
-    "${",
-    "jaas",
-    "sasl",
-    "keytab",
-    "ssl",
-    "certificate",
-    "store",
-    "connect to themselves",
-];
 
 /// Returns the names of the variables with Java options.
 pub(super) fn option_variables() -> Vec<&'static str> {
@@ -80,7 +59,9 @@ pub(super) fn check_local(file: &mut ConfigFile, server: Option<&ServerProcess>)
     if let Some(server) = server {
         imitate(&mut check, server);
     }
-    run(check, &path.display().to_string(), file);
+    let path = path.display().to_string();
+    let report = run(check, &path);
+    add_report(file, &path, &report);
 }
 
 /// Gives a check the arguments, the variables and the working directory of a running server.
@@ -114,66 +95,41 @@ pub(super) fn check_copy(file: &mut ConfigFile) {
     for name in option_variables() {
         check.env_remove(name);
     }
-    run(check, &path, file);
-    let is_of_file = |text: &str| {
-        let text = text.replace(&path, "").to_lowercase();
-        !MACHINE_MARKS.iter().any(|mark| text.contains(mark))
-    };
-    file.refusal = file.refusal.take().filter(|text| is_of_file(text));
-    file.warnings.retain(|(_, text)| is_of_file(text));
+    let mut report = run(check, &path);
+    for problems in [&mut report.errors, &mut report.warnings] {
+        problems.retain(|problem| problem.scope == Scope::File);
+    }
+    add_report(file, &path, &report);
 }
 
-/// `path` is the name under which the check reads the file.
-fn run(mut check: Command, path: &str, file: &mut ConfigFile) {
-    let Ok(checked) = check.arg("--check").arg(path).output() else {
-        return;
+/// A check that gives no report has not accepted the file.
+fn run(mut check: Command, path: &str) -> Report {
+    let why = match check.args(["--check", "--json", path]).output() {
+        Ok(output) => match Report::parse(&output.stdout) {
+            Some(report) => return report,
+            None => output.status.to_string(),
+        },
+        Err(error) => error.to_string(),
     };
-    let error = String::from_utf8_lossy(&checked.stderr).trim().to_owned();
-    file.refusal = Some(error).filter(|error| !checked.status.success() && !error.is_empty());
-    add_output(file, path, &String::from_utf8_lossy(&checked.stdout));
+    let error = format!("the server's check of {path} has no result: {why}");
+    Report { errors: vec![error.into()], ..Report::default() }
 }
 
-/// Takes the warnings, and the values that providers have given. The check has hidden the secrets in both.
-fn add_output(file: &mut ConfigFile, path: &str, output: &str) {
-    let warnings = output.lines().filter_map(|line| line.strip_prefix("warning: "));
-    let is_typo = |(_, text): &(_, String)| TYPO_MARKS.iter().any(|mark| text.contains(mark));
-    (file.typos, file.warnings) = warnings.map(|text| split_place(path, text)).partition(is_typo);
-    for (key, value, _) in file.entries.iter_mut().filter(|(_, value, _)| value.contains("${")) {
-        let mut lines = output.lines();
-        let effective = lines.find_map(|line| line.strip_prefix(key.as_str())?.strip_prefix('='));
-        if let Some((effective, _)) = effective.and_then(|text| text.rsplit_once(" (")) {
-            *value = shown_value(key, effective);
+/// Takes the problems, and the values that providers have given. `path` is the name under which the check has read the file.
+fn add_report(file: &mut ConfigFile, path: &str, report: &Report) {
+    file.refusal = report.errors.first().map(ToString::to_string);
+    for problem in &report.warnings {
+        let warning = (problem.line, problem.split_place(path).1.to_owned());
+        if problem.kind == ProblemKind::Typo {
+            file.typos.push(warning);
+        } else {
+            file.warnings.push(warning);
+            file.warning_kinds.push(problem.kind);
         }
     }
-}
-
-/// Returns the line that a message begins with, and the rest of it.
-fn split_place(path: &str, text: &str) -> (Option<u32>, String) {
-    let place = text.strip_prefix(path).and_then(|rest| rest.split_once(": "));
-    let split = place.and_then(|(line, sentence)| match line {
-        "" => Some((None, sentence)),
-        _ => Some((Some(line.strip_prefix(", line ")?.parse().ok()?), sentence)),
-    });
-    let (line, sentence) = split.unwrap_or((None, text));
-    (line, sentence.to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use proto::java::properties::Properties;
-
-    use super::*;
-
-    #[test]
-    fn output_gives_typos_warnings_and_the_values_of_providers() {
-        let properties = Properties::parse("f", b"broker.id=${env:ID}").unwrap();
-        let mut file = ConfigFile::new(Kind::Broker, "f", &properties);
-        let output = "warning: f, line 2: a has no effect: did you mean b?\nwarning: f: c\nwarning: f, line 3: d: e\n\
-                      warning: KAFKA_OPTS: g\nbroker.id=7 (f, line 1)\n";
-        add_output(&mut file, "f", output);
-        assert_eq!(file.typos, [(Some(2), "a has no effect: did you mean b?".to_owned())]);
-        let warnings = [(None, "c"), (Some(3), "d: e"), (None, "KAFKA_OPTS: g")];
-        assert_eq!(file.warnings, warnings.map(|(line, text)| (line, text.to_owned())));
-        assert_eq!(file.number("broker.id"), Some(7));
+    for (key, value, _) in file.entries.iter_mut().filter(|(_, value, _)| value.contains("${")) {
+        if let Some(effective) = report.value(key) {
+            effective.clone_into(value);
+        }
     }
 }

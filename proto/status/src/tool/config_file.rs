@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Error;
 use super::process::ServerProcess;
+use crate::check::ProblemKind;
 
 /// Default of `log.dir`.
 pub const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
@@ -39,6 +40,9 @@ pub struct ConfigFile {
     /// all other warnings of `--check`
     #[serde(default)]
     pub warnings: Vec<(Option<u32>, String)>,
+    /// the kind of each of `warnings`; the doctor of an older version sends none
+    #[serde(default)]
+    pub warning_kinds: Vec<ProblemKind>,
     /// a broker's folders, each with the `broker.id` in its `meta.properties`
     #[serde(default)]
     pub stored_ids: Vec<(String, i64)>,
@@ -59,6 +63,7 @@ impl ConfigFile {
             refusal: None,
             typos: Vec::new(),
             warnings: Vec::new(),
+            warning_kinds: Vec::new(),
             stored_ids: Vec::new(),
             omitted_dirs: Vec::new(),
         }

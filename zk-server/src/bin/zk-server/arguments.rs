@@ -24,7 +24,7 @@ const ACTIONS: [(Action, &str, &[&str], &str); 5] = [
         Action::Check,
         "check",
         &["FILE"],
-        "Read the configuration as a start does, and start nothing",
+        "Read the configuration as a start does, and start nothing. --json after it prints JSON",
     ),
     (Action::Value, "value", &["KEY", "FILE"], "Print the value of a key of the configuration"),
     (

@@ -9,6 +9,7 @@
 )]
 
 mod arguments;
+mod check;
 mod open_ports;
 
 use std::io::Write;
@@ -22,12 +23,10 @@ use proto_runtime::process::jps;
 use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_security::kerberos;
-use proto_security::tls;
 use zk_server::config::{self, Config, ConfigError, JvmFlags};
 use zk_server::loggers::{self, AUDIT};
 use zk_server::net::environment;
-use zk_server::net::peer_tls::PeerTls;
-use zk_server::net::secure::{self, Secure};
+use zk_server::net::secure;
 use zk_server::threads::deferred_flush;
 use zk_server::threads::start::{self, Origin, StartError};
 
@@ -116,7 +115,7 @@ fn server_main() -> ExitCode {
             print!("{}", arguments::help());
             ExitCode::SUCCESS
         }
-        Action::Check => check(&values, flags),
+        Action::Check => check::run(&values, flags),
         Action::Why => zk_server::tools::why::search_logs(&values),
         Action::Value => print_value(&values),
         Action::Serve => serve(&values, flags),
@@ -166,111 +165,6 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
     };
     logging::flush(logging::FLUSH_LIMIT);
     code
-}
-
-/// Reads everything as a start does, and prints what counts. Opens no port and writes nothing.
-fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
-    proto_runtime::process::console::exit_on_broken_pipe();
-    let [file] = arguments else {
-        print_error(&USAGE);
-        return ExitCode::from(INVALID);
-    };
-    let file = Path::new(file);
-    let loaded = config::load(file, flags);
-    let warnings = match &loaded {
-        Ok((config, _)) => &config.warnings,
-        Err(error) => &error.warnings,
-    };
-    for warning in warnings {
-        println!("warning: {warning}");
-    }
-    let config = match (&loaded, log_config(Some(file))) {
-        (Ok((config, _)), Ok(_)) => config,
-        (Err(error), _) => {
-            print_error(error);
-            return ExitCode::from(error.exit_code());
-        }
-        (_, Err(error)) => {
-            print_error(&error);
-            return ExitCode::from(INVALID);
-        }
-    };
-    for warning in start::folder_warnings(config) {
-        println!("warning: {warning}.");
-    }
-    let check_keytabs = |()| start::check_keytabs(config).map_err(|error| error.to_string());
-    if let Err(error) = check_certificates(config).and_then(check_keytabs) {
-        print_error(&error);
-        return ExitCode::from(UNEXPECTED);
-    }
-    for line in open_ports::describe(config) {
-        println!("{line}");
-    }
-    for note in &config.notes {
-        println!("note: {note}");
-    }
-    if !config.data_dir.exists() {
-        println!("note: {} does not exist yet.", config.data_dir.display());
-    }
-    for line in &config.in_force {
-        println!("{line}");
-    }
-    match config.server_id.filter(|_| config.members.distributed) {
-        Some(id) => println!("{}: right, for server {id} of the ensemble.", file.display()),
-        None => println!("{}: right, for a server that is alone.", file.display()),
-    }
-    ExitCode::SUCCESS
-}
-
-/// Prints this server's certificates, and what is wrong with them.
-fn check_certificates(config: &Config) -> Result<(), String> {
-    if let Some(servers) = PeerTls::new(config).map_err(|error| error.to_string())? {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-        let runtime = runtime.map_err(|error| format!("cannot look up names: {error}"))?;
-        print_warnings(config.quorum_tls.settings.store_notes());
-        print_warnings(runtime.block_on(PeerTls::certificate_warnings(config)));
-        print_certificates(&servers.certificates());
-    }
-    let (admin, metrics) = (&config.admin, &config.metrics);
-    let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
-    let of_metrics = metrics.ports.secure.filter(|_| metrics.prometheus);
-    let of_metrics = of_metrics.map(|_| metrics.ports.acceptor());
-    for acceptor in of_admin.map(|tls| tls.acceptor()).into_iter().chain(of_metrics) {
-        match acceptor {
-            Ok(acceptor) => {
-                let live = acceptor.live();
-                print_warnings(live.settings().own_warnings(&[tls::Usage::Server]));
-                print_certificates(&live.certificates());
-            }
-            Err(why) => println!("warning: {why}. The server runs without that port."),
-        }
-    }
-    let Some(secure) = Secure::new(config).map_err(|error| error.to_string())? else {
-        return Ok(());
-    };
-    print_warnings(config.tls.settings.store_notes());
-    print_warnings(secure.certificate_warnings(config));
-    print_certificates(&secure.certificates());
-    Ok(())
-}
-
-fn print_warnings(warnings: Vec<String>) {
-    for warning in warnings {
-        println!("warning: {warning}.");
-    }
-}
-
-fn print_certificates(all: &[tls::Summary]) {
-    print_warnings(tls::expiry_warnings(all));
-    for own in all {
-        println!(
-            "certificate: {}, for {}, issued by {}, last day {}",
-            own.subject,
-            own.names.join(" "),
-            own.issuer,
-            tls::format_date(own.not_after)
-        );
-    }
 }
 
 /// Prints the value of a key, for scripts, which do not parse configurations themselves.

@@ -23,13 +23,15 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
     };
-    let Some(file) = arguments.file.map(PathBuf::from) else {
+    let Some(file) =
+        arguments.file.filter(|_| arguments.check || !arguments.json).map(PathBuf::from)
+    else {
         print_error(&format_args!("USAGE: {USAGE}"));
         return ExitCode::FAILURE;
     };
     let overrides = arguments.overrides;
     if arguments.check {
-        return print_check(&file, &overrides);
+        return print_check(&file, &overrides, arguments.json);
     }
     proto_runtime::process::allocator::configure_trimming();
     let dump = ThreadDump::on_quit(own_version());
@@ -57,19 +59,17 @@ fn main() -> ExitCode {
 }
 
 /// Errors of standard output are ignored, as its reader may have ended.
-fn print_check(file: &Path, overrides: &[String]) -> ExitCode {
-    let levels = LogConfig::read(&file.with_file_name("logging.yaml"));
-    let checked = start::check(file, overrides).map_err(|error| error.to_string());
-    match levels.and(checked) {
-        Ok(lines) => {
-            let _ = writeln!(std::io::stdout(), "{}", lines.join("\n"));
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            print_error(&error);
-            ExitCode::FAILURE
-        }
+fn print_check(file: &Path, overrides: &[String], is_json: bool) -> ExitCode {
+    let (report, lines) = start::check(file, overrides);
+    let code = ExitCode::from(u8::from(!report.errors.is_empty()));
+    if is_json {
+        let _ = writeln!(std::io::stdout(), "{}", report.into_json(file, start::is_known_key));
+    } else if let Some(error) = report.errors.first() {
+        print_error(error);
+    } else {
+        let _ = writeln!(std::io::stdout(), "{}", lines.join("\n"));
     }
+    code
 }
 
 /// Writes to stderr; an error there is ignored.

@@ -159,6 +159,7 @@ fn warning_of_the_check_is_not_repeated() {
     let mut facts = sound();
     facts.machines[0].folders[1].is_volatile = true;
     facts.machines[0].files[2].warnings = vec![(None, "name a folder that lasts".into())];
+    facts.machines[0].files[2].warning_kinds = vec![proto_status::check::ProblemKind::Volatile];
     let rules: Vec<Rule> = run(&facts).iter().map(|one| one.rule).collect();
     assert_eq!(rules, [Rule::Volatile]);
 }

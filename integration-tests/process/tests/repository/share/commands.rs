@@ -50,6 +50,7 @@ fn zk_server() -> Command {
     .args([
         config_dir(),
         flag("check", "Read the configuration as a start does, and start nothing. Takes the place of COMMAND"),
+        flag("json", "After --check: print the problems and the effective settings as JSON"),
         Arg::new("COMMAND").help("Action on the server").value_parser(commands),
         word("FILE", "Configuration of the server (default: zoo.cfg)"),
     ])

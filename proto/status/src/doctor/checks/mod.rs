@@ -26,7 +26,6 @@ pub type Check = fn(&Facts) -> Vec<Finding>;
 
 const CHECKS: &[Check] = &[
     settings::check_refusals,
-    settings::check_warnings,
     settings::check_force_sync,
     settings::check_shared_ports,
     clocks::check_differences,
@@ -67,7 +66,7 @@ const CHECKS: &[Check] = &[
 pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
     let checks = CHECKS.iter().chain(kafka.into_iter().flat_map(|kafka| kafka.checks()));
     let mut findings: Vec<Finding> = checks.flat_map(|check| check(facts)).collect();
-    settings::drop_repeated_warnings(&mut findings);
+    findings.extend(settings::check_warnings(facts, &findings));
     if let Some(file) = &facts.command_config {
         let servers = format!("--bootstrap-server {} ", facts.broker_address());
         let with_file = format!("{servers}--command-config {} ", proto::escape::shell_word(file));

@@ -5,18 +5,17 @@ use proto::quorum::QuorumServer;
 use proto_runtime::net::listen::is_every_interface;
 
 use super::machines::findings_per_item;
+use crate::check::ProblemKind;
 use crate::doctor::facts::{ConfigFile, Facts, Kind, Machine};
 use crate::findings::{Finding, Rule};
 
-/// Parts of the warnings of `--check` for which the doctor has a check of its own.
-const OWN_CHECKS: [(&str, Rule); 7] = [
-    ("a folder that lasts", Rule::Volatile),
-    ("servers with a vote.", Rule::EvenVoters),
-    ("to connect to themselves", Rule::Advertised),
-    ("on its own machine", Rule::Members),
-    (" days, on ", Rule::Certificate),
-    (" ends today", Rule::Certificate),
-    (" is out of date since ", Rule::Certificate),
+/// Warnings of `--check` for which the doctor has a check of its own.
+const OWN_CHECKS: [(ProblemKind, Rule); 5] = [
+    (ProblemKind::Volatile, Rule::Volatile),
+    (ProblemKind::Voters, Rule::EvenVoters),
+    (ProblemKind::Advertised, Rule::Advertised),
+    (ProblemKind::Members, Rule::Members),
+    (ProblemKind::Expiry, Rule::Certificate),
 ];
 
 /// Keys of `zoo.cfg` with a port, each with the key of its address.
@@ -42,33 +41,27 @@ pub(super) fn check_refusals(facts: &Facts) -> Vec<Finding> {
     )
 }
 
-pub(super) fn check_warnings(facts: &Facts) -> Vec<Finding> {
+/// Returns the warnings of `--check` that none of the `others` repeats.
+pub(super) fn check_warnings(facts: &Facts, others: &[Finding]) -> Vec<Finding> {
     let mut found = Vec::new();
     for (machine, file) in facts.files(Kind::ZooKeeper).chain(facts.files(Kind::Broker)) {
-        for (rule, warnings, command) in [
-            (Rule::Typo, &file.typos, "correct the key, and restart the server"),
-            (Rule::Setting, &file.warnings, "correct the setting, and restart the server"),
-        ] {
-            found.extend(warnings.iter().map(|(line, sentence)| Finding {
-                line: *line,
-                ..rule.warning(sentence, command).at_key(machine, file, "")
-            }));
+        let finding = |rule: Rule, what: &str, (line, sentence): &(Option<u32>, String)| {
+            let command = format!("correct the {what}, and restart the server");
+            Finding { line: *line, ..rule.warning(sentence, command).at_key(machine, file, "") }
+        };
+        found.extend(file.typos.iter().map(|typo| finding(Rule::Typo, "key", typo)));
+        for (at, warning) in file.warnings.iter().enumerate() {
+            let kind = file.warning_kinds.get(at).copied().unwrap_or(ProblemKind::Setting);
+            // One function describes a certificate's fault for the server and for the doctor.
+            let repeats = |other: &Finding| {
+                OWN_CHECKS.contains(&(kind, other.rule)) || warning.1.contains(&other.sentence)
+            };
+            if !others.iter().any(repeats) {
+                found.push(finding(Rule::Setting, "setting", warning));
+            }
         }
     }
     found
-}
-
-/// Removes the warnings of `--check` that another finding repeats.
-pub(super) fn drop_repeated_warnings(findings: &mut Vec<Finding>) {
-    let others: Vec<Finding> =
-        findings.iter().filter(|one| one.rule != Rule::Setting).cloned().collect();
-    let repeats = |other: &Finding, warning: &str| {
-        let has_mark = |(mark, rule): &(&str, Rule)| other.rule == *rule && warning.contains(mark);
-        OWN_CHECKS.iter().any(has_mark) || warning.contains(&other.sentence)
-    };
-    findings.retain(|one| {
-        one.rule != Rule::Setting || !others.iter().any(|other| repeats(other, &one.sentence))
-    });
 }
 
 pub(super) fn check_force_sync(facts: &Facts) -> Vec<Finding> {

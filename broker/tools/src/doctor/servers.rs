@@ -18,7 +18,7 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 
-use super::checks::settings;
+use super::checks::{differences, settings};
 use crate::shared::options::AdminClient;
 use proto_status::doctor::facts::{
     ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
@@ -171,9 +171,9 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
     }
 }
 
-/// Adds the numbers that the checks judge. Of the defaults only that for offsets counts: every group needs it.
+/// Adds the values that the checks judge. Of the default factors only that for offsets counts: every group needs it.
 async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
-    let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain([settings::RETENTION_MS]);
+    let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain(differences::broker_keys());
     let keys: Vec<Str> = keys.map(Str::from).collect();
     let ids = kafka.brokers.keys();
     for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
@@ -192,14 +192,20 @@ async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
         let Ok(answer) = broker.call(&request).await else {
             continue;
         };
-        let configs = answer.results.iter().flat_map(|result| &result.configs);
-        let set = configs.filter(|one| {
-            *one.name == *settings::OFFSETS_FACTOR
+        // A refusal does not mean that all values are defaults.
+        let Some(result) = answer.results.first().filter(|one| one.error_code == ErrorCode::NONE)
+        else {
+            continue;
+        };
+        let set = result.configs.iter().filter(|one| {
+            // As in Apache's broker, `log.retention.hours` has the source "default" also if the file sets it.
+            differences::broker_keys().any(|key| *one.name == *key)
+                || *one.name == *settings::OFFSETS_FACTOR
                 || !(one.is_default || one.config_source == DEFAULT_SOURCE)
         });
-        let numbers =
-            set.filter_map(|one| Some((one.name.to_string(), one.value.as_deref()?.parse().ok()?)));
-        kafka.settings.insert(*id, numbers.collect());
+        let values =
+            set.filter_map(|one| Some((one.name.to_string(), one.value.as_deref()?.to_owned())));
+        kafka.settings.insert(*id, values.collect());
     }
 }
 

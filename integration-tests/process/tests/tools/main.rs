@@ -11,6 +11,7 @@ mod kafka_tools_lines;
 mod kafka_tools_load;
 mod kafka_tools_moves;
 mod kafka_tools_reset;
+mod later_days;
 mod new_groups;
 mod placement;
 mod status_page;

@@ -192,7 +192,7 @@ impl StoreSettings {
 
 impl Settings {
     /// The files whose content counts.
-    pub(super) fn files(&self) -> impl Iterator<Item = &PathBuf> {
+    pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         let stores = [&self.key_store, &self.trust_store];
         let of_stores = stores.into_iter().flatten().flat_map(StoreSettings::files);
         of_stores.chain(&self.revocation.file)

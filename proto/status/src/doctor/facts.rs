@@ -128,6 +128,14 @@ pub struct Stray {
     pub bytes: Option<u64>,
 }
 
+/// A file of settings, or a folder above it, that the user of its service cannot read.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Unreadable {
+    pub path: String,
+    pub is_folder: bool,
+    pub user: String,
+}
+
 /// One machine and the files on it. The doctor of an older version sends fewer fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -144,6 +152,11 @@ pub struct Machine {
     pub units: Vec<String>,
     /// the doctor's user may not read `myid`, or its folder
     pub is_myid_private: bool,
+    /// the doctor runs neither as root nor as the user of each service
+    pub is_unprivileged: bool,
+    /// problems of `--check` that the missing rights of the doctor may have caused
+    pub doubtful: Vec<String>,
+    pub unreadable: Vec<Unreadable>,
     pub taken_ports: Vec<TakenPort>,
     /// hosts of the configuration that have no address here
     pub unknown_hosts: Vec<String>,
@@ -275,8 +288,8 @@ pub struct Kafka {
     pub brokers: BTreeMap<i32, String>,
     pub topics: Vec<Topic>,
     pub log_dirs: Vec<LogDir>,
-    /// numbers that each broker runs with, by key
-    pub settings: BTreeMap<i32, BTreeMap<String, i64>>,
+    /// values that each broker runs with, by key; no entry for a broker that has not described them
+    pub settings: BTreeMap<i32, BTreeMap<String, String>>,
     /// registered brokers that take no connection from this machine
     pub unreachable: BTreeSet<i32>,
     /// brokers that do not serve the group protocols of Kafka 4

@@ -20,6 +20,7 @@ use super::facts::{
     is_local,
 };
 use super::harmless::is_known_key;
+use super::service_user::ServiceUser;
 use super::{KafkaSupport, certificates, server_check, storage, zookeeper};
 use crate::tool::Error;
 use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties, read_with_overrides};
@@ -68,7 +69,14 @@ pub(super) async fn inspect(
     for path in paths {
         let server = ServerProcess::with_file(path);
         let mut file = keep_known_keys(ConfigFile::read_for(path, server.as_ref())?, kafka)?;
-        server_check::check_local(&mut file, server.as_ref());
+        let user = ServiceUser::find(&file, server.as_ref());
+        let is_unprivileged = user.as_ref().is_some_and(ServiceUser::is_other);
+        machine.is_unprivileged |= is_unprivileged;
+        machine.doubtful.extend(server_check::check_local(
+            &mut file,
+            server.as_ref(),
+            is_unprivileged,
+        ));
         add_broker_data(&mut file, server.as_ref().map(|server| server.pid));
         match &server {
             Some(server) => {
@@ -80,17 +88,17 @@ pub(super) async fn inspect(
         add_folders(&mut machine, &file);
         add_hosts(&mut machine, &file);
         let with_secrets = read_with_overrides(path, server.as_ref())?;
+        let mut stores = Vec::new();
         match (file.kind, kafka) {
             (Kind::ZooKeeper, _) => {
-                let stores = certificates::all_zookeeper_stores(&with_secrets);
-                machine.certificates.extend(certificates::read(&stores));
+                stores.extend(certificates::all_zookeeper_stores(&with_secrets));
                 if machine.ensemble.members.is_empty() {
                     machine.ensemble =
                         zookeeper::inspect_ensemble(&file, &with_secrets, kafka).await;
                 }
             }
             (Kind::Broker, Some(kafka)) => {
-                machine.certificates.extend(certificates::read(&kafka.stores(&with_secrets)));
+                stores = kafka.stores(&with_secrets);
                 machine.set_aside.extend(kafka.read_set_aside(&file));
                 machine.strays.extend(kafka.read_strays(&file));
                 if machine.deletions.is_empty() {
@@ -99,6 +107,10 @@ pub(super) async fn inspect(
             }
             _ => {}
         }
+        machine.certificates.extend(certificates::read(&stores));
+        machine
+            .unreadable
+            .extend(user.iter().flat_map(|user| user.find_unreadable(&file, &stores)));
         machine.files.push(file);
     }
     machine.unknown_hosts.sort();

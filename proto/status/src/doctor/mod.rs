@@ -12,6 +12,7 @@ mod harmless;
 mod machine;
 mod report;
 mod server_check;
+mod service_user;
 mod storage;
 pub mod zookeeper;
 

@@ -8,7 +8,7 @@ use std::process::Command;
 use proto_runtime::process::java_options::kafka_variables;
 
 use super::facts::{ConfigFile, Kind};
-use crate::check::{ProblemKind, Report, Scope};
+use crate::check::{Problem, ProblemKind, Report, Scope};
 use crate::tool::process::ServerProcess;
 
 /// Returns the names of the variables with Java options.
@@ -33,13 +33,18 @@ fn is_trusted(user: u32) -> bool {
     user == 0 || user == rustix::process::geteuid().as_raw()
 }
 
-/// Checks a file of this machine. `server` is the process that runs with it.
-pub(super) fn check_local(file: &mut ConfigFile, server: Option<&ServerProcess>) {
+/// Checks a file of this machine. `server` is the process that runs with it. Returns the problems that may be
+/// those of an unprivileged doctor alone, and adds the others to the file.
+pub(super) fn check_local(
+    file: &mut ConfigFile,
+    server: Option<&ServerProcess>,
+    is_unprivileged: bool,
+) -> Vec<String> {
     /// Reads two files as zkServer.sh does, and runs the rest of its arguments.
     const WITH_ENV_FILES: &str = r#"for file in "$1" "$2"; do [ ! -r "$file" ] || . "$file" &> /dev/null; done
         export SERVER_JVMFLAGS JVMFLAGS; exec "${@:3}""#;
     let Some(program) = server_program(file.kind) else {
-        return;
+        return Vec::new();
     };
     let path = server.map_or_else(|| PathBuf::from(&file.path), |server| server.line.file.clone());
     let mut check = Command::new(&program);
@@ -60,8 +65,19 @@ pub(super) fn check_local(file: &mut ConfigFile, server: Option<&ServerProcess>)
         imitate(&mut check, server);
     }
     let path = path.display().to_string();
-    let report = run(check, &path);
+    let mut report = run(check, &path);
+    let is_doubtful = |problem: &Problem| {
+        let needs_rights = problem.kind == ProblemKind::Security || report.errors.contains(problem);
+        is_unprivileged && problem.scope == Scope::Machine && needs_rights
+    };
+    let all = report.errors.iter().chain(&report.warnings);
+    let doubtful: Vec<String> =
+        all.filter(|one| is_doubtful(one)).map(ToString::to_string).collect();
+    for problems in [&mut report.errors, &mut report.warnings] {
+        problems.retain(|problem| !doubtful.contains(&problem.message));
+    }
     add_report(file, &path, &report);
+    doubtful
 }
 
 /// Gives a check the arguments, the variables and the working directory of a running server.

@@ -61,6 +61,7 @@ rules! {
     Swap: Some("swap"), None;
     Oom: Some("oom"), None;
     Owner: Some("owner"), None;
+    Unreadable: Some("unreadable"), None;
     Version: Some("version"), None;
     Certificate: Some("cert"), Some("certificate");
     Rights: Some("rights"), None;
@@ -87,6 +88,7 @@ rules! {
     Connect: Some("connect"), None;
     OneServer: Some("one-server"), None;
     Retention: Some("retention"), None;
+    Differs: Some("differs"), None;
     Unclean: Some("unclean"), None;
     NoZooKeeper: None, Some("no-zookeeper");
     NoController: None, Some("no-controller");

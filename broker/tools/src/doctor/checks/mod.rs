@@ -2,6 +2,7 @@
 
 mod access;
 mod brokers;
+pub(super) mod differences;
 mod restart;
 pub(super) mod settings;
 mod storage;
@@ -27,11 +28,13 @@ pub(super) const CHECKS: &[Check] = &[
     topics::check_log_dirs,
     settings::check_factors,
     settings::check_retention,
+    differences::check_differences,
     topics::check_offsets_topic,
     topics::check_single_replica,
     topics::check_empty_brokers,
     topics::check_min_isr_all,
     topics::check_min_isr_one,
+    topics::check_missing_logs,
     topics::check_leaderless,
     topics::check_isr,
     super::group_protocols::check_group_protocols,

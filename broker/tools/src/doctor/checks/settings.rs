@@ -11,7 +11,7 @@ use proto_status::findings::{Finding, Level, Rule};
 use super::topics::known_brokers;
 
 pub(in crate::doctor) const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-pub(in crate::doctor) const RETENTION_MS: &str = "log.retention.ms";
+const RETENTION_MS: &str = "log.retention.ms";
 /// Keys with a number of brokers, each with the effect of a larger one than the cluster has.
 pub(in crate::doctor) const FACTORS: [(&str, Level, &str); 5] = [
     ("default.replication.factor", Level::Error, "no topic is created with this default"),
@@ -36,7 +36,7 @@ fn findings_for_key(
         .filter_map(|(machine, file)| Some(judge(file.number(key)?)?.at_key(machine, file, key)));
     let brokers = facts.kafka().into_iter().flat_map(|kafka| &kafka.settings);
     let running = brokers.filter_map(|(id, settings)| {
-        let value = *settings.get(key)?;
+        let value: i64 = settings.get(key)?.parse().ok()?;
         let is_in_file = facts.files(Kind::Broker).any(|(_, file)| {
             let own = file.number("broker.id").filter(|own| *own >= 0);
             file.number(key) == Some(value) && own.is_none_or(|own| own == i64::from(*id))

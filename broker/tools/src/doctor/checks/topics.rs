@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
 use proto::escape::name_or;
 use proto_runtime::format::text::format_first_names;
-use proto_status::doctor::checks::{check_own_clock, start_command};
+use proto_status::doctor::checks::{check_own_clock, start_command, unprivileged_finding};
 use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
 use proto_status::findings::placement::{balance_command, find_empty_brokers};
 use proto_status::findings::rules::Health;
@@ -54,6 +54,11 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
 pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let kafka = match &facts.kafka {
         None => return Vec::new(),
+        Some(Err(why @ Unanswered::NoKeys(_)))
+            if facts.machines.iter().any(|one| one.is_unprivileged) =>
+        {
+            return vec![unprivileged_finding(unanswered_finding(facts, why).sentence)];
+        }
         Some(Err(why)) => return vec![unanswered_finding(facts, why)],
         Some(Ok(kafka)) => kafka,
     };
@@ -221,11 +226,37 @@ fn health(partition: &Partition) -> Health {
     Health::of(partition.leader, &partition.replicas, &partition.in_sync, None)
 }
 
+/// Returns the broker that has the only replica of a partition without a leader, and runs without its records.
+fn broker_without_log(facts: &Facts, topic: &Topic, partition: &Partition) -> Option<i32> {
+    let (&[id], Health::Leaderless) = (&partition.replicas[..], health(partition)) else {
+        return None;
+    };
+    let mut dirs = facts.kafka()?.log_dirs.iter().filter(|dir| dir.broker == id).peekable();
+    dirs.peek()?;
+    let name = (topic.name.clone(), partition.index);
+    dirs.all(|dir| !dir.has_failed && dir.partitions.get(&name).is_none_or(|bytes| *bytes == 0))
+        .then_some(id)
+}
+
+pub(super) fn check_missing_logs(facts: &Facts) -> Vec<Finding> {
+    let command = "stop that broker, mount its disk or correct log.dirs, and start it. Only if the records are lost for good, \
+                   start it once with lost.partitions.start.empty=true in server.properties: these partitions then begin empty";
+    let brokers = facts.kafka().into_iter().flat_map(|kafka| kafka.brokers.keys());
+    let found = brokers.filter_map(|id| {
+        let names = partition_names(facts, |topic, one| broker_without_log(facts, topic, one) == Some(*id))?;
+        let sentence = format!("no leader: {names}. Broker {id} has the only replica, and runs without its records: the disk is new or not mounted");
+        Some(Rule::Leaderless.error(sentence, command))
+    });
+    found.collect()
+}
+
 pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
-    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
-    let mut partitions = topics.flat_map(|topic| &topic.partitions);
-    let first = partitions.find(|one| health(one) == Health::Leaderless);
-    let names = partition_names(facts, |_, one| health(one) == Health::Leaderless);
+    let waits = |topic: &Topic, one: &Partition| {
+        health(one) == Health::Leaderless && broker_without_log(facts, topic, one).is_none()
+    };
+    let mut topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let first = topics.find_map(|topic| topic.partitions.iter().find(|one| waits(topic, one)));
+    let names = partition_names(facts, waits);
     let found = names.zip(first).map(|(names, first)| {
         if first.in_sync.is_empty() {
             let sentence = format!(

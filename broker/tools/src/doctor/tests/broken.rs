@@ -36,7 +36,30 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| line(f, Kind::Broker, "zookeeper.connect", "localhost:2181"),
         "while localhost:2181 is down",
     ),
-    ("retention", |f| line(f, Kind::Broker, "log.retention.ms", "168"), "is 168 milliseconds"),
+    (
+        "differs",
+        |f| line(f, Kind::Broker, "log.retention.hours", "-1"),
+        "retention.ms is -1 for server.properties of pi2; 604800000 for",
+    ),
+    ("differs", |f| line(f, Kind::Broker, "log.cleanup.policy", "compact"), "can delete"),
+    ("differs", |f| line(f, Kind::Broker, "message.max.bytes", "9"), "can refuse"),
+    (
+        "unreadable",
+        |f| {
+            let (path, user) = ("/a".into(), "kafka".into());
+            f.machines[0].unreadable.push(Unreadable { path, is_folder: false, user });
+        },
+        "user kafka cannot read /a",
+    ),
+    (
+        "rights",
+        |f| {
+            f.machines[0].is_unprivileged = true;
+            f.kafka = Some(Err(Unanswered::NoKeys("pi1:9093".into())));
+        },
+        "not asked",
+    ),
+    ("retention", |f| lines(f, Kind::Broker, "log.retention.ms", "168"), "is 168 milliseconds"),
     (
         "retention",
         |f| settings(f).retention_ms = Some(168),
@@ -49,7 +72,10 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "factor",
-        |f| kafka(f).settings = [(2, [("transaction.state.log.min.isr".into(), 4)].into())].into(),
+        |f| {
+            kafka(f).settings =
+                [(2, [("transaction.state.log.min.isr".into(), "4".into())].into())].into()
+        },
         "no transaction can work",
     ),
     (

@@ -10,7 +10,7 @@ use proto::java::properties::Properties;
 use proto_status::doctor::facts::{
     Certificate, ConfigFile, DAY_MS, Deletion, Ensemble, Facts, Folder, Kafka, Kind, LogDir,
     MAX_BUFFER_OPTION, Machine, Member, Partition, Server, TakenPort, Topic, TopicSettings, Tree,
-    Unanswered, Znode,
+    Unanswered, Unreadable, Znode,
 };
 use proto_status::doctor::{checks, read_config_file};
 use proto_status::findings::{Finding, Rule};
@@ -220,7 +220,9 @@ fn sound_cluster_has_no_findings() {
 
 #[test]
 fn harmless_differences_are_no_findings() {
-    let harmless: [Break; 8] = [
+    let harmless: [Break; 9] = [
+        // the default, in another unit
+        |f| line(f, Kind::Broker, "log.retention.minutes", "10080"),
         |f| {
             f.machines[1].files[2].stored_ids = vec![("/data".into(), 7)];
             line(f, Kind::Broker, "broker.id.former", "7");

@@ -23,7 +23,7 @@ use producer::{ADMIN, Producer, TOPIC, assert_all_stored, connection, create_top
 
 const PIDS: &str = "systemctl show --property=MainPID --value zookeeper kafka";
 const VERSION: &str = "dpkg-query --show --showformat '${Version}' zookeeper-kafka";
-const OWN_LINES: &str = "# my own\nlog.retention.hours=9999\n";
+const OWN_LINES: &str = "# my own\nlog.segment.bytes=9999999\n";
 const BROKER_FILE: &str = "/opt/kafka/config/server.properties";
 
 /// Checks that both servers of each machine run the installed programs.
@@ -107,7 +107,7 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     assert_only_tls_is_open(&pis);
     let kept = fs::read_to_string(pis.file(1, BROKER_FILE)).unwrap();
     assert!(kept.starts_with(OWN_LINES), "{kept}");
-    assert_eq!(kept.matches("log.retention.hours").count(), 1, "{kept}");
+    assert_eq!(kept.matches("log.segment.bytes").count(), 1, "{kept}");
 
     // The client has its topic, and neither another one nor the znodes with the ACLs.
     let topics = |keys, line: &str| {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use proto::escape::{name_or, shell_word};
+
 use super::clocks::set_clock_command;
+use super::machines::findings_per_item;
 use crate::doctor::SCRIPTS;
 use crate::doctor::facts::{ConfigFile, Facts, Kind, is_local};
 use crate::findings::rules::certificate_level;
@@ -74,6 +77,9 @@ pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
     let refused = facts.machines.iter().filter_map(|machine| {
         let why = machine.ensemble.refusal.as_ref()?;
         let sentence = format!("not checked: this client may not read ZooKeeper: {why}");
+        if machine.is_unprivileged {
+            return Some(unprivileged_finding(sentence).on_machine(machine));
+        }
         let command = format!(
             "run the doctor as the user of the servers; for a login: KAFKA_OPTS=-Djava.security.auth.login.config=FILE {script}"
         );
@@ -83,5 +89,36 @@ pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
         };
         Some(Rule::Rights.error(sentence, command).on_machine(machine))
     });
-    refused.collect()
+    let doubtful = findings_per_item(
+        facts,
+        |machine| machine.doubtful.iter().collect(),
+        |_, why| {
+            Some(unprivileged_finding(format!("not checked with the rights of the service: {why}")))
+        },
+    );
+    refused.chain(doubtful).collect()
+}
+
+/// A warning: the servers may be sound, and the doctor does not know.
+pub fn unprivileged_finding(sentence: String) -> Finding {
+    Rule::Rights.warning(sentence, "run the doctor with sudo on that machine")
+}
+
+pub(super) fn check_unreadable(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
+        facts,
+        |machine| machine.unreadable.iter().collect(),
+        |_, one| {
+            let (user, path) = (name_or(&one.user, "USER"), shell_word(&one.path));
+            let sentence = format!(
+                "the service's user {user} cannot read {}, which its next start needs",
+                one.path
+            );
+            let command = match one.is_folder {
+                true => format!("sudo chmod a+x {path}"),
+                false => format!("sudo chgrp \"$(id -g {user})\" {path} && sudo chmod ug+r {path}"),
+            };
+            Some(Rule::Unreadable.error(sentence, command))
+        },
+    )
 }

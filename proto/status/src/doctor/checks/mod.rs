@@ -15,6 +15,7 @@ use super::KafkaSupport;
 use super::facts::Facts;
 use crate::findings::{Finding, Rule};
 
+pub use access::unprivileged_finding;
 pub use clocks::check_own_clock;
 pub use ensemble::find_duplicates;
 pub use machines::findings_per_item;
@@ -46,6 +47,7 @@ const CHECKS: &[Check] = &[
     machines::check_versions,
     access::check_certificates,
     access::check_rights,
+    access::check_unreadable,
     ensemble::check_myid,
     ensemble::check_duplicate_myid,
     ensemble::check_members,

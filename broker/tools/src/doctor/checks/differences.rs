@@ -1,0 +1,93 @@
+//! Compares the brokers' defaults for topics. A partition follows those of its leader, and followers adopt its deletions.
+
+use std::collections::BTreeMap;
+
+use broker_common::config::{Settings, TopicConfig, TopicOverrides, keys};
+use proto::java::properties::Properties;
+use proto_runtime::format::text::format_first_names;
+use proto_status::doctor::facts::{Facts, Kind};
+use proto_status::findings::{Finding, Level, Rule};
+
+type Effect = (Level, &'static str);
+type Read = fn(&TopicConfig) -> String;
+
+const DELETES: Effect = (Level::Error, "one broker can delete records that another is set to keep");
+const REFUSES: Effect = (Level::Warning, "one leader can refuse records that another accepts");
+
+/// Keys of topics, each with the effect of a difference.
+const COMPARED: [(&str, Effect, Read); 10] = [
+    ("retention.ms", DELETES, |set| set.retention_ms.max(-1).to_string()),
+    ("retention.bytes", DELETES, |set| set.retention_bytes.max(-1).to_string()),
+    ("cleanup.policy", DELETES, |set| {
+        let parts =
+            [set.cleanup_compact.then_some("compact"), set.cleanup_delete.then_some("delete")];
+        Vec::from_iter(parts.into_iter().flatten()).join(",")
+    }),
+    ("delete.retention.ms", DELETES, |set| set.delete_retention_ms.to_string()),
+    ("min.compaction.lag.ms", DELETES, |set| set.min_compaction_lag_ms.to_string()),
+    ("message.timestamp.type", DELETES, |set| {
+        String::from(if set.log_append_time { "LogAppendTime" } else { "CreateTime" })
+    }),
+    ("max.message.bytes", REFUSES, |set| set.max_message_bytes.to_string()),
+    ("min.insync.replicas", REFUSES, |set| set.min_insync_replicas.to_string()),
+    ("message.timestamp.before.max.ms", REFUSES, |set| {
+        set.message_timestamp_before_max_ms.to_string()
+    }),
+    ("message.timestamp.after.max.ms", REFUSES, |set| {
+        set.message_timestamp_after_max_ms.to_string()
+    }),
+];
+
+fn synonyms(key: &str) -> &'static [&'static str] {
+    keys::topic_key(key).map_or(&[], |key| key.synonyms)
+}
+
+/// Returns the keys of a broker that give the compared defaults.
+pub(in crate::doctor) fn broker_keys() -> impl Iterator<Item = &'static str> {
+    let keys =
+        COMPARED.into_iter().map(|(key, ..)| key).chain(["message.timestamp.difference.max.ms"]);
+    keys.flat_map(synonyms).copied()
+}
+
+/// Resolves units and synonyms as the broker does. `None`: a value is invalid, or is the variable of a provider.
+fn read_defaults<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Option<TopicConfig> {
+    let mut file = Properties::new("");
+    for (key, text) in broker_keys().filter_map(|key| Some((key, value(key)?))) {
+        file.set(key.to_owned(), text.to_owned(), 0);
+    }
+    TopicConfig::new(&Settings::new(file, &[]).ok()?, &TopicOverrides::new()).ok()
+}
+
+/// Names each value with its places, if there are several values.
+fn describe_difference(all: &[(String, TopicConfig)], read: Read) -> Option<String> {
+    let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (place, set) in all {
+        places.entry(read(set)).or_default().push(place.clone());
+    }
+    let parts = places.iter().map(|(value, places)| {
+        format!("{value} for {}", format_first_names(places.iter().cloned()))
+    });
+    (places.len() > 1).then(|| Vec::from_iter(parts).join("; "))
+}
+
+/// Compares the running brokers, and then the files, which count from the next start on.
+pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
+    let brokers = facts.kafka().into_iter().flat_map(|kafka| &kafka.settings);
+    let running = Vec::from_iter(brokers.filter_map(|(id, set)| {
+        Some((format!("broker {id}"), read_defaults(|key| set.get(key).map(String::as_str))?))
+    }));
+    let files = Vec::from_iter(facts.files(Kind::Broker).filter_map(|(machine, file)| {
+        let of = if machine.name.is_empty() { "" } else { " of " };
+        Some((format!("{}{of}{}", file.path, machine.name), read_defaults(|key| file.value(key))?))
+    }));
+    let found = COMPARED.into_iter().filter_map(|(key, (level, effect), read)| {
+        let values =
+            describe_difference(&running, read).or_else(|| describe_difference(&files, read))?;
+        let sentence = format!("the default of {key} is {values}: {effect}");
+        let keys = synonyms(key).join(", ");
+        let command =
+            format!("give all brokers the same {keys}, and restart those that you change");
+        Some(Rule::Differs.finding(level, sentence, command))
+    });
+    found.collect()
+}

@@ -34,6 +34,22 @@ groups:
           summary: "The disk of {{ $labels.job }} at {{ $labels.instance }} is almost full"
           action: "Remove other files from that disk, or keep less: `retention.bytes` of the topics that `kafka-log-dirs.sh --bootstrap-server HOST:9092 --describe` shows as the largest, autopurge.purgeInterval=24 in zoo.cfg. Remove nothing in the data folders by hand."
 
+      - alert: CertificateEnds
+        expr: tls_certificate_days_left < 30 or kafka_server_tls_certificate_days_left < 30
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of {{ $labels.job }} at {{ $labels.instance }} ends in {{ $value }} days"
+          action: "Replace it in its key store, which the server reads again within 10 s. `deploy.sh --secure` and `secure.sh` renew the certificates that they made."
+
+      - alert: ClientCertificateEnds
+        expr: tls_client_certificate_days_left < 30 or kafka_server_tls_client_certificate_days_left < 30
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of a client of {{ $labels.job }} at {{ $labels.instance }} ends in {{ $value }} days"
+          action: "The status page and the log of that server name the client. Give it a new certificate, and restart it."
+
       - alert: KafkaPartitionsOffline
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0
         for: 1m

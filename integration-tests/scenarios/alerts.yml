@@ -52,3 +52,26 @@ tests:
           - { labels: 'ALERTS{alertname="ZooKeeperSlowDisk",alertstate="firing",instance="pi1",job="zookeeper",severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="DiskAlmostFull",alertstate="firing",instance="pi1",job="zookeeper",severity="critical"}', value: 1 }
           - { labels: 'ALERTS{alertname="DiskAlmostFull",alertstate="firing",instance="pi2",job="kafka",severity="critical"}', value: 1 }
+
+  # certificates have 30 days left, and then 29
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_server_tls_certificate_days_left{job="kafka",instance="pi1"}', values: "30x20 29x20" }
+      - { series: 'tls_client_certificate_days_left{job="zookeeper",instance="pi1"}', values: "30x20 29x20" }
+    alert_rule_test:
+      - { eval_time: 20m, alertname: CertificateEnds }
+      - eval_time: 40m
+        alertname: CertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kafka, instance: pi1 }
+            exp_annotations:
+              summary: "The certificate of kafka at pi1 ends in 29 days"
+              action: "Replace it in its key store, which the server reads again within 10 s. `deploy.sh --secure` and `secure.sh` renew the certificates that they made."
+      - { eval_time: 20m, alertname: ClientCertificateEnds }
+      - eval_time: 40m
+        alertname: ClientCertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: warning, job: zookeeper, instance: pi1 }
+            exp_annotations:
+              summary: "The certificate of a client of zookeeper at pi1 ends in 29 days"
+              action: "The status page and the log of that server name the client. Give it a new certificate, and restart it."

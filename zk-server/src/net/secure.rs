@@ -89,6 +89,11 @@ impl Secure {
         self.acceptor.live().days_left()
     }
 
+    /// Whole days until the certificates of clients end, each with its subject.
+    pub fn client_days_left(&self) -> Vec<(i64, String)> {
+        self.acceptor.live().client_days_left()
+    }
+
     /// Handshakes that are under way.
     pub fn handshakes(&self) -> usize {
         self.acceptor.pending_handshakes()

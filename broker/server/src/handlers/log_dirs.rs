@@ -16,6 +16,7 @@ use proto::kafka::messages::describe_log_dirs::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto_runtime::logging::without_hidden;
+use proto_status::findings::certificates::clients_to_tags;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
@@ -26,6 +27,7 @@ use crate::service::inquiry;
 const MAX_FILE_NAME_BYTES: usize = 255;
 /// Length of a copy's suffix behind its partition's name: a dot, 32 digits and `-future`.
 const COPY_SUFFIX_BYTES: usize = 40;
+const FIRST_VERSION_WITH_TAGS: i16 = 2;
 
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
@@ -46,9 +48,15 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             each.collect::<HashSet<_>>()
         });
         let dirs = call.broker.replicas.describe_log_dirs().await;
-        let results = dirs.into_iter().map(|dir| dir_result(dir, wanted.as_ref()));
+        let has_tags = call.api_version >= FIRST_VERSION_WITH_TAGS;
+        let dirs = dirs
+            .into_iter()
+            .map(|dir| LogDir { shortage: dir.shortage.filter(|_| has_tags), ..dir });
+        let results = dirs.map(|dir| dir_result(dir, wanted.as_ref()));
+        let clients = has_tags.then(|| call.broker.metrics.listeners.client_days_left());
         call.answer(&DescribeLogDirsResponse {
             results: results.collect(),
+            unknown_tags: clients.map(clients_to_tags).unwrap_or_default(),
             ..DescribeLogDirsResponse::default()
         })
     })

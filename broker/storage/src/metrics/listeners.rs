@@ -90,6 +90,13 @@ impl Listeners {
         Some((*size, size.saturating_sub(free.available_permits())))
     }
 
+    /// Whole days until the certificates of clients expire, each with its subject.
+    pub fn client_days_left(&self) -> Vec<(i64, String)> {
+        let all = self.all();
+        let acceptors = all.iter().filter_map(|(_, meters)| meters.tls.get());
+        acceptors.flat_map(|acceptor| acceptor.live().client_days_left()).collect()
+    }
+
     pub fn all(&self) -> ByName {
         self.lock().clone()
     }

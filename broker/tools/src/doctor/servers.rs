@@ -17,6 +17,7 @@ use proto_client::kafka_client::{CallError, Cluster};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
+use proto_status::findings::certificates::clients_from_tags;
 
 use super::checks::{differences, settings};
 use crate::shared::options::AdminClient;
@@ -223,6 +224,7 @@ async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
         kafka.is_cluster_forbidden |= answer.results.is_empty();
         let dirs = answer.results.iter().map(|dir| log_dir(*id, dir));
         kafka.log_dirs.extend(dirs);
+        kafka.ending_clients.extend(clients_from_tags(&answer.unknown_tags));
     }
 }
 

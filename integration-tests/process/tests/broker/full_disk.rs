@@ -18,6 +18,7 @@ use proto::kafka::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use proto::kafka::messages::delete_topics::DeleteTopicsRequest;
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::messages::elect_leaders::ElectLeadersRequest;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::offset_commit::{
@@ -409,6 +410,8 @@ fn directory_without_inodes_hands_over_only_its_own_partitions() {
         let page = exchange(http.addr(), b"GET / HTTP/1.0\r\nHost: localhost\r\n\r\n");
         String::from_utf8_lossy(&page).contains(amount)
     });
+    // Version 1 has no tagged field for the shortage.
+    RawKafka::connect(addrs[1]).unwrap().call(1, &DescribeLogDirsRequest::default()).unwrap();
     assert_eq!(delete_all_records(&addrs, on_small), ErrorCode::NONE);
     wait_until("the follower to delete its records", || brokers[1].log_size(on_small) == 0);
 }

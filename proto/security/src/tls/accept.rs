@@ -14,7 +14,7 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, mpsc, oneshot};
 
-use super::certificate::{self, Summary};
+use super::certificate::Summary;
 use super::error::TlsError;
 use super::pkix::Usage;
 use super::records::{Progress, Records};
@@ -230,7 +230,7 @@ impl Acceptor {
                     let certificates = result.records.peer_certificates();
                     let revocation = self.live.check_revocation(certificates, Usage::Client);
                     revocation.await.map_err(broken)?;
-                    let subject = certificates.first().and_then(certificate::subject);
+                    let subject = certificates.first().and_then(|own| self.live.record_client(own));
                     return Ok(Accepted {
                         records: result.records,
                         first_bytes: result.plain,

@@ -49,7 +49,7 @@ impl Summary {
             subject: name::format_name(fields.subject),
             issuer: name::format_name(fields.issuer),
             names: list_hosts(&hosts, &addresses),
-            not_after: fields.x509.validity().not_after.timestamp(),
+            not_after: fields.not_after(),
         })
     }
 
@@ -113,6 +113,15 @@ impl<'a> Fields<'a> {
             public_key: x509.tbs_certificate.subject_pki.raw,
             x509,
         })
+    }
+
+    pub(super) fn not_after(&self) -> i64 {
+        self.x509.validity().not_after.timestamp()
+    }
+
+    /// Whether it names `serverAuth` among its usages.
+    pub(super) fn is_for_servers(&self) -> bool {
+        extension!(self, ExtendedKeyUsage).is_some_and(|usages| usages.server_auth)
     }
 
     /// The public key without its algorithm.

@@ -20,6 +20,7 @@
 //! | `revocation` | files and URLs with lists of revoked certificates | `URICertStore` |
 //! | `keys`, `groups` | own keys, signature schemes, key exchange | `SignatureScheme`, `NamedGroup` |
 //! | `reload` | changed files, certificates that end | `FileChangeWatcher` |
+//! | `clients` | the ends of clients' certificates | |
 //! | `host` | whether a certificate is for the peer's host, in ZooKeeper | `ZKTrustManager` |
 //! | `own` | the faults that peers will find in a side's own certificate | `SslEngineValidator` |
 //! | `accept` | the server's side of a handshake | `SslHandler` |
@@ -34,6 +35,7 @@
 
 mod accept;
 mod certificate;
+mod clients;
 mod connect;
 mod der;
 mod duplex;

@@ -1,7 +1,7 @@
 //! A configuration made of files, made again when their contents change (Java: `FileChangeWatcher`, which misses
 //! the links that Kubernetes swaps). Bad files leave the previous configuration in use.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -9,15 +9,15 @@ use proto_runtime::process::clock::now_ms;
 use ring::digest::{Context, SHA256};
 use rustls::pki_types::CertificateDer;
 
-use super::certificate::Summary;
+use super::certificate::{Fields, Summary};
+use super::clients::{Clients, warning_step};
 use super::error::TlsError;
+use super::name::format_name;
 use super::pkix::Usage;
 use super::settings::{Material, Settings, read_file};
 use super::verify::PeerCheck;
 
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Days before the last one of a certificate at which the log has a warning.
-const WARNED_DAYS: [i64; 3] = [30, 7, 1];
 
 /// Settings, and what was made of their files last.
 pub struct Live<C> {
@@ -27,6 +27,7 @@ pub struct Live<C> {
     make: fn(&Settings, &Material) -> Result<C, TlsError>,
     current: ArcSwap<Current<C>>,
     watched: Mutex<Watched>,
+    clients: Mutex<Clients>,
 }
 
 impl<C> std::fmt::Debug for Live<C> {
@@ -69,6 +70,7 @@ impl<C: Send + Sync + 'static> Live<C> {
             settings,
             make,
             current: ArcSwap::from_pointee(current),
+            clients: Mutex::default(),
             watched: Mutex::new(Watched { digest, warned: Vec::new(), of_lists: Vec::new() }),
         })
     }
@@ -101,6 +103,27 @@ impl<C: Send + Sync + 'static> Live<C> {
         let now = now();
         let current = self.current.load();
         current.own.iter().map(|own| own.days_left(now)).min()
+    }
+
+    fn clients(&self) -> MutexGuard<'_, Clients> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the end of an accepted client's certificate, and returns its subject.
+    pub(super) fn record_client(&self, certificate: &CertificateDer<'_>) -> Option<String> {
+        let fields = Fields::read(certificate)?;
+        let subject = format_name(fields.subject);
+        // Another server of this cluster warns for itself. Its connections outlast a renewal, which this side would not see.
+        let has_same_issuer = |own: &Summary| own.issuer == format_name(fields.issuer);
+        if !(fields.is_for_servers() && self.current.load().own.iter().any(has_same_issuer)) {
+            self.clients().record(&subject, fields.not_after());
+        }
+        Some(subject)
+    }
+
+    /// Whole days until the certificates of clients end, each with its subject.
+    pub fn client_days_left(&self) -> Vec<(i64, String)> {
+        self.clients().days_left(now())
     }
 
     /// Reads the files again now. After an error the former certificates stay in use.
@@ -148,6 +171,14 @@ impl<C: Send + Sync + 'static> Live<C> {
         for line in self.expiry_warnings(&mut watched.warned, now()) {
             tracing::warn!("{}: {line}", self.name);
         }
+        let due = self.clients().take_due(now());
+        for (subject, not_after) in due {
+            let (subject, day) = (proto::escape::line(&subject), super::format_date(not_after));
+            tracing::warn!(
+                "{}: the certificate of the client {subject} ends on {day}: give that client a new one",
+                self.name
+            );
+        }
         is_new
     }
 
@@ -158,7 +189,7 @@ impl<C: Send + Sync + 'static> Live<C> {
         let mut lines = Vec::new();
         for summary in all {
             let days = summary.days_left(now);
-            let Some(step) = WARNED_DAYS.into_iter().rev().find(|step| days <= *step) else {
+            let Some(step) = warning_step(days) else {
                 continue;
             };
             match warned.iter_mut().find(|(known, _)| known == summary) {

@@ -9,6 +9,7 @@ use proto::escape::name_or;
 use proto_client::kafka_client::CallError;
 use serde::{Deserialize, Serialize};
 
+use crate::findings::certificates::ClientDays;
 pub use crate::tool::{ConfigFile, Kind};
 
 pub const HOUR_MS: i64 = 3_600_000;
@@ -296,6 +297,8 @@ pub struct Kafka {
     pub classic_brokers: Vec<i32>,
     /// running groups that use those protocols; asked for only if there is such a broker
     pub new_protocol_groups: Vec<String>,
+    /// clients whose certificates end soon
+    pub ending_clients: Vec<ClientDays>,
     /// the ACLs do not allow the doctor to describe the cluster, or these topics
     pub is_cluster_forbidden: bool,
     pub forbidden_topics: BTreeSet<String>,

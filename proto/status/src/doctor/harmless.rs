@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::KafkaSupport;
 use super::facts::{
-    ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Unanswered, ZOOKEEPER_MIN_FREE,
+    ConfigFile, Facts, Kafka, Kind, MAX_BUFFER_OPTION, Machine, Unanswered, ZOOKEEPER_MIN_FREE,
 };
 
 const LEFT_OUT: &str = "[left out]";
@@ -121,6 +121,8 @@ impl Harmless {
         names.extend(codes.map(str::to_owned));
         // The reason may quote the file of --command-config.
         let kafka = facts.kafka.clone().map(|answer| {
+            // Subjects may be the names of people.
+            let answer = answer.map(|kafka| Kafka { ending_clients: Vec::new(), ..kafka });
             answer.map_err(|why| match why {
                 Unanswered::NoKeys(_) => Unanswered::NoKeys(LEFT_OUT.to_owned()),
                 Unanswered::Refused(_) => Unanswered::Refused(LEFT_OUT.to_owned()),

@@ -64,6 +64,7 @@ rules! {
     Unreadable: Some("unreadable"), None;
     Version: Some("version"), None;
     Certificate: Some("cert"), Some("certificate");
+    ClientCertificate: Some("client-cert"), Some("client-certificate");
     Rights: Some("rights"), None;
     MyId: Some("myid"), None;
     MyIdTwice: Some("myid-twice"), None;

@@ -138,6 +138,9 @@ impl Metrics {
         let for_servers = ensemble.and_then(|ensemble| ensemble.quorum.certificate_days_left());
         let days_left = for_clients.into_iter().chain(for_servers).min();
         member.extend(days_left.map(|days| ("tls_certificate_days_left", Value::Int(days))));
+        let first = net.secure.iter().flat_map(Secure::client_days_left).min();
+        member
+            .extend(first.map(|(days, _)| ("tls_client_certificate_days_left", Value::Int(days))));
         Self {
             server: ServerStats::collect(net),
             core: core.unwrap_or_default(),

@@ -60,6 +60,11 @@ fn export_certificates(broker: &Broker, out: &mut MetricsBuilder) {
         let help = "Whole days until the certificate of a listener expires";
         out.add_gauges("kafka_server_tls_certificate_days_left", help, days);
     }
+    if let Some((days, _)) = broker.metrics.listeners.client_days_left().into_iter().min() {
+        let help = "Whole days until the first certificate of a client expires";
+        let days = vec![Metric::gauge(days as f64)];
+        out.add_gauges("kafka_server_tls_client_certificate_days_left", help, days);
+    }
 }
 
 fn average(shares: &[f64]) -> f64 {

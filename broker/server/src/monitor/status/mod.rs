@@ -17,7 +17,7 @@ use broker_common::names::TopicPartition;
 use proto::zk::client::ConnectString;
 use proto_runtime::format::text::format_size;
 use proto_runtime::process::runner::Service;
-use proto_status::findings::Rule;
+use proto_status::findings::{Rule, certificates};
 use proto_status::history::{Answer, Question};
 use proto_status::http::{Request, Response};
 use proto_status::page::ensemble::{self, Server, State};
@@ -213,6 +213,11 @@ impl StatusPage {
             server.finding(&servers, "", self.site.runner(Service::ZooKeeper))
         }));
         page.findings.extend(groups.protocol_finding(broker));
+        let listeners = &broker.metrics.listeners;
+        let days = listeners.all().iter().filter_map(|(_, one)| one.certificate_days_left()).min();
+        page.findings.extend(certificates::own_finding(days, "kafka-doctor.sh"));
+        page.findings
+            .extend(certificates::client_finding(listeners.client_days_left(), "kafka-doctor.sh"));
         page.add(ensemble::server_table(query, &servers));
         page.add(cluster.unhealthy_table(query));
         groups.add_to(query, &mut page, None);

@@ -1,8 +1,9 @@
-//! Checks of the doctor's way to the brokers: their ports, and their ACLs.
+//! Checks of the way to the brokers: their ports, their ACLs, and the certificates of their clients.
 
 use proto_runtime::format::text::format_first_names;
 use proto_status::doctor::checks::firewall_command;
 use proto_status::doctor::facts::{Facts, Kafka};
+use proto_status::findings::certificates::client_finding;
 use proto_status::findings::{Finding, Rule};
 
 /// Registered brokers that this machine cannot connect to.
@@ -42,4 +43,11 @@ pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding
 pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
     let finding = facts.kafka().and_then(|kafka| check_kafka_rights(facts, kafka));
     finding.into_iter().collect()
+}
+
+pub(super) fn check_client_certificates(facts: &Facts) -> Vec<Finding> {
+    let command = "give each client a new certificate, and restart it: scripts/add-client.sh and scripts/secure.sh renew those that they made";
+    Vec::from_iter(
+        facts.kafka().and_then(|kafka| client_finding(kafka.ending_clients.clone(), command)),
+    )
 }

@@ -16,6 +16,7 @@ pub(super) const CHECKS: &[Check] = &[
     storage::check_disk_forecast,
     storage::check_open_files,
     access::check_rights,
+    access::check_client_certificates,
     brokers::check_session_timeout,
     brokers::check_duplicate_ids,
     brokers::check_data,

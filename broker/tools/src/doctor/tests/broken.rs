@@ -21,6 +21,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| f.machines[0].files[2].warnings = vec![(Some(3), "write the chroot once".into())],
         "write the chroot once",
     ),
+    ("client-cert", |f| kafka(f).ending_clients = vec![(-1, "CN=a".into())], "CN=a has expired"),
     ("no-sync", |f| line(f, Kind::ZooKeeper, "forceSync", "no"), "a power cut loses them"),
     ("port-twice", |f| line(f, Kind::ZooKeeper, "clientPort", "2888"), "port 2888 is also"),
     (

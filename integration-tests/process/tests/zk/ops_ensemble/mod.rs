@@ -362,7 +362,12 @@ fn is_later(name: &str) -> bool {
 }
 
 /// Metrics that Java's servers do not have.
-const OWN: [&str; 3] = ["disk_free_bytes", "disk_full", "tls_certificate_days_left"];
+const OWN: [&str; 4] = [
+    "disk_free_bytes",
+    "disk_full",
+    "tls_client_certificate_days_left",
+    "tls_certificate_days_left",
+];
 
 fn is_not_here(name: &str) -> bool {
     // Java's server counts its own writing of the configuration.

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use proto_runtime::process::runner::Service;
-use proto_status::findings::{Level, Rule, rules};
+use proto_status::findings::{Rule, certificates};
 use proto_status::http::{Request, Response};
 use proto_status::page::curves::Curves;
 use proto_status::page::events::{self, Answers};
@@ -224,12 +224,10 @@ fn add_own_state(net: &Net, page: &mut Page) {
         page.findings.push(Rule::DiskFull.error(&sentence, command));
     }
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
-    if let Some((days, level)) = days.zip(days.and_then(rules::certificate_level)) {
-        let sentence = match level {
-            Level::Error => "The certificate of this server has expired.".to_owned(),
-            _ => format!("The certificate of this server expires within {} days.", days + 1),
-        };
-        let finding = Rule::Certificate.finding(level, sentence, "zkServer.sh --check");
-        page.findings.push(finding);
-    }
+    let for_servers =
+        net.core.ensemble().and_then(|ensemble| ensemble.quorum.certificate_days_left());
+    let days = days.into_iter().chain(for_servers).min();
+    page.findings.extend(certificates::own_finding(days, "zkServer.sh --check"));
+    let clients = net.secure.iter().flat_map(|secure| secure.client_days_left());
+    page.findings.extend(certificates::client_finding(clients.collect(), ""));
 }

@@ -196,6 +196,7 @@ zookeeper_lines() {
   local tls=$prefix_value/zookeeper/conf/tls
   cat <<LINES
 secureClientPort=2281
+serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
 clientPortAddress=127.0.0.1
 admin.serverAddress=127.0.0.1
 ssl.keyStore.location=$tls/server.pem

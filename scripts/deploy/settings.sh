@@ -62,6 +62,8 @@ kafka_template() {
 zookeeper_security() { # number stage
   local tls=/opt/zookeeper/conf/tls
   printf '%s\n' secureClientPort=2281 ssl.{,quorum.}keyStore.location=$tls/server.pem ssl.{,quorum.}trustStore.location=$tls/authority.pem
+  # Apache's server has TLS only with this class.
+  echo serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
   [ "$2" -lt 2 ] || echo sslQuorum=true
   if [ "$2" -lt 3 ]; then
     echo portUnification=true

@@ -80,7 +80,11 @@ print_addresses() {
     plain=("${tls[@]}") options=' --command-config /opt/kafka/config/tls/client.properties'
   fi
   echo "Try it:       ssh -t $first ${options:+sudo }/opt/kafka/bin/kafka-topics.sh --bootstrap-server ${plain[0]}$options --create --topic test"
-  echo "Status pages: ssh -N -L 7071:localhost:7071 -L 8080:localhost:8080 $first, then http://localhost:7071/"
+  if [ -n "${fact[0.kafka.page]:-}" ]; then
+    echo "Status pages: ssh -N -L 7071:localhost:${fact[0.kafka.page]} -L 8080:localhost:8080 $first, then http://localhost:7071/"
+  else
+    echo "Status pages: add metrics.http.port=7071 and metrics.http.host=127.0.0.1 to ${fact[0.kafka.config]}, and run this again"
+  fi
   # With ACLs the status pages show no records.
   [ -z "$options" ] ||
     echo "All records:  ssh -t -o ExitOnForwardFailure=yes -L 7073:127.0.0.1:7073 $first sudo /opt/kafka/bin/kafka-browse.sh" \

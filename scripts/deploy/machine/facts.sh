@@ -108,7 +108,7 @@ print_kafka() {
   fi
   printf '%s\n' "id=$(broker_id)" "cluster=$(stored_broker_value cluster.id)" "chroot=$(chroot_path)" "plain=$plain" \
     "advertised=$advertised" "advertised_tls=$(listener_of SSL "${setting[kafka:advertised.listeners]:-}")" \
-    "super_users=${setting[kafka:super.users]:-}" "log_dir=${setting[kafka:log.dir]:-}"
+    "super_users=${setting[kafka:super.users]:-}" "log_dir=${setting[kafka:log.dir]:-}" "page=${setting[kafka:metrics.http.port]:-}"
   own=$(find_key kafka '(zookeeper\.)?ssl\.|sasl\.|authorizer\.|listener\.|[a-z.]*listener\.name|listeners=(.*,|[^P]|.*:9093$)')
   if [ "${setting[kafka:ssl.keystore.location]:-}" != "${tls[kafka]}/server.pem" ] || [ -z "${setting[kafka:authorizer.class.name]:-}" ]; then
     echo "stage=${own:+own}" "own_key=$own" | tr ' ' '\n'

@@ -243,6 +243,7 @@ if [ $for_users = yes ]; then
   exit 0
 fi
 
+file_functions=$(< "$(dirname "$(readlink -f "$0")")/deploy/machine/files.sh")
 connect=
 for host in "$@"; do connect=$connect${connect:+,}$(address_of "$host"):2281; done
 for host in "$@"; do
@@ -265,24 +266,26 @@ for host in "$@"; do
 # become comments. Restart the services after that.
 set -eu
 cd "\$(dirname "\$0")"
+$file_functions
+
 apply() { # configuration, lines, a folder of the service's user
   if [ ! -f "\$1" ]; then
     printf '%s is missing: nothing to change\n' "\$1" >&2
     return
   fi
-  tls=\$(dirname "\$1")/tls
-  mkdir -p "\$tls"
-  for file in server.pem authority.pem; do
-    cmp -s "\$file" "\$tls/\$file" || cp --backup=numbered "\$file" "\$tls/"
-  done
-  chmod 700 "\$tls"
-  if [ -d "\$3" ]; then chown -R --reference="\$3" "\$tls"; fi
+  owner=
+  if [ -d "\$3" ]; then owner=\$(stat -L -c %u:%g "\$3"); fi
+  read_file "\$1" > "\$next"
+  copy_keys "\$(dirname "\$1")/tls" "\$owner" .former "\$PWD/server.pem" "\$PWD/authority.pem"
   cut -d= -f1 "\$2" | while read -r key; do
-    sed -i "s/^[[:blank:]]*\$(echo "\$key" | sed 's/[.]/[.]/g')[[:blank:]]*=/# &/" "\$1"
+    sed -i "s/^[[:blank:]]*\$(echo "\$key" | sed 's/[.]/[.]/g')[[:blank:]]*=/# &/" "\$next"
   done
-  { echo; cat "\$2"; } >> "\$1"
+  { echo; cat "\$2"; } >> "\$next"
+  replace_file "\$1" < "\$next"
   printf '%s has TLS.\n' "\$1"
 }
+next=\$(mktemp)
+trap 'rm "\$next"' EXIT
 prefix=$(shell_word "$prefix")
 apply "\$prefix/zookeeper/conf/zoo.cfg" zoo.cfg.tls "\$prefix/zookeeper_data"
 apply "\$prefix/kafka/config/server.properties" server.properties.tls "\$prefix/kafka_data"

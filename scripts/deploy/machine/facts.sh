@@ -37,7 +37,7 @@ installed_version() { # package
 }
 
 print_service() { # service
-  local file=${config[$1]} folder
+  local file=${config[$1]} folder why
   echo "config=$file"
   ! is_unconfigured "$1" || echo unconfigured=yes
   if [ -f "$file" ] && grep -qaP '\x00' "$file"; then problem "$file is saved as UTF-16. Save it as UTF-8"; fi
@@ -45,7 +45,8 @@ print_service() { # service
   echo "default_data=$(find_data <<< "/opt/$1_data")"
   while IFS= read -r folder; do
     [[ $folder =~ ^/[A-Za-z0-9/._+-]*$ ]] || problem "a unit cannot name $folder: it needs an absolute path of letters, digits and . _ + -"
-  done < <(data_folders "$1"; echo "$file")
+    why=$(resolve_path "$folder" 2>&1) || problem "$why"
+  done < <(data_folders "$1"; printf '%s\n' "$file" "${tls[$1]}" "/opt/$1/logs")
   [ "${server_count[$1]}" -le 1 ] || problem "${server_count[$1]} servers of $1 run here, and deploy.sh handles one"
   if [ -n "${pid[$1]}" ]; then
     if [ "$(< "/proc/${pid[$1]}/comm")" = java ]; then echo runs=apache; elif is_managed "$1"; then echo runs=unit; else echo runs=other; fi
@@ -131,6 +132,11 @@ find_obstacles() { # service
     [ "$1" = zookeeper ] && grep -qsF -- "$option" "$folder"/{java.env,zookeeper-env.sh} ||
       echo "$1 runs with ${option%%=*}, which its unit would not have. Replace this server by hand: docs/migrate.md"
   done
+  # Any user can run a process of this name. Root must not give that user the folders that its file names.
+  while IFS= read -r folder; do
+    runuser -u "$(user_of "$1")" -- test -w "$folder" ||
+      echo "process ${pid[$1]} of $(user_of "$1") looks like $1, and cannot write $folder of its file. End it, or give it that folder"
+  done < <(data_folders "$1")
   [ "$(< "/proc/${pid[$1]}/comm")" = java ] || return 0
   if [ "$1" = zookeeper ]; then
     version=$(ask_zookeeper 'Zookeeper version' | cut -d. -f1,2) option=3.6

@@ -18,16 +18,6 @@ change() { # function, arguments
   exit $status
 }
 
-# Writes standard input to a file, which a power cut leaves whole. An existing file keeps its owner and mode.
-replace_file() { # file
-  local file
-  file=$(realpath -m "$1")
-  [ ! -e "$file" ] || cp -p --attributes-only "$file" "$file.deploy"
-  cat > "$file.deploy"
-  sync "$file.deploy"
-  mv -f "$file.deploy" "$file"
-}
-
 # Reads a configuration as a start does, with the options of the running server.
 check_config() { # service, folder with zookeeper/ and kafka/, file
   local variables output command=("$2/kafka/bin/kafka-server-start.sh") folder=$2/zookeeper/conf
@@ -82,7 +72,8 @@ configure() {
     if [ -e "$given/$service.new" ] && is_unconfigured $service; then
       cp "$given/$service.new" "$given/next"
     elif [ -e "$given/$service.changes" ]; then
-      edit_properties "$file" keep "$given/$service.sample" < "$given/$service.changes" > "$given/next"
+      read_file "$file" > "$given/now"
+      edit_properties "$given/now" keep "$given/$service.sample" < "$given/$service.changes" > "$given/next"
     else
       continue
     fi
@@ -98,23 +89,12 @@ configure() {
   # Premise: no znodes belong to the id that is overwritten.
   [ -z "$(myid)" ] || [ -z "$(data_folders zookeeper | find_data)" ] || fail "$(zookeeper_data) has the data of server $(myid)"
   make_folders zookeeper
-  replace_file "$(zookeeper_data)/myid" < "$given/myid"
-  chown "$(user_of zookeeper):" "$(zookeeper_data)/myid"
+  replace_file "$(zookeeper_data)/myid" "$(user_of zookeeper):" < "$given/myid"
 }
 
 # The servers read changed certificates without a restart.
 install_keys() { # service
-  local file target user
-  user=$(user_of "$1")
-  install -d -m 700 -o "$user" "${tls[$1]}"
-  for file in "$given/$1.tls"/*; do
-    target=${tls[$1]}/${file##*/}
-    ! cmp -s "$file" "$target" || continue
-    # Premise: a key or a certificate that is replaced has a copy. It may be the user's only one.
-    [ ! -e "$target" ] || cp -p --backup=numbered "$target" "$target.before-deploy"
-    (umask 077; replace_file "$target" < "$file")
-    chown "$user:" "$target"
-  done
+  copy_keys "${tls[$1]}" "$(user_of "$1"):" .before-deploy "$given/$1.tls"/*
 }
 
 # Creates the folders of data and logs. A folder with files keeps its owner.
@@ -122,7 +102,10 @@ make_folders() { # service
   local folder user
   user=$(user_of "$1")
   while IFS= read -r folder; do
-    [ -e "$folder" ] || { mkdir -p "$folder"; chmod 750 "$folder"; }
-    [ -n "$(find "$folder/" -mindepth 1 -maxdepth 1 ! -name myid ! -name lost+found -print -quit)" ] || chown "$user:" "$folder/."
+    [ -e "$folder" ] || (enter_folder "$folder" && chmod 750 .)
+    (
+      enter_folder "$folder" || exit
+      [ -n "$(find . -mindepth 1 -maxdepth 1 ! -name myid ! -name lost+found -print -quit)" ] || chown "$user:" .
+    )
   done < <(data_folders "$1"; echo "/opt/$1/logs")
 }

@@ -40,9 +40,10 @@ fn purge_removes_only_the_log_files_of_the_servers() {
     write_files(root, &[&data[..], &logs].concat());
     // The script works on a machine below this folder.
     let mut script = fs::read_to_string(repo_root().join("scripts/package/postrm")).unwrap();
-    for top in ["opt", "etc", "run"] {
+    for top in ["opt", "etc", "run", "usr"] {
         script = script.replace(&format!(" /{top}/"), &format!(" {}/{top}/", root.display()));
     }
+    script.insert_str(0, "alias dpkg-divert=:\n");
     let mut purge = Command::new("sh");
     purge.args(["-c", &script, "postrm", "purge"]);
     assert!(run(purge, b"").success().contains("opt/kafka/logs stays"));
@@ -79,7 +80,7 @@ fn keys_of_an_earlier_authority_are_kept() {
     let mut apply = Command::new("sh");
     apply.arg(root.join("new/localhost/apply.sh"));
     run(apply, b"").success();
-    assert_kept(root, &["old/authority.key", "kafka/config/tls/server.pem.~1~"]);
+    assert_kept(root, &["old/authority.key", "kafka/config/tls/server.pem.former"]);
 }
 
 #[test]
@@ -126,7 +127,7 @@ fn deployment_keeps_the_keys_that_it_replaces() {
     write_files(root, &["tls/server.pem"]);
     fs::create_dir(root.join("kafka.tls")).unwrap();
     fs::write(root.join("kafka.tls/server.pem"), "new").unwrap();
-    let script = r#". "$0/servers.sh"; . "$0/install.sh"; given=$PWD; tls[kafka]=$PWD/tls
+    let script = r#". "$0/servers.sh"; . "$0/files.sh"; . "$0/install.sh"; given=$PWD; tls[kafka]=$PWD/tls
         user_of() { id -un; }
         install_keys kafka"#;
     let mut install = Command::new("bash");

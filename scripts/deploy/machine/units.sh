@@ -26,11 +26,43 @@ write_drop_in() { # service
   systemctl daemon-reload
 }
 
+# Records the running units that systemd stops together with this one. It does not start them again with it.
+record_dependents() { # unit
+  local unit dependents
+  read -ra dependents <<< "$(systemctl show --property=RequiredBy,RequisiteOf,BoundBy,ConsistsOf --value "$1" | tr '\n' ' ')"
+  for unit in "${dependents[@]}"; do
+    [[ $(systemctl is-active "$unit") =~ ^(activ|reloading) ]] && ! grep -qsxF "$unit" $state/dependents || continue
+    echo "$unit" >> $state/dependents
+    record_dependents "$unit"
+  done
+}
+
+# Starts them only if both servers run, because a dependent unit would start them too early. Its failure is not that of the cluster.
+start_dependents() {
+  [ -e $state/dependents ] && systemctl is-active --quiet zookeeper && systemctl is-active --quiet kafka || return 0
+  xargs -r -d '\n' -n 1 systemctl start --no-block < $state/dependents || true
+  rm $state/dependents
+}
+
+# Prints the files that keep the package's unit from running this server. Drop-ins stay unless they are those of a former unit.
+find_replaced_files() { # service, the unit of its process
+  if [ -e "$units/$1.service" ] || [ "$2" = "$1.service" ]; then
+    printf '%s\n' "$units/$1".service{,.d}
+  elif [ "$(systemctl show --property=User --value "$1")" != "$(user_of "$1")" ] ||
+    [ "$(cat "$state/$1.config" 2> /dev/null || echo "${default_config[$1]}")" != "${config[$1]}" ]; then
+    echo "$units/$1.service.d/deploy.conf"
+  else
+    echo
+  fi
+}
+
 start_service() { # service
   local file
   [ -z "${pid[$1]}" ] || return 0
   if [ -e "$state/$1.replaced" ]; then
-    for file in "$units/$1".service{,.d}; do
+    # An interrupted run of an earlier version has left an empty record.
+    [ -s "$state/$1.replaced" ] || printf '%s\n' "$units/$1".service{,.d} > "$state/$1.replaced"
+    for file in $(< "$state/$1.replaced"); do
       [ ! -e "$file" ] || mv -T --backup=numbered "$file" "$file.before-deploy"
     done
     systemctl daemon-reload
@@ -44,15 +76,16 @@ start_service() { # service
   systemctl restart "$1"
   # From here on the data shows its user.
   rm -f "$state/$1.user"
+  start_dependents
 }
 
 # Ends a server that its unit does not run: one of Apache's, or one that was started by hand.
 stop_other_server() { # service
   local number=${pid[$1]} unit end=$((SECONDS + 300))
+  unit=$(sed -n 's|.*/system\.slice/\([^/]*\.service\)$|\1|p' "/proc/$number/cgroup" | sed -n 1p)
+  [ -e "$state/$1.replaced" ] || find_replaced_files "$1" "$unit" | replace_file "$state/$1.replaced"
   echo "${config[$1]}" | replace_file "$state/$1.config"
   user_of "$1" | replace_file "$state/$1.user"
-  : | replace_file "$state/$1.replaced"
-  unit=$(sed -n 's|.*/system\.slice/\([^/]*\.service\)$|\1|p' "/proc/$number/cgroup" | sed -n 1p)
   # A service such as cron may merely have started it.
   if [[ $unit =~ kafka|zookeeper ]] || { [ -n "$unit" ] && [ "$(systemctl show --property=MainPID --value "$unit")" = "$number" ]; }; then
     systemctl disable --now "$unit"
@@ -74,6 +107,7 @@ stop_stale_services() {
     [ -z "$obstacles" ] || fail "$obstacles"
   done
   for service in "${stale[@]}"; do
+    record_dependents "$service"
     if is_managed "$service"; then systemctl stop "$service"; else stop_other_server "$service"; fi
     [ "$service" = kafka ] || continue
     # A broker that was killed counts as in sync until its session ends.

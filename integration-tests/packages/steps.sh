@@ -36,10 +36,10 @@ check_all_is_kept() {
   zk get /kept 2> /dev/null | grep -x yes
   [ "$(consume --topic test --max-messages 1)" = hello ]
 }
-check_purge_keeps_only_data() {
+check_purge_keeps_data_and_changes() {
   dpkg -P zookeeper-kafka
-  [ ! -e /opt/zookeeper ]
-  [ ! -e /opt/kafka ]
+  # The walks have changed these two files.
+  [ "$(find /opt/zookeeper /opt/kafka ! -type d ! -name zookeeper.properties 2> /dev/null)" = /opt/zookeeper/conf/zoo.cfg ]
   [ -d /opt/zookeeper_data/version-2 ]
   [ -d /opt/kafka_data/test-0 ]
 }

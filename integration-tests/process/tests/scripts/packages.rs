@@ -70,6 +70,24 @@ fn a_package_is_used_upgraded_and_removed() {
 }
 
 #[test]
+fn scripts_units_and_files_of_the_user_outlast_the_package() {
+    if let Some(reason) = why_no_tree() {
+        return skipped(reason);
+    }
+    let dir = tempfile::tempdir_in(target_dir()).unwrap();
+    let [tree, scripts] = ["tree", "scripts.tar"].map(|name| dir.path().join(name));
+    fs::create_dir(&tree).unwrap();
+    let mut pack = Command::new("tar");
+    pack.arg("-cf").arg(&scripts).arg("-C").arg(repo_root()).arg("scripts");
+    run(pack, b"").success();
+    let tests = repo_root().join("integration-tests/packages");
+    let mut walk = Command::new(tests.join("tree"));
+    walk.arg(&tree).args(["walk-back", "steps.sh"].map(|name| tests.join(name))).arg(&scripts);
+    let walked = run(walk, b"").success();
+    assert!(walked.ends_with("walk passed\n"), "{walked}");
+}
+
+#[test]
 fn notice_has_each_licence_of_linked_code_once() {
     let mut print = Command::new(repo_root().join("scripts/package/notice.py"));
     print.arg(format!("{}-unknown-linux-gnu", std::env::consts::ARCH));

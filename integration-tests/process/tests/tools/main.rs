@@ -2,6 +2,7 @@
 
 mod apaches_group_tools;
 mod backup;
+mod check_json;
 mod concurrent_changes;
 mod doctor;
 mod kafka_tools;
@@ -11,6 +12,7 @@ mod kafka_tools_lines;
 mod kafka_tools_load;
 mod kafka_tools_moves;
 mod kafka_tools_reset;
+mod later_days;
 mod new_groups;
 mod placement;
 mod status_page;

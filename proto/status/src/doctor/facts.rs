@@ -9,6 +9,7 @@ use proto::escape::name_or;
 use proto_client::kafka_client::CallError;
 use serde::{Deserialize, Serialize};
 
+use crate::findings::certificates::ClientDays;
 pub use crate::tool::{ConfigFile, Kind};
 
 pub const HOUR_MS: i64 = 3_600_000;
@@ -128,6 +129,14 @@ pub struct Stray {
     pub bytes: Option<u64>,
 }
 
+/// A file of settings, or a folder above it, that the user of its service cannot read.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Unreadable {
+    pub path: String,
+    pub is_folder: bool,
+    pub user: String,
+}
+
 /// One machine and the files on it. The doctor of an older version sends fewer fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -144,6 +153,11 @@ pub struct Machine {
     pub units: Vec<String>,
     /// the doctor's user may not read `myid`, or its folder
     pub is_myid_private: bool,
+    /// the doctor runs neither as root nor as the user of each service
+    pub is_unprivileged: bool,
+    /// problems of `--check` that the missing rights of the doctor may have caused
+    pub doubtful: Vec<String>,
+    pub unreadable: Vec<Unreadable>,
     pub taken_ports: Vec<TakenPort>,
     /// hosts of the configuration that have no address here
     pub unknown_hosts: Vec<String>,
@@ -275,14 +289,16 @@ pub struct Kafka {
     pub brokers: BTreeMap<i32, String>,
     pub topics: Vec<Topic>,
     pub log_dirs: Vec<LogDir>,
-    /// numbers that each broker runs with, by key
-    pub settings: BTreeMap<i32, BTreeMap<String, i64>>,
+    /// values that each broker runs with, by key; no entry for a broker that has not described them
+    pub settings: BTreeMap<i32, BTreeMap<String, String>>,
     /// registered brokers that take no connection from this machine
     pub unreachable: BTreeSet<i32>,
     /// brokers that do not serve the group protocols of Kafka 4
     pub classic_brokers: Vec<i32>,
     /// running groups that use those protocols; asked for only if there is such a broker
     pub new_protocol_groups: Vec<String>,
+    /// clients whose certificates end soon
+    pub ending_clients: Vec<ClientDays>,
     /// the ACLs do not allow the doctor to describe the cluster, or these topics
     pub is_cluster_forbidden: bool,
     pub forbidden_topics: BTreeSet<String>,

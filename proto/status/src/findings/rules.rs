@@ -61,8 +61,10 @@ rules! {
     Swap: Some("swap"), None;
     Oom: Some("oom"), None;
     Owner: Some("owner"), None;
+    Unreadable: Some("unreadable"), None;
     Version: Some("version"), None;
     Certificate: Some("cert"), Some("certificate");
+    ClientCertificate: Some("client-cert"), Some("client-certificate");
     Rights: Some("rights"), None;
     MyId: Some("myid"), None;
     MyIdTwice: Some("myid-twice"), None;
@@ -87,6 +89,7 @@ rules! {
     Connect: Some("connect"), None;
     OneServer: Some("one-server"), None;
     Retention: Some("retention"), None;
+    Differs: Some("differs"), None;
     Unclean: Some("unclean"), None;
     NoZooKeeper: None, Some("no-zookeeper");
     NoController: None, Some("no-controller");

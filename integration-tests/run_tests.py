@@ -65,6 +65,7 @@ def find_jobs(options):
     jobs.append(Job("clients", "endurance::short_plan", [sys.executable, HERE / "endurance/run.py", "short"], HERE.parent))
     jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
     jobs.append(Job("unit", "endurance::units", [sys.executable, HERE / "endurance/tests/run.py"], HERE.parent))
+    jobs.append(Job("unit", "plateau::units", [sys.executable, HERE / "plateau/tests/run.py"], HERE.parent))
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)
         stage = {HERE / "process": "integration", HERE / "sim": "simulation"}.get(folder, "unit")

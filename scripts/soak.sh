@@ -20,22 +20,25 @@
 #   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
 #   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
 #   scripts/soak.sh failover             the times to fail over, on the machines of the endurance test
+#   scripts/soak.sh plateau [WAVES]      equal waves of work must not make a server grow; 60 waves, at least 12
 #
 # TEST_SEED=N begins with that seed; TEST_THREADS=N runs so many at a time.
 set -uo pipefail
 
 only=
-if [ "${1:-}" = histories ] || [ "${1:-}" = endurance ] || [ "${1:-}" = operator ] || [ "${1:-}" = failover ]; then
-  only=$1
-  shift
-fi
+case ${1:-} in
+  histories | endurance | operator | failover | plateau)
+    only=$1
+    shift
+    ;;
+esac
 case ${1:-60} in
   -h | --help)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0"
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | operator | failover] [MINUTES]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | operator | failover] [MINUTES], or scripts/soak.sh plateau [WAVES]" >&2
     exit 2
     ;;
 esac
@@ -44,6 +47,10 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root" || exit 1
 # shellcheck source=scripts/setup.sh
 . scripts/setup.sh
+if [ "$only" = plateau ]; then
+  [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
+  exec python3 integration-tests/plateau/run.py "${1:-60}"
+fi
 if [ "$only" = operator ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
   exec python3 integration-tests/endurance/run.py --operator "$minutes"

@@ -18,17 +18,6 @@ sys.path.append(str(ENDURANCE))
 import programs
 from judgement import MIN_WAVES
 
-# This librdkafka has the groups of Kafka 4.
-PACKAGES = ["confluent_kafka==2.16.0", "kazoo==2.11.0"]
-
-
-def install_python():
-    def make_commands(folder):
-        pip = [folder / "bin/python3", "-m", "pip", "--disable-pip-version-check", "-q", "install"]
-        return [[sys.executable, "-m", "venv", folder], [*pip, "--only-binary", "confluent_kafka", *PACKAGES]]
-
-    return programs.build_once("python", f"{sys.version} {PACKAGES}", make_commands) / "bin/python3"
-
 
 def build_probe():
     source = HERE / "probe.c"
@@ -45,7 +34,7 @@ def main():
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     if obstacle := programs.find_obstacle():
         sys.exit(f"This host cannot run the test: {obstacle}")
-    servers, python, probe = programs.find_servers("ours"), install_python(), build_probe()
+    servers, python, probe = programs.find_servers("ours"), programs.install_python(programs.OPERATOR_PACKAGES), build_probe()
     folder = tempfile.mkdtemp(prefix="plateau-", dir=programs.WORK)
     command = [*programs.isolate(), python, "-u", HERE / "waves.py", folder, str(waves), probe]
     command += [*servers["zookeeper"], *servers["broker"]]

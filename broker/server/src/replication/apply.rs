@@ -13,7 +13,7 @@ use bytes::Bytes;
 use proto::records::{BatchHeader, V2_OVERHEAD};
 use tracing::warn;
 
-use super::fork_search::is_same_batch;
+use super::fork_search::{Comparison, compare_batches};
 
 /// One thing to do to one log.
 #[derive(Debug)]
@@ -49,8 +49,8 @@ pub(super) struct Done {
     pub(super) log: OwnLog,
     /// after a cut: what is left is the leader's too
     pub(super) compared: bool,
-    /// after a comparison: whether the log has the leader's batch, if that is known
-    pub(super) is_same_batch: Option<bool>,
+    /// after a comparison: its result, if the log has a batch to compare
+    pub(super) comparison: Option<Comparison>,
     pub(super) has_room: bool,
     /// epoch of the last record, if it is later than that of the role: the log was not changed
     pub(super) later_epoch: Option<LeaderEpoch>,
@@ -75,7 +75,7 @@ pub(super) fn apply(
             current,
         });
     }
-    let (mut compared, mut is_same) = (true, None);
+    let (mut compared, mut comparison) = (true, None);
     let log = &mut partition.log;
     // Premise: the leader was elected after all records of this log were written, so its log replaces them.
     let later_epoch = match work {
@@ -100,7 +100,7 @@ pub(super) fn apply(
         }
         Work::Compare(offset, leaders) => {
             let own = read_header(log, offset)?;
-            is_same = own.and_then(|own| is_same_batch(offset, &own, &leaders));
+            comparison = own.map(|own| compare_batches(offset, &own, &leaders));
         }
         Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
         Work::BeginAt(offset) => {
@@ -134,7 +134,7 @@ pub(super) fn apply(
     Ok(Done {
         log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
         compared,
-        is_same_batch: is_same,
+        comparison,
         has_room: partition.has_room(),
         later_epoch,
     })

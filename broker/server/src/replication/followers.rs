@@ -21,7 +21,7 @@ use tracing::{debug, error, info, warn};
 
 use super::apply::{Done, Work};
 use super::fetch_session::{Changes, FetchSession};
-use super::fork_search::{ForkSearch, SearchStep};
+use super::fork_search::{Comparison, ForkSearch, SearchStep};
 use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
 
@@ -510,7 +510,7 @@ impl Followers {
                 return Some(Work::Compare(offset, Box::new(header)));
             }
             (ErrorCode::NONE, None) if followed.failures >= MAX_EMPTY_ANSWERS => {
-                search.on_compared(offset, None);
+                search.on_compared(offset, Comparison::NO_BATCH);
                 followed.failures = 0;
             }
             (ErrorCode::OFFSET_OUT_OF_RANGE, _) => search.on_deleted(offset),
@@ -577,7 +577,7 @@ impl Followers {
         followed.is_missing_records &= !done.has_room;
         match (step, &mut followed.search) {
             (Step::Compare(offset), Some(search)) => {
-                search.on_compared(offset, done.is_same_batch);
+                search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
                 followed.failures = 0;
             }
             (Step::Look, search) | (Step::Cut, search @ Some(_)) => {

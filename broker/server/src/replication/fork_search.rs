@@ -4,6 +4,8 @@
 //! epoch, and the comparison of epochs does not see that. The repair of such a ZooKeeper makes the epoch jump. A follower whose
 //! log ends before the jump therefore fetches its last batch again. If the leader has another one, it bisects its log.
 
+use std::ops::Range;
+
 use broker_common::ids::LeaderEpoch;
 use broker_storage::partition::follower::OwnLog;
 use proto::records::BatchHeader;
@@ -24,13 +26,29 @@ pub(super) enum SearchStep {
     Finish,
 }
 
+/// The result of a comparison of both logs at one offset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Comparison {
+    Same,
+    Different,
+    /// No batch can be compared before this later offset.
+    MissingUntil(i64),
+}
+
+impl Comparison {
+    /// One of the logs has no further batch.
+    pub(super) const NO_BATCH: Self = Self::MissingUntil(i64::MAX);
+}
+
 #[derive(Debug)]
 pub(super) struct ForkSearch {
     log: OwnLog,
-    /// The records below this offset are the leader's too, or cannot be compared.
+    /// The records below this offset are the leader's too, or the leader has deleted them.
     low: i64,
-    /// The record at this offset is not the leader's, or cannot be compared.
+    /// The records from this offset on are not the leader's, or cannot be compared.
     high: i64,
+    /// Offsets that cannot be compared. The batch after them decides for them.
+    hole: Option<Range<i64>>,
     has_other_record: bool,
     /// The leader has deleted the record below `low`, so the logs may part earlier.
     is_low_deleted: bool,
@@ -44,6 +62,7 @@ impl ForkSearch {
             log,
             low: log.start,
             high: log.end,
+            hole: None,
             has_other_record: false,
             is_low_deleted: false,
         };
@@ -51,6 +70,9 @@ impl ForkSearch {
     }
 
     pub(super) fn next_step(&self) -> SearchStep {
+        if let Some(hole) = &self.hole {
+            return SearchStep::Compare(hole.end);
+        }
         match (self.low < self.high, self.high < self.log.end) {
             (true, false) => SearchStep::Compare(self.high - 1),
             (true, true) => SearchStep::Compare(self.low + (self.high - self.low) / 2),
@@ -63,28 +85,34 @@ impl ForkSearch {
         }
     }
 
-    /// `is_same` is `None` if one of the logs has no batch with this offset.
-    pub(super) fn on_compared(&mut self, offset: i64, is_same: Option<bool>) {
+    pub(super) fn on_compared(&mut self, offset: i64, comparison: Comparison) {
         debug_assert!((self.low..self.high).contains(&offset), "{offset} in {self:?}");
-        match is_same {
-            Some(true) => (self.low, self.is_low_deleted) = (offset + 1, false),
-            Some(false) => (self.high, self.has_other_record) = (offset, true),
-            // A small fork must not cost a whole compacted log. The search after the cut looks further down.
-            None if self.has_other_record => (self.low, self.is_low_deleted) = (offset + 1, false),
-            None => self.high = offset,
+        let first = self.hole.take().map_or(offset, |hole| hole.start);
+        match comparison {
+            Comparison::Same => (self.low, self.is_low_deleted) = (offset + 1, false),
+            Comparison::Different => (self.high, self.has_other_record) = (first, true),
+            Comparison::MissingUntil(next) if next < self.high => self.hole = Some(first..next),
+            Comparison::MissingUntil(_) => self.high = first,
         }
     }
 
     /// The leader's log starts after this offset.
     pub(super) fn on_deleted(&mut self, offset: i64) {
-        (self.low, self.is_low_deleted) = (offset + 1, true);
+        (self.low, self.is_low_deleted, self.hole) = (offset + 1, true, None);
     }
 }
 
-/// Whether the first batches of two reads at `offset` are one batch. `None`: compaction has removed that offset from a log. It may
-/// also remove records from a batch or set an attribute, but it keeps a batch's offsets and its producer.
-pub(super) fn is_same_batch(offset: i64, own: &BatchHeader, leaders: &BatchHeader) -> Option<bool> {
-    let has_offset = |batch: &BatchHeader| batch.magic >= 2 && batch.offset <= offset;
+/// Compares the first batches of two reads at `offset`. Compaction may have removed that offset from a log. It may also remove
+/// records from a batch or set an attribute, but it keeps a batch's offsets and its producer.
+pub(super) fn compare_batches(offset: i64, own: &BatchHeader, leaders: &BatchHeader) -> Comparison {
+    let next = own.offset.max(leaders.offset);
+    if next > offset {
+        return Comparison::MissingUntil(next);
+    }
+    // A batch of an older format does not show whether compaction has changed it.
+    if own.magic.min(leaders.magic) < 2 && own.crc != leaders.crc {
+        return Comparison::MissingUntil(offset + 1);
+    }
     let origin = |batch: &BatchHeader| {
         let offsets = (batch.offset, batch.last_offset_delta);
         (offsets, batch.leader_epoch, batch.producer_id, batch.base_sequence)
@@ -93,13 +121,14 @@ pub(super) fn is_same_batch(offset: i64, own: &BatchHeader, leaders: &BatchHeade
         |batch: &BatchHeader| batch.count > batch.last_offset_delta && !batch.has_delete_horizon();
     let has_other_records = is_as_written(own) && is_as_written(leaders) && own.crc != leaders.crc;
     let is_same = origin(own) == origin(leaders) && !has_other_records;
-    (has_offset(own) && has_offset(leaders)).then_some(is_same)
+    if is_same { Comparison::Same } else { Comparison::Different }
 }
 
 #[cfg(test)]
 mod tests {
     use proto::records::{BatchBuilder, BatchOptions};
 
+    use super::Comparison::{Different, MissingUntil, Same};
     use super::*;
 
     const LOG: OwnLog = OwnLog { start: 3, end: 20, last_epoch: Some(LeaderEpoch(4)) };
@@ -119,7 +148,9 @@ mod tests {
             while let SearchStep::Compare(offset) = search.next_step() {
                 match offset < leader_start {
                     true => search.on_deleted(offset),
-                    false => search.on_compared(offset, Some(offset < fork)),
+                    false => {
+                        search.on_compared(offset, if offset < fork { Same } else { Different })
+                    }
                 }
             }
             let expected = match fork {
@@ -133,24 +164,44 @@ mod tests {
         }
     }
 
-    #[test]
-    fn removed_batches_neither_hide_a_fork_nor_cause_a_cut() {
-        for (fork, expected) in [(12, SearchStep::Cut(12)), (20, SearchStep::Finish)] {
-            let mut search = ForkSearch::begin(LOG, LeaderEpoch(1005)).unwrap();
-            while let SearchStep::Compare(offset) = search.next_step() {
-                search.on_compared(offset, (offset < 15).then_some(offset < fork));
-            }
-            assert_eq!(search.next_step(), expected);
+    /// Searches two logs whose offsets are the bits of a number each.
+    fn search_with_holes(end: i64, logs: [u32; 2], fork: i64) -> SearchStep {
+        let log = OwnLog { start: 0, end, ..LOG };
+        let mut search = ForkSearch::begin(log, LeaderEpoch(1005)).unwrap();
+        let mut asked = 0_u32;
+        while let SearchStep::Compare(offset) = search.next_step() {
+            assert_eq!(asked & (1 << offset), 0, "{offset} is compared twice");
+            asked |= 1 << offset;
+            let comparison = match logs.map(|log| (offset..end).find(|&at| log & (1 << at) != 0)) {
+                [Some(own), Some(leaders)] if own.max(leaders) > offset => {
+                    MissingUntil(own.max(leaders))
+                }
+                [Some(_), Some(_)] if offset < fork => Same,
+                [Some(_), Some(_)] => Different,
+                _ => Comparison::NO_BATCH,
+            };
+            search.on_compared(offset, comparison);
         }
+        search.next_step()
     }
 
     #[test]
-    fn compacted_records_below_a_fork_stay() {
-        let mut search = ForkSearch::begin(LOG, LeaderEpoch(1005)).unwrap();
-        while let SearchStep::Compare(offset) = search.next_step() {
-            search.on_compared(offset, (offset >= 16).then_some(offset < 18));
+    fn logs_with_any_holes_are_cut_after_their_last_common_record() {
+        const END: i64 = 7;
+        let all_logs = || 0..1_u32 << END;
+        for (own, leaders) in all_logs().flat_map(|own| all_logs().map(move |other| (own, other))) {
+            let is_in_both = |at: i64| own & leaders & (1 << at) != 0;
+            for fork in 0..=END {
+                let confirmed = (0..fork).rfind(|at| is_in_both(*at)).map_or(0, |at| at + 1);
+                let expected = match (fork..END).any(is_in_both) {
+                    true => SearchStep::Cut(confirmed),
+                    false => SearchStep::Finish,
+                };
+                let found = search_with_holes(END, [own, leaders], fork);
+                assert_eq!(found, expected, "{own:b} {leaders:b} {fork}");
+            }
         }
-        assert_eq!(search.next_step(), SearchStep::Cut(18));
+        assert_eq!(search_with_holes(20, [!0, !(0xff << 10)], 10), SearchStep::Cut(10));
     }
 
     #[test]
@@ -161,17 +212,20 @@ mod tests {
         }
         let own = BatchHeader::parse(&batch.build().unwrap()).unwrap().unwrap();
         let crc = !own.crc;
-        assert_eq!(is_same_batch(1, &own, &own), Some(true));
-        assert_eq!(is_same_batch(1, &own, &BatchHeader { crc, count: 1, ..own }), Some(true));
+        assert_eq!(compare_batches(1, &own, &own), Same);
+        assert_eq!(compare_batches(1, &own, &BatchHeader { crc, count: 1, ..own }), Same);
+        assert_eq!(compare_batches(1, &own, &BatchHeader { crc, attributes: 0x40, ..own }), Same);
         assert_eq!(
-            is_same_batch(1, &own, &BatchHeader { crc, attributes: 0x40, ..own }),
-            Some(true)
+            compare_batches(1, &own, &BatchHeader { crc, offset: 2, ..own }),
+            MissingUntil(2)
         );
-        assert_eq!(is_same_batch(1, &own, &BatchHeader { crc, offset: 2, ..own }), None);
-        assert_eq!(is_same_batch(1, &own, &BatchHeader { crc, ..own }), Some(false));
+        let old = BatchHeader { magic: 1, ..own };
+        assert_eq!(compare_batches(0, &old, &old), Same);
+        assert_eq!(compare_batches(0, &old, &BatchHeader { crc, ..old }), MissingUntil(1));
+        assert_eq!(compare_batches(1, &own, &BatchHeader { crc, ..own }), Different);
         assert_eq!(
-            is_same_batch(1, &own, &BatchHeader { count: 1, producer_id: 7, ..own }),
-            Some(false)
+            compare_batches(1, &own, &BatchHeader { count: 1, producer_id: 7, ..own }),
+            Different
         );
     }
 }

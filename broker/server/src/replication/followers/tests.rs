@@ -13,7 +13,7 @@ const LEADER: LeaderFeatures = LeaderFeatures { compares_on_fetch: true, knows_e
 
 fn ends_at(end: i64) -> Result<Done, LogError> {
     let log = OwnLog { end, ..OwnLog::default() };
-    Ok(Done { log, compared: true, is_same_batch: None, has_room: true, later_epoch: None })
+    Ok(Done { log, compared: true, comparison: None, has_room: true, later_epoch: None })
 }
 
 #[test]

@@ -84,6 +84,10 @@ impl GroupCoordinator {
         for deleted in self.deleted_during_load.values_mut() {
             deleted.extend(gone.iter().cloned());
         }
+        // A coordinator without metadata would not notice that a topic is created again.
+        if self.ctx.topics.generation > 0 {
+            self.deletions.add(gone.iter().cloned(), now.wall_ms);
+        }
         self.forget_offsets(|group, _| group.offsets.committed_among(gone));
     }
 

@@ -16,6 +16,7 @@ use proto::records::EndTxnMarker;
 use super::classic;
 use super::commit::commit_error;
 use super::context::{Appended, GroupContext, RandomId};
+use super::deletions::Deletions;
 use super::effect::{
     AppendId, CommitRequest, Committer, Config, Content, Effect, Identity, JoinRequest, Notice,
     Now, Producer, Record, Reply, SyncReply, SyncRequest, Token,
@@ -48,6 +49,7 @@ pub struct GroupCoordinator {
     ends: Ends,
     /// for each partition that is being loaded, the partitions of topics that were deleted meanwhile
     pub(super) deleted_during_load: HashMap<i32, HashSet<TopicPartition>>,
+    pub(super) deletions: Deletions,
     /// upper bound of the bytes that members hold: members that left are not subtracted
     held: usize,
 }
@@ -68,6 +70,7 @@ impl GroupCoordinator {
             open: HashSet::new(),
             ends: Ends::default(),
             deleted_during_load: HashMap::new(),
+            deletions: Deletions::default(),
             held: 0,
         }
     }
@@ -363,6 +366,8 @@ impl GroupCoordinator {
     fn expire_offsets(&mut self) {
         let interval = self.ctx.config.offsets_retention_check_interval_ms.max(1);
         self.ctx.timers.set(self.ctx.now.mono_ms + interval, Timer::Retention);
+        let retention_ms = self.ctx.config.offsets_retention_ms;
+        self.deletions.forget_before(self.ctx.now.wall_ms.saturating_sub(retention_ms));
         let clock = (self.ctx.ages)(self.ctx.now.wall_ms);
         self.forget_offsets(|group, ctx| {
             let expired = group.expired_offsets(ctx, &clock);
@@ -506,7 +511,9 @@ impl Machine for GroupCoordinator {
         };
         let deleted = self.deleted_during_load.remove(&partition).unwrap_or_default();
         for mut group in loading.into_groups(partition, now.wall_ms) {
-            let tombstones = group.remove_offsets(&group.offsets.committed_among(&deleted));
+            let mut gone = group.offsets.committed_among(&deleted);
+            gone.extend(self.deletions.find_outdated(&group.offsets));
+            let tombstones = group.remove_offsets(&gone);
             if !tombstones.is_empty() {
                 self.ctx.append(partition, tombstones, Appended::Tombstones);
             }

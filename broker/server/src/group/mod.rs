@@ -27,6 +27,7 @@ mod classic;
 pub(crate) mod commit;
 mod context;
 pub mod coordinator;
+mod deletions;
 pub mod driver;
 pub mod effect;
 mod ended_txns;

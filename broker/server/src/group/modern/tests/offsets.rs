@@ -81,3 +81,45 @@ fn load_brings_back_no_offset_of_a_deleted_topic() {
     w.settle();
     assert_eq!((w.offset_count(), w.records()), (0, vec![record(0, None)]));
 }
+
+/// Deletes a topic between two steps, and then loads an offset of it. Returns whether that offset stays.
+fn is_offset_kept(before: fn(&mut World), after: fn(&mut World), delay_ms: i64) -> bool {
+    let mut w = World::new(Config::default());
+    let at = TopicPartition::new("gone", 0);
+    let commit_timestamp = w.now.wall_ms + delay_ms;
+    let value = Some(CommittedOffset { commit_timestamp, ..CommittedOffset::from_offset(50) });
+    let record = Record::Offset { group: "g".into(), at: at.clone(), value };
+    let load = |w: &mut World, epoch| {
+        w.coordinator.begin_load(0, epoch);
+        w.coordinator.load(0, epoch, vec![Stored::Record(record.clone(), 0, None)]);
+        w.coordinator.finish_load(w.now, 0, epoch);
+        w.settle();
+    };
+    load(&mut w, LeaderEpoch(1));
+    before(&mut w);
+    w.coordinator.on_partitions_deleted(w.now, &[at].into());
+    w.collect();
+    w.finish_append(Err(ErrorCode::NOT_ENOUGH_REPLICAS));
+    w.set_topic("t", TOPIC, 4);
+    after(&mut w);
+    load(&mut w, LeaderEpoch(3));
+    w.offset_count() == 1
+}
+
+#[test]
+fn later_load_removes_the_offsets_of_a_deleted_topic() {
+    assert!(!is_offset_kept(|_| {}, |_| {}, -1), "the tombstones have failed");
+    assert!(!is_offset_kept(|w| w.coordinator.unload(0), |_| {}, -1));
+    assert!(!is_offset_kept(|w| w.coordinator.begin_load(0, LeaderEpoch(2)), |_| {}, -1));
+}
+
+#[test]
+fn later_load_keeps_an_offset_that_may_be_of_a_new_topic() {
+    assert!(is_offset_kept(|_| {}, |_| {}, 1));
+    assert!(is_offset_kept(|_| {}, |w| w.set_topic("gone", Uuid([8; 16]), 1), -1));
+    let change_controller = |w: &mut World| {
+        let update = UpdateMetadataRequest { controller_epoch: 9, ..Default::default() };
+        w.coordinator.set_topics(&Arc::new(w.metadata.with_update(&update).0));
+    };
+    assert!(is_offset_kept(|_| {}, change_controller, -1));
+}

@@ -13,6 +13,7 @@ use proto::kafka::{ErrorCode, Str};
 use super::groups::{group_coordinator, to_wire_str};
 use super::{Call, Handled, unique_by};
 use crate::group::effect::{DescribedMember, GroupDescription, GroupKind};
+use crate::group::modern::describe::AnswerBudget;
 
 pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
     let coordinator = group_coordinator(&call);
@@ -23,12 +24,16 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
         protocol: "".into(),
         members: Vec::new(),
     };
+    let mut budget = AnswerBudget::CLASSIC;
     let one = |group_id: &Str| {
         let is_allowed = call.authorize(Operation::Describe, ResourceType::Group, group_id);
         let description = match &coordinator {
             _ if !is_allowed => failed(ErrorCode::GROUP_AUTHORIZATION_FAILED),
             Some(groups) => {
                 let (description, is_guarded) = groups.with_machine(|coordinator, _| {
+                    if let Err(refusal) = coordinator.reserve_answer(group_id, &mut budget) {
+                        return (failed(refusal.error), false);
+                    }
                     let is_of = |kind| coordinator.describe_modern(group_id, kind).is_ok();
                     let is_guarded = call.broker.access.is_some()
                         && (is_of(GroupKind::Consumer) || is_of(GroupKind::Share));

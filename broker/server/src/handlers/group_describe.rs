@@ -10,7 +10,7 @@ use super::access::NOT_ASKED;
 use super::groups::{group_coordinator, to_wire_str};
 use super::{Call, Handled, unique_by};
 use crate::group::effect::GroupKind;
-use crate::group::modern::describe::{Description, MemberDescription};
+use crate::group::modern::describe::{AnswerBudget, Description, MemberDescription};
 use crate::group::modern::requests::{Partitions, Refusal, by_topic};
 
 /// Needs Describe on the group, and on all topics that its members have or are about to get.
@@ -19,6 +19,7 @@ fn describe(
     group_id: &str,
     kind: GroupKind,
     metadata: &ClusterImage,
+    budget: &mut AnswerBudget,
 ) -> Result<Description, Refusal> {
     if !call.broker.config().new_group_protocols_enable {
         return Err(ErrorCode::UNSUPPORTED_VERSION.into());
@@ -31,8 +32,10 @@ fn describe(
         return Err(ErrorCode::GROUP_ID_NOT_FOUND.into());
     }
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-    let description =
-        groups.with_machine(|coordinator, _| coordinator.describe_modern(group_id, kind))?;
+    let description = groups.with_machine(|coordinator, _| {
+        coordinator.reserve_answer(group_id, budget)?;
+        coordinator.describe_modern(group_id, kind)
+    })?;
     let partitions =
         description.members.iter().flat_map(|one| one.assigned.iter().chain(&one.target));
     let mut names = partitions.filter_map(|partition| metadata.topic_name(&partition.topic));
@@ -49,7 +52,8 @@ macro_rules! handler {
     ($handle:ident, $module:ident, $request:ident, $response:ident, $kind:ident, $member:ident, $assignment:ident) => {
         pub(super) fn $handle(call: Call, request: $module::$request) -> Handled {
             let metadata = call.broker.metadata.load();
-            let one = |group_id: &Str| match describe(&call, group_id, GroupKind::$kind, &metadata)
+            let (kind, mut budget) = (GroupKind::$kind, AnswerBudget::MODERN);
+            let one = |group_id: &Str| match describe(&call, group_id, kind, &metadata, &mut budget)
             {
                 Ok(group) => $module::DescribedGroup {
                     group_id: group_id.clone(),

@@ -1,8 +1,10 @@
 //! A consumer group or share group as administrators see it.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use broker_storage::metadata::ClusterImage;
+use bytes::Bytes;
 use proto::kafka::ErrorCode;
 
 use super::member::Member;
@@ -11,6 +13,24 @@ use super::state::ModernGroup;
 use crate::group::classic::GroupState;
 use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::{DescribedMember, GroupDescription, GroupKind};
+
+/// Limit on the subscriptions in one answer. A group keeps equal ones once, but an answer repeats them for each member.
+const MAX_DESCRIBED_BYTES: usize = 64 << 20;
+/// Memory of a name in an answer, in addition to its text.
+const DESCRIBED_NAME_BYTES: usize = 32;
+
+/// The room that one answer has left for subscriptions.
+#[derive(Debug)]
+pub struct AnswerBudget {
+    bytes: usize,
+    /// The answer also lists the topics that a pattern matches.
+    has_matches: bool,
+}
+
+impl AnswerBudget {
+    pub const CLASSIC: Self = Self { bytes: MAX_DESCRIBED_BYTES, has_matches: true };
+    pub const MODERN: Self = Self { bytes: MAX_DESCRIBED_BYTES, has_matches: false };
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Description {
@@ -29,7 +49,7 @@ pub struct MemberDescription {
     pub epoch: i32,
     pub client_id: Arc<str>,
     pub client_host: Arc<str>,
-    pub named_topics: TopicNames,
+    pub named_topics: Arc<TopicNames>,
     /// empty without a pattern
     pub pattern: Arc<str>,
     /// with the partitions that the member has not given up yet
@@ -39,6 +59,19 @@ pub struct MemberDescription {
 }
 
 impl GroupCoordinator {
+    /// Takes the room for a group's subscriptions from the budget. A classic group needs none: the limit on the members'
+    /// memory counts each of its subscriptions.
+    pub fn reserve_answer(&self, group_id: &str, budget: &mut AnswerBudget) -> Result<(), Refusal> {
+        let group = self.groups.get(group_id).and_then(|group| group.modern());
+        let bytes = group.map_or(0, |group| group.measure_subscriptions(budget.has_matches));
+        budget.bytes = budget.bytes.checked_sub(bytes).ok_or_else(|| {
+            let limit = MAX_DESCRIBED_BYTES >> 20;
+            let message = format!("The subscriptions in one answer may take {limit} MiB.");
+            Refusal::new(ErrorCode::MESSAGE_TOO_LARGE, message)
+        })?;
+        Ok(())
+    }
+
     /// ConsumerGroupDescribe and ShareGroupDescribe. A group of another kind is not found: admin clients then send
     /// DescribeGroups.
     pub fn describe_modern(&self, group_id: &str, kind: GroupKind) -> Result<Description, Refusal> {
@@ -55,7 +88,7 @@ impl GroupCoordinator {
             epoch: one.epoch,
             client_id: one.client_id.clone(),
             client_host: one.client_host.clone(),
-            named_topics: TopicNames::clone(&one.named_topics),
+            named_topics: one.named_topics.clone(),
             pattern: one.pattern.clone(),
             assigned: one.assigned.keys().chain(one.revoking.keys()).copied().collect(),
             target: one.target.clone(),
@@ -72,6 +105,27 @@ impl GroupCoordinator {
 }
 
 impl ModernGroup {
+    /// Returns the bytes of the subscriptions if each member has its own copy.
+    pub(super) fn measure_subscriptions(&self, has_matches: bool) -> usize {
+        let named = self.members.values().map(|one| &one.named_topics);
+        let matched = self.members.values().filter(|_| has_matches).map(|one| &one.matched_topics);
+        let mut sizes: HashMap<_, usize> = HashMap::new();
+        let size_of_set = |set: &Arc<TopicNames>| -> usize {
+            let measure = || set.iter().map(|name| name.len() + DESCRIBED_NAME_BYTES).sum();
+            *sizes.entry(Arc::as_ptr(set)).or_insert_with(measure)
+        };
+        named.chain(matched).map(size_of_set).fold(0, usize::saturating_add)
+    }
+
+    /// Returns each member with its encoded subscription. Equal subscriptions share their bytes.
+    pub(super) fn encode_subscriptions(&self) -> impl Iterator<Item = (&Member, Bytes)> {
+        let mut encoded: HashMap<_, Bytes> = HashMap::new();
+        self.members.values().map(move |one| {
+            let entry = encoded.entry(one.subscription_key());
+            (one, entry.or_insert_with(|| one.subscription_bytes()).clone())
+        })
+    }
+
     fn assignor_name(&self) -> &'static str {
         match self.kind {
             GroupKind::Share => "simple",
@@ -85,12 +139,12 @@ impl ModernGroup {
             name @ ("Empty" | "Stable") => name,
             _ => GroupState::CompletingRebalance.name(),
         };
-        let member = |one: &Member| DescribedMember {
+        let member = |(one, subscription): (&Member, Bytes)| DescribedMember {
             member_id: one.id.clone(),
             group_instance_id: one.instance_id.clone(),
             client_id: one.client_id.clone(),
             client_host: one.client_host.clone(),
-            metadata: one.subscription_bytes(),
+            metadata: subscription,
             assignment: one.assignment_bytes(0, metadata),
         };
         GroupDescription {
@@ -98,7 +152,7 @@ impl ModernGroup {
             state,
             protocol_type: self.protocol_type().into(),
             protocol: if self.members.is_empty() { "" } else { self.assignor_name() }.into(),
-            members: self.members.values().map(member).collect(),
+            members: self.encode_subscriptions().map(member).collect(),
         }
     }
 }

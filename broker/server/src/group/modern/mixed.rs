@@ -118,19 +118,21 @@ impl ModernGroup {
     /// which elects a leader.
     ///
     /// A classic group has one generation. So the conversion waits until the members have the same epoch, and no member
-    /// loses its partitions for an illegal generation.
+    /// loses its partitions for an illegal generation. A classic group also stores each member's subscription, so a group
+    /// with large ones is not converted.
     pub(crate) fn downgrade(&mut self, ctx: &mut GroupContext) -> Option<ClassicGroup> {
         let generation = self.members.values().next()?.epoch;
         let is_ready = |one: &Member| one.classic.is_some() && one.epoch == generation;
         if !ctx.config.migration_policy.allows_downgrade()
             || !self.is_stored()
             || !self.members.values().all(is_ready)
+            || self.measure_subscriptions(true) > MAX_RECORD_BYTES
         {
             return None;
         }
         let mut group = self.hand_over(generation, ctx);
-        for member in self.members.values() {
-            group.add(member.downgrade(&ctx.topics));
+        for (member, subscription) in self.encode_subscriptions() {
+            group.add(member.downgrade(&subscription, &ctx.topics));
         }
         group.protocol = group.select_protocol();
         group.state = GroupState::Stable;
@@ -420,8 +422,7 @@ impl Member {
         })
     }
 
-    fn downgrade(&self, metadata: &ClusterImage) -> classic::member::Member {
-        let subscription = self.subscription_bytes();
+    fn downgrade(&self, subscription: &Bytes, metadata: &ClusterImage) -> classic::member::Member {
         let protocols = self.classic.iter().flat_map(|classic| &classic.protocols);
         classic::member::Member {
             id: self.id.clone(),

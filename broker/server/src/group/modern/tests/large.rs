@@ -1,6 +1,7 @@
 //! Groups with many members and topics: the size of their writes, and their limits.
 
 use super::*;
+use crate::group::modern::describe::AnswerBudget;
 
 const MEMBERS: usize = 20;
 
@@ -140,4 +141,51 @@ fn new_topics_refuse_only_members_that_join() {
     assert_eq!(w.ask(&megabytes(9, beat("a", 2))), assigned(3, &[]));
     assert_eq!(w.ask(&join("b")), Err(ErrorCode::GROUP_MAX_SIZE_REACHED));
     assert_eq!(w.ask(&megabytes(17, beat("a", 3))), Ok((3, None)));
+}
+
+#[test]
+fn description_shares_subscriptions_and_has_a_budget() {
+    let coordinator = Large::new(GroupKind::Consumer).w.coordinator;
+    let members = coordinator.describe("g").members;
+    let copies: std::collections::HashSet<_> =
+        members.iter().map(|one| one.metadata.as_ptr()).collect();
+    assert_eq!((members.len(), copies.len()), (MEMBERS, 2));
+    for (mut budget, listed) in
+        [(AnswerBudget::CLASSIC, MEMBERS), (AnswerBudget::MODERN, MEMBERS / 2)]
+    {
+        for _ in 0..(64 << 20) / (listed * 30 * (106 + 32)) {
+            coordinator.reserve_answer("g", &mut budget).unwrap();
+        }
+        let refusal = coordinator.reserve_answer("g", &mut budget).unwrap_err();
+        assert_eq!(refusal.error, ErrorCode::MESSAGE_TOO_LARGE);
+        coordinator.reserve_answer("other", &mut budget).unwrap();
+    }
+}
+
+#[test]
+fn group_with_large_subscriptions_does_not_become_classic() {
+    for (len, kind) in [(10, GroupKind::Classic), (30_000, GroupKind::Consumer)] {
+        let mut w = World::new(Config::default());
+        let topics = names(100, len).iter().map(|name| (&**name).into()).collect();
+        let subscription = ConsumerProtocolSubscription { topics, ..Default::default() };
+        let protocols = vec![("sticky".into(), to_versioned(&subscription, 1).unwrap())];
+        let join_as = |w: &mut World, id: &str| {
+            let request = JoinRequest {
+                protocols: protocols.clone(),
+                session_timeout_ms: 300_000,
+                rebalance_timeout_ms: 300_000,
+                ..classic_join(id, &[])
+            };
+            w.submit(|coordinator, now, token| coordinator.join(now, token, request));
+            w.wait(4000);
+        };
+        w.ask(&join("new")).unwrap();
+        (0..3).for_each(|_| join_as(&mut w, ""));
+        w.send(&beat("new", LEAVE_EPOCH));
+        let members = w.coordinator.describe("g").members;
+        assert_eq!(members.len(), 3);
+        members.iter().for_each(|one| join_as(&mut w, &one.member_id));
+        w.classic_heartbeat(&members[0].member_id, 6);
+        assert_eq!(w.listed().0, kind);
+    }
 }

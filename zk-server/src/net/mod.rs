@@ -20,8 +20,8 @@
 )]
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use proto_runtime::metrics::Counter;
 
@@ -82,16 +82,19 @@ pub struct Net {
 
 /// The client port as it is bound: zoo.cfg may say 0, and a reconfiguration another one.
 #[derive(Debug, Default)]
-pub struct ClientPortBound(AtomicU32);
+pub struct ClientPortBound(Mutex<Option<SocketAddr>>);
 
 impl ClientPortBound {
-    pub fn set(&self, port: Option<u16>) {
-        self.0.store(port.map_or(0, u32::from), Ordering::Relaxed);
+    pub fn set(&self, address: Option<SocketAddr>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = address;
+    }
+
+    pub fn address(&self) -> Option<SocketAddr> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn get(&self) -> Option<u16> {
-        let port = self.0.load(Ordering::Relaxed);
-        u16::try_from(port).ok().filter(|port| *port > 0)
+        self.address().map(|address| address.port())
     }
 }
 

@@ -3,6 +3,7 @@
 //! which each needs the one before.
 
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,9 +82,9 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         None => return Err(no_port_error(&config)),
     };
     let bound = ClientPortBound::default();
-    bound.set(port_of(client.as_ref()));
+    bound.set(address_of(client.as_ref()));
     let secure_bound = ClientPortBound::default();
-    secure_bound.set(port_of(secure_client.as_ref()));
+    secure_bound.set(address_of(secure_client.as_ref()));
     let admin = bind_admin(&config).await;
     let queue = Arc::new(LogQueue::default());
     super::why::open_history(&config);
@@ -207,9 +208,8 @@ async fn run(
     }
 }
 
-fn port_of(listener: Option<&TcpListener>) -> Option<u16> {
-    let address = listener.and_then(|listener| listener.local_addr().ok());
-    address.map(|address| address.port())
+fn address_of(listener: Option<&TcpListener>) -> Option<SocketAddr> {
+    listener?.local_addr().ok()
 }
 
 /// Accepts clients, and on another address once a reconfiguration gives this server one; clients that
@@ -236,7 +236,7 @@ async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
         }
         match listener::bind(&port).await {
             Ok(listener) => {
-                net.bound.set(port_of(Some(&listener)));
+                net.bound.set(address_of(Some(&listener)));
                 if let Some(old) = accepting.replace(accept(listener)) {
                     old.abort();
                 }

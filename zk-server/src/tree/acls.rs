@@ -142,6 +142,11 @@ impl AclTable {
         self.lists.get(&key).unwrap_or(&NOBODY)
     }
 
+    /// The key of each list that znodes use, with the number of those znodes.
+    pub fn uses(&self) -> impl Iterator<Item = (i32, u64)> {
+        self.uses.iter().map(|(key, count)| (*key, *count))
+    }
+
     /// The shared list with these bytes, if some znode has it already.
     pub fn find(&self, bytes: &[u8]) -> Option<Arc<AclList>> {
         self.lists.get(self.keys.get(bytes)?).cloned()

@@ -131,7 +131,7 @@ fn snapshot_needs_a_certificate_if_the_only_client_port_does() {
     let (lab, secure) = (Lab::new(), Port::reserve());
     let mut text = format!(
         "dataDir={}\nsecureClientPort={}\nsecureClientPortAddress=127.0.0.1\nadmin.serverPort={}\n\
-         admin.serverAddress=127.0.0.1\nadmin.portUnification=true\nadmin.needClientAuth=true\n",
+         admin.serverAddress=127.0.0.1\nadmin.portUnification=true\nadmin.needClientAuth=true\nadmin.status=all\n",
         lab.dir.path().join("data").display(),
         secure.number(),
         lab.port.number()
@@ -178,10 +178,11 @@ fn admin_server_serves_https() {
     lab.curl(
         "https",
         "/commands/snapshot?streaming=true",
-        &["-H", login, "--no-include", "-o", "snapshot"],
+        &["-H", login, "-H", "Host: localhost", "--no-include", "-o", "snapshot"],
     );
     client.create("/later", 0).unwrap();
-    let restore = ["-H", login, "-H", "Expect:", "--data-binary", "@snapshot"];
+    let restore =
+        ["-H", login, "-H", "Host: localhost", "-H", "Expect:", "--data-binary", "@snapshot"];
     assert_eq!(lab.status("https", "/commands/restore", &restore), 200);
     let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
     assert_eq!(client.synced("/later").unwrap(), None);

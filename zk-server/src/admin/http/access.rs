@@ -2,16 +2,27 @@
 //! all permissions on the root znode (Java: `Commands.handleAuthentication`, `handleAuthorization`).
 //!
 //! The default ACL of the root gives those permissions to any invented user. So a client that the operator has not named must
-//! also meet the demands of a client port. A request under the name of another site needs a password that the operator has set.
+//! also meet the demands of a client port, of the other znodes' ACLs, and of the status page for `Host`. A request under the
+//! name of another site needs a password that the operator has set.
+
+use std::net::IpAddr;
 
 use proto::zk::acl::perms;
 use proto_security::tls::{ClientAuth, Summary};
 use proto_status::http::Request;
-use proto_status::http::host::{host_without_port, is_localhost, is_own_name};
+use proto_status::http::host::{host_without_port, is_own_name};
+use proto_status::page::Audience;
 
 use crate::auth::{Identity, Proof, acl};
-use crate::net::{Net, environment};
+use crate::net::{ClientPortBound, Net, environment};
 use crate::tree::acls::AclList;
+
+/// The AdminServer's own end of a connection.
+pub(super) struct Endpoint {
+    /// as it is bound
+    pub(super) address: Option<IpAddr>,
+    pub(super) certificates: Vec<Summary>,
+}
 
 /// The answer's status, and the sentence in it.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,15 +45,25 @@ const FOREIGN_HOST: Refused = Refused {
     why: "Not authorized: call this server localhost, or by its address or host name. Another name needs the super user, or \
           a digest user that the ACL of / names",
 };
+const NOT_LOCALHOST: Refused = Refused {
+    status: 403,
+    why: "Not authorized: call this server localhost. Another name needs admin.status=all, the super user, or a user that \
+          the ACL of / names",
+};
+const PROTECTED_ZNODES: Refused = Refused {
+    status: 403,
+    why: "Not authorized: the ACLs of some znodes restrict this user, so this command needs the super user, or a user that \
+          the ACL of / names",
+};
 
-/// Checks a request. `certificates` are those of the AdminServer.
-pub(super) fn check(request: &Request, net: &Net, certificates: &[Summary]) -> Result<(), Refused> {
+pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result<(), Refused> {
     let Some(header) = &request.authorization else {
         return Err(MISSING);
     };
     let (scheme, auth) = split_auth_header(header).ok_or(NOT_AUTHENTICATED)?;
     let address = client_address(request, net);
-    let has_own_host = has_own_host(request, net, certificates);
+    let has_own_host = has_own_host(request, net, &endpoint.certificates);
+    let has_page_host = request.is_for_localhost() || net.config.admin.status == Audience::All;
     let checked = net.core.with_server(|server| {
         let providers = &server.settings().providers;
         // The `ensemble` scheme proves no identity.
@@ -61,17 +82,35 @@ pub(super) fn check(request: &Request, net: &Net, certificates: &[Summary]) -> R
             return Err(FAILED);
         };
         let list = tree.acls().get_ref(tree.node(root).acl);
-        let mut bits = (0..5).map(|bit| 1 << bit).filter(|bit| perms::ALL & bit != 0);
-        if !bits.all(|bit| acl::check(providers, list, bit, &ids).is_ok()) {
+        let allows = |key: i32, wanted: i32| {
+            let mut bits = (0..5).map(|bit| 1 << bit).filter(|bit| wanted & bit != 0);
+            bits.all(|bit| acl::check(providers, tree.acls().get_ref(key), bit, &ids).is_ok())
+        };
+        if !allows(tree.node(root).acl, perms::ALL) {
             return Err(NOT_AUTHORIZED);
         }
+        // Each server has this read-only znode.
+        let config = tree.find("/zookeeper/config").map(|id| tree.node(id).acl);
+        let is_open = |(key, count): (i32, u64)| {
+            allows(key, if Some(key) == config && count == 1 { perms::READ } else { perms::ALL })
+        };
+        let is_named = is_named(list, &ids);
+        // A proxy hides the client, unless the operator trusts it and has named the address that it reports.
+        let is_reported =
+            is_named && net.config.access.forwarded_for && request.forwarded_for.is_some();
+        let peer = (!request.is_forwarded || is_reported).then(|| request.peer.ip());
+        let reaches = |port: &ClientPortBound| {
+            port.address().is_some_and(|bound| can_reach(bound.ip(), peer, endpoint.address))
+        };
         // A browser lends its address and its certificate to any site, but no password.
-        match (scheme, is_named(list, &ids)) {
+        match (scheme, is_named) {
             ("digest", true) => Ok(()),
+            (_, false) if !has_page_host => Err(NOT_LOCALHOST),
             _ if !has_own_host => Err(FOREIGN_HOST),
             ("x509", true) => Ok(()),
-            _ if meets_client_port(request, scheme, net) => Ok(()),
-            _ => Err(NO_LOGIN),
+            _ if !meets_client_port(request, scheme, net, reaches) => Err(NO_LOGIN),
+            (_, false) if !tree.acls().uses().all(is_open) => Err(PROTECTED_ZNODES),
+            _ => Ok(()),
         }
     });
     checked.unwrap_or(Err(FAILED))
@@ -105,19 +144,27 @@ fn has_own_host(request: &Request, net: &Net, certificates: &[Summary]) -> bool 
 
 /// Whether a client port would serve a client that has proved this scheme. A `digest` user is no login here, because any
 /// client can invent one.
-fn meets_client_port(request: &Request, scheme: &str, net: &Net) -> bool {
+fn meets_client_port(
+    request: &Request,
+    scheme: &str,
+    net: &Net,
+    reaches: impl Fn(&ClientPortBound) -> bool,
+) -> bool {
     let (config, access) = (&net.config, &net.config.access);
     let has_certificate = request.subject.is_some();
     let is_proved = |required: &String| required == "ip" || required == "x509" && scheme == "x509";
-    let reaches =
-        |host: Option<&str>| request.peer.ip().is_loopback() || !host.is_some_and(is_localhost);
-    let has_plain_port = net.bound.get().is_some()
-        && reaches(config.client.as_ref().and_then(|port| port.host.as_deref()));
-    let has_secure_port =
-        config.tls.port.as_ref().is_some_and(|port| reaches(port.host.as_deref()))
-            && (has_certificate || config.tls.settings.client_auth != ClientAuth::Need);
-    (has_plain_port || has_secure_port)
+    let has_secure_port = reaches(&net.secure_bound)
+        && (has_certificate || config.tls.settings.client_auth != ClientAuth::Need);
+    (reaches(&net.bound) || has_secure_port)
         && (!access.enforced || access.schemes.iter().any(is_proved))
+}
+
+/// Whether a client of the AdminServer at `admin` is known to reach the address `bound` too. `peer` is `None` behind a proxy.
+fn can_reach(bound: IpAddr, peer: Option<IpAddr>, admin: Option<IpAddr>) -> bool {
+    let is_bound = |address: IpAddr| address.to_canonical() == bound.to_canonical();
+    let is_local = |peer: IpAddr| peer.to_canonical().is_loopback() || is_bound(peer);
+    bound.to_canonical().is_unspecified()
+        || peer.is_some_and(|peer| is_local(peer) || admin.is_some_and(is_bound))
 }
 
 /// Scheme and data, as Java splits them at spaces: empty parts at the end do not count.
@@ -142,6 +189,24 @@ fn client_address(request: &Request, net: &Net) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn client_port_on_one_address_is_not_reached_from_everywhere() {
+        for (bound, peer, admin, expected) in [
+            ("::", "proxy", "::", true),
+            ("0.0.0.0", "192.0.2.9", "::", true),
+            ("127.0.0.1", "proxy", "127.0.0.1", false),
+            ("127.0.1.1", "192.0.2.9", "::", false),
+            ("192.0.2.1", "192.0.2.9", "::", false),
+            ("192.0.2.1", "192.0.2.9", "192.0.2.2", false),
+            ("192.0.2.1", "192.0.2.9", "192.0.2.1", true),
+            ("192.0.2.1", "192.0.2.1", "::", true),
+            ("192.0.2.1", "::ffff:127.0.0.1", "::", true),
+        ] {
+            let found = can_reach(bound.parse().unwrap(), peer.parse().ok(), admin.parse().ok());
+            assert_eq!(found, expected, "{bound} {peer} {admin}");
+        }
+    }
 
     #[test]
     fn headers_are_split_as_java_does() {

@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use hyper::Method;
 use proto::escape;
-use proto_security::tls::{Acceptor, Summary};
+use proto_security::tls::Acceptor;
 use proto_status::http::{Https, Limits, Request, Response};
 use serde_json::{Map, Value, json};
 use tokio::net::TcpListener;
 
 use crate::config::Admin;
 use crate::net::Net;
+use access::Endpoint;
 use commands::Run;
 use status::StatusPage;
 
@@ -70,6 +71,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
     });
     let page = Arc::new(StatusPage::new(&net, https.is_some() && !is_unified));
     let (sampled, sampler) = (net.clone(), page.clone());
+    let address = port.listener.local_addr().ok().map(|address| address.ip());
     let serving =
         proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
             let (net, page) = (net.clone(), page.clone());
@@ -80,7 +82,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
                 let is_list = request.path.trim_end_matches('/') == base;
                 match page.route(&request).filter(|_| !is_list) {
                     Some(route) => page.answer(route, &net).await,
-                    None => answer(request, &net, &certificates).await,
+                    None => answer(request, &net, &Endpoint { address, certificates }).await,
                 }
             }
         });
@@ -91,7 +93,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
 const WITHOUT_SERVER: [&str; 6] =
     ["environment", "get_trace_mask", "monitor", "set_trace_mask", "system_properties", "zabstate"];
 
-async fn answer(mut request: Request, net: &Net, certificates: &[Summary]) -> Response {
+async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Response {
     let base = net.config.admin.command_url.trim_end_matches('/');
     let Some(rest) = request.path.strip_prefix(base) else {
         return Response::not_found();
@@ -123,7 +125,7 @@ async fn answer(mut request: Request, net: &Net, certificates: &[Summary]) -> Re
         return error_response(status, command.name, error);
     }
     if !matches!(command.run, Run::Get(_)) {
-        if let Err(access::Refused { status, why }) = access::check(&request, net, certificates) {
+        if let Err(access::Refused { status, why }) = access::check(&request, net, endpoint) {
             tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
             return error_response(status, command.name, why);
         }

@@ -1,7 +1,9 @@
 //! Refusals that Apache's AdminServer does not have: requests of other sites, and invented users where logins are required.
 
 use harness::proc::exchange;
+use proto::zk::OpCode;
 use proto::zk::acl::{Acl, Id, perms};
+use proto::zk::request::CreateRequest;
 use zk_server::auth::digest;
 
 use super::{RESTORE, SHED, SNAPSHOT, Side, root_acl};
@@ -20,8 +22,8 @@ fn is_admitted(side: &Side, host: &str, login: &str) -> bool {
 }
 
 /// Starts a server whose root is open, and also names a user and the address of this test.
-fn start_with_named_user() -> Side {
-    let side = Side::ours(&[]);
+fn start_with_named_user(lines: &[&str]) -> Side {
+    let side = Side::ours(lines);
     let hash = digest::generate(Default::default(), "admin:secret");
     let ids = [Id::ANYONE, Id::new("digest", &hash), Id::new("ip", "127.0.0.1")];
     root_acl(&mut side.client(), ids.map(|id| Acl::new(perms::ALL, id)).to_vec());
@@ -30,7 +32,7 @@ fn start_with_named_user() -> Side {
 
 #[test]
 fn name_of_another_site_needs_a_password() {
-    let side = start_with_named_user();
+    let side = start_with_named_user(&["admin.status=all"]);
     for host in
         ["localhost:8080", "[::1]:8080", "192.0.2.1", "pi-node13", "zk.lab.svc.cluster.local"]
     {
@@ -45,7 +47,7 @@ fn name_of_another_site_needs_a_password() {
 
 #[test]
 fn invented_user_is_refused_where_logins_are_required() {
-    let mut side = start_with_named_user();
+    let mut side = start_with_named_user(&[]);
     let hash = digest::generate(Default::default(), "super:secret");
     for line in ["skipACL=no", "skipACL=yes"] {
         side.server = None;
@@ -59,5 +61,33 @@ fn invented_user_is_refused_where_logins_are_required() {
             [false, false, true, true],
             "{line}"
         );
+    }
+}
+
+#[test]
+fn invented_user_needs_localhost_and_no_proxy() {
+    let side = start_with_named_user(&[]);
+    for host in ["pi-node13", "other.local", "192.0.2.1", "localhost\r\nX-Forwarded-For: 192.0.2.9"]
+    {
+        let logins = ["digest any:word", "digest admin:secret"];
+        assert_eq!(logins.map(|login| is_admitted(&side, host, login)), [false, true], "{host}");
+    }
+}
+
+#[test]
+fn invented_user_is_refused_where_a_znode_has_an_acl() {
+    // The first list is also that of /zookeeper/config.
+    for entry in [Acl::READ, Acl::new(perms::ALL, Id::new("digest", "owner:hash"))] {
+        let mut side = start_with_named_user(&[]);
+        // The second round has the tree of a snapshot.
+        for _ in 0..2 {
+            assert!(is_admitted(&side, "localhost", "digest any:word"));
+            side.server = None;
+            side.server = Some(side.config.start_ours());
+        }
+        let request = CreateRequest { path: "/own", data: None, acl: vec![entry], flags: 0 };
+        side.client().must(OpCode::Create, &request);
+        let logins = ["digest any:word", "digest admin:secret"];
+        assert_eq!(logins.map(|login| is_admitted(&side, "localhost", login)), [false, true]);
     }
 }

@@ -322,7 +322,12 @@ fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
                     (outline(&get), keys(&get), keys(&post), bodies)
                 };
                 let java = theirs.answer(&format!("{request:?}"), ask);
-                assert_eq!(java, ask(&ours), "{request:?} with {acl:?}");
+                if request.contains(&from) && acl == [Acl::OPEN] {
+                    // The client port is on loopback, which the client of a proxy does not reach.
+                    assert_eq!(ask(&ours).0.0, 403);
+                } else {
+                    assert_eq!(java, ask(&ours), "{request:?} with {acl:?}");
+                }
             }
         }
     });
@@ -420,7 +425,7 @@ fn invalid_snapshot_upload_changes_nothing() {
         use std::io::Write;
         let mut socket = std::net::TcpStream::connect(source.admin.addr()).unwrap();
         let head = format!(
-            "{method} {RESTORE} HTTP/1.1\r\nHost: x\r\n{}: {}\r\nContent-Length: 99999\r\n\r\nZKSN",
+            "{method} {RESTORE} HTTP/1.1\r\nHost: localhost\r\n{}: {}\r\nContent-Length: 99999\r\n\r\nZKSN",
             ADMIN.0, ADMIN.1
         );
         socket.write_all(head.as_bytes()).unwrap();

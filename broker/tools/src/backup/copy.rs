@@ -155,11 +155,11 @@ async fn run_pass(
     if topics.is_empty() && filter.is_some() && unmatched.is_empty() && doubts.is_empty() {
         run.report_failure("--topic", &BackupError::NoTopics);
     }
-    // Its commits could be ahead of the topics that this run has to leave out.
-    topics.retain(|topic| doubts.is_empty() || name_of(topic) != OFFSETS_TOPIC);
     seen.extend(topics.iter().map(outline_topic));
     run.brokers.expect_topics(&topics);
-    run.copy_all(&topics).await?;
+    // A hidden topic may never return.
+    let are_topics_missing = doubts.values().any(|doubt| !matches!(doubt, BackupError::Hidden));
+    run.copy_all(&topics, are_topics_missing).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
@@ -203,7 +203,11 @@ impl Run<'_> {
         result.map_err(|failure| self.report_failure(part, &failure)).ok()
     }
 
-    async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
+    async fn copy_all(
+        &mut self,
+        topics: &[MetadataResponseTopic],
+        are_topics_missing: bool,
+    ) -> Result<(), BackupError> {
         let total = Some(topics.len() as u64);
         let step = progress::begin("Reading the offsets", total, Unit::Items("topics"));
         let mut offsets_topic = None;
@@ -227,9 +231,15 @@ impl Run<'_> {
             self.copy_topic(source).await?;
         }
         // Its commits may name any offset of the other topics, so it waits until the backup has them all.
-        if let Some(source) = offsets_topic.filter(|_| self.failures == earlier_failures) {
-            self.save()?;
-            self.copy_topic(source).await?;
+        match offsets_topic {
+            Some(_) if are_topics_missing || self.failures > earlier_failures => {
+                self.report_failure(OFFSETS_TOPIC, &BackupError::OffsetsLeftOut);
+            }
+            Some(source) => {
+                self.save()?;
+                self.copy_topic(source).await?;
+            }
+            None => {}
         }
         Ok(())
     }

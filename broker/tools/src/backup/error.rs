@@ -87,6 +87,10 @@ pub(super) enum BackupError {
         "this user may no longer describe it, so it may still exist. Allow Describe on its name, or leave it out with --topic"
     )]
     Hidden,
+    #[error(
+        "this run leaves it out, because its commits could be ahead of the topics that have failed"
+    )]
+    OffsetsLeftOut,
     #[error("no topic matches {0}")]
     NoMatch(String),
     #[error("no topic matches it")]

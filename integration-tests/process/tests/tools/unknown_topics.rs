@@ -112,6 +112,8 @@ fn topic_that_an_acl_hides_is_not_deleted_in_a_backup() {
     tool("backup --to backup").success();
     tool("acls --add --allow-principal User:other --topic orders").success();
     wait_until("the ACL", || tool("topics --list").success().trim().is_empty());
+    RawKafka::connect(config.addr()).unwrap().await_leaders("__consumer_offsets");
     assert_complaint(&tool("backup --to backup"), 1, "orders: this user may no longer describe it");
+    assert!(tool("backup --from backup --list").success().contains("__consumer_offsets"));
     assert!(!tool("backup --from backup --list").success().contains("deleted"));
 }

@@ -188,7 +188,7 @@ impl Brokers {
     }
 
     /// Returns the partitions of which a broker has logs. Makes one attempt.
-    pub(super) async fn fetch_logs(&mut self, id: i32) -> Result<Vec<TopicPartition>, CallError> {
+    pub(super) async fn fetch_logs(&mut self, id: i32) -> Result<listing::Logs, CallError> {
         listing::fetch_logs(&self.cluster.connect_broker(id).await?).await
     }
 

@@ -18,6 +18,11 @@ const MIN_ABSENCE: Duration = Duration::from_secs(1);
 /// Topics that may exist although the metadata leaves out some or all of their partitions, with the reason.
 type Doubts = BTreeMap<Str, BackupError>;
 
+/// Whether a run succeeds in spite of this doubt. A user without the right to see logs has it after each deletion.
+pub(super) fn is_warning(doubt: &BackupError, metadata: &MetadataResponse) -> bool {
+    matches!(doubt, BackupError::UnknownLogs(_)) && !metadata.topics.is_empty()
+}
+
 /// Returns the metadata of all topics, and the doubts about wanted topics that have outlasted the timeout. `seen` has the
 /// topics of earlier passes, which the manifest may not have.
 pub(super) async fn list_topics(
@@ -45,22 +50,30 @@ pub(super) async fn list_topics(
             return Ok((metadata, doubts));
         }
         for id in metadata.brokers.iter().map(|broker| broker.node_id) {
-            let logs = brokers.fetch_logs(id).await.map(BTreeSet::from_iter);
+            let logs = brokers.fetch_logs(id).await;
             // Only former replicas count: Apache's broker keeps a log that was reassigned during its absence.
             for topic in &missing {
                 let name = Str::from(&topic.name);
                 let unlisted = (0..).zip(&topic.partitions).skip(count_listed(&name));
                 for (index, _) in unlisted.filter(|(_, one)| one.replicas.contains(&id)) {
                     let doubt = match &logs {
-                        Ok(logs) if !logs.contains(&(name.clone(), index)) => continue,
-                        Ok(_) => BackupError::UnlistedLogs(id),
+                        Ok(logs) if logs.partitions.contains(&(name.clone(), index)) => {
+                            BackupError::UnlistedLogs(id)
+                        }
+                        // A topic that was created again may have fewer partitions.
+                        Ok(logs) if logs.is_complete || count_listed(&name) > 0 => continue,
+                        Ok(_) if doubts.contains_key(&name) => continue,
+                        Ok(_) => BackupError::UnknownLogs(id),
                         Err(error) => BackupError::UnconfirmedDeletion(error.to_string()),
                     };
                     doubts.insert(name.clone(), doubt);
                 }
             }
             if counts.is_empty() {
-                let stored = logs.into_iter().flatten().filter(|(name, _)| is_wanted(name));
+                let stored = logs
+                    .into_iter()
+                    .flat_map(|logs| logs.partitions)
+                    .filter(|(name, _)| is_wanted(name));
                 doubts.extend(stored.map(|(name, _)| (name, BackupError::UnlistedLogs(id))));
             }
         }
@@ -68,7 +81,8 @@ pub(super) async fn list_topics(
         let names = missing.iter().chain(doubts.keys()).cloned().collect();
         let hidden = brokers.find_hidden(&names).await?;
         doubts.retain(|name, _| !hidden.contains(name));
-        if waited >= MIN_ABSENCE && (doubts.is_empty() || waited >= brokers.timeout()) {
+        let is_settled = doubts.values().all(|doubt| is_warning(doubt, &metadata));
+        if waited >= MIN_ABSENCE && (is_settled || waited >= brokers.timeout()) {
             doubts.extend(
                 missing.intersection(&hidden).map(|name| (name.clone(), BackupError::Hidden)),
             );

@@ -119,6 +119,8 @@ async fn run_pass(
     let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
     let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
+    let (warnings, failures): (Vec<_>, Vec<_>) =
+        doubts.iter().partition(|(_, doubt)| census::is_warning(doubt, &metadata));
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
     let doubted: BTreeSet<&str> = doubts.keys().map(Str::as_str).collect();
@@ -142,7 +144,10 @@ async fn run_pass(
         topics: 0,
         bytes: 0,
     };
-    for (name, doubt) in &doubts {
+    for (name, doubt) in warnings {
+        eprintln!("{name}: {doubt}");
+    }
+    for (name, doubt) in &failures {
         run.report_failure(name, doubt);
     }
     for part in &unmatched {
@@ -152,13 +157,14 @@ async fn run_pass(
             false => eprintln!("--topic: {failure}"),
         }
     }
-    if topics.is_empty() && filter.is_some() && unmatched.is_empty() && doubts.is_empty() {
+    if topics.is_empty() && filter.is_some() && unmatched.is_empty() && failures.is_empty() {
         run.report_failure("--topic", &BackupError::NoTopics);
     }
     seen.extend(topics.iter().map(outline_topic));
     run.brokers.expect_topics(&topics);
     // A hidden topic may never return.
-    let are_topics_missing = doubts.values().any(|doubt| !matches!(doubt, BackupError::Hidden));
+    let are_topics_missing =
+        failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
     run.copy_all(&topics, are_topics_missing).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());

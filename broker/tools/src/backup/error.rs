@@ -84,6 +84,11 @@ pub(super) enum BackupError {
     #[error("it is not in the metadata, and a broker that had it cannot confirm its deletion: {0}")]
     UnconfirmedDeletion(String),
     #[error(
+        "it is not in the metadata, but broker {0} does not show all its logs, so the topic may still exist. To confirm a \
+         deletion, allow Describe on the cluster"
+    )]
+    UnknownLogs(i32),
+    #[error(
         "this user may no longer describe it, so it may still exist. Allow Describe on its name, or leave it out with --topic"
     )]
     Hidden,

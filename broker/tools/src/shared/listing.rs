@@ -4,6 +4,7 @@
 //! are missing. A list of groups or transactions leaves out those whose coordinator is away, and has no error code for it.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use broker_common::clock::Clock;
@@ -18,13 +19,30 @@ use proto_runtime::format::text::format_first_names;
 const TOPICS_WAIT_MS: u64 = 5_000;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the partitions of which a broker has logs. The list is empty if the broker is too old, or refuses this user.
-pub(crate) async fn fetch_logs(broker: &Connection) -> Result<Vec<TopicPartition>, CallError> {
-    let mut logs = Vec::new();
+static HAS_INCOMPLETE_LIST: AtomicBool = AtomicBool::new(false);
+
+/// Whether this process has used a list that is known to be incomplete. The tool prints what it has, and then fails.
+pub(crate) fn has_incomplete_list() -> bool {
+    HAS_INCOMPLETE_LIST.load(Ordering::Relaxed)
+}
+
+/// The partitions of which a broker has logs.
+#[derive(Default)]
+pub(crate) struct Logs {
+    pub(crate) partitions: BTreeSet<TopicPartition>,
+    /// `false` if the broker is too old, refuses this user, or has a failed directory
+    pub(crate) is_complete: bool,
+}
+
+pub(crate) async fn fetch_logs(broker: &Connection) -> Result<Logs, CallError> {
+    let mut logs = Logs::default();
     if broker.version_of::<DescribeLogDirsRequest>().is_ok() {
         let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-        for topic in broker.call(&request).await?.results.iter().flat_map(|dir| &dir.topics) {
-            logs.extend(
+        let dirs = broker.call(&request).await?.results;
+        // A refusal has no directories. Before version 3 it has no error code either.
+        logs.is_complete = !dirs.is_empty() && dirs.iter().all(|dir| dir.error_code.is_none());
+        for topic in dirs.iter().flat_map(|dir| &dir.topics) {
+            logs.partitions.extend(
                 topic.partitions.iter().map(|one| (topic.name.clone(), one.partition_index)),
             );
         }
@@ -43,7 +61,7 @@ pub(crate) async fn find_hidden(
     Ok(hidden.filter_map(|one| one.name).collect())
 }
 
-/// Returns the metadata of all topics. If a broker with logs lists no topic, this function waits, and then warns.
+/// Returns the metadata of all topics. If a broker with logs lists no topic, this function waits, and then reports that.
 pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataResponse, CallError> {
     let clock = Clock::start();
     loop {
@@ -52,14 +70,16 @@ pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataRe
             return Ok(metadata);
         }
         let broker = cluster.connect_any().await?;
-        let stored = fetch_logs(&broker).await?.into_iter().map(|(topic, _)| topic).collect();
+        let stored =
+            fetch_logs(&broker).await?.partitions.into_iter().map(|(topic, _)| topic).collect();
         let hidden = find_hidden(cluster, &stored).await?;
         if stored.is_subset(&hidden) {
             return Ok(metadata);
         }
         if clock.uptime_ms() >= TOPICS_WAIT_MS {
+            HAS_INCOMPLETE_LIST.store(true, Ordering::Relaxed);
             eprintln!(
-                "Warning: {} lists no topics, but has logs of {}. The controller has not sent it the topics yet, or \
+                "Error: {} lists no topics, but has logs of {}. The controller has not sent it the topics yet, or \
                  ZooKeeper no longer has them.",
                 broker.address(),
                 format_first_names(stored.difference(&hidden).map(Str::to_string))
@@ -77,7 +97,7 @@ pub(crate) fn count_leaderless(metadata: &MetadataResponse, topic: &str) -> usiz
     leaders.filter(|id| metadata.brokers.iter().all(|broker| broker.node_id != *id)).count()
 }
 
-/// Returns the running brokers, and warns if some of the `items` in an internal topic have no coordinator among them.
+/// Returns the running brokers, and reports if some of the `items` in an internal topic have no coordinator among them.
 pub(crate) async fn list_coordinators(
     cluster: &mut Cluster,
     topic: &str,
@@ -87,8 +107,9 @@ pub(crate) async fn list_coordinators(
     let metadata = fetch_all_topics(cluster).await?;
     let count = count_leaderless(&metadata, topic);
     if count > 0 {
+        HAS_INCOMPLETE_LIST.store(true, Ordering::Relaxed);
         eprintln!(
-            "Warning: {count} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
+            "Error: {count} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
              have their replicas."
         );
     }

@@ -8,6 +8,7 @@ use harness::broker::{BrokerConfig, RawKafka};
 use harness::proc::{Finished, binary, run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState,
     UpdateMetadataRequest, UpdateMetadataTopicState,
@@ -83,10 +84,10 @@ fn incomplete_metadata_is_reported_and_deletes_no_topic_of_a_backup() {
     fails("--to backup", "orders: broker 1 has logs");
     send_metadata(config, Some(("prices", REMOVED)));
     fails("--to first", "prices: broker 1 has logs");
-    assert_complaint(&tool("topics --list"), 0, "has logs of orders, prices");
+    assert_complaint(&tool("topics --list"), 1, "has logs of orders, prices");
 
     send_metadata(config, Some(("__consumer_offsets", -1)));
-    assert_complaint(&tool("consumer-groups --list"), 0, "their groups are missing");
+    assert_complaint(&tool("consumer-groups --list"), 1, "their groups are missing");
     fails("--to backup --topic orders", "The list of groups: ");
 
     send_metadata(config, None);
@@ -115,5 +116,44 @@ fn topic_that_an_acl_hides_is_not_deleted_in_a_backup() {
     RawKafka::connect(config.addr()).unwrap().await_leaders("__consumer_offsets");
     assert_complaint(&tool("backup --to backup"), 1, "orders: this user may no longer describe it");
     assert!(tool("backup --from backup --list").success().contains("__consumer_offsets"));
+    assert!(!tool("backup --from backup --list").success().contains("deleted"));
+}
+
+#[test]
+fn refused_list_of_logs_confirms_no_deletion() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
+    let lines = [
+        "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+        "offsets.topic.num.partitions=1",
+    ];
+    let config = BrokerConfig::new(&dir.join("broker"), 1, &zookeeper.connect_string(), &lines);
+    let _broker = config.start();
+    let tool = |line: &str| run_tool(dir, &config.bootstrap(), line);
+    let fails = |text: &str| {
+        wait_until(text, || {
+            let finished = tool("backup --timeout 1000 --to backup");
+            assert_complaint(&finished, 1, "");
+            finished.stderr.contains(text)
+        })
+    };
+    let mut client = RawKafka::connect(config.addr()).unwrap();
+    client.await_leaders("orders");
+    client.await_leaders("__consumer_offsets");
+    tool("backup --to backup").success();
+    send_metadata(&config, Some(("orders", REMOVED)));
+    fails("__consumer_offsets: this run leaves it out");
+
+    // The tool may lose the right to list the ACLs that it has added.
+    tool("acls --add --allow-principal User:ANONYMOUS --operation ClusterAction --cluster");
+    wait_until("the ACL", || {
+        client.call(2, &DescribeLogDirsRequest::default()).unwrap().results.is_empty()
+    });
+    let doubt = "orders: it is not in the metadata, but broker 1 does not show";
+    assert_complaint(&tool("backup --to backup"), 0, doubt);
+    send_metadata(&config, Some(("__consumer_offsets", REMOVED)));
+    fails(doubt);
     assert!(!tool("backup --from backup --list").success().contains("deleted"));
 }

@@ -38,7 +38,11 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
             )
         };
         let groups = unique_by(&request.groups, |group| &group.group_id);
-        let groups = groups.map(one).collect();
+        let groups: Vec<_> = groups.map(one).collect();
+        // The client chose its version before this broker knew of a topic without an id. It chooses again on a new connection.
+        if groups.iter().any(|group| group.error_code == ErrorCode::UNSUPPORTED_VERSION) {
+            return Handled::Close;
+        }
         return call.answer_now(&OffsetFetchResponse { groups, ..OffsetFetchResponse::default() });
     }
     let wanted: Wanted = request.topics.as_ref().map(|topics| {

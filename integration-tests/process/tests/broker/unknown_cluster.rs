@@ -4,13 +4,18 @@
 use harness::broker::{BrokerConfig, RawKafka, fetch, metadata};
 use harness::proc::wait_until;
 use harness::zk::{ZkClient, ZkConfig};
-use proto::kafka::ErrorCode;
+use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::fetch::FetchRequest;
 use proto::kafka::messages::list_groups::ListGroupsRequest;
 use proto::kafka::messages::metadata::MetadataRequest;
-use proto::kafka::messages::update_metadata::{
-    UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataRequest,
+use proto::kafka::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use proto::kafka::messages::update_metadata::{
+    UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataRequest, UpdateMetadataTopicState,
+};
+use proto::kafka::{ApiKey, ErrorCode};
 
 const EPHEMERAL: i32 = 1;
 
@@ -64,4 +69,49 @@ fn broker_answers_no_client_before_it_has_the_topics() {
             .call(9, &metadata("orders", false))
             .is_ok_and(|answer| answer.topics[0].error_code == ErrorCode::NONE)
     });
+}
+
+#[test]
+fn topic_without_an_id_makes_clients_fetch_offsets_by_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let config = BrokerConfig::new(&dir.path().join("b"), 1, &zookeeper.connect_string(), &[]);
+    let _broker = config.start();
+    let connect = || RawKafka::connect(config.addr()).unwrap();
+    let max_versions = || {
+        let served = connect().call(0, &ApiVersionsRequest::default()).unwrap().api_keys;
+        [ApiKey::OffsetCommit, ApiKey::OffsetFetch]
+            .map(|key| served.iter().find(|api| api.api_key == key as i16).unwrap().max_version)
+    };
+    let mut early = connect();
+    early.await_leaders("__consumer_offsets");
+    assert_eq!(max_versions(), [10, 10]);
+
+    let topic = UpdateMetadataTopicState {
+        topic_name: "orders".into(),
+        partition_states: vec![Default::default()],
+        ..Default::default()
+    };
+    let update = UpdateMetadataRequest {
+        controller_id: 1,
+        topic_states: vec![topic],
+        ..brokers_alone(&config)
+    };
+    assert_eq!(connect().call(6, &update).unwrap().error_code, ErrorCode::NONE);
+    assert_eq!(max_versions(), [9, 9]);
+
+    let partitions =
+        vec![OffsetCommitRequestPartition { committed_offset: 50, ..Default::default() }];
+    let topics =
+        vec![OffsetCommitRequestTopic { name: "orders".into(), partitions, ..Default::default() }];
+    let commit = OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };
+    wait_until("the commit", || {
+        early.call(8, &commit).unwrap().topics[0].partitions[0].error_code == ErrorCode::NONE
+    });
+    let group =
+        OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    early.call(10, &request).unwrap_err();
+    let answer = connect().call(9, &request).unwrap();
+    assert_eq!(answer.groups[0].topics[0].partitions[0].committed_offset, 50);
 }

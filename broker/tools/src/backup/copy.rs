@@ -119,6 +119,8 @@ async fn run_pass(
     let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
     let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
+    let (warnings, failures): (Vec<_>, Vec<_>) =
+        doubts.iter().partition(|(_, doubt)| census::is_warning(doubt, &metadata));
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
     let doubted: BTreeSet<&str> = doubts.keys().map(Str::as_str).collect();
@@ -142,7 +144,10 @@ async fn run_pass(
         topics: 0,
         bytes: 0,
     };
-    for (name, doubt) in &doubts {
+    for (name, doubt) in warnings {
+        eprintln!("{name}: {doubt}");
+    }
+    for (name, doubt) in &failures {
         run.report_failure(name, doubt);
     }
     for part in &unmatched {
@@ -152,14 +157,15 @@ async fn run_pass(
             false => eprintln!("--topic: {failure}"),
         }
     }
-    if topics.is_empty() && filter.is_some() && unmatched.is_empty() && doubts.is_empty() {
+    if topics.is_empty() && filter.is_some() && unmatched.is_empty() && failures.is_empty() {
         run.report_failure("--topic", &BackupError::NoTopics);
     }
-    // Its commits could be ahead of the topics that this run has to leave out.
-    topics.retain(|topic| doubts.is_empty() || name_of(topic) != OFFSETS_TOPIC);
     seen.extend(topics.iter().map(outline_topic));
     run.brokers.expect_topics(&topics);
-    run.copy_all(&topics).await?;
+    // A hidden topic may never return.
+    let are_topics_missing =
+        failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
+    run.copy_all(&topics, are_topics_missing).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
@@ -203,7 +209,11 @@ impl Run<'_> {
         result.map_err(|failure| self.report_failure(part, &failure)).ok()
     }
 
-    async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
+    async fn copy_all(
+        &mut self,
+        topics: &[MetadataResponseTopic],
+        are_topics_missing: bool,
+    ) -> Result<(), BackupError> {
         let total = Some(topics.len() as u64);
         let step = progress::begin("Reading the offsets", total, Unit::Items("topics"));
         let mut offsets_topic = None;
@@ -227,9 +237,15 @@ impl Run<'_> {
             self.copy_topic(source).await?;
         }
         // Its commits may name any offset of the other topics, so it waits until the backup has them all.
-        if let Some(source) = offsets_topic.filter(|_| self.failures == earlier_failures) {
-            self.save()?;
-            self.copy_topic(source).await?;
+        match offsets_topic {
+            Some(_) if are_topics_missing || self.failures > earlier_failures => {
+                self.report_failure(OFFSETS_TOPIC, &BackupError::OffsetsLeftOut);
+            }
+            Some(source) => {
+                self.save()?;
+                self.copy_topic(source).await?;
+            }
+            None => {}
         }
         Ok(())
     }

@@ -148,6 +148,13 @@ def store_all(site):
             store(site, entity, values)
 
 
+def remove_differences(site):
+    """The doctor reports a broker that keeps or accepts other records than the rest."""
+    for entity in [("brokers", machine) for machine in MACHINES]:
+        for key in sorted(site.settings[entity].keys() & {"log.retention.ms", "message.max.bytes"}):
+            remove(site, entity, key)
+
+
 def check_all(site):
     for entity in list(site.settings):
         wait_for(lambda entity=entity: find_setting_problem(site, entity))

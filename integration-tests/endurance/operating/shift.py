@@ -171,6 +171,7 @@ def run_plan(folder, order):
     logs = read_final_logs(site)
     (folder / "stored.txt").write_text("\n".join(audit.names_of(logs)) + "\n")
     inspect(site)
+    settings.remove_differences(site)
     # A leader that has lost its role keeps its last proposals. The doctor asks to move them away when no znode is missing.
     for machine in MACHINES:
         for file in list(site.zookeeper_disks_of(machine)[0].glob("version-2/dropped.znodes.*")):

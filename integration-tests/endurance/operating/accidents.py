@@ -60,6 +60,21 @@ def give_up_logs(site, machine):
         site.configure_broker(machine)
 
 
+def remove_leftovers(site, machine):
+    """Moves away the folders that a disk has brought back, of the topics that the operator deletes. They would fail each backup."""
+
+    def find_leftovers():
+        folders = [folder for topic in ["jobs", "notes*", "restored*"] for folder in site.find_folders(f"{topic}-[0-9]", [machine])]
+        states = {f"{topic}-{number}": state for topic, partitions in site.view().topics.items() for number, state in partitions.items()}
+        return [folder for folder in folders if folder.name not in states or site.ids[machine] not in states[folder.name].replicas]
+
+    if find_leftovers():
+        site.stop(site.brokers[machine])
+        for folder in find_leftovers():
+            site.move_away(folder)
+        site.start(site.brokers[machine])
+
+
 def start_on_other_disks(site, machine, are_logs_lost=False):
     """Starts a broker whose disks are of another time, and follows the manual where its log asks for that."""
     server, (first, second) = site.brokers[machine], site.disks_of(machine)
@@ -83,6 +98,7 @@ def start_on_other_disks(site, machine, are_logs_lost=False):
         if are_logs_lost:
             give_up_logs(site, machine)
         site.await_health(remove_deleted_topics)
+    remove_leftovers(site, machine)
 
 
 def reconfig(site, rng):

@@ -78,7 +78,8 @@ pub(super) enum BackupError {
     OtherCluster { dir: PathBuf, known: String, found: String },
     #[error(
         "broker {0} has logs of it that are not in the metadata. The cluster is starting, or ZooKeeper no longer has the \
-         topic. Run kafka-doctor.sh, and then the backup again"
+         topic. Run kafka-doctor.sh, and then the backup again. If the topic was deleted on purpose, stop that broker \
+         and move the former folders out of log.dirs"
     )]
     UnlistedLogs(i32),
     #[error("it is not in the metadata, and a broker that had it cannot confirm its deletion: {0}")]

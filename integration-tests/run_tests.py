@@ -63,7 +63,9 @@ def find_jobs(options):
         command = [HERE / "suites" / suite / "run", *(further if options.all else [])]
         jobs.append(Job("clients", f"suites::{suite}", command, HERE.parent))
     jobs.append(Job("clients", "endurance::short_plan", [sys.executable, HERE / "endurance/run.py", "short"], HERE.parent))
-    jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
+    # No seed repeats the races between its lanes.
+    if options.all:
+        jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
     jobs.append(Job("unit", "endurance::units", [sys.executable, HERE / "endurance/tests/run.py"], HERE.parent))
     jobs.append(Job("unit", "plateau::units", [sys.executable, HERE / "plateau/tests/run.py"], HERE.parent))
     for name, folder, program in test_programs(options.messages):

@@ -296,7 +296,7 @@ impl Store {
         let zxid = image.0.zxid();
         self.log.close()?;
         // Premise: the files that stay are the past of this state, which a purge may remove and a learner may get.
-        if self.damaged || self.has_other_history(image)? {
+        if self.damaged || self.may_have_other_history(image)? {
             let prefix = if self.damaged { names::REFILLING } else { names::REPLACING };
             self.pairing.lower()?;
             let path = self.snapshots.write_named(&*image.0, prefix)?;
@@ -316,25 +316,24 @@ impl Store {
         Ok(())
     }
 
-    /// Whether a snapshot or a log has another tree at the zxid of `image`.
-    fn has_other_history(&self, image: &Image) -> Result<bool, StoreError> {
+    /// Whether a snapshot has another tree at the zxid of `image`, or the log does not show the same one.
+    fn may_have_other_history(&self, image: &Image) -> Result<bool, StoreError> {
         let zxid = image.0.zxid();
-        let is_reached = self.log.last_zxid().is_some_and(|last| last >= zxid);
-        let Some(theirs) = image.0.digest().filter(|_| is_reached) else {
+        if self.log.last_zxid().is_none_or(|last| last < zxid) {
             return Ok(false);
-        };
+        }
+        let theirs = image.0.digest().map(|theirs| theirs.digest);
         let mut scan = LogScan::new(&*self.disk, &self.log_dir, Zxid(zxid.0 - 1))?;
         let is_logged = matches!(scan.advance()?, ScanStep::Entry) && scan.last() == zxid;
-        let ours = match scan.entry().filter(|_| is_logged) {
-            Some((_, entry)) => Record::tree_digest(entry.bytes),
-            None => {
-                let file = self.snapshots.list()?.into_iter().find(|file| file.zxid == zxid);
-                let loaded = file.and_then(|file| snapshot::verify(&*self.disk, &file.path).ok());
-                let digest = loaded.and_then(|loaded| loaded.trailer.digest);
-                digest.filter(|ours| ours.zxid == zxid.0).map(|ours| ours.digest)
-            }
-        };
-        Ok(ours.is_some_and(|ours| ours != theirs.digest))
+        if let Some((_, entry)) = scan.entry().filter(|_| is_logged) {
+            // A learner would get this log as the way to the snapshot. A failed write has no digest that could confirm that.
+            return Ok(theirs.is_none() || Record::tree_digest(entry.bytes) != theirs);
+        }
+        let file = self.snapshots.list()?.into_iter().find(|file| file.zxid == zxid);
+        let loaded = file.and_then(|file| snapshot::verify(&*self.disk, &file.path).ok());
+        let ours = loaded.and_then(|loaded| loaded.trailer.digest);
+        let both = ours.filter(|ours| ours.zxid == zxid.0).zip(theirs);
+        Ok(both.is_some_and(|(ours, theirs)| ours.digest != theirs))
     }
 
     /// Removes every transaction after `zxid`. The caller recovers again afterwards.

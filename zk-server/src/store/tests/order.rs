@@ -174,6 +174,16 @@ fn a_leaders_state_takes_the_place_of_what_was_there() {
 }
 
 #[test]
+fn log_without_a_digest_is_not_sent_as_the_past_of_a_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut worker, _) = open(dir.path());
+    run(&mut worker, (1..=9).map(append).collect());
+    run(&mut worker, vec![DiskOrder::SaveSnapshot(image_at(5)), append(6)]);
+    assert_eq!(run(&mut worker, vec![read_log(3, 1000)]), ["read "]);
+    assert!(dir.path().join("version-2/dropped.log.1").exists());
+}
+
+#[test]
 fn a_state_that_was_being_installed_is_installed_by_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
     let (mut worker, _) = open(dir.path());

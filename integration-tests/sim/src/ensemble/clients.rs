@@ -357,7 +357,11 @@ impl World {
         }
         client.view.read_only = response.read_only;
         client.view.last_event = 0;
-        if !response.read_only {
+        // Apache's replaced leader accepts a session too, and its successor does not learn of that.
+        let latest = self.facts.leaders.keys().next_back().copied();
+        let is_replaced =
+            self.conns.get(&client.conn).is_some_and(|conn| Some(conn.epoch) < latest);
+        if !response.read_only && (self.plan.has_single_faults || !is_replaced) {
             client.view.deadline.confirm(client.last_sent, timeout);
         }
         if response.read_only {

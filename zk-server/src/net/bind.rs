@@ -2,6 +2,19 @@
 
 use std::io;
 
+use proto_runtime::net::port_holder;
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use crate::threads::deferred_flush;
+
+/// Runs a search of `/proc` while another thread serves the sockets. It takes seconds on a busy machine.
+fn search_processes<T>(search: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => deferred_flush::flush_and_block(search),
+        _ => search(),
+    }
+}
+
 /// Explains why a port could not be bound, and names the line to change.
 pub(super) fn explain_bind_error(
     kind: &str,
@@ -30,7 +43,7 @@ pub(super) fn explain_bind_error(
 /// Names the process on the port of this server's own line. Several servers of an ensemble on one machine
 /// differ by their myid, which is easily copied.
 pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
-    let holder = proto_runtime::net::port_holder::describe(port);
+    let holder = search_processes(|| port_holder::describe(port));
     let may_be_a_server = ["(zk-server)", "(java)"].map(|name| holder.contains(name));
     let otherwise = match may_be_a_server.contains(&true) {
         true => {
@@ -45,8 +58,23 @@ pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
 
 /// The first alternative for a taken port. It is empty if this container would end with the port's process.
 pub(super) fn stop_advice(port: u16) -> &'static str {
-    match proto_runtime::net::port_holder::may_be_stopped(port) {
+    match search_processes(|| port_holder::may_be_stopped(port)) {
         true => "stop what listens there, or ",
         false => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_during_a_search_of_the_processes() {
+        let search = tokio::spawn(async {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            tokio::spawn(async move { sender.send(()) });
+            super::search_processes(|| receiver.recv_timeout(Duration::from_secs(60)))
+        });
+        assert_eq!(search.await.unwrap(), Ok(()));
     }
 }

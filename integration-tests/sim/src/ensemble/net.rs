@@ -9,6 +9,7 @@ use zk_server::peer::PeerInput;
 use zk_server::peer::io::Port;
 
 use super::liveness::Dial;
+use super::observe::HEALS_WITHIN;
 use super::partitions::{SEGMENT_RTO, SYN_RTO};
 use super::plan::MS;
 use super::ports::Stranger;
@@ -120,6 +121,8 @@ impl World {
         }
         let mut at =
             self.now + self.delay() + self.retransmission_delay(&[server, target], SYN_RTO);
+        // A healed network loses no further SYN.
+        at = at.min(self.now.max(self.plan.heal_at) + HEALS_WITHIN / 2);
         if let Some(Dial::Slow(us)) = self.dial_from(server, target) {
             at += us;
         }

@@ -29,7 +29,9 @@ fn new_disk_is_named_with_its_lost_topic_and_its_other_retention() {
     RawKafka::connect(old.addr()).unwrap().await_leaders("alone");
     let _other = other.start();
     RawKafka::connect(other.addr()).unwrap().await_leaders("alone");
-    let look = || doctor(&["--bootstrap-server", &other.bootstrap()]).stdout;
+    // Without a file the doctor would also compare the brokers of other tests.
+    let file = dir.path().join("other/server.properties").display().to_string();
+    let look = || doctor(&["--config", &file, "--bootstrap-server", &other.bootstrap()]).stdout;
     assert!(!look().contains("[differs]"));
     broker.stop();
     assert!(!look().contains("lost.partitions"));

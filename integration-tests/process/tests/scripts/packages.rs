@@ -9,12 +9,20 @@ use std::process::Command;
 
 use harness::proc::{binary, repo_root, run, skipped, target_dir};
 
+/// Returns the output of a command that must succeed, and that takes minutes on a busy machine.
+pub(crate) fn run_slow(mut command: Command) -> String {
+    let output = command.output().unwrap();
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success(), "{command:?} has failed:\n{out}\n{err}");
+    out.into_owned()
+}
+
 /// Packs the programs under test, and gives the paths of the `.tar.gz` and of the `.deb`.
 fn pack(folder: &Path) -> [PathBuf; 2] {
     let mut pack = Command::new(repo_root().join("scripts/package.sh"));
     pack.env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
     pack.env("PACKAGE_DIR", folder);
-    let packed = run(pack, b"").success();
+    let packed = run_slow(pack);
     let path = |end: &str| packed.lines().find(|line| line.ends_with(end)).expect(end);
     [".tar.gz", ".deb"].map(|end| path(end).into())
 }
@@ -65,7 +73,7 @@ fn a_package_is_used_upgraded_and_removed() {
     let mut walk = Command::new(tests.join("tree"));
     walk.arg(&tree).arg(tests.join("walk"));
     walk.arg(tests.join("steps.sh")).arg(&package);
-    let walked = run(walk, b"").success();
+    let walked = run_slow(walk);
     assert!(walked.ends_with("walk passed\n"), "{walked}");
 }
 
@@ -83,7 +91,7 @@ fn scripts_units_and_files_of_the_user_outlast_the_package() {
     let tests = repo_root().join("integration-tests/packages");
     let mut walk = Command::new(tests.join("tree"));
     walk.arg(&tree).args(["walk-back", "steps.sh"].map(|name| tests.join(name))).arg(&scripts);
-    let walked = run(walk, b"").success();
+    let walked = run_slow(walk);
     assert!(walked.ends_with("walk passed\n"), "{walked}");
 }
 

@@ -56,7 +56,7 @@ fn archives(dir: &Path) -> Vec<PathBuf> {
         let mut pack = Command::new(repo_root().join("scripts/package.sh"));
         pack.env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
         pack.env("PACKAGE_DIR", dir).arg("image");
-        run(pack, b"").success();
+        crate::packages::run_slow(pack);
         dir.to_owned()
     });
     let files = fs::read_dir(folder).unwrap().flatten();

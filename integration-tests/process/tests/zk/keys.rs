@@ -368,7 +368,8 @@ fn ask(addr: SocketAddr, path: &str) -> String {
     let mut answer = String::new();
     // A short `admin.idleTimeout` can close the connection before the request is written.
     wait_until("an answer of the AdminServer", || {
-        let mut socket = TcpStream::connect(addr).unwrap();
+        // The port for metrics opens after the client port.
+        let Ok(mut socket) = TcpStream::connect(addr) else { return false };
         socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         answer.clear();
         socket.write_all(request.as_bytes()).is_ok()

@@ -312,10 +312,10 @@ impl View<'_> {
             offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
         let broker = &self.call.broker;
         // while the lease is only in doubt, consumers read on: they get committed records alone
-        let (error_code, leader_id) = if partition.leader == broker.id
+        let is_fenced = partition.leader == broker.id
             && broker.lease.is_lost()
-            && !broker.may_lead(topic, partition)
-        {
+            && !broker.may_lead(topic, partition);
+        let (error_code, leader_id) = if is_fenced {
             (ErrorCode::LEADER_NOT_AVAILABLE, -1)
         } else if self.is_reachable(partition.leader) {
             let missing = strict
@@ -332,7 +332,11 @@ impl View<'_> {
             error_code,
             partition_index: partition.index,
             leader_id,
-            leader_epoch: partition.leader_epoch,
+            // This broker may lead again in the same epoch, and librdkafka 2.4 takes a leader only with a higher epoch.
+            leader_epoch: match is_fenced {
+                true => partition.leader_epoch.max(0) - 1,
+                false => partition.leader_epoch,
+            },
             replica_nodes,
             isr_nodes,
             offline_replicas: offline.collect(),

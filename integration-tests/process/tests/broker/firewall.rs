@@ -129,6 +129,9 @@ fn broker_behind_ended_proxies_has_stopped_when_it_is_replaced() {
     brokers[1].to_zookeeper.allow(zookeeper.addr());
     brokers[1].await_line("has registered again");
     assert_eq!(brokers[1].write(), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    // librdkafka 2.4 would ignore a later leader of the epoch 0, if it had seen that epoch without one.
+    let (_, leader, epoch, _) = brokers[1].state();
+    assert_eq!((leader, epoch), (-1, -1));
     brokers[1].allow();
     await_all_in_sync(&brokers, 2);
 }
@@ -160,15 +163,8 @@ fn leader_serves_without_zookeeper_while_its_followers_vouch() {
     // for all that the leader knows, this follower has ZooKeeper and takes over
     brokers[2].firewall.reject();
     wait_until("a refusal", || brokers[1].write() == ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    wait_until("no leader", || brokers[1].state().1 == -1);
-    let (_, _, leaderless_epoch, _) = brokers[1].state();
     brokers[2].allow();
     wait_until("a write", || brokers[1].write() == ErrorCode::NONE);
-    // librdkafka 2.4 ignores the leader of an epoch that it has seen without one.
-    wait_until("the leader with a higher epoch", || {
-        let (_, leader, epoch, _) = brokers[1].state();
-        leader == 1 && epoch > leaderless_epoch
-    });
 }
 
 /// The end of its watcher shortens the leader's lease, and ZooKeeper is too late to renew it.

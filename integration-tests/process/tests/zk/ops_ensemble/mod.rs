@@ -372,7 +372,12 @@ const OWN: [&str; 4] = [
 fn is_not_here(name: &str) -> bool {
     // Java's server counts its own writing of the configuration.
     let own_write = name.contains("key=\"zookeeper\"");
-    own_write || NOT_HERE.iter().any(|(prefix, _)| name.starts_with(prefix))
+    own_write || is_deleted(name) || NOT_HERE.iter().any(|(prefix, _)| name.starts_with(prefix))
+}
+
+/// Java's server keeps the series of a deleted namespace.
+fn is_deleted(name: &str) -> bool {
+    name.contains("_per_namespace") && name.contains("-gone\"")
 }
 
 /// The compared parts of a member's answers to words and commands.
@@ -416,7 +421,8 @@ fn shown(side: &Side, id: usize) -> Shown {
 fn differences(java: &Shown, ours: &Shown, context: &str) -> Vec<String> {
     let mut all = Vec::new();
     for word in WORDS {
-        let (java, ours) = (&java.words[word], &ours.words[word]);
+        let live = java.words[word].split_inclusive('\n').filter(|line| !is_deleted(line));
+        let (java, ours) = (&String::from_iter(live), &ours.words[word]);
         if java != ours {
             let only = |a: &str, b: &str| -> Vec<String> {
                 let only = a.lines().filter(|line| b.lines().all(|other| other != *line));

@@ -43,6 +43,8 @@ pub enum ZkError {
     /// a change that would replace unreadable settings
     #[error("{0}")]
     UnknownSettings(String),
+    #[error("another client has changed these settings meanwhile: repeat the command")]
+    ChangedSettings,
 }
 
 impl ZkError {
@@ -60,7 +62,9 @@ impl ZkError {
             Self::Client(error) => {
                 error.is_connection_loss() || error.code() == Some(ErrorCode::SessionExpired)
             }
-            Self::Json(_) | Self::TooLong(_) | Self::UnknownSettings(_) => false,
+            Self::Json(_) | Self::TooLong(_) | Self::UnknownSettings(_) | Self::ChangedSettings => {
+                false
+            }
         }
     }
 
@@ -91,10 +95,11 @@ impl ZkAccess {
     }
 
     /// Writes one entity's configuration and the notification for all brokers atomically, since the caller may be cancelled
-    /// at any moment.
+    /// at any moment. If the new configuration is derived from one that was read `before`, that one must still be stored.
     pub async fn set_config(
         &self,
         entity: &str,
+        before: Option<&BTreeMap<String, String>>,
         config: &BTreeMap<String, String>,
     ) -> Result<(), ZkError> {
         let client = self.client()?;
@@ -102,13 +107,17 @@ impl ZkAccess {
         let config = config.map_err(ZkError::UnknownSettings)?;
         let (path, data) = (format!("/config/{entity}"), json::encode_config(&config));
         let notification = config_change_op(entity);
-        let set = Op::SetData { path: path.clone(), data: Some(data.clone().into()), version: -1 };
-        let set = [set, notification.clone()];
-        let create = [create_op(path.clone(), data), notification];
+        let create = [create_op(path.clone(), data.clone()), notification.clone()];
         loop {
-            match retry(|| client.multi(&set)).await {
-                Err(Error::Multi { code: ErrorCode::NoNode, .. }) => {}
-                done => return Ok(done.map(drop)?),
+            if let Some(version) = find_config_version(&client, &path, before, &config).await? {
+                let set =
+                    Op::SetData { path: path.clone(), data: Some(data.clone().into()), version };
+                let set = [set, notification.clone()];
+                match retry(|| client.multi(&set)).await {
+                    Err(Error::Multi { code: ErrorCode::BadVersion, .. }) => continue,
+                    Err(Error::Multi { code: ErrorCode::NoNode, .. }) => {}
+                    done => return Ok(done.map(drop)?),
+                }
             }
             // before the first broker, there is no place for notifications either
             create_all(&client, paths::CONFIG_CHANGES, None).await?;
@@ -213,6 +222,24 @@ impl ZkAccess {
         let node = get(&client, &format!("/config/{entity}"), false).await?;
         Ok(node.map(|(data, _)| json::decode_config(&data)).unwrap_or_default())
     }
+}
+
+/// Returns the version with which `after` may replace a configuration, or `None` if its znode is missing.
+pub(super) async fn find_config_version(
+    client: &ZkClient,
+    path: &str,
+    before: Option<&BTreeMap<String, String>>,
+    after: &BTreeMap<String, String>,
+) -> Result<Option<i32>, ZkError> {
+    let Some(before) = before else { return Ok(Some(-1)) };
+    retry(|| client.sync("/")).await?;
+    let node = get(client, path, false).await?;
+    let now = node.as_ref().map(|(data, _)| json::decode_config(data)).unwrap_or_default();
+    // A write whose answer was lost has stored `after` already.
+    if now != *before && now != *after {
+        return Err(ZkError::ChangedSettings);
+    }
+    Ok(node.map(|(_, stat)| stat.version))
 }
 
 /// Why a topic's assignment of this length was not written.

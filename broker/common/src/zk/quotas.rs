@@ -83,37 +83,53 @@ pub async fn read_all(client: &ZkClient) -> Result<Vec<(String, Config)>, Error>
 
 impl ZkAccess {
     /// As [`Self::set_config`]. A znode in which nothing is left goes, with those above it that only led to it.
-    pub async fn set_quotas(&self, entity: &str, config: &Config) -> Result<(), ZkError> {
+    pub async fn set_quotas(
+        &self,
+        entity: &str,
+        before: Option<&Config>,
+        config: &Config,
+    ) -> Result<(), ZkError> {
         if !config.is_empty() {
-            return self.set_config(entity, config).await;
+            return self.set_config(entity, before, config).await;
         }
         let client = self.client()?;
         loop {
             let Some(gone) = find_empty_znodes(&client, entity).await? else {
-                return self.set_config(entity, config).await;
+                return self.set_config(entity, before, config).await;
             };
-            let delete = |path| Op::Delete { path, version: -1 };
+            // The versions were read before this check, so a later change fails the deletion.
+            let path = format!("/config/{entity}");
+            let version = access::find_config_version(&client, &path, before, config).await?;
+            if gone.is_empty() && version.is_some_and(|version| version >= 0) {
+                continue;
+            }
+            let delete = |(path, version)| Op::Delete { path, version };
             let mut steps: Vec<Op> = gone.into_iter().map(delete).collect();
             steps.push(access::config_change_op(entity));
             match retry(|| client.multi(&steps)).await {
                 // another client has changed something there meanwhile, or no broker has run yet
-                Err(Error::Multi { code: ErrorCode::NoNode | ErrorCode::NotEmpty, .. }) => {
-                    access::create_all(&client, paths::CONFIG_CHANGES, None).await?
-                }
+                Err(Error::Multi {
+                    code: ErrorCode::NoNode | ErrorCode::NotEmpty | ErrorCode::BadVersion,
+                    ..
+                }) => access::create_all(&client, paths::CONFIG_CHANGES, None).await?,
                 done => return Ok(done.map(drop)?),
             }
         }
     }
 }
 
-/// The znodes that go with an entity for which nothing is set any more, lowest first; `None`: there are others below it.
-async fn find_empty_znodes(client: &ZkClient, entity: &str) -> Result<Option<Vec<String>>, Error> {
-    let mut gone: Vec<String> = Vec::new();
+/// The znodes that go with an entity for which nothing is set any more, lowest first, with their versions.
+/// `None`: there are others below it.
+async fn find_empty_znodes(
+    client: &ZkClient,
+    entity: &str,
+) -> Result<Option<Vec<(String, i32)>>, Error> {
+    let mut gone: Vec<(String, i32)> = Vec::new();
     let mut path = format!("/config/{entity}");
     // not the kinds themselves, such as /config/users
     while path.matches('/').count() > 2 {
         let is_own = gone.is_empty();
-        let Some((data, _)) = access::get(client, &path, false).await? else {
+        let Some((data, stat)) = access::get(client, &path, false).await? else {
             break;
         };
         let below = access::children(client, &path, false).await?;
@@ -123,7 +139,7 @@ async fn find_empty_znodes(client: &ZkClient, entity: &str) -> Result<Option<Vec
             _ => {}
         }
         let above = path.rsplit_once('/').map(|(above, _)| above.to_owned());
-        gone.push(path);
+        gone.push((path, stat.version));
         path = above.unwrap_or_default();
     }
     Ok(Some(gone))

@@ -32,6 +32,15 @@ struct Change<'a> {
     validate_only: bool,
 }
 
+/// A configuration that is checked, and ready to be stored.
+struct Replacement {
+    /// the path below /config
+    entity: String,
+    /// the stored configuration that the steps were applied to
+    before: Option<Configs>,
+    configs: Configs,
+}
+
 struct Step<'a> {
     name: &'a str,
     operation: Operation,
@@ -182,7 +191,9 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
     let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
     for change in &changes {
         done.push(match count.get(&(change.kind, change.name)) {
-            Some(1) => time_left.run_within(alter(call, change)).await,
+            Some(1) => {
+                time_left.run_within(topics::repeat_on_conflict(|| alter(call, change))).await
+            }
             _ => Err(invalid_request("Each resource must appear at most once.")),
         });
     }
@@ -203,7 +214,7 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     let operation = security::Operation::AlterConfigs;
     check_allowed(call, operation, (change.kind, change.name))
         .map_err(|code| (code, String::new()))?;
-    let (entity, configs) = match change.kind {
+    let Replacement { entity, before, configs } = match change.kind {
         TOPIC => new_topic_config(call, change).await?,
         BROKER => new_broker_config(call, change).await?,
         BROKER_LOGGER => return change_loggers(call, change),
@@ -213,31 +224,26 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     if change.validate_only {
         return Ok(());
     }
-    let set = call.broker.zk.set_config(&entity, &configs).await;
+    let set = call.broker.zk.set_config(&entity, before.as_ref(), &configs).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
 
 async fn change_group(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     let entity = group_configs::entity(change.name)?;
-    let mut configs = Configs::new();
-    if !change.replaces {
-        configs = read_stored_config(call, &entity).await?;
-    }
+    let before = read_basis(call, change, &entity).await?;
+    let mut configs = before.clone().unwrap_or_default();
     apply(&change.steps, &mut configs, keys::group_key)?;
-    group_configs::store(call, &entity, &configs, change.validate_only).await
+    group_configs::store(call, &entity, before.as_ref(), &configs, change.validate_only).await
 }
 
-/// Returns the path below /config, and the configuration to store there.
-async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
+async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacement, Refused> {
     if change.name.is_empty() {
         return Err(invalid_request("Default topic resources are not allowed."));
     }
     let known = call.broker.metadata.load().topic(change.name).is_some();
     let entity = format!("topics/{}", change.name);
-    let mut configs = Configs::new();
-    if known && !change.replaces {
-        configs = read_stored_config(call, &entity).await?;
-    }
+    let before = if known { read_basis(call, change, &entity).await? } else { None };
+    let mut configs = before.clone().unwrap_or_default();
     let key = |name: &str| keys::topic_key(name).map(|topic| &topic.key);
     apply(&change.steps, &mut configs, key)?;
     if !known {
@@ -254,10 +260,10 @@ async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<(String, C
         };
         (ErrorCode::INVALID_CONFIG, why)
     })?;
-    Ok((entity, configs))
+    Ok(Replacement { entity, before, configs })
 }
 
-async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
+async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replacement, Refused> {
     let entity = match change.name {
         "" => DEFAULT_ENTITY,
         name => {
@@ -266,11 +272,9 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, 
         }
     };
     let entity = format!("brokers/{entity}");
-    let mut configs = Configs::new();
-    if !change.replaces {
-        configs = read_stored_config(call, &entity).await?;
-        configs.retain(|name, _| !stored::is_ignored(name));
-    }
+    let before = read_basis(call, change, &entity).await?;
+    let mut configs = before.clone().unwrap_or_default();
+    configs.retain(|name, _| !stored::is_ignored(name));
     apply(&change.steps, &mut configs, keys::broker_key)?;
     check_dynamic(call, change.name.is_empty(), &configs)?;
     reload_stores(call, change).await?;
@@ -281,7 +285,7 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, 
             *text = encrypted.map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
         }
     }
-    Ok((entity, configs))
+    Ok(Replacement { entity, before, configs })
 }
 
 /// Reads the stores of each listener whose store the request names. Scripts send the location that is in force, and take
@@ -362,9 +366,17 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     Ok(())
 }
 
-async fn read_stored_config(call: &Call, entity: &str) -> Result<Configs, Refused> {
+/// Returns the stored configuration, unless the change replaces all of it.
+async fn read_basis(
+    call: &Call,
+    change: &Change<'_>,
+    entity: &str,
+) -> Result<Option<Configs>, Refused> {
+    if change.replaces {
+        return Ok(None);
+    }
     let read = call.broker.zk.read_config(entity).await;
-    read.map_err(|e| topics::zk_refusal(&e))
+    read.map(Some).map_err(|e| topics::zk_refusal(&e))
 }
 
 /// Only a broker itself knows what it can change.

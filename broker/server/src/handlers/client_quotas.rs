@@ -202,7 +202,9 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
         let mut done: IndexMap<Entity, Result<(), Refused>> = IndexMap::new();
         for entry in &request.entries {
             let entity = entity_of(entry);
-            let change = alter_entity(&call, &entity, &entry.ops, request.validate_only);
+            let change = topics::repeat_on_conflict(|| {
+                alter_entity(&call, &entity, &entry.ops, request.validate_only)
+            });
             let changed = time_left.run_within(change).await;
             done.insert(entity, changed);
         }
@@ -275,7 +277,8 @@ async fn alter_entity(
     }
     let zk = &call.broker.zk;
     let read = zk.read_config(&path).await;
-    let mut config = read.map_err(|e| topics::zk_refusal(&e))?;
+    let before = read.map_err(|e| topics::zk_refusal(&e))?;
+    let mut config = before.clone();
     for op in ops {
         if op.remove {
             config.remove(&*op.key);
@@ -286,7 +289,7 @@ async fn alter_entity(
     if validate_only {
         return Ok(());
     }
-    let set = zk.set_quotas(&path, &config).await;
+    let set = zk.set_quotas(&path, Some(&before), &config).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
 

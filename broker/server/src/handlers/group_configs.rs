@@ -50,6 +50,7 @@ pub(super) fn entity(group: &str) -> Result<String, Refused> {
 pub(super) async fn store(
     call: &Call,
     entity: &str,
+    before: Option<&GroupOverrides>,
     overrides: &GroupOverrides,
     validate_only: bool,
 ) -> Result<(), Refused> {
@@ -58,7 +59,7 @@ pub(super) async fn store(
     if validate_only {
         return Ok(());
     }
-    let stored = call.broker.zk.set_quotas(entity, overrides).await;
+    let stored = call.broker.zk.set_quotas(entity, before, overrides).await;
     stored.map_err(|e| topics::zk_refusal(&e))
 }
 

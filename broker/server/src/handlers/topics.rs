@@ -201,12 +201,26 @@ pub(super) async fn create(
 pub(super) fn zk_refusal(error: &ZkError) -> Refused {
     let code = match error {
         ZkError::UnknownSettings(why) => return (ErrorCode::INVALID_CONFIG, why.clone()),
+        ZkError::ChangedSettings => ErrorCode::INVALID_UPDATE_VERSION,
         // partitions or their replicas are too many
         ZkError::TooLong(_) => ErrorCode::INVALID_PARTITIONS,
         _ if error.is_unreachable() => ErrorCode::REQUEST_TIMED_OUT,
         _ => ErrorCode::UNKNOWN_SERVER_ERROR,
     };
     (code, explain(code, format_args!("ZooKeeper: {error}")))
+}
+
+/// Reads, checks and writes settings again while other clients change them in between. Apache's broker loses their changes.
+pub(super) async fn repeat_on_conflict<F>(mut change: impl FnMut() -> F) -> Result<(), Refused>
+where
+    F: Future<Output = Result<(), Refused>>,
+{
+    loop {
+        match change().await {
+            Err((ErrorCode::INVALID_UPDATE_VERSION, _)) => {}
+            done => return done,
+        }
+    }
 }
 
 /// Deadline of a request that needs ZooKeeper, which may be unavailable: the client gets its answer before its

@@ -111,7 +111,11 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
         let mut results = Vec::with_capacity(users.len());
         for (user, changes) in users {
             let altered = match validate_changes(&user, &changes) {
-                Ok(changes) => time_left.run_within(store(&call, &user, changes)).await,
+                Ok(changes) => {
+                    let change =
+                        topics::repeat_on_conflict(|| store(&call, &user, changes.clone()));
+                    time_left.run_within(change).await
+                }
                 Err(refused) => Err(refused),
             };
             let (error_code, why) = altered.err().unwrap_or_default();
@@ -178,7 +182,8 @@ async fn store(
 ) -> Result<(), Refused> {
     let (zk, path) = (&call.broker.zk, format!("users/{}", text::encode(user)));
     let read = zk.read_config(&path).await;
-    let mut config = read.map_err(|e| topics::zk_refusal(&e))?;
+    let before = read.map_err(|e| topics::zk_refusal(&e))?;
+    let mut config = before.clone();
     for (mechanism, credential) in changes {
         if let Some(text) = credential {
             config.insert(mechanism.to_owned(), text);
@@ -187,7 +192,7 @@ async fn store(
             return Err((ErrorCode::RESOURCE_NOT_FOUND, why.to_owned()));
         }
     }
-    let set = zk.set_quotas(&path, &config).await;
+    let set = zk.set_quotas(&path, Some(&before), &config).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn copy(client: &ZkClient, former: i32, new: i32) -> Result<(),
     all.extend(from.clone());
     let access = ZkAccess::default();
     access.set(Some(client.clone()));
-    access.set_config(&format!("brokers/{new}"), &all).await.map_err(|e| e.to_string())?;
+    access.set_config(&format!("brokers/{new}"), None, &all).await.map_err(|e| e.to_string())?;
     info!("broker {new} takes over the stored settings of broker {former}: {}", names.join(", "));
     Ok(())
 }

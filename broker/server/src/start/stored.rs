@@ -39,7 +39,7 @@ pub(super) async fn load(
     if is_changed.map_err(to_start_error)? {
         let access = ZkAccess::default();
         access.set(Some(client.clone()));
-        let written = access.set_config(&format!("brokers/{id}"), &own).await;
+        let written = access.set_config(&format!("brokers/{id}"), None, &own).await;
         written.map_err(to_start_error)?;
         info!("Stored passwords are now encrypted with {}", stored::SECRET);
     }

@@ -54,6 +54,7 @@ pub(super) async fn describe_or_alter(
             }
             continue;
         }
+        let before = configs.clone();
         check_deleted(&configs, changes)?;
         let mut added = changes.added.clone();
         if entities.kinds == [Kind::User] && !path.ends_with(DEFAULT_ENTITY) {
@@ -62,7 +63,7 @@ pub(super) async fn describe_or_alter(
         check_added(entities.kind(), &added)?;
         configs.extend(added);
         configs.retain(|key, _| !changes.deleted.contains(key));
-        access.set_quotas(&path, &configs).await.map_err(to_failure)?;
+        access.set_quotas(&path, Some(&before), &configs).await.map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())

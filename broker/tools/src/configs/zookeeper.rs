@@ -87,6 +87,7 @@ async fn describe_or_alter(
             continue;
         }
         let Changes { added, deleted } = &changes;
+        let before = configs.clone();
         check_deleted(&configs, &changes)?;
         if kind == Kind::Broker {
             check_broker(client, &name, &changes).await?;
@@ -98,7 +99,7 @@ async fn describe_or_alter(
         if kind == Kind::Topic {
             TopicConfig::validate(&configs).map_err(|why| End::Refused(why.to_string()))?;
         }
-        access.set_config(&path, &configs).await.map_err(to_failure)?;
+        access.set_config(&path, Some(&before), &configs).await.map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())

@@ -109,7 +109,7 @@ impl Cluster for ZooKeeper {
                 }
             }
             if after != before {
-                access.set_config(&entity, &after).await.map_err(failed)?;
+                access.set_config(&entity, Some(&before), &after).await.map_err(failed)?;
             }
         }
         Ok(())

@@ -297,7 +297,8 @@ impl ZooKeeper {
              be removed in future releases."
         );
         println!("         Going forward, please use kafka-configs.sh for this functionality");
-        let mut configs = self.read_config(topic).await?;
+        let before = self.read_config(topic).await?;
+        let mut configs = before.clone();
         configs.extend(added.iter().cloned());
         for name in removed {
             configs.remove(name.trim());
@@ -305,7 +306,7 @@ impl ZooKeeper {
         validate(&configs)?;
         let access = ZkAccess::default();
         access.set(Some(self.client.clone()));
-        let stored = access.set_config(&format!("topics/{topic}"), &configs).await;
+        let stored = access.set_config(&format!("topics/{topic}"), Some(&before), &configs).await;
         stored.map_err(|error| Failure::new(error.to_string()))?;
         println!("Updated config for topic {topic}.");
         Ok(())

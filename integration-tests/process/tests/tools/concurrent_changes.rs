@@ -11,7 +11,10 @@ use std::time::Duration;
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
-use proto::kafka::ApiKey;
+use proto::kafka::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use proto::kafka::{ApiKey, ErrorCode};
 use tempfile::TempDir;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -164,5 +167,42 @@ fn backup_is_complete_although_a_topic_is_deleted_meanwhile() {
         let listed = cluster.tool("backup --from backup --list");
         assert!(listed.contains("orders"), "{listed}");
         assert_eq!(listed.contains("brief"), is_created_again, "{listed}");
+    }
+}
+
+#[test]
+fn concurrent_changes_of_settings_are_all_kept() {
+    const TOPIC: i8 = 2;
+    let cluster = GatedCluster::start(2);
+    cluster.fill("orders");
+    let keys = ["flush.ms", "retention.bytes", "retention.ms", "segment.bytes", "segment.ms"];
+    let brokers = cluster.brokers.iter().cycle().take(keys.len());
+    let mut clients: Vec<RawKafka> =
+        brokers.map(|(_, config)| RawKafka::connect(config.addr()).unwrap()).collect();
+    for value in ["7000000", "8000000", "9000000"] {
+        for (client, key) in clients.iter_mut().zip(keys) {
+            let config = AlterableConfig {
+                name: key.into(),
+                value: Some(value.into()),
+                ..Default::default()
+            };
+            let resources = vec![AlterConfigsResource {
+                resource_type: TOPIC,
+                resource_name: "orders".into(),
+                configs: vec![config],
+                ..Default::default()
+            }];
+            client
+                .send(0, &IncrementalAlterConfigsRequest { resources, ..Default::default() })
+                .unwrap();
+        }
+        for client in &mut clients {
+            let answer = client.receive::<IncrementalAlterConfigsRequest>(0).unwrap();
+            assert_eq!(answer.responses[0].error_code, ErrorCode::NONE);
+        }
+        wait_until("all settings", || {
+            let described = cluster.tool("configs --describe --topic orders");
+            keys.iter().all(|key| described.contains(&format!(" {key}={value}")))
+        });
     }
 }

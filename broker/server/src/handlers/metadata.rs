@@ -328,12 +328,13 @@ impl View<'_> {
         } else {
             (ErrorCode::LEADER_NOT_AVAILABLE, -1)
         };
+        let is_hidden = partition.leader >= 0 && error_code == ErrorCode::LEADER_NOT_AVAILABLE;
         MetadataResponsePartition {
             error_code,
             partition_index: partition.index,
             leader_id,
-            // This broker may lead again in the same epoch, and librdkafka 2.4 takes a leader only with a higher epoch.
-            leader_epoch: match is_fenced {
+            // The leader may return in the same epoch, and librdkafka 2.4 to 2.7 takes a leader only with a higher epoch.
+            leader_epoch: match is_hidden {
                 true => partition.leader_epoch.max(0) - 1,
                 false => partition.leader_epoch,
             },

@@ -115,6 +115,25 @@ fn brokers_behind_rejecting_firewalls_keep_their_roles() {
     }
 }
 
+/// The last replica stays the leader in ZooKeeper, and a new controller may announce it again in the same epoch.
+#[test]
+fn other_brokers_hide_the_epoch_of_a_dead_leader_without_a_successor() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_zookeeper, mut brokers) = start(dir.path(), "");
+    let mut client = brokers[0].connect();
+    client.call(5, &create_on("alone", [vec![1]])).unwrap();
+    client.await_leaders("alone");
+    brokers[1].to_zookeeper.reject();
+    brokers[1].firewall.reject();
+    let mut read_leader = || {
+        let known = client.call(7, &metadata("alone", false)).unwrap();
+        let partition = &known.topics[0].partitions[0];
+        (partition.leader_id, partition.leader_epoch)
+    };
+    wait_until("no leader", || read_leader().0 == -1);
+    assert_eq!(read_leader(), (-1, -1));
+}
+
 /// The broker still reaches the others, so they vouch for it until they take over.
 #[test]
 fn broker_behind_ended_proxies_has_stopped_when_it_is_replaced() {

@@ -115,6 +115,10 @@ impl ZkAccess {
                 let set = [set, notification.clone()];
                 match retry(|| client.multi(&set)).await {
                     Err(Error::Multi { code: ErrorCode::BadVersion, .. }) => continue,
+                    // A removal is a change too: the write must not bring a revoked credential back.
+                    Err(Error::Multi { index: 0, code: ErrorCode::NoNode }) if before.is_some() => {
+                        continue;
+                    }
                     Err(Error::Multi { code: ErrorCode::NoNode, .. }) => {}
                     done => return Ok(done.map(drop)?),
                 }

@@ -1,6 +1,7 @@
 //! A tool succeeds although another command changes the cluster between two of its requests.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
@@ -8,6 +9,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use broker_common::zk::{ZkAccess, ZkError};
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
@@ -15,6 +17,7 @@ use proto::kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use proto::kafka::{ApiKey, ErrorCode};
+use proto_client::zk_client::{ClientConfig, ZkClient};
 use tempfile::TempDir;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -205,4 +208,36 @@ fn concurrent_changes_of_settings_are_all_kept() {
             keys.iter().all(|key| described.contains(&format!(" {key}={value}")))
         });
     }
+}
+
+/// Both writers use one session, so the number of round trips decides between which two requests the removal arrives.
+#[test]
+fn change_of_a_quota_brings_no_revoked_credential_back() {
+    const PATH: &str = "/config/users/ann";
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(dir.path()).start_ours();
+    let before = BTreeMap::from([("SCRAM-SHA-256".to_owned(), "revoked".to_owned())]);
+    let mut after = before.clone();
+    after.insert("producer_byte_rate".to_owned(), "1000".to_owned());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let config = ClientConfig::new(&zookeeper.connect_string(), REQUEST_TIMEOUT);
+        let client = ZkClient::connect(config).unwrap().0;
+        client.wait_connected(REQUEST_TIMEOUT).await.unwrap();
+        let access = ZkAccess::default();
+        access.set(Some(client.clone()));
+        for round_trips in 0..5 {
+            access.set_config("users/ann", None, &before).await.unwrap();
+            let revoke = async {
+                for _ in 0..round_trips {
+                    client.exists("/", false).await.unwrap();
+                }
+                client.delete(PATH, -1).await.unwrap();
+            };
+            let change = access.set_config("users/ann", Some(&before), &after);
+            let (changed, ()) = tokio::join!(biased; change, revoke);
+            assert!(matches!(changed, Ok(()) | Err(ZkError::ChangedSettings)), "{changed:?}");
+            assert!(client.exists(PATH, false).await.unwrap().is_none(), "{round_trips}");
+        }
+    });
 }

@@ -22,6 +22,12 @@ fn is_moving(code: ErrorCode) -> bool {
     )
 }
 
+/// Whether a partition may soon have a leader that answers.
+fn awaits_leader(code: ErrorCode) -> bool {
+    is_moving(code)
+        || matches!(code, ErrorCode::LEADER_NOT_AVAILABLE | ErrorCode::KAFKA_STORAGE_ERROR)
+}
+
 /// The time that is left to wait for a move.
 pub(crate) struct Patience(pub(crate) Duration);
 
@@ -39,15 +45,22 @@ impl Patience {
     }
 }
 
-/// Asks the leaders, and again for the partitions whose leader moves.
+/// Asks the leaders, and again for the partitions whose leader moves or is being elected.
 pub(crate) async fn follow_leaders(
     mut asked: BTreeMap<TopicPartition, i64>,
     mut ask: impl AsyncFnMut(&BTreeMap<TopicPartition, i64>) -> Result<ByPartition, CallError>,
 ) -> Result<ByPartition, CallError> {
     let (mut found, mut patience) = (ByPartition::new(), Patience(LEADER_TIMEOUT));
     loop {
-        found.extend(ask(&asked).await?);
-        asked.retain(|name, _| found.get(name).is_some_and(|answer| answer.is_err_and(is_moving)));
+        match ask(&asked).await {
+            Err(CallError::Down { .. } | CallError::Closed(_)) if patience.pause().await => {
+                continue;
+            }
+            answers => found.extend(answers?),
+        }
+        asked.retain(|name, _| {
+            found.get(name).is_some_and(|answer| answer.is_err_and(awaits_leader))
+        });
         if asked.is_empty() || !patience.pause().await {
             return Ok(found);
         }
@@ -60,4 +73,25 @@ pub(crate) async fn list_offsets(
     times: BTreeMap<TopicPartition, i64>,
 ) -> Result<ByPartition, CallError> {
     follow_leaders(times, async |times| offsets::list_offsets(cluster, times, 0).await).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn request_waits_for_the_successor_of_a_dead_leader() {
+        let name: TopicPartition = ("t".into(), 0);
+        let answer = |result| ByPartition::from([(name.clone(), result)]);
+        let mut answers = [
+            Err(CallError::Closed(String::new())),
+            Err(CallError::Down { broker: 1, address: String::new() }),
+            Ok(answer(Err(ErrorCode::LEADER_NOT_AVAILABLE))),
+            Ok(answer(Ok(7))),
+        ]
+        .into_iter();
+        let asked = BTreeMap::from([(name.clone(), 7)]);
+        let found = follow_leaders(asked, async |_| answers.next().unwrap()).await;
+        assert_eq!(found.unwrap(), answer(Ok(7)));
+    }
 }

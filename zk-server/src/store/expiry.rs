@@ -25,7 +25,8 @@ struct File {
     /// size, date and name: a new file may get the name of a removed one
     key: String,
     len: u64,
-    has_all_znodes: bool,
+    is_tree: bool,
+    is_snapshot: bool,
     /// Clients seem to have changed its znodes, so it gives way first.
     is_outdated: bool,
     batch: u64,
@@ -44,9 +45,11 @@ pub(super) fn sweep(
     let text = String::from_utf8_lossy(&text);
     let mut files = list_files(disk, log_dir, snap_dir, &parse(&text), hours)?;
     // Premise: a file has had its time, or newer files need its room. The newest batch never gives way, and neither does the
-    // newest one with a whole tree.
+    // newest one with a whole tree. A snapshot does not displace a tree: it may only have lacked a digest.
     let newest = files.iter().map(|file| file.batch).max();
-    let newest_whole = files.iter().filter(|file| file.has_all_znodes).map(|file| file.batch).max();
+    let wholes = files.iter().filter(|file| file.is_tree || file.is_snapshot);
+    let newest_whole = wholes.map(|file| file.batch).max();
+    let newest_tree = files.iter().filter(|file| file.is_tree).map(|file| file.batch).max();
     let is_young = |file: &&File| file.hours < MAX_AGE_HOURS;
     let mut bytes: u64 = files.iter().filter(is_young).map(|file| file.len).sum();
     let (mut removed, mut evicted) = (Vec::new(), None);
@@ -54,8 +57,8 @@ pub(super) fn sweep(
     let mut list = format!("{HEADER}\n");
     for file in &files {
         let batch = Some(file.batch);
-        let gives_way =
-            evicted == batch || bytes > max_bytes && batch != newest && batch != newest_whole;
+        let gives_way = evicted == batch
+            || bytes > max_bytes && ![newest, newest_whole, newest_tree].contains(&batch);
         if is_young(&file) && !gives_way {
             let _ = writeln!(list, "{} {} {}", file.batch, file.hours, file.key);
             continue;
@@ -125,12 +128,12 @@ fn list_files(
             let known = listed.get(key.as_str());
             let (batch, hours) =
                 known.map_or((next_batch, 0), |&(batch, age)| (batch, age.saturating_add(hours)));
-            let has_all_znodes = kind == TREE || kind == SNAPSHOT;
             files.push(File {
                 path: dir.join(&entry.name),
                 key,
                 len: entry.len,
-                has_all_znodes,
+                is_tree: kind == TREE,
+                is_snapshot: kind == SNAPSHOT,
                 is_outdated: kind == OUTDATED,
                 batch,
                 hours,
@@ -206,7 +209,7 @@ mod tests {
         add(dir, "dropped.log.9", 500);
         add(dir, "dropped.tree.9", 1);
         assert!(removed_after(dir, 0).is_empty());
-        add(dir, "dropped.znodes.8", 1);
+        add(dir, "dropped.snapshot.8", 1);
         assert!(removed_after(dir, 0).is_empty());
         add(dir, "dropped.tree.7", 50);
         assert_eq!(removed_after(dir, 0), ["dropped.log.9", "dropped.tree.9"]);

@@ -6,6 +6,10 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let Seen::Written { partition, state, .. } = seen else {
         return Verdict::Silent;
     };
+    // A comparison of logs names the most complete one before its broker has registered again. No leader relies on that ISR.
+    if state.leader < 0 && !state.reports.logs.is_empty() {
+        return Verdict::Silent;
+    }
     let before = facts.states.get(*partition);
     let joins = |id: &&i32| before.is_some_and(|before| !before.isr.contains(id));
     let is_away = |id: &i32| facts.handed_over.contains(id) && *id != state.leader;

@@ -243,9 +243,14 @@ fn secured_ports_bear_bad_input() {
         (without_tls.addr(), HALF_OPEN, &kafka_handshake()[..]),
         (without_tls.addr(), 250, &within[..within.len() - 1]),
     ] {
-        let _held = hold(addr, count, bytes);
+        let held = hold(addr, count, bytes);
         assert!(is_served(&mut earlier));
         wait_until("a new client to be served", || is_served(&mut new_client()));
+        drop(held);
+        // On a busy machine, the memory of two floods would otherwise add up.
+        wait_until("the broker to close the connections", || {
+            std::fs::read_dir(format!("/proc/{}/fd", broker.pid())).unwrap().count() < 200
+        });
     }
     assert_bounded("broker", &mut broker, before_kb, MAX_BROKER_GROWTH_KB);
 }

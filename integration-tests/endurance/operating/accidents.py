@@ -1,5 +1,6 @@
 """Operations on servers, and the accidents of docs/troubleshoot.md with their remedies. The clients and the other lanes continue."""
 
+import json
 import re
 import shutil
 import signal
@@ -49,10 +50,13 @@ def await_broker(site, machine):
 
 
 def give_up_logs(site, machine):
-    """Of two replicas, the intact one is no majority. Its partition waits until the operator declares the other log lost."""
-    await_broker(site, machine)
-    states = [state for partitions in site.view().topics.values() for state in partitions.values()]
-    if any(len(state.replicas) == 2 and site.ids[machine] in state.replicas for state in states):
+    """Of two replicas in sync, the intact one is no majority. Its partition waits until the operator declares the other log lost."""
+    topics = site.view().topics
+    waiting = [f"{topic}/partitions/{number}" for topic in topics for number, state in topics[topic].items() if state.leader < 0]
+    output = site.zk_cli(lines=[f"get /brokers/topics/{path}/state" for path in waiting], statuses=(0, 1)) if waiting else ""
+    states = [json.loads(text) for text in re.findall(r'\{"controller_epoch.*', output)]
+    reports = [state["log_reports"] for state in states if "log_reports" in state and not state["isr"]]
+    if any(len(one["last_isr"]) <= 2 and any(log["log"] == "missing" for log in one["logs"]) for one in reports):
         site.stop(site.brokers[machine])
         site.configure_broker(machine, "lost.partitions.start.empty=true")
         site.start(site.brokers[machine])
@@ -83,7 +87,9 @@ def start_on_other_disks(site, machine, are_logs_lost=False):
             site.move_away(min(folder, second / folder.name, key=lambda one: sum(file.stat().st_size for file in one.glob("*.log"))))
     with server.log.open() as log:
 
-        def remove_deleted_topics():
+        def apply_remedies():
+            if are_logs_lost:
+                give_up_logs(site, machine)
             lines = [line for line in log.readlines() if "refuses the replica" in line]
             if names := {name for line in lines for name in re.findall(r"\bjobs-\d+", line)}:
                 site.stop(server)
@@ -95,9 +101,7 @@ def start_on_other_disks(site, machine, are_logs_lost=False):
 
         log.read()
         site.start(server)
-        if are_logs_lost:
-            give_up_logs(site, machine)
-        site.await_health(remove_deleted_topics)
+        site.await_health(apply_remedies)
     remove_leftovers(site, machine)
 
 

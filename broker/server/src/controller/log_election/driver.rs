@@ -85,6 +85,7 @@ struct Doubt {
 struct Case {
     partition: TopicPartition,
     replicas: Vec<BrokerId>,
+    adding: Vec<BrokerId>,
     state: LeaderAndIsr,
     version: PartitionEpoch,
     /// Never [`LocalLog::WithoutId`].
@@ -514,6 +515,7 @@ impl LogElections {
         View {
             id: self.settings.id,
             replicas: &case.replicas,
+            adding: &case.adding,
             brokers,
             log,
             is_zookeeper_older: false,
@@ -563,7 +565,9 @@ impl LogElections {
         let states = read_states(client, names).await?.into_iter();
         let cases = states.filter_map(|(partition, state, version)| {
             let topic = topics.get(&*partition.topic)?;
-            let replicas = BrokerId::list(&topic.partitions.get(&partition.partition)?.replicas);
+            let assigned = topic.partitions.get(&partition.partition)?;
+            let (replicas, adding) =
+                (BrokerId::list(&assigned.replicas), BrokerId::list(&assigned.adding));
             let log = match *described.get(&partition)? {
                 // A later epoch alone does not show that ZooKeeper is older: a former topic of this name may have had it.
                 LocalLog::WithoutId(log)
@@ -575,7 +579,7 @@ impl LogElections {
                 log => log,
             };
             let may_be_former_topic = topic.id.is_none() && !self.may_be_ahead;
-            Some(Case { partition, replicas, state, version, log, may_be_former_topic })
+            Some(Case { partition, replicas, adding, state, version, log, may_be_former_topic })
         });
         Ok(cases.collect())
     }

@@ -28,6 +28,7 @@ fn log(condition: Condition, epoch: i32, end: i64) -> OwnLog {
 /// A partition whose brokers are all off.
 struct Partition {
     replicas: Vec<BrokerId>,
+    adding: Vec<BrokerId>,
     state: LeaderAndIsr,
     brokers: Brokers,
     running: Vec<(BrokerId, OwnLog)>,
@@ -50,6 +51,7 @@ impl Partition {
         };
         Self {
             replicas: BrokerId::list(replicas),
+            adding: Vec::new(),
             state,
             brokers: Brokers::default(),
             running: Vec::new(),
@@ -72,6 +74,7 @@ impl Partition {
         let view = View {
             id,
             replicas: &self.replicas,
+            adding: &self.adding,
             brokers: &self.brokers,
             log,
             is_zookeeper_older: self.is_zookeeper_older && !is_registered,
@@ -132,6 +135,18 @@ fn most_complete_log_leads_after_a_power_cut_in_any_order() {
         let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
         let leaders = order.map(|id| partition.start(id, logs[id as usize - 1]));
         assert_eq!(leaders, [-1, -1, 2], "{order:?}");
+    }
+}
+
+#[test]
+fn added_replica_counts_for_the_majority_only_once_it_was_in_sync() {
+    for (isr, leader) in [(&[1, 2, 3][..], 2), (&[1, 2, 3, 4], -1)] {
+        let mut partition = Partition::new(&[1, 2, 3, 4], isr);
+        partition.adding = vec![BrokerId(4)];
+        partition.start(1, log(Unsynced, 4, 500));
+        partition.start(3, MISSING);
+        assert_eq!(partition.wait(true, true), -1);
+        assert_eq!(partition.start(2, log(Unsynced, 4, 600)), leader, "{isr:?}");
     }
 }
 

@@ -100,6 +100,8 @@ pub(super) struct Dirs {
     preferred: Mutex<HashMap<String, PathBuf>>,
     /// logs that the start has opened and no request has claimed yet, with the ids of their topics
     loaded: Mutex<HashMap<TopicPartition, Option<String>>>,
+    /// the start offsets of logs that were taken back and are not open yet
+    starts: Mutex<checkpoint::Offsets>,
     /// those that could not be written
     failed: watch::Sender<BTreeSet<PathBuf>>,
     pub(super) full: Arc<FullDirs>,
@@ -152,6 +154,7 @@ impl LogManager {
             events: events.clone(),
             preferred: Mutex::default(),
             loaded: Mutex::default(),
+            starts: Mutex::default(),
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
@@ -283,7 +286,7 @@ impl LogManager {
         let options = LoadOptions {
             name: partition.to_string(),
             config,
-            log_start: 0,
+            log_start: self.dirs.starts().remove(&partition).unwrap_or(0),
             recovery_point: 0,
             clean: false,
             whole: false,
@@ -473,6 +476,10 @@ impl Dirs {
 
     pub(super) fn loaded(&self) -> MutexGuard<'_, HashMap<TopicPartition, Option<String>>> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn starts(&self) -> MutexGuard<'_, checkpoint::Offsets> {
+        self.starts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {

@@ -15,7 +15,7 @@ use super::dirs::{delete_name, stray_name};
 use super::folders::StoredLog;
 use super::manager::{Dirs, LogManager, run_blocking};
 use super::shards::ShardGone;
-use crate::log::{LogError, checkpoint, file};
+use crate::log::{Log, LogError, checkpoint, file};
 
 /// The reason why a folder loses its partition's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +24,17 @@ pub(super) enum Fate {
     /// another log directory has the log
     Moved,
     SetAside,
+}
+
+/// Flushes a log, and stores its start offset in its folder: the checkpoint of its directory knows logs only by name.
+fn save_for_return(partition: &TopicPartition, log: &mut Log) {
+    if let Err(error) = log.flush(now_ms()) {
+        tracing::warn!("The last records of {partition} may be missing: {error}");
+    }
+    let start = [(partition.clone(), log.log_start())].into();
+    if let Err(error) = checkpoint::write_offsets(log.dir(), checkpoint::LOG_START, &start) {
+        tracing::warn!("Deleted records of {partition} may return with its folder: {error}");
+    }
 }
 
 impl LogManager {
@@ -86,12 +97,15 @@ impl LogManager {
         partition: &TopicPartition,
         stray: PathBuf,
     ) -> Result<Result<(), LogError>, ShardGone> {
-        let (dirs, name) = (self.dirs.clone(), partition.to_string());
+        let (dirs, name, partition) = (self.dirs.clone(), partition.to_string(), partition.clone());
         run_blocking(move || {
             let _naming = dirs.lock_naming();
             dirs.check_name_is_free(&name)?;
             let folder = stray.with_file_name(&name);
+            let starts = checkpoint::read_offsets(&stray, checkpoint::LOG_START)?;
+            file::remove_if_exists(&stray.join(checkpoint::LOG_START))?;
             file::rename_dir(&stray, &folder)?;
+            dirs.starts().extend(starts.unwrap_or_default().remove_entry(&partition));
             dirs.add_folder(&folder);
             tracing::warn!(
                 "ZooKeeper has the topic id of the log in {} again, so it is renamed to {name}",
@@ -111,6 +125,7 @@ impl LogManager {
         self.moves.cancel(partition);
         shards.recovery().cancel(partition).await;
         self.dirs.loaded().remove(partition);
+        self.dirs.starts().remove(partition);
         let (reply, answer) = oneshot::channel();
         let evict = Command::Evict { partition: partition.clone(), reply };
         shards.send(shards.shard_index(partition), evict).await?;
@@ -120,9 +135,8 @@ impl LogManager {
         run_blocking(move || {
             let folder = match log {
                 Some(mut log) => {
-                    if let Some(Err(error)) = (fate == Fate::SetAside).then(|| log.flush(now_ms()))
-                    {
-                        tracing::warn!("The last records of {partition} may be missing: {error}");
+                    if fate == Fate::SetAside {
+                        save_for_return(&partition, &mut log);
                     }
                     Some(log.dir().to_owned())
                 }

@@ -153,6 +153,43 @@ fn advice_for_an_emptied_zookeeper_keeps_the_records() {
 }
 
 #[test]
+fn log_that_is_taken_back_keeps_its_start_offset() {
+    let dir = tempfile::tempdir().unwrap();
+    let [older, latest] = ["older", "latest"].map(|name| dir.path().join(name));
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &[]);
+    let tool = |line: &str| {
+        let mut command = Command::new(binary("kafka-tools"));
+        let line = format!("kafka-{line} --bootstrap-server {}", config.addr());
+        command.current_dir(dir.path()).args(line.split(' '));
+        run(command, b"").success()
+    };
+    let serve = |work: &dyn Fn()| {
+        let (_zookeeper, broker) = (zk.start_ours(), config.start());
+        work();
+        stop(broker);
+    };
+    serve(&|| ());
+    replace(&older, &zk.data_dir());
+    let offsets = r#"{"partitions":[{"topic":"orders","partition":0,"offset":1}]}"#;
+    fs::write(dir.path().join("offsets"), offsets).unwrap();
+    serve(&|| {
+        write(&config, "deleted");
+        write(&config, "kept");
+        assert!(tool("delete-records --offset-json-file offsets").contains("low_watermark: 1"));
+    });
+    replace(&latest, &zk.data_dir());
+    replace(&zk.data_dir(), &older);
+    serve(&|| write(&config, "of another topic"));
+    assert_eq!(strays(&config).len(), 1);
+    replace(&zk.data_dir(), &latest);
+    serve(&|| {
+        RawKafka::connect(config.addr()).unwrap().await_leaders(TOPIC);
+        assert_eq!(tool("get-offsets --topic orders --time earliest").trim(), "orders:0:1");
+    });
+}
+
+#[test]
 fn older_or_emptied_zookeeper_gives_out_no_producer_id_again() {
     let dir = tempfile::tempdir().unwrap();
     let older = dir.path().join("older");

@@ -1,7 +1,9 @@
 """Members of a share group and of a group of the new consumer protocol. The arguments are the brokers and the topics."""
 
+import logging
 import sys
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaException, ShareConsumer
 
@@ -38,12 +40,32 @@ def serve(name, group, poll, commit):
             report_error(name, error.args[0])
 
 
+class StallDetector(logging.Logger):
+    """librdkafka keeps the leader epochs of a deleted topic, and then ignores the leaders of a new topic with that name."""
+
+    has_new_topic = is_stalled = False
+
+    def log(self, _level, template, *arguments):
+        line = template % arguments
+        self.has_new_topic |= "changed id from" in line and "from AAAAAAAA" not in line
+        self.is_stalled |= self.has_new_topic and "jobs [" in line and "ignoring outdated metadata" in line
+        if "jobs" in line:
+            print(time.strftime("%T"), line, file=sys.stderr)
+
+
 def consume(name, group):
     own = {"group.protocol": "consumer", "auto.offset.reset": "earliest", "enable.auto.commit": False, "debug": "topic"}
-    consumer = Consumer(SETTINGS | own | {"client.id": name, "group.id": group})
-    consumer.subscribe(TOPICS)
+    consumer = detector = None
 
     def poll():
+        nonlocal consumer, detector
+        if consumer is None or detector.is_stalled:
+            # The manual asks for this restart.
+            if consumer is not None:
+                consumer.close()
+            detector = StallDetector(name)
+            consumer = Consumer(SETTINGS | own | {"client.id": name, "group.id": group, "logger": detector})
+            consumer.subscribe(TOPICS)
         message = consumer.poll(POLL_S)
         while message is not None:
             yield message

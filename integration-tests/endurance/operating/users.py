@@ -16,6 +16,8 @@ WRITTEN_TOPICS = ["idempotent", "jobs", audit.COMPACTED]
 # The groups soon notice a new partition, and a member that the operator has stopped.
 JAVA_CONSUMERS = ["session.timeout.ms=10000", "metadata.max.age.ms=5000", "fetch.max.wait.ms=1500"]
 LIBRDKAFKA_CONSUMERS = ["session.timeout.ms=10000", "topic.metadata.refresh.interval.ms=5000", "fetch.wait.max.ms=1500"]
+# librdkafka 2.16 can abort with a double free after it has lost all brokers. The new members still owe all records.
+SUPERVISOR = ["sh", "-c", 'while setpriv --pdeathsig KILL "$@"; [ $? -gt 128 ]; do echo "restarting after a crash" >&2; done', "sh"]
 
 
 class Users(Clients):
@@ -31,7 +33,7 @@ class Users(Clients):
         self.start("librdkafka", [sys.executable, PROGRAMS / "librdkafka.py", cluster.BROKERS, *LIBRDKAFKA_CONSUMERS])
         self.start("java", [*self.java_command, cluster.BROKERS, *JAVA_CONSUMERS])
         topics = [topic for topic, groups in audit.READERS.items() if groups]
-        self.start("new-groups", [sys.executable, PROGRAMS / "new_groups.py", cluster.BROKERS, *topics])
+        self.start("new-groups", [*SUPERVISOR, sys.executable, PROGRAMS / "new_groups.py", cluster.BROKERS, *topics])
         for topic in WRITTEN_TOPICS:
             self.start_writer(topic)
         self.renew_sessions(next(self.starts))

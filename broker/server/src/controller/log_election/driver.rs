@@ -85,7 +85,7 @@ struct Doubt {
 struct Case {
     partition: TopicPartition,
     replicas: Vec<BrokerId>,
-    adding: Vec<BrokerId>,
+    moving: Vec<BrokerId>,
     state: LeaderAndIsr,
     version: PartitionEpoch,
     /// Never [`LocalLog::WithoutId`].
@@ -515,7 +515,7 @@ impl LogElections {
         View {
             id: self.settings.id,
             replicas: &case.replicas,
-            adding: &case.adding,
+            moving: &case.moving,
             brokers,
             log,
             is_zookeeper_older: false,
@@ -566,8 +566,8 @@ impl LogElections {
         let cases = states.filter_map(|(partition, state, version)| {
             let topic = topics.get(&*partition.topic)?;
             let assigned = topic.partitions.get(&partition.partition)?;
-            let (replicas, adding) =
-                (BrokerId::list(&assigned.replicas), BrokerId::list(&assigned.adding));
+            let replicas = BrokerId::list(&assigned.replicas);
+            let moving = BrokerId::list(&[&assigned.adding[..], &assigned.removing].concat());
             let log = match *described.get(&partition)? {
                 // A later epoch alone does not show that ZooKeeper is older: a former topic of this name may have had it.
                 LocalLog::WithoutId(log)
@@ -579,7 +579,7 @@ impl LogElections {
                 log => log,
             };
             let may_be_former_topic = topic.id.is_none() && !self.may_be_ahead;
-            Some(Case { partition, replicas, adding, state, version, log, may_be_former_topic })
+            Some(Case { partition, replicas, moving, state, version, log, may_be_former_topic })
         });
         Ok(cases.collect())
     }

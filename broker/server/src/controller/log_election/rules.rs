@@ -95,8 +95,8 @@ pub(super) struct Waited {
 pub(super) struct View<'a> {
     pub(super) id: BrokerId,
     pub(super) replicas: &'a [BrokerId],
-    /// The replicas that a reassignment adds.
-    pub(super) adding: &'a [BrokerId],
+    /// The replicas that a reassignment adds or removes.
+    pub(super) moving: &'a [BrokerId],
     pub(super) brokers: &'a Brokers,
     pub(super) log: OwnLog,
     /// The disks of this broker have a later run number than ZooKeeper. This is set only before the registration.
@@ -411,9 +411,9 @@ impl View<'_> {
         let lost_power = |id: &BrokerId| {
             reports.last_isr.contains(id) && condition(id) == Some(Condition::Unsynced)
         };
-        // A replica that a reassignment still fills must not turn two of three into two of four.
+        // A replica that is out of sync because of a reassignment must not turn two of three into two of four.
         let counts = |id: &BrokerId| {
-            !self.adding.contains(id) || state.isr.contains(id) || may_have_more(id)
+            !self.moving.contains(id) || state.isr.contains(id) || may_have_more(id)
         };
         let has_majority = replicas().filter(lost_power).count() * 2
             > replicas().filter(counts).count()

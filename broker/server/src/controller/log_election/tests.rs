@@ -28,7 +28,7 @@ fn log(condition: Condition, epoch: i32, end: i64) -> OwnLog {
 /// A partition whose brokers are all off.
 struct Partition {
     replicas: Vec<BrokerId>,
-    adding: Vec<BrokerId>,
+    moving: Vec<BrokerId>,
     state: LeaderAndIsr,
     brokers: Brokers,
     running: Vec<(BrokerId, OwnLog)>,
@@ -51,7 +51,7 @@ impl Partition {
         };
         Self {
             replicas: BrokerId::list(replicas),
-            adding: Vec::new(),
+            moving: Vec::new(),
             state,
             brokers: Brokers::default(),
             running: Vec::new(),
@@ -74,7 +74,7 @@ impl Partition {
         let view = View {
             id,
             replicas: &self.replicas,
-            adding: &self.adding,
+            moving: &self.moving,
             brokers: &self.brokers,
             log,
             is_zookeeper_older: self.is_zookeeper_older && !is_registered,
@@ -139,10 +139,10 @@ fn most_complete_log_leads_after_a_power_cut_in_any_order() {
 }
 
 #[test]
-fn added_replica_counts_for_the_majority_only_once_it_was_in_sync() {
+fn moving_replica_counts_for_the_majority_only_if_it_was_in_sync() {
     for (isr, leader) in [(&[1, 2, 3][..], 2), (&[1, 2, 3, 4], -1)] {
         let mut partition = Partition::new(&[1, 2, 3, 4], isr);
-        partition.adding = vec![BrokerId(4)];
+        partition.moving = vec![BrokerId(4)];
         partition.start(1, log(Unsynced, 4, 500));
         partition.start(3, MISSING);
         assert_eq!(partition.wait(true, true), -1);

@@ -42,6 +42,8 @@ BROKER_SETTINGS = [
     # Compaction, retention and the ends of sessions happen many times in a plan.
     "log.cleaner.backoff.ms=3000",
     "log.retention.check.interval.ms=2000",
+    "log.flush.start.offset.checkpoint.interval.ms=1000",
+    "log.initial.task.delay.ms=1000",
     "log.segment.delete.delay.ms=1000",
     "zookeeper.session.timeout.ms=10000",
     "zookeeper.connection.timeout.ms=60000",
@@ -98,6 +100,7 @@ class Site:
         self.topic_backup, self.znode_backups = self.new_path("topics"), {}
         # An operation holds the lock of a topic while it needs the same records, and that of the settings while it changes any.
         self.topic_locks, self.settings_lock = collections.defaultdict(threading.Lock), threading.RLock()
+        self.deletion_lock = threading.Lock()
         self.calm_since = 0
         self.brokers, self.zookeepers = {}, {}
         subprocess.run(["ip", "address", "add", STRANGER, "dev", f"link{CLIENT_HOST}"], check=True)

@@ -95,7 +95,8 @@ def delete_records(site, rng):
             if f"low_watermark: {start}" not in (output := site.kafka_once("delete-records", "--offset-json-file", file)):
                 raise CommandFailed(f"the records of {partition} are not deleted: {output}")
 
-        site.repeat(attempt)
+        with site.deletion_lock:
+            site.repeat(attempt)
         site.journal.note("deleted", records=[record.name for record in doomed], partition=partition, start=start)
         wait_for(lambda: find_difference(f"the start of {partition}", ask_offsets(site, topic, "earliest").get(partition), start))
 

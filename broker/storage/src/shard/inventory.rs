@@ -60,6 +60,9 @@ pub enum Holding {
     /// There is no log, because the backup that this broker was restored from has none.
     Empty,
     NeverHad,
+    /// No disk lists the log, but the broker did not stop cleanly. A copy of a disk from the seconds before the log was created
+    /// would look the same, because the run number follows a change with a delay.
+    Unlisted,
 }
 
 /// The reason why a log is not whole. It outlasts restarts, which add no record to the log.
@@ -516,10 +519,12 @@ impl Survey {
                 Holding::Missing
             } else if self.disks.iter().any(|disk| disk.listing.is_restored) {
                 Holding::Empty
-            } else if self.is_complete {
-                Holding::NeverHad
-            } else {
+            } else if !self.is_complete {
                 Holding::Missing
+            } else if self.disks.iter().any(|disk| disk.facts.may_lack_records) {
+                Holding::Unlisted
+            } else {
+                Holding::NeverHad
             };
         };
         // The files of this log were removed or replaced, and the rest of its disk was not.

@@ -250,7 +250,7 @@ impl LogElections {
             let found = match survey.holding(partition, missed_in, end) {
                 _ if is_displaced => Some(Mark::Begun),
                 Holding::Log(Condition::Whole) | Holding::NeverHad => None,
-                Holding::Log(Condition::Unsynced) => Some(Mark::Unsynced),
+                Holding::Log(Condition::Unsynced) | Holding::Unlisted => Some(Mark::Unsynced),
                 Holding::Log(Condition::Older) => {
                     if replicas.len() == 1 && !survey.may_be_ahead() {
                         older.push(partition.clone());

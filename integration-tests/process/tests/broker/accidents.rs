@@ -260,6 +260,19 @@ fn older_card_does_not_decide_after_a_power_cut() {
 }
 
 #[test]
+fn card_from_just_before_the_topic_does_not_lead_after_a_power_cut() {
+    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    machines.cut_power();
+    // Such a card has the current run number, and no trace of the topic.
+    let mut erase = Command::new("sh");
+    erase.args(["-c", "rm -rf orders-0 ./*-checkpoint && sed -i /orders/d partition-inventory"]);
+    erase.current_dir(machines.disk(1));
+    run(erase, b"").success();
+    [1, 2, 3].into_iter().for_each(|id| machines.start(id, &[]));
+    machines.assert_records(&[1, 2, 3], 10);
+}
+
+#[test]
 fn older_card_with_a_former_topic_does_not_lead_after_a_power_cut() {
     Machines::with_card_of_former_topic(&[1, 2, 3]).assert_records(&[1, 2, 3], 15);
 }

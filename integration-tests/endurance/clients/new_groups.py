@@ -60,9 +60,9 @@ def consume(name, group):
     def poll():
         nonlocal consumer, detector
         if consumer is None or detector.is_stalled:
-            # The manual asks for this restart.
+            # The manual asks for this restart. The consumer leaves its group, but its close may not return.
             if consumer is not None:
-                consumer.close()
+                threading.Thread(target=consumer.close, daemon=True).start()
             detector = StallDetector(name)
             consumer = Consumer(SETTINGS | own | {"client.id": name, "group.id": group, "logger": detector})
             consumer.subscribe(TOPICS)

@@ -11,7 +11,7 @@ import cluster
 from machines import NUMBERS
 
 from . import probes, settings
-from .site import MACHINES, OPERATION_WAIT_S, SPARE, SUPERUSER, CommandFailed, find_difference, member_line, require, wait_for
+from .site import AFTERMATH_S, MACHINES, OPERATION_WAIT_S, SPARE, SUPERUSER, CommandFailed, find_difference, member_line, require, wait_for
 
 YEAR_S = 365 * 86_400
 CHECKPOINT_WAIT_S = 3
@@ -66,18 +66,25 @@ def give_up_logs(site, machine):
 
 
 def remove_leftovers(site, machine):
-    """Moves away the folders that a disk has brought back, of the topics that the operator deletes. They would fail each backup."""
+    """Moves away the unassigned folders of the topics that the operator deletes, as the failure of a backup would advise.
+
+    An older disk brings such folders back. As Apache's, a broker also keeps a replica that was reassigned during its absence.
+    """
 
     def find_leftovers():
         folders = [folder for topic in ["jobs", "notes*", "restored*"] for folder in site.find_folders(f"{topic}-[0-9]", [machine])]
         states = {f"{topic}-{number}": state for topic, partitions in site.view().topics.items() for number, state in partitions.items()}
         return [folder for folder in folders if folder.name not in states or site.ids[machine] not in states[folder.name].replicas]
 
-    if find_leftovers():
-        site.stop(site.brokers[machine])
-        for folder in find_leftovers():
-            site.move_away(folder)
-        site.start(site.brokers[machine])
+    while found := set(find_leftovers()):
+        # Another lane may be creating, moving or deleting these partitions.
+        time.sleep(AFTERMATH_S)
+        if found.intersection(find_leftovers()):
+            site.stop(site.brokers[machine])
+            for folder in found.intersection(find_leftovers()):
+                site.move_away(folder)
+            site.start(site.brokers[machine])
+            site.await_health()
 
 
 def start_on_other_disks(site, machine, are_logs_lost=False):
@@ -103,7 +110,6 @@ def start_on_other_disks(site, machine, are_logs_lost=False):
         log.read()
         site.start(server)
         site.await_health(apply_remedies)
-    remove_leftovers(site, machine)
 
 
 def reconfig(site, rng):

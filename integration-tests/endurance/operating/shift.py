@@ -53,6 +53,8 @@ def operate(site, module, kind, rng):
             getattr(module, kind)(site, rng)
             if disturbs:
                 site.await_health()
+                for machine in MACHINES:
+                    accidents.remove_leftovers(site, machine)
     except cluster.Unhealthy as problem:
         raise cluster.Unhealthy(f"{kind}: {problem}") from problem
     site.log(f"END {kind} after {time.monotonic() - began:.1f} s")

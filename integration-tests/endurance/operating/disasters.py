@@ -32,13 +32,16 @@ def restore_ensemble(site, folder):
 def restore_cluster(site, rng):
     site.clients.stop_all()
     logs, znodes = backups.back_up_topics(site), backups.back_up_znodes(site, rng)
+    saved = [states for topic, states in site.view().topics.items() if topic != "__transaction_state"]
+    holders = {broker for states in saved for state in states.values() for broker in state.replicas}
     stop_servers(site)
     restore_ensemble(site, znodes)
     for machine in MACHINES:
         for disk in site.disks_of(machine):
             site.move_away(disk)
         disk = rng.choice(site.disks_of(machine))
-        site.run("kafka-backup.sh", "--from", logs, "--restore-logs", disk, "--broker-id", site.ids[machine], "--execute")
+        if site.ids[machine] in holders:
+            site.run("kafka-backup.sh", "--from", logs, "--restore-logs", disk, "--broker-id", site.ids[machine], "--execute")
     start_brokers(site)
 
 

@@ -135,6 +135,15 @@ def inspect(site):
         topics.check_notes(site, topic)
 
 
+def remove_spare_copies(site, plan):
+    """Moves away the two kinds of copies that docs/troubleshoot.md announces. The ledger does not count their records as stored."""
+    patterns = [f"{topic}-[0-9]/set-aside/*" for topic in [audit.COMPACTED, *cluster.INTERNAL_TOPICS]]
+    patterns += ["*-stray"] if plan.disaster == "lose_zookeeper" else []
+    for pattern in patterns:
+        for folder in site.find_folders(pattern):
+            site.move_away(folder)
+
+
 def read_final_logs(site):
     """Returns the logs as soon as no record is missing, or after SETTLE_WAIT_S."""
     logs = {}
@@ -174,6 +183,7 @@ def run_plan(folder, order):
     (folder / "stored.txt").write_text("\n".join(audit.names_of(logs)) + "\n")
     inspect(site)
     settings.remove_differences(site)
+    remove_spare_copies(site, plan)
     # A leader that has lost its role keeps its last proposals. The doctor asks to move them away when no znode is missing.
     for machine in MACHINES:
         for file in list(site.zookeeper_disks_of(machine)[0].glob("version-2/dropped.znodes.*")):

@@ -2,8 +2,8 @@
 //! all permissions on the root znode (Java: `Commands.handleAuthentication`, `handleAuthorization`).
 //!
 //! The default ACL of the root gives those permissions to any invented user. So a client that the operator has not named must
-//! also meet the demands of a client port, of the other znodes' ACLs, and of the status page for `Host`. A request under the
-//! name of another site needs a password that the operator has set.
+//! also meet the demands of a client port, of the status page for `Host`, and, unless it is local, of the other znodes' ACLs. A
+//! request under the name of another site needs a password that the operator has set.
 
 use std::net::IpAddr;
 
@@ -64,6 +64,9 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
     let address = client_address(request, net);
     let has_own_host = has_own_host(request, net, &endpoint.certificates);
     let has_page_host = request.is_for_localhost() || net.config.admin.status == Audience::All;
+    let is_local = request.is_for_localhost()
+        && !request.is_forwarded
+        && request.peer.ip().to_canonical().is_loopback();
     let checked = net.core.with_server(|server| {
         let providers = &server.settings().providers;
         // The `ensemble` scheme proves no identity.
@@ -109,6 +112,8 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
             _ if !has_own_host => Err(FOREIGN_HOST),
             ("x509", true) => Ok(()),
             _ if !meets_client_port(request, scheme, net, reaches) => Err(NO_LOGIN),
+            // Scripts on this machine take their snapshots as they do from Apache's server.
+            _ if is_local => Ok(()),
             (_, false) if !tree.acls().uses().all(is_open) => Err(PROTECTED_ZNODES),
             _ => Ok(()),
         }

@@ -75,19 +75,20 @@ fn invented_user_needs_localhost_and_no_proxy() {
 }
 
 #[test]
-fn invented_user_is_refused_where_a_znode_has_an_acl() {
+fn invented_user_must_be_local_where_a_znode_has_an_acl() {
     // The first list is also that of /zookeeper/config.
     for entry in [Acl::READ, Acl::new(perms::ALL, Id::new("digest", "owner:hash"))] {
-        let mut side = start_with_named_user(&[]);
+        let mut side = start_with_named_user(&["admin.status=all"]);
         // The second round has the tree of a snapshot.
         for _ in 0..2 {
-            assert!(is_admitted(&side, "localhost", "digest any:word"));
+            assert!(is_admitted(&side, "pi-node13", "digest any:word"));
             side.server = None;
             side.server = Some(side.config.start_ours());
         }
         let request = CreateRequest { path: "/own", data: None, acl: vec![entry], flags: 0 };
         side.client().must(OpCode::Create, &request);
         let logins = ["digest any:word", "digest admin:secret"];
-        assert_eq!(logins.map(|login| is_admitted(&side, "localhost", login)), [false, true]);
+        assert_eq!(logins.map(|login| is_admitted(&side, "pi-node13", login)), [false, true]);
+        assert!(is_admitted(&side, "localhost", "digest any:word"));
     }
 }

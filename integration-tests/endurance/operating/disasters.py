@@ -94,7 +94,18 @@ def lose_two_members(site, rng):
     for machine in emptied:
         site.install_zookeeper(machine)
     site.start_members(emptied)
-    site.start_members([intact])
+    site.start(site.zookeepers[intact])
+
+    def is_refused():
+        return any("has a later activated configuration" in server.log.read_text() for server in site.members(emptied))
+
+    wait_for(lambda: not is_refused() and cluster.find_ensemble_problem())
+    if is_refused():
+        site.stop(*site.members(emptied))
+        for machine in emptied:
+            for disk in site.zookeeper_disks_of(machine):
+                site.move_away(disk / "version-2")
+            site.start_members([machine])
     wait_for(cluster.find_ensemble_problem)
     for file in list(site.zookeeper_disks_of(intact)[0].glob("version-2/dropped.tree.*")):
         leader = next(machine for machine in NUMBERS if cluster.ask_mode(machine) == "leader")

@@ -148,7 +148,9 @@ fn ending_certificates_are_named_until_they_are_renewed() {
         call_with(store, &tls, b"\0\0\0\x0a\0\x12\0\0ping\xff\xff");
     };
     let look = || {
-        let found = doctor(&["--bootstrap-server", &config.bootstrap()]).stdout;
+        // Without --config, the doctor also reads the files of other tests, which can vanish.
+        let own = file.to_str().unwrap();
+        let found = doctor(&["--config", own, "--bootstrap-server", &config.bootstrap()]).stdout;
         [get(&zk_page, "/status.json"), get(&page, "/status.json"), found]
     };
     call(&own);

@@ -52,12 +52,8 @@ pub(crate) async fn follow_leaders(
 ) -> Result<ByPartition, CallError> {
     let (mut found, mut patience) = (ByPartition::new(), Patience(LEADER_TIMEOUT));
     loop {
-        match ask(&asked).await {
-            Err(CallError::Down { .. } | CallError::Closed(_)) if patience.pause().await => {
-                continue;
-            }
-            answers => found.extend(answers?),
-        }
+        // A failed call may have reached some leaders. Repeating a deletion up to the log's end would delete their newer records.
+        found.extend(ask(&asked).await?);
         asked.retain(|name, _| {
             found.get(name).is_some_and(|answer| answer.is_err_and(awaits_leader))
         });
@@ -83,15 +79,17 @@ mod tests {
     async fn request_waits_for_the_successor_of_a_dead_leader() {
         let name: TopicPartition = ("t".into(), 0);
         let answer = |result| ByPartition::from([(name.clone(), result)]);
-        let mut answers = [
-            Err(CallError::Closed(String::new())),
-            Err(CallError::Down { broker: 1, address: String::new() }),
-            Ok(answer(Err(ErrorCode::LEADER_NOT_AVAILABLE))),
-            Ok(answer(Ok(7))),
-        ]
-        .into_iter();
+        let mut answers =
+            [Ok(answer(Err(ErrorCode::LEADER_NOT_AVAILABLE))), Ok(answer(Ok(7)))].into_iter();
         let asked = BTreeMap::from([(name.clone(), 7)]);
         let found = follow_leaders(asked, async |_| answers.next().unwrap()).await;
         assert_eq!(found.unwrap(), answer(Ok(7)));
+    }
+
+    #[tokio::test]
+    async fn call_that_may_have_reached_some_leaders_is_not_repeated() {
+        let mut answers = [Err(CallError::Closed(String::new()))].into_iter();
+        let asked = BTreeMap::from([(("t".into(), 0), -1)]);
+        assert!(follow_leaders(asked, async |_| answers.next().unwrap()).await.is_err());
     }
 }

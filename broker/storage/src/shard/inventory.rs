@@ -60,7 +60,7 @@ pub enum Holding {
     /// There is no log, because the backup that this broker was restored from has none.
     Empty,
     NeverHad,
-    /// No disk lists the log, but the broker did not stop cleanly. A copy of a disk from the seconds before the log was created
+    /// No disk lists the log, but the machine has lost power. A copy of a disk from the seconds before the log was created
     /// would look the same, because the run number follows a change with a delay.
     Unlisted,
 }

@@ -112,7 +112,7 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
             _ if !has_own_host => Err(FOREIGN_HOST),
             ("x509", true) => Ok(()),
             _ if !meets_client_port(request, scheme, net, reaches) => Err(NO_LOGIN),
-            // Scripts on this machine take their snapshots as they do from Apache's server.
+            // Scripts on this machine take and restore snapshots as they do with Apache's server.
             _ if is_local => Ok(()),
             (_, false) if !tree.acls().uses().all(is_open) => Err(PROTECTED_ZNODES),
             _ => Ok(()),

@@ -36,6 +36,7 @@ mod limits;
 mod member;
 mod mixed;
 pub(crate) mod patterns;
+mod re2;
 pub mod requests;
 mod sessions;
 mod state;

@@ -12,7 +12,7 @@ pub(crate) fn matching<N: AsRef<str>>(pattern: &str, mut names: Vec<N>) -> Resul
     if pattern.len() > MAX_PATTERN_BYTES {
         return Err(format!("it is longer than {MAX_PATTERN_BYTES} bytes"));
     }
-    let pattern = escape_quoted(pattern);
+    let pattern = super::re2::translate(pattern);
     // RE2's \w, \d and \s are ASCII, as the names of topics are. Only classes such as \pL need Unicode's tables.
     let regex = compile(&pattern, false).or_else(|_| compile(&pattern, true))?;
     names.retain(|name| regex.is_match(name.as_ref()));
@@ -35,24 +35,6 @@ fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, String> {
     })
 }
 
-/// Replaces the text between `\Q` and `\E`, which Java's `Pattern.quote` writes, with escaped characters.
-fn escape_quoted(pattern: &str) -> String {
-    let (mut escaped, mut rest) = (String::new(), pattern.chars());
-    while let Some(character) = rest.next() {
-        if character != '\\' {
-            escaped.push(character);
-        } else if let Some(tail) = rest.as_str().strip_prefix('Q') {
-            let (quoted, tail) = tail.split_once("\\E").unwrap_or((tail, ""));
-            escaped.extend(quoted.chars().map(|one| format!("\\x{{{:x}}}", u32::from(one))));
-            rest = tail.chars();
-        } else {
-            escaped.push(character);
-            escaped.extend(rest.next());
-        }
-    }
-    escaped
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -70,6 +52,30 @@ mod tests {
         assert_eq!(found(r"\Qa.b\E").unwrap(), ["a.b"]);
         assert_eq!(found(r"\pL+").unwrap(), ["axb", "orders"]);
         assert_eq!(found(r"[\w-]{7,249}").unwrap(), ["orders-eu", "Orders2"]);
+    }
+
+    #[test]
+    fn punctuation_has_the_meaning_that_it_has_in_re2() {
+        for pattern in [
+            r"orders[\w-.]+",
+            r"orders[a-z\d-_.]+",
+            r"orders[\pL-.]+",
+            r"orders[[:alpha:]-.]+",
+            r"orders[+--]eu",
+            r"orders[--.]eu",
+            r"orders[][-]eu",
+            r"orders[e&&u~~-]+",
+            r"orders\055e[\165]",
+            r"orders\p{^L}\x65\x{75}",
+            r"orders\<?-eu\>?",
+            r"(?P<1st>orders)-(?<2nd>eu)",
+            r"orders-.{2}|{tenant}-orders|a{,3}xb|a{01}xb|a{ 1}xb|a{",
+        ] {
+            assert_eq!(found(pattern), Ok(vec!["orders-eu"]), "{pattern}");
+        }
+        for pattern in ["[a", "[]", "[z-a]", r"[a-\d]", r"(a)\1", "a\\", "{2}", "(?<=a>)b"] {
+            assert!(found(pattern).is_err(), "{pattern}");
+        }
     }
 
     #[test]

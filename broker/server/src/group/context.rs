@@ -85,14 +85,19 @@ impl GroupContext {
 
     pub(super) fn log(&mut self, group: &Arc<str>, message: String) {
         let group = group.clone();
-        self.out.push_effect(Notice { group, message, sentence: None });
+        self.out.push_effect(Notice { group, message, sentence: None, is_warning: false });
+    }
+
+    pub(super) fn warn(&mut self, group: &Arc<str>, message: String) {
+        let group = group.clone();
+        self.out.push_effect(Notice { group, message, sentence: None, is_warning: true });
     }
 
     /// Logs a step of a rebalance, and adds it to the history. `what` follows the group's name there.
     pub(super) fn log_step(&mut self, group: &Arc<str>, message: String, what: &str) {
         let sentence = Some(format!("Group {} {what}.", text::format_name(group)));
         let group = group.clone();
-        self.out.push_effect(Notice { group, message, sentence });
+        self.out.push_effect(Notice { group, message, sentence, is_warning: false });
     }
 
     pub(super) fn new_member_id(&mut self, prefix: &str) -> String {

@@ -60,7 +60,10 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
 }
 
 fn log_notice(notice: Notice) {
-    info!("group {}: {}", notice.group, notice.message);
+    match notice.is_warning {
+        true => tracing::warn!("group {}: {}", notice.group, notice.message),
+        false => info!("group {}: {}", notice.group, notice.message),
+    }
     if let Some(sentence) = notice.sentence {
         history::record(Event::new(Kind::Group, &sentence).with_group(&notice.group));
     }

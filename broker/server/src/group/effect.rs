@@ -314,4 +314,5 @@ pub struct Notice {
     pub message: String,
     /// for the history, if it concerns a rebalance
     pub sentence: Option<String>,
+    pub is_warning: bool,
 }

@@ -93,6 +93,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) new_member_added: bool,
     pub(crate) subscribed_topics: Option<HashSet<String>>,
     pub(crate) appends: HashMap<AppendId, GroupAppend>,
+    /// the last generation in which a refused conversion was logged
+    pub(crate) warned_generation: Option<i32>,
 }
 
 impl ClassicGroup {
@@ -116,6 +118,7 @@ impl ClassicGroup {
             new_member_added: false,
             subscribed_topics: None,
             appends: HashMap::new(),
+            warned_generation: None,
         }
     }
 

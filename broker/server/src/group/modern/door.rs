@@ -72,7 +72,8 @@ impl GroupCoordinator {
         };
         let classic = group.classic_mut().filter(|_| request.kind == GroupKind::Consumer);
         let classic = classic.ok_or_else(|| Refusal::other_kind(group_id, request.kind))?;
-        let mut converted = ModernGroup::upgrade(classic, ctx)?;
+        let mut converted = ModernGroup::upgrade(classic, ctx)
+            .inspect_err(|refusal| classic.warn_of_refusal(refusal, ctx))?;
         // A refused heartbeat changes nothing, so the group then stays classic.
         converted.heartbeat(token, request, ctx)?;
         converted.replace(classic, ctx);

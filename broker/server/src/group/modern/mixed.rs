@@ -14,6 +14,7 @@ use proto::kafka::internal::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE, TopicPartition,
 };
 use proto::kafka::internal::{from_versioned_or_later, version_of};
+use proto_runtime::format::text::format_name;
 
 use super::heartbeat::set_if_given;
 use super::limits::MAX_RECORD_BYTES;
@@ -28,6 +29,9 @@ use crate::group::effect::{
     GroupKind, Identity, JoinReply, JoinRequest, Reply, SyncReply, SyncRequest, Token,
 };
 
+/// Assignors whose data in an assignment only repeats assignments, so that their members work without it.
+const STICKY_ASSIGNORS: [&str; 2] = ["cooperative-sticky", "sticky"];
+
 /// A classic member's subscription, and its version as far as this broker knows it.
 fn read_subscription(bytes: &Bytes) -> Option<(ConsumerProtocolSubscription, i16)> {
     let version = version_of(bytes).ok()?.min(ConsumerProtocolAssignment::VERSIONS.max);
@@ -40,6 +44,20 @@ fn to_partitions(topics: &[TopicPartition], metadata: &ClusterImage) -> Partitio
         named.partitions.iter().map(move |&index| Partition { topic, index })
     });
     each.filter(|partition| !partition.topic.is_zero()).collect()
+}
+
+impl ClassicGroup {
+    /// Logs why the group is not converted, once in a generation. librdkafka does not show the message of the reply.
+    pub(super) fn warn_of_refusal(&mut self, refusal: &Refusal, ctx: &mut GroupContext) {
+        if refusal.error == ErrorCode::GROUP_ID_NOT_FOUND
+            && self.warned_generation.replace(self.generation) != Some(self.generation)
+        {
+            let why = refusal.message.as_deref().unwrap_or_default();
+            let assignor = format_name(self.protocol.as_deref().unwrap_or_default());
+            let advice = "Stop all members before one starts with group.protocol=consumer";
+            ctx.warn(&self.id, format!("{why} Its assignor is {assignor}. {advice}"));
+        }
+    }
 }
 
 impl ModernGroup {
@@ -385,7 +403,9 @@ impl Member {
             true => ConsumerProtocolAssignment::default(),
             false => from_versioned_or_later(&member.assignment).map_err(|_| MALFORMED)?,
         };
-        if assignment.user_data.is_some_and(|data| !data.is_empty()) {
+        if assignment.user_data.is_some_and(|data| !data.is_empty())
+            && !STICKY_ASSIGNORS.contains(&protocol)
+        {
             return Err("its assignor sends data of its own");
         }
         if subscription

@@ -23,7 +23,7 @@ _kafka__share__groups.sh() {
 
     case "${cmd}" in
         kafka__share__groups.sh)
-            opts="--bootstrap-server --command-config --group --all-groups --topic --all-topics --list --describe --delete --reset-offsets --delete-offsets --timeout --dry-run --execute --to-datetime --to-earliest --to-latest --members --offsets --state --verbose --help --version"
+            opts="--bootstrap-server --command-config --group --all-groups --topic --all-topics --list --describe --delete --reset-offsets --delete-offsets --timeout --dry-run --execute --export --to-offset --from-file --to-current --to-datetime --to-earliest --to-latest --members --offsets --state --verbose --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -69,6 +69,28 @@ _kafka__share__groups.sh() {
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --to-offset)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --from-file)
+                    local oldifs
+                    if [ -n "${IFS+x}" ]; then
+                        oldifs="$IFS"
+                    fi
+                    IFS=$'\n'
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    if [ -n "${oldifs+x}" ]; then
+                        IFS="$oldifs"
+                    fi
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o filenames
                     fi
                     return 0
                     ;;

@@ -20,6 +20,8 @@ _kafka-share-groups.sh() {
 '*--group=[Share group. May be repeated with --describe and --delete]:GROUP:' \
 '*--topic=[Topic. With --reset-offsets also some of its partitions, as topic\:0,1,2. May be repeated]:TOPIC:' \
 '*--timeout=[Time that a request may take]:MS:' \
+'*--to-offset=[Reset to this offset]:OFFSET:' \
+'*--from-file=[Reset to the offsets of a CSV file]:FILE:_files' \
 '*--to-datetime=[Reset to a time\: YYYY-MM-DDTHH\:mm\:SS.sss]:TIME:' \
 '*--state=[Describe the state. With --list, print the state, or list only groups in these states]::STATES:' \
 '*--all-groups[Select all share groups]' \
@@ -31,6 +33,8 @@ _kafka-share-groups.sh() {
 '*--delete-offsets[Delete the offsets of topics in a share group without members]' \
 '*--dry-run[Only print the offsets that --reset-offsets would set]' \
 '*--execute[Set the offsets of --reset-offsets]' \
+'*--export[Print the offsets of --reset-offsets as CSV]' \
+'*--to-current[Reset to the present start offset]' \
 '*--to-earliest[Reset to the earliest offset]' \
 '*--to-latest[Reset to the latest offset]' \
 '*--members[Describe the members]' \

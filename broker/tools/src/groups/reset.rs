@@ -150,7 +150,15 @@ async fn plan_offsets(
         }
         return clamp_to_log(admin, wanted).await;
     }
-    // --to-current: what was never committed goes to the end.
+    current_offsets(admin, scope, &committed).await
+}
+
+/// The offsets of `--to-current`. A partition without a committed offset goes to its end.
+pub(super) async fn current_offsets(
+    admin: &mut Admin,
+    scope: Vec<TopicPartition>,
+    committed: &Offsets,
+) -> Result<Offsets, Failure> {
     let (known, unknown): (Vec<_>, Vec<_>) =
         scope.into_iter().partition(|p| committed.contains_key(p));
     let mut offsets = admin.offsets_at(&unknown, LATEST).await?;
@@ -181,7 +189,7 @@ pub(super) async fn offsets_at_time(
 }
 
 /// Java: `checkOffsetsRange`.
-async fn clamp_to_log(admin: &mut Admin, wanted: Offsets) -> Result<Offsets, Failure> {
+pub(super) async fn clamp_to_log(admin: &mut Admin, wanted: Offsets) -> Result<Offsets, Failure> {
     let starts = admin.offsets_at(wanted.keys(), EARLIEST).await?;
     let ends = admin.offsets_at(wanted.keys(), LATEST).await?;
     let mut offsets = Offsets::new();

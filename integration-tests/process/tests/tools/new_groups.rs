@@ -474,3 +474,32 @@ fn member_past_the_size_of_its_group_is_refused() {
         assert!(refused.contains("GROUP_MAX_SIZE_REACHED"), "{refused}");
     }
 }
+
+#[test]
+fn queue_is_set_to_an_offset_and_to_an_exported_plan() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let broker = &BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &QUICK);
+    let _broker = broker.start();
+    create_topic(broker, 2);
+    append(broker, 0, &["a", "b", "c"]);
+    append(broker, 1, &["d"]);
+    let reset = |flags: &str| {
+        tool(broker, &format!("kafka-share-groups --reset-offsets --group jobs {flags}"))
+    };
+    let starts = || column(broker, "kafka-share-groups --describe --group jobs", "START-OFFSET");
+    let export = || reset("--topic t --to-current --dry-run --export").success();
+    assert_eq!(export(), "t,0,3\nt,1,1\n\n");
+    reset("--topic t:0 --to-offset 2 --execute").success();
+    let plan = export();
+    assert_eq!(plan, "t,0,2\nt,1,1\n\n");
+    reset("--topic t --to-offset 99 --execute").success();
+    assert_eq!(starts(), ["3", "1"]);
+    let file = dir.path().join("plan.csv");
+    for (text, code) in [(plan.as_str(), 0), ("other,t,0,0", 1)] {
+        std::fs::write(&file, text).unwrap();
+        let finished = reset(&format!("--from-file {} --execute", file.display()));
+        assert_eq!(finished.status.code(), Some(code), "{finished:?}");
+        assert_eq!(starts(), ["2", "1"]);
+    }
+}

@@ -1,5 +1,5 @@
 //! `kafka-share-groups`: lists, describes and deletes share groups, and sets and deletes their start offsets (Java:
-//! `ShareGroupCommand` of 4.3). A command that fails ends with the exit code 1, where Java's ends with 0.
+//! `ShareGroupCommand` of 4.4). A command that fails ends with the exit code 1, where Java's ends with 0.
 
 pub(crate) mod options;
 mod requests;
@@ -15,8 +15,9 @@ use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 use self::options::{ABOUT, Options};
 use super::admin::Admin;
 use super::options::Action;
+use super::plan::{Offsets, format_csv, read_plan};
 use super::print_error;
-use super::reset::{named_partitions, offsets_at_time};
+use super::reset::{clamp_to_log, current_offsets, named_partitions, offsets_at_time};
 use super::table::{format_known, format_partitions, format_table};
 use super::time::parse_date_time;
 use crate::errors::{Failure, format_exception};
@@ -225,22 +226,49 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
     Ok(1)
 }
 
+async fn plan_offsets(
+    admin: &mut Admin,
+    options: &Options,
+    group: &str,
+) -> Result<Offsets, Failure> {
+    if let Some(path) = &options.from_file {
+        let wanted = read_plan(path, &options.group)?.remove(group);
+        let missing = || Failure(format!("No reset plan for group {group} found in {path}"));
+        return clamp_to_log(admin, wanted.ok_or_else(missing)?).await;
+    }
+    let partitions: Vec<TopicPartition> = match options.topic.is_empty() {
+        true => requests::offsets(admin, group).await?.into_keys().collect(),
+        false => named_partitions(admin, &options.topic).await?,
+    };
+    if let Some(offset) = options.to_offset {
+        return clamp_to_log(admin, partitions.into_iter().map(|one| (one, offset)).collect())
+            .await;
+    }
+    if options.to_current {
+        let starts = requests::offsets(admin, group).await?.into_iter();
+        let starts = starts.map(|(partition, one)| (partition, one.start_offset));
+        let known: Offsets = starts.filter(|(_, offset)| *offset >= 0).collect();
+        return current_offsets(admin, partitions, &known).await;
+    }
+    match &options.to_datetime {
+        Some(text) => offsets_at_time(admin, &partitions, parse_date_time(text)?).await,
+        None if options.to_earliest => admin.offsets_at(&partitions, EARLIEST).await,
+        None => admin.offsets_at(&partitions, LATEST).await,
+    }
+}
+
 async fn reset_offsets(admin: &mut Admin, options: &Options, group: &str) -> Result<i32, Failure> {
     let described = requests::describe(admin, group).await?;
     if described.is_some_and(|group| !group.members.is_empty()) {
         return Ok(on_standard_error(&format!("Share group '{group}' is not empty.")));
     }
-    let partitions = match options.topic.is_empty() {
-        true => requests::offsets(admin, group).await?.into_keys().collect(),
-        false => named_partitions(admin, &options.topic).await?,
-    };
-    let offsets = match &options.to_datetime {
-        Some(text) => offsets_at_time(admin, &partitions, parse_date_time(text)?).await?,
-        None if options.to_earliest => admin.offsets_at(&partitions, EARLIEST).await?,
-        None => admin.offsets_at(&partitions, LATEST).await?,
-    };
+    let offsets = plan_offsets(admin, options, group).await?;
     if options.execute && !offsets.is_empty() {
         requests::alter_offsets(admin, group, &offsets).await?;
+    }
+    if options.export {
+        println!("{}", format_csv(&[(group.to_owned(), offsets)].into(), true));
+        return Ok(0);
     }
     let columns = [
         ("GROUP", 15, true),

@@ -27,6 +27,10 @@ options! {
         timeout: Option<u64> = takes_value("MS", "Time that a request may take"),
         dry_run: bool = flag("Only print the offsets that --reset-offsets would set").only_with(&["reset-offsets"]),
         execute: bool = flag("Set the offsets of --reset-offsets"),
+        export: bool = flag("Print the offsets of --reset-offsets as CSV"),
+        to_offset: Option<i64> = takes_value("OFFSET", "Reset to this offset"),
+        from_file: Option<String> = takes_value("FILE", "Reset to the offsets of a CSV file"),
+        to_current: bool = flag("Reset to the present start offset"),
         to_datetime: Option<String> = takes_value("TIME", "Reset to a time: YYYY-MM-DDTHH:mm:SS.sss"),
         to_earliest: bool = flag("Reset to the earliest offset"),
         to_latest: bool = flag("Reset to the latest offset"),
@@ -65,7 +69,9 @@ impl Options {
 
     fn broken_rule(&self, action: Action) -> Option<&'static str> {
         let count = |flags: [bool; 3]| flags.into_iter().filter(|is_given| *is_given).count();
-        let scenarios = count([self.to_datetime.is_some(), self.to_earliest, self.to_latest]);
+        let scenarios = count([self.to_datetime.is_some(), self.to_earliest, self.to_latest])
+            + count([self.to_offset.is_some(), self.from_file.is_some(), self.to_current]);
+        let has_topics = !self.topic.is_empty() || self.all_topics;
         let has_group = !self.group.is_empty();
         Some(match action {
             Action::Describe | Action::Delete if has_group && self.all_groups => {
@@ -93,11 +99,11 @@ impl Options {
                 "takes the option: [execute] or [dry-run]"
             }
             Action::ResetOffsets if !has_group => "takes the option: [group]",
-            Action::ResetOffsets if self.topic.is_empty() && !self.all_topics => {
-                "takes one of these options: [all-topics], [topic]"
+            Action::ResetOffsets if has_topics == self.from_file.is_some() => {
+                "takes one of these options: [all-topics], [from-file], [topic]"
             }
             Action::ResetOffsets if scenarios != 1 => {
-                "takes one of these options: [to-datetime], [to-earliest], [to-latest]"
+                "takes one of these options: [from-file], [to-current], [to-datetime], [to-earliest], [to-latest], [to-offset]"
             }
             _ => return None,
         })

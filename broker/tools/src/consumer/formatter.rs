@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use broker_common::quota::text::format_double;
 use proto::java::text::{is_word, trim};
 use proto::records::{Compression, MessageSetBuilder};
 use proto_client::kafka_client::fetcher::Delivered;
@@ -17,6 +18,9 @@ enum Deserializer {
     Short,
     Integer,
     Long,
+    Float,
+    Double,
+    Bytes,
     Boolean,
     Uuid,
 }
@@ -29,6 +33,9 @@ impl Deserializer {
             "ShortDeserializer" => Self::Short,
             "IntegerDeserializer" => Self::Integer,
             "LongDeserializer" => Self::Long,
+            "FloatDeserializer" => Self::Float,
+            "DoubleDeserializer" => Self::Double,
+            "BytesDeserializer" => Self::Bytes,
             "BooleanDeserializer" => Self::Boolean,
             "UUIDDeserializer" => Self::Uuid,
             _ => return None,
@@ -49,6 +56,18 @@ impl Deserializer {
                 out.extend_from_slice(text.as_bytes());
                 return Ok(());
             }
+            Self::Bytes => {
+                for &byte in bytes {
+                    match byte {
+                        b' '..=b'~' if byte != b'\\' => out.push(byte),
+                        _ => out.extend_from_slice(format!("\\x{byte:02X}").as_bytes()),
+                    }
+                }
+                return Ok(());
+            }
+            // Java's messages do not name these two.
+            Self::Float => ("", 4),
+            Self::Double => ("", 8),
             Self::Short => ("Short", 2),
             Self::Integer => ("Integer", 4),
             Self::Long => ("Long", 8),
@@ -62,6 +81,12 @@ impl Deserializer {
         let sign = if bytes[0] & 0x80 == 0 { 0 } else { -1_i64 };
         let value = bytes.iter().fold(sign, |value, byte| value << 8 | i64::from(*byte));
         match (self, value) {
+            (Self::Double, bits) => out.extend(format_double(f64::from_bits(bits as u64)).bytes()),
+            (Self::Float, bits) => {
+                // A cast to a double would add digits.
+                let digits = f32::from_bits(bits as u32).to_string();
+                out.extend(format_double(digits.parse().unwrap_or(f64::NAN)).bytes());
+            }
             (Self::Boolean, 0) => out.extend_from_slice(b"false"),
             (Self::Boolean, 1) => out.extend_from_slice(b"true"),
             (Self::Boolean, other) => {

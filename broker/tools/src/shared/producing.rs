@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use proto::kafka::Str;
 use proto::records::Compression;
 use proto_client::kafka_client::cluster::parse_addresses;
+use proto_client::kafka_client::partitioner::Partitioner;
 use proto_client::kafka_client::producer::{
     Acked, Producer, ProducerOptions, ProducerRecord, Undelivered,
 };
@@ -63,7 +64,27 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
         idempotence: set.parse_value("enable.idempotence")?.unwrap_or(acks == -1),
+        partitioner: read_partitioner(set)?,
         keep_acked: false,
+    })
+}
+
+fn read_partitioner(set: &mut Settings) -> Result<Partitioner, Failure> {
+    let ignores_keys = set.parse_value("partitioner.ignore.keys")?.unwrap_or(false);
+    let Some(class) = set.get("partitioner.class").filter(|class| !class.is_empty()) else {
+        return Ok(if ignores_keys { Partitioner::Sticky } else { Partitioner::ByKey });
+    };
+    Ok(match class.strip_prefix("org.apache.kafka.clients.producer.") {
+        Some("RoundRobinPartitioner") => Partitioner::RoundRobin,
+        Some("UniformStickyPartitioner") => Partitioner::Sticky,
+        Some("internals.DefaultPartitioner") => Partitioner::ByKey,
+        _ => {
+            tracing::warn!(
+                "The configuration 'partitioner.class' names a class that this tool does not have. It uses the default \
+                 partitioner."
+            );
+            Partitioner::ByKey
+        }
     })
 }
 

@@ -1,6 +1,17 @@
 //! Which partition a record goes to. Never looks at the network. Mirrors Java's
 //! `BuiltInPartitioner` and `Utils.murmur2`, so that a key lands where a Java producer puts it.
 
+/// The partitioners of Kafka's own jar.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Partitioner {
+    /// by the hash of the key; as `Sticky` for a record without one
+    ByKey,
+    /// one partition until its batch is full
+    Sticky,
+    /// the next partition that has a leader, for each record
+    RoundRobin,
+}
+
 /// Java's `Utils.murmur2`.
 pub fn murmur2(data: &[u8]) -> i32 {
     const M: u32 = 0x5bd1_e995;

@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use super::cluster::{Cluster, may_come};
 use super::connection::{CallError, Connection};
-use super::partitioner::partition_for_key;
+use super::partitioner::{Partitioner, partition_for_key};
 use super::reports::Reported;
 use super::transactions::{TransactionError, TransactionOptions, Transactions};
 
@@ -37,6 +37,7 @@ pub struct ProducerOptions {
     pub delivery_timeout: Duration,
     pub max_block: Duration,
     pub idempotence: bool,
+    pub partitioner: Partitioner,
     /// keep what was delivered for [`Producer::take_acked`]
     pub keep_acked: bool,
 }
@@ -54,6 +55,7 @@ impl Default for ProducerOptions {
             delivery_timeout: Duration::from_secs(120),
             max_block: Duration::from_secs(60),
             idempotence: true,
+            partitioner: Partitioner::ByKey,
             keep_acked: false,
         }
     }
@@ -146,6 +148,8 @@ pub struct Producer {
     partitions: Vec<Partition>,
     /// where records without a key go until its batch is full
     sticky: usize,
+    /// the partition whose turn is next in a round robin
+    turn: usize,
     random: u64,
     buffered: usize,
     /// id and epoch, once asked for
@@ -171,6 +175,7 @@ impl Producer {
             options,
             partitions: Vec::new(),
             sticky: 0,
+            turn: 0,
             random: seed | 1,
             buffered: 0,
             identity: None,
@@ -239,9 +244,12 @@ impl Producer {
             }
         }
         let size = record.size();
-        let at = match &record.key {
-            Some(key) => partition_for_key(key, self.partitions.len()),
-            None => self.sticky,
+        let (at, is_sticky) = match (self.options.partitioner, &record.key) {
+            (Partitioner::RoundRobin, _) => (self.take_turn(), false),
+            (Partitioner::ByKey, Some(key)) => {
+                (partition_for_key(key, self.partitions.len()), false)
+            }
+            _ => (self.sticky, true),
         };
         let limit = self.options.batch_size;
         let queue = &mut self.partitions[at].queue;
@@ -252,16 +260,23 @@ impl Producer {
                 batch.records.push(record);
             }
             None => {
-                let keyless = record.key.is_none();
                 let full = !queue.is_empty();
                 queue.push_back(Batch::new(vec![record], Instant::now()));
-                if keyless && full {
+                if is_sticky && full {
                     self.next_sticky();
                 }
             }
         }
         self.buffered += size;
         Ok(self.buffered >= self.options.buffer_memory.min(1 << 20))
+    }
+
+    fn take_turn(&mut self) -> usize {
+        let count = self.partitions.len();
+        let mut order = (self.turn..self.turn + count).map(|at| at % count);
+        let at = order.find(|at| self.partitions[*at].leader >= 0).unwrap_or(self.turn % count);
+        self.turn = at + 1;
+        at
     }
 
     fn fail_transaction(&mut self, reason: &str) {

@@ -160,8 +160,9 @@ fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, ProtectionError
         let mut values = layers.iter().rev().filter_map(|layer| layer.value(key));
         values.next().map(str::to_owned)
     });
-    let settings =
+    let mut settings =
         settings.map_err(|error| ProtectionError::KeyInFile { file: file.to_owned(), error })?;
+    settings.trust_defaults(&proto_runtime::process::java_options::kafka_options());
     match settings.trust_store {
         Some(_) => Ok(Some(settings)),
         None => Err(ProtectionError::NoTrustStore { file: file.to_owned() }),

@@ -235,13 +235,14 @@ let key = why.key();
             self.get(key);
         }
         let settings = ssl::settings(|key| self.get(key).map(str::to_owned));
-        let settings = settings.map_err(|why| {
+        let mut settings = settings.map_err(|why| {
             let key = why.key();
             Failure(format!("Invalid value for configuration {key}: {why}"))
         })?;
+        settings.trust_defaults(&proto_runtime::process::java_options::kafka_options());
         if settings.trust_store.is_none() {
             return Err(Failure::new(
-                "TLS needs the certificates to trust: set ssl.truststore.location",
+                "TLS needs the certificates to trust, and the system has none: set ssl.truststore.location",
             ));
         }
         let connector = Connector::new("security.protocol=SSL", settings);

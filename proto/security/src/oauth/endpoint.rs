@@ -23,7 +23,7 @@ use super::Keys;
 use super::error::{InvalidKey, Problem, RequestCause, RequestError};
 use crate::SharedError;
 use crate::kafka::ssl;
-use crate::tls::{Connector, Password, Settings, StoreSettings, Stream};
+use crate::tls::{Connector, Settings, Stream};
 use crate::url::path_of_file_url;
 
 /// Property that limits the URLs of Kafka's handlers. In 3.9 all are allowed without it.
@@ -33,14 +33,6 @@ pub(super) const MAX_BODY_BYTES: usize = 1 << 20;
 const MAX_QUOTED_CHARS: usize = 200;
 /// Java waits without a limit by default.
 const DEFAULT_TIMEOUT_MS: f64 = 10_000.0;
-
-/// Authorities of the system, on Debian, Red Hat, SUSE and Alpine.
-const SYSTEM_TRUST_STORES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 pub(super) enum Endpoint {
     File(PathBuf),
@@ -186,18 +178,7 @@ pub(super) fn connector(
     mut settings: Settings,
     option: &'static str,
 ) -> Result<Connector, Problem> {
-    let of_java = || {
-        let options = java_options::kafka_options();
-        let path = java_options::property(&options, "javax.net.ssl.trustStore")?;
-        let password = java_options::property(&options, "javax.net.ssl.trustStorePassword");
-        Some(StoreSettings::file(path, password.map_or(Password::None, Password::Text)))
-    };
-    let of_system = || {
-        let mut paths = SYSTEM_TRUST_STORES.into_iter();
-        let path = paths.find(|path| Path::new(path).exists())?;
-        Some(StoreSettings::file(path, Password::None))
-    };
-    settings.trust_store = settings.trust_store.take().or_else(of_java).or_else(of_system);
+    settings.trust_defaults(&java_options::kafka_options());
     if settings.trust_store.is_none() {
         return Err(Problem::NoTrustStore { option });
     }

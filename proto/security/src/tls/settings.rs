@@ -1,8 +1,9 @@
 //! Settings of TLS, and what rustls makes of them and of the stores that they name.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use proto_runtime::process::java_options::property;
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::cipher_suite as suites;
@@ -22,6 +23,14 @@ use super::revocation::Revocation;
 use super::store::{self, KeyEntry, Store, add_public_key, build_chain};
 use super::verify::{ClientVerifier, PeerCheck, ServerVerifier};
 use crate::SharedError;
+
+/// Authorities of the system, on Debian, Red Hat, SUSE and Alpine.
+const SYSTEM_TRUST_STORES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 
 /// Where keys or certificates are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +139,7 @@ impl Source {
     }
 }
 
-pub(super) fn read_file(path: &std::path::Path) -> Result<Vec<u8>, FileError> {
+pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
     /// The longest store of authorities has a few hundred kilobytes.
     const MAX_BYTES: u64 = 64 << 20;
     let failed = |error: std::io::Error| FileError::Unreadable {
@@ -191,6 +200,23 @@ impl StoreSettings {
 }
 
 impl Settings {
+    /// Gives a client without a trust store the one that the options of a Java machine name, or else the system's authorities.
+    pub fn trust_defaults(&mut self, java_options: &str) {
+        let get = |name| property(java_options, name).filter(|value| !value.is_empty());
+        let of_java = || {
+            let password = get("javax.net.ssl.trustStorePassword").map(Password::Text);
+            Some(StoreSettings::file(
+                get("javax.net.ssl.trustStore")?,
+                password.unwrap_or_default(),
+            ))
+        };
+        let of_system = || {
+            let path = SYSTEM_TRUST_STORES.into_iter().find(|path| Path::new(path).exists())?;
+            Some(StoreSettings::file(path, Password::None))
+        };
+        self.trust_store = self.trust_store.take().or_else(of_java).or_else(of_system);
+    }
+
     /// The files whose content counts.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         let stores = [&self.key_store, &self.trust_store];

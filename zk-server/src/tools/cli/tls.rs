@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use proto::java::text::{is_word, trim};
+use proto_runtime::process::java_options;
 use proto_security::tls::{
     Connector, HostRule, Password, Revocation, Settings, StoreSettings, WeakAlgorithms,
 };
@@ -84,20 +85,12 @@ impl TlsProperties {
         if !self.is_secure {
             return Ok(None);
         }
-        let trust_store = self.trust_store.settings();
-        if trust_store.is_none() {
-            return Err(
-                "zookeeper.client.secure=true: set zookeeper.ssl.trustStore.location to a file with the certificate \
-                 of the server or of who signed it"
-                    .to_owned(),
-            );
-        }
         let speaks = |protocol: &str| {
             self.protocols.is_empty() || self.protocols.iter().any(|name| name == protocol)
         };
-        let settings = Settings {
+        let mut settings = Settings {
             key_store: self.key_store.settings(),
-            trust_store,
+            trust_store: self.trust_store.settings(),
             checks_names: !self.is_any_name_right,
             tls12: speaks("TLSv1.2"),
             tls13: speaks("TLSv1.3"),
@@ -109,6 +102,19 @@ impl TlsProperties {
             revocation: self.revocation.clone(),
             ..Settings::default()
         };
+        let [tool, launcher] = java_options::BEFORE_COMMAND_LINE;
+        let variables =
+            [tool, launcher, "CLIENT_JVMFLAGS", "JVMFLAGS", java_options::AFTER_COMMAND_LINE];
+        let options: Vec<String> =
+            variables.into_iter().filter_map(java_options::variable).collect();
+        settings.trust_defaults(&options.join(" "));
+        if settings.trust_store.is_none() {
+            return Err(
+                "zookeeper.client.secure=true: set zookeeper.ssl.trustStore.location to a file with the certificate \
+                 of the server or of who signed it"
+                    .to_owned(),
+            );
+        }
         let rule = HostRule::apache(!self.forbids_lookups);
         Connector::for_zookeeper("zkCli.sh", settings, rule)
             .map(Some)

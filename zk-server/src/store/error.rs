@@ -65,11 +65,11 @@ pub enum StoreError {
     },
 
     #[error(
-        "No snapshot found, but there are log entries. Something is broken! The logs are in {dir}. \
-         If this folder comes from ZooKeeper 3.4 and never had a snapshot, start once with \
+        "No snapshot found, but there are log entries. Something is broken! The logs are in {dir}, and \
+         {why}. If this folder comes from ZooKeeper 3.4 and never had a snapshot, start once with \
          snapshot.trust.empty=true in zoo.cfg; otherwise restore the snapshot files to {snap_dir}"
     )]
-    LogsWithoutSnapshot { dir: PathBuf, snap_dir: PathBuf },
+    LogsWithoutSnapshot { dir: PathBuf, snap_dir: PathBuf, why: &'static str },
 
     #[error(
         "{path}: the transaction 0x{:x} at offset {offset} cannot be replayed: {why}. The last good \

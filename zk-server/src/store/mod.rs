@@ -14,6 +14,7 @@
 //! | [`snapshot`] | writing and loading snapshots | `FileSnap`, `SnapStream` |
 //! | [`recover`] | what a start does | `FileTxnSnapLog.restore` |
 //! | [`damaged_snapshots`] | what is left when snapshots are damaged | |
+//! | [`logs_alone`] | whether logs without a snapshot are the whole history | |
 //! | [`refill`] | a damaged member, until its leader gives it a snapshot | |
 //! | [`reserve`] | room that killed servers have reserved | |
 //! | [`lock`] | one server for each folder | |
@@ -39,6 +40,7 @@ pub mod expiry;
 pub mod facade;
 pub mod lock;
 pub mod log_search;
+pub mod logs_alone;
 pub mod names;
 pub mod orders;
 mod pairing;

@@ -221,6 +221,12 @@ pub(super) fn check_ids(
     }
 }
 
+/// Whether the file in `dir` records a snapshot with data, or a transaction after `end`.
+pub(super) fn records_more(disk: &dyn Disk, dir: &Path, end: Zxid) -> Result<bool, StoreError> {
+    let mark = Mark::read(disk, dir)?;
+    Ok(mark.is_some_and(|mark| mark.snapshot > Zxid::ZERO || mark.log.max(mark.end) > end))
+}
+
 fn newest(entries: &[DirEntry], prefix: &str) -> Zxid {
     let zxids = entries.iter().filter_map(|entry| names::zxid_of(&entry.name, prefix));
     zxids.max().unwrap_or(Zxid::NONE)

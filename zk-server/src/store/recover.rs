@@ -16,6 +16,7 @@ use super::cut;
 use super::damaged_snapshots;
 use super::disk::{Access, Disk, DiskFile};
 use super::error::{REFILL, StoreError};
+use super::logs_alone;
 use super::names::{self, INSTALLING, LOG, Named, REFILLING, REPLACING, WRITING};
 use super::reader::{CHECKSUM, FOREIGN, LogReader, Step, Tail};
 use super::refill;
@@ -91,18 +92,19 @@ impl Recovery<'_> {
             return Ok(self.found);
         }
         if !self.list_logs()?.is_empty() {
-            if !self.rules.trust_empty_snapshot {
-                return Err(StoreError::LogsWithoutSnapshot {
-                    dir: self.log_dir.to_owned(),
-                    snap_dir: self.snap_dir.to_owned(),
-                });
-            }
-            self.add_note(
-                "No snapshot found, but there are log entries. This should only be allowed during \
-                 upgrading (snapshot.trust.empty is set)"
-                    .to_owned(),
-            );
+            let why = if self.rules.trust_empty_snapshot {
+                "snapshot.trust.empty is set"
+            } else {
+                logs_alone::check_whole(self.disk, self.log_dir, self.snap_dir)?;
+                "the logs begin with the first transaction and have no gap, as ZooKeeper 3.4 leaves them"
+            };
             let torn = self.replay_log(replay)?;
+            self.add_note(format!(
+                "No snapshot found, but there are log entries. This should only be allowed during \
+                 upgrading ({why}). The last transaction is 0x{:x}: if this server had later ones, stop it \
+                 and restore its files",
+                self.found.zxid.0
+            ));
             self.make_durable(&torn)?;
             // The next start has to find one.
             let written = self.snapshots.write(&*replay.image().0)?;

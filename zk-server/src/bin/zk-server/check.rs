@@ -10,6 +10,7 @@ use proto_status::check::{Problem, Report};
 use zk_server::config::{self, Config, JvmFlags};
 use zk_server::net::peer_tls::PeerTls;
 use zk_server::net::secure::Secure;
+use zk_server::store::{RealDisk, logs_alone};
 use zk_server::threads::start;
 
 use crate::{INVALID, UNEXPECTED, USAGE, log_config, open_ports, print_error};
@@ -64,6 +65,12 @@ impl Check {
         let check_keytabs = |()| start::check_keytabs(&config).map_err(|error| error.to_string());
         if let Err(why) = self.check_certificates(&config).and_then(check_keytabs) {
             self.report.errors.push(Security.on_machine(why));
+            return Err(UNEXPECTED);
+        }
+        let refusal =
+            logs_alone::predict_refusal(&RealDisk, &config.data_log_dir, &config.data_dir);
+        if let Some(error) = refusal.filter(|_| !config.files.trust_empty_snapshot) {
+            self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
             return Err(UNEXPECTED);
         }
         self.lines.extend(open_ports::describe(&config));

@@ -10,6 +10,10 @@ esac
 LOG_DIR=${LOG_DIR:-$kafka_home/logs}
 export LOG_DIR
 
+# Init scripts search the process list for these classes, and often for "java" too. So a server starts with --as-java CLASS.
+# shellcheck disable=SC2034 # the sourcing scripts use them
+kafka_class=kafka.Kafka zookeeper_class=org.apache.zookeeper.server.quorum.QuorumPeerMain
+
 # Prints the path of one of our programs: next to an installation's scripts, or as cargo built it.
 kafka_binary() {
   local dir
@@ -45,6 +49,11 @@ report_early_end() {
     fi
     sleep 0.1
   done
+}
+
+# Gives zk-cli the options that Kafka's scripts give to a Java machine.
+export_client_flags() {
+  export CLIENT_JVMFLAGS="${KAFKA_HEAP_OPTS:-} ${KAFKA_JVM_PERFORMANCE_OPTS:-} ${KAFKA_JMX_OPTS:-} ${KAFKA_LOG4J_OPTS:-} ${KAFKA_OPTS:-} ${CLIENT_JVMFLAGS:-}"
 }
 
 # Runs "$2 ..." as a server: in the foreground, or detached with its output in LOG_DIR/$1.out.
@@ -95,10 +104,43 @@ foreign_pids() {
   done
 }
 
-# Ends every process of program $1, called $2 in the message if none runs. The script's arguments follow: a user who names
+# Whether the process in folder $1 of /proc runs the main class of service $2 with the jars of this installation.
+is_apaches_server() {
+  local words=() entries=() entry at class_path=
+  { mapfile -d '' -t words < "$1/cmdline"; } 2> /dev/null
+  for ((at = 1; at < ${#words[@]}; at++)); do
+    case $2:${words[at]} in
+      *:-cp | *:-classpath | *:--class-path) class_path=${words[at + 1]:-} ;;
+      "kafka:$kafka_class" | kafka:io.confluent.support.metrics.SupportedKafka | "zookeeper:$zookeeper_class") break ;;
+    esac
+  done
+  [ "$at" -lt "${#words[@]}" ] || return 1
+  [ -n "$class_path" ] || class_path=$(sed -zn 's/^CLASSPATH=//p' "$1/environ" 2> /dev/null | tr -d '\0')
+  IFS=: read -r -a entries <<< "$class_path"
+  for entry in "${entries[@]}"; do
+    [ -n "$entry" ] || continue
+    [[ $entry == /* ]] || entry=$1/cwd/$entry
+    # The second folder is Confluent's.
+    if [ "${entry%/*}" -ef "$kafka_home/libs" ] || [ "${entry%/*}" -ef "$kafka_home/share/java/kafka" ]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the ids of Apache's servers of service $1 that still run from the folder that this installation has taken over.
+apache_pids() {
+  local folder name
+  for folder in /proc/[0-9]*; do
+    { read -r name < "$folder/comm"; } 2> /dev/null || continue
+    if [ "$name" = java ] && ! is_in_container "$folder" && is_apaches_server "$folder" "$1"; then
+      echo "${folder#/proc/}"
+    fi
+  done
+}
+
+# Ends every process of program $1, and Apache's servers of service $2. The script's arguments follow: a user who names
 # one server must not end them all.
 stop_server() {
-  local pids
+  local pid pids
   case ${3:-} in
     '') ;;
     --version) exec "$1" --version ;;
@@ -112,8 +154,11 @@ stop_server() {
       ;;
   esac
   pids=$(pids_of "$(readlink -f "$1")")
+  for pid in $(apache_pids "$2"); do
+    if kill -0 "$pid" 2> /dev/null; then pids+=" $pid"; fi
+  done
   if [ -z "$pids" ]; then
-    pids=$(foreign_pids "$1")
+    pids=$(foreign_pids "$1"; apache_pids "$2")
     if [ -n "$pids" ]; then
       # shellcheck disable=SC2086 # one word a process
       set -- $pids

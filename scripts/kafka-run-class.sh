@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Runs what has taken the place of a class of Kafka's, for scripts that name classes:
-#   kafka-run-class.sh [-daemon] [-name NAME] [-loggc] CLASS [ARGUMENT]...
+#   kafka-run-class.sh [-daemon] [-name NAME] [-loggc] [JAVA OPTION]... CLASS [ARGUMENT]...
 # Where an installation of Apache's was here, it runs their other classes.
 . "$(dirname "$(readlink -f "$0")")/kafka-env.sh"
 
 given=("$@")
 name=kafka
+java_options=
 while :; do
   case ${1:-} in
     -daemon) daemon_mode=yes ;;
@@ -15,6 +16,7 @@ while :; do
       ;;
     # there is no collector to log
     -loggc) ;;
+    -D* | -X* | -javaagent:*) java_options+=" $1" ;;
     *) break ;;
   esac
   shift
@@ -28,9 +30,19 @@ case $class in
 esac
 shift
 case $class in
-  kafka.Kafka) program=$(kafka_binary broker) || exit 1 ;;
-  org.apache.zookeeper.server.quorum.QuorumPeerMain) program=$(kafka_binary zk-server) || exit 1 ;;
-  org.apache.zookeeper.ZooKeeperMain*) program=$(kafka_binary zk-cli) || exit 1 ;;
+  "$kafka_class")
+    program=$(kafka_binary broker) || exit 1
+    set -- --as-java "$class" "$@"
+    ;;
+  "$zookeeper_class")
+    program=$(kafka_binary zk-server) || exit 1
+    set -- --as-java "$class" "$@"
+    ;;
+  org.apache.zookeeper.ZooKeeperMain*)
+    program=$(kafka_binary zk-cli) || exit 1
+    # As zookeeper-shell.sh does.
+    [[ ${1:-} =~ ^--?(h|help|version)$ ]] || set -- -noprompt "$@"
+    ;;
   *)
     program=$(kafka_binary kafka-tools) || exit 1
     theirs=$kafka_home/bin.apache/kafka-run-class.sh
@@ -40,4 +52,6 @@ case $class in
     set -- "$class" "$@"
     ;;
 esac
+[ -z "$java_options" ] || export KAFKA_OPTS=${KAFKA_OPTS:-}$java_options
+[ "${program##*/}" != zk-cli ] || export_client_flags
 run_server "$name" "$program" "$@"

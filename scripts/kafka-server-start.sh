@@ -14,4 +14,4 @@ if [ "$1" = -daemon ]; then
 fi
 program=$(kafka_binary broker) || exit 1
 [ "$1" != --check ] || exec "$program" "$@"
-run_server kafkaServer "$program" "$@"
+run_server kafkaServer "$program" --as-java "$kafka_class" "$@"

@@ -53,6 +53,11 @@ USER=${USER:-$(id -un)}
 HOSTNAME=${HOSTNAME:-$(uname -n)}
 export SERVER_JVMFLAGS CLIENT_JVMFLAGS JVMFLAGS
 
+# Init scripts search the process list for this class, and often for "java" too. The name cannot be in zkServer.sh, because
+# packages recognize Apache's script by it.
+# shellcheck disable=SC2034 # zkServer.sh uses it
+zoo_as_java=(--as-java org.apache.zookeeper.server.quorum.QuorumPeerMain)
+
 # Prints the path of one of our programs: next to an installation's scripts, or as cargo built it.
 zoo_binary() {
   local dir

@@ -266,7 +266,7 @@ start() {
     limit=10
   fi
   # Agents read the whole log from the .out file, where Apache's server writes it.
-  nohup "$program" "${options[@]}" "$ZOOCFG" > "$out" 2>&1 < /dev/null &
+  nohup "$program" "${options[@]}" "${zoo_as_java[@]}" "$ZOOCFG" > "$out" 2>&1 < /dev/null &
   pid=$!
   if ! { echo -n "$pid" > "$pid_file"; } 2> /dev/null; then
     # The disk is full, for instance.
@@ -372,16 +372,16 @@ case $command in
     # Without a folder for it, as in a container that may write nowhere, the log is on the console alone.
     mkdir -p "$ZOO_LOG_DIR"
     if [ -n "$ZOO_NOEXEC" ]; then
-      "$program" "${options[@]}" "$ZOOCFG"
+      "$program" "${options[@]}" "${zoo_as_java[@]}" "$ZOOCFG"
     else
-      exec "$program" "${options[@]}" "$ZOOCFG"
+      exec "$program" "${options[@]}" "${zoo_as_java[@]}" "$ZOOCFG"
     fi
     ;;
   print-cmd)
     # The caller of the printed command may not have this script's environment.
     read -r -d '' -a flags <<< "$SERVER_JVMFLAGS $JVMFLAGS"
     printf '"%s"' "$program"
-    printf ' "%s"' "${options[@]}" "${flags[@]}"
+    printf ' "%s"' "${options[@]}" "${flags[@]}" "${zoo_as_java[@]}"
     printf ' "%s" > "%s" 2>&1 < /dev/null\n' "$ZOOCFG" "$out"
     ;;
 esac

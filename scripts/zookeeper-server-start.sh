@@ -17,4 +17,4 @@ program=$(kafka_binary zk-server) || exit 1
 export ZOO_LOG_DIR=${ZOO_LOG_DIR:-$LOG_DIR}
 # As zkServer.sh does.
 export MALLOC_TRIM_THRESHOLD_=${MALLOC_TRIM_THRESHOLD_:-1048576}
-run_server zookeeper "$program" "$@"
+run_server zookeeper "$program" --as-java "$zookeeper_class" "$@"

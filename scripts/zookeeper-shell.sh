@@ -9,6 +9,6 @@ esac
 . "$(dirname "$(readlink -f "$0")")/kafka-env.sh"
 program=$(kafka_binary zk-cli) || exit 1
 [ "$1" != --version ] || exec "$program" --version
-export CLIENT_JVMFLAGS="${KAFKA_HEAP_OPTS:-} ${KAFKA_JVM_PERFORMANCE_OPTS:-} ${KAFKA_JMX_OPTS:-} ${KAFKA_LOG4J_OPTS:-} ${KAFKA_OPTS:-} ${CLIENT_JVMFLAGS:-}"
+export_client_flags
 # Kafka ships no JLine: what is piped in gets answers without prompts between them.
 exec "$program" -noprompt -server "$@"

@@ -43,7 +43,11 @@ pub fn command(name: &'static str) -> Command {
 }
 
 /// Mistakes are printed as Java prints them; `Err` is the exit code.
-pub fn parse(args: Vec<String>) -> Result<Arguments, i32> {
+pub fn parse(mut args: Vec<String>) -> Result<Arguments, i32> {
+    // The scripts add these words only for the process list.
+    if matches!(&args[..], [option, _class, ..] if option == "--as-java") {
+        args.drain(..2);
+    }
     let (options, mut words) = parse_with_words::<Options>(&TOOL, args.clone())?;
     let file = (!words.is_empty()).then(|| words.remove(0));
     check_extra_words(&words, &args)?;

@@ -103,7 +103,9 @@ async fn serve(variables: Variables, options: &[String]) -> Result<()> {
         let spawned = creator.args(&start.topics).stdin(Stdio::null()).spawn();
         spawned.map_err(|error| Refusal(format!("{TOOLS} cannot be run: {error}.")))?;
     }
-    Err(driver::exec(command(&start, BROKER).arg(CONFIG_FILE).args(options)))
+    Err(driver::exec(
+        command(&start, BROKER).args(["--as-java", "kafka.Kafka", CONFIG_FILE]).args(options),
+    ))
 }
 
 fn command(start: &Start, program: &str) -> Command {

@@ -56,6 +56,8 @@ impl CommandLine {
         while let Some(word) = rest.next() {
             if !word.starts_with('-') {
                 files.push(word);
+            } else if word == "--as-java" {
+                rest.next();
             } else if !word.starts_with("-D") && !word.starts_with("-X") {
                 let text = word.trim_start_matches('-');
                 let (option, value) = text

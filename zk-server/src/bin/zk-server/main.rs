@@ -79,6 +79,10 @@ fn server_main() -> ExitCode {
             arguments.push(argument);
         }
     }
+    // The scripts add these words only for the process list.
+    if matches!(&arguments[..], [option, _class, ..] if option == "--as-java") {
+        arguments.drain(..2);
+    }
     // Apache's zkServer.sh puts them behind its own options, so that they count.
     add_variables(&mut flags, &["SERVER_JVMFLAGS", "JVMFLAGS"]);
     add_variables(&mut flags, &java_options::OF_KAFKA);

@@ -22,7 +22,7 @@ const CONFIG_DIR: &str = "/dev/shm/zookeeper";
 /// Shell code that starts the server. `zkEnv.sh` reads `java.env`. `zkServer.sh` would also write a log file.
 const SERVE: &str = r#". /opt/zookeeper/bin/zkEnv.sh
 export MALLOC_TRIM_THRESHOLD_=${MALLOC_TRIM_THRESHOLD_:-1048576}
-exec /opt/zookeeper/lib/zk-server "$ZOOCFG""#;
+exec /opt/zookeeper/lib/zk-server "${zoo_as_java[@]}" "$ZOOCFG""#;
 
 pub fn main() -> ExitCode {
     let Err(refusal) = run(&proto_runtime::process::console::arguments());

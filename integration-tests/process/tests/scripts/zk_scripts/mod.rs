@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 mod installed;
+mod process_list;
 mod share;
 mod systemd;
 mod without_kafka;

@@ -64,6 +64,8 @@ const NO_KEYS: &[&str] = &[
     "group.remote.assignor",
     "heartbeat.interval.ms",
     "partition.assignment.strategy",
+    "partitioner.class",
+    "partitioner.ignore.keys",
     "security.protocol",
     "session.timeout.ms",
     "super.users",

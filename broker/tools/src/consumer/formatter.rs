@@ -368,6 +368,24 @@ mod tests {
     }
 
     #[test]
+    fn fractions_and_bytes_are_printed_as_in_java() {
+        let check = |name: &str, bytes: &[u8], text: &str| {
+            let class = format!("org.apache.kafka.common.serialization.{name}Deserializer");
+            assert_eq!(
+                shown(&[("value.deserializer", &class)], None, Some(bytes)).trim_end(),
+                text
+            );
+        };
+        for text in ["0.1", "-0.0", "3.0", "0.001", "1.0E7", "-1.5E-4", "NaN", "-Infinity"] {
+            check("Double", &text.parse::<f64>().unwrap().to_be_bytes(), text);
+            check("Float", &text.parse::<f32>().unwrap().to_be_bytes(), text);
+        }
+        check("Double", b"@@@@@@@@", "32.501960784313724");
+        check("Float", b"x", "Size of data received by Deserializer is not 4");
+        check("Bytes", b"a \\\n\xff", r"a \x5C\x0A\xFF");
+    }
+
+    #[test]
     fn numbers_are_read() {
         let integer = "org.apache.kafka.common.serialization.IntegerDeserializer";
         let by = [("value.deserializer", integer)];

@@ -282,8 +282,8 @@ mod tests {
         let mut settings = Settings::load(None, "property", &pairs.map(str::to_owned)).unwrap();
         assert_eq!(settings.parse_value::<bool>("enable.idempotence").unwrap(), Some(true));
         settings.finish().unwrap();
-        let tls = Settings::load(None, "producer-property", &["security.protocol=SSL".to_owned()])
-            .unwrap();
+        let pairs = ["security.protocol=SSL", "ssl.truststore.location=/no/such/file"];
+        let tls = Settings::load(None, "property", &pairs.map(str::to_owned)).unwrap();
         assert!(tls.finish().is_err());
     }
 

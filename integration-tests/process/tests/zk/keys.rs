@@ -296,13 +296,13 @@ fn folders_are_made_and_logs_trusted_only_where_that_is_allowed() {
     let (code, output) = refused(&case);
     assert_eq!(code, Some(3), "{output}");
     assert!(output.contains("datadir.autocreate"), "{output}");
-    // A log without any snapshot.
+    // A log whose snapshot was set aside.
     let case = Case::new(&[]);
     let server = case.start();
     create(&mut client(&server), "/kept", b"x", 0);
     drop(server);
     for snapshot in case.files("snapshot.") {
-        std::fs::remove_file(snapshot).unwrap();
+        std::fs::rename(&snapshot, snapshot.with_file_name("damaged.snapshot.0")).unwrap();
     }
     let (code, output) = refused(&case);
     assert_eq!(code, Some(1), "{output}");

@@ -107,7 +107,10 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         "3056: logs without a snapshot",
         &[
             In("old snapshots and logs are purged"),
-            Test("zk-server/src/store/tests/mod.rs", "logs_without_a_snapshot_are_not_trusted"),
+            Test(
+                "zk-server/src/store/tests/logs_alone.rs",
+                "partial_history_does_not_start_without_a_snapshot",
+            ),
         ],
     ),
     (

@@ -163,6 +163,7 @@ mod tests {
     fn file_and_overrides_are_found_in_each_spelling() {
         for (name, line) in [
             ("broker", "/opt/broker f --override a=1 --override=b=2"),
+            ("broker", "broker --as-java kafka.Kafka f --override a=1 --override b=2"),
             ("broker", "broker -override a=1 --over b=2 f"),
             ("java", "java -cp x.jar kafka.Kafka f --override a=1 --override b=2"),
         ] {
@@ -170,7 +171,8 @@ mod tests {
             assert_eq!((found.kind, found.file), (Kind::Broker, "f".into()), "{line}");
             assert_eq!(found.overrides, ["a=1", "b=2"], "{line}");
         }
-        let found = parse("zk-server", "zk-server -Da=1 -Xmx1g f").unwrap();
+        let found =
+            parse("zk-server", "zk-server -Da=1 -Xmx1g --as-java a.QuorumPeerMain f").unwrap();
         assert_eq!((found.kind, found.properties), (Kind::ZooKeeper, vec!["-Da=1".to_owned()]));
     }
 

@@ -2,6 +2,7 @@
 
 mod dropped;
 mod golden;
+mod logs_alone;
 mod order;
 mod pairing;
 
@@ -442,19 +443,6 @@ fn snapshots_read_back_in_every_compression() {
             assert_eq!(last, (trailer && digest).then_some(Zxid(0x1f)));
         }
     }
-}
-
-#[test]
-fn logs_without_a_snapshot_are_not_trusted() {
-    let dir = filled(2);
-    fs::remove_file(file(&dir, "snapshot.0")).unwrap();
-    let error = start(dir.path()).unwrap_err().to_string();
-    assert!(error.contains("No snapshot found, but there are log entries"));
-    let mut config = config(dir.path());
-    config.trust_empty_snapshot = true;
-    let mut store = Store::open(Arc::new(RealDisk), config).unwrap();
-    let mut model = Model::default();
-    assert_eq!(store.recover(&mut model).unwrap().zxid, Zxid(2));
 }
 
 #[test]

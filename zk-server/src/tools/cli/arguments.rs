@@ -199,9 +199,11 @@ mod tests {
         };
         let settings = collect("jute.maxbuffer = 4096\nzookeeper.client.secure=false\n").unwrap();
         assert_eq!(settings.max_buffer, Some(4096));
-        let secure = collect("zookeeper.client.secure=true\n").unwrap();
+        let secure =
+            collect("zookeeper.client.secure=true\nzookeeper.ssl.trustStore.location=/no/store\n")
+                .unwrap();
         let refused = secure.tls.connector().unwrap_err();
-        assert!(refused.contains("set zookeeper.ssl.trustStore.location"), "{refused}");
+        assert!(refused.contains("/no/store"), "{refused}");
         let refused = collect("# TLS\nzookeeper.ssl.ocsp=true\n").unwrap_err();
         assert!(refused.starts_with(&format!("{name}, line 2: zookeeper.ssl.ocsp=true")));
         let refused = collect("jute.maxbuffer=many\n").unwrap_err();

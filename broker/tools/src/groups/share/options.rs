@@ -137,6 +137,8 @@ mod tests {
             ("--delete --group g --dry-run", "\"[dry-run]\" can't be used"),
             (&format!("{reset} --to-latest"), "[execute] or [dry-run]"),
             (&format!("{reset} --execute --to-latest --to-earliest"), "[to-datetime]"),
+            (&format!("{reset} --execute --to-offset 1 --to-current"), "[to-offset]"),
+            (&format!("{reset} --execute --from-file f"), "[from-file], [topic]"),
         ] {
             let words = format!("--bootstrap-server a:1 {line}");
             let options = Options::parse(words.split(' ').map(str::to_owned)).unwrap();

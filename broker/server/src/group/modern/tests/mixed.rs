@@ -91,14 +91,36 @@ fn upgrade_waits_for_the_end_of_a_rebalance() {
     assert_eq!(w.listed(), (GroupKind::Classic, "CompletingRebalance"));
 }
 
+/// A stable classic group whose assignor has sent data, and the id of its member.
+fn start_with_user_data(assignor: &str) -> (World, String) {
+    let mut w = World::new(Config::default());
+    let mut request = classic_join("", &[]);
+    request.protocols[0].0 = assignor.into();
+    let id = w.join_classic(request).member_id.to_string();
+    let assignment =
+        ConsumerProtocolAssignment { user_data: Some("data".into()), ..Default::default() };
+    let assignments = vec![(id.clone(), to_versioned(&assignment, 0).unwrap())];
+    w.sync_classic(SyncRequest { protocol: None, ..classic_sync(&id, 1, assignments) }).unwrap();
+    (w, id)
+}
+
 #[test]
 fn group_with_user_data_in_its_assignments_stays_classic() {
-    let mut w = World::new(Config::default());
-    let assignment =
-        ConsumerProtocolAssignment { user_data: Some("tasks".into()), ..Default::default() };
-    let old = w.start_classic(&[], to_versioned(&assignment, 0).unwrap());
-    assert_eq!(w.ask(&join("new")), Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    let (mut w, old) = start_with_user_data("stream");
+    for _ in 0..2 {
+        assert_eq!(w.ask(&join("new")), Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    }
     assert_eq!(w.classic_heartbeat(&old, 1), ErrorCode::NONE);
+    assert!(matches!(&w.warnings[..], [one] if one.contains("stream")), "{:?}", w.warnings);
+}
+
+#[test]
+fn data_of_sticky_assignors_does_not_prevent_an_upgrade() {
+    for assignor in ["cooperative-sticky", "sticky"] {
+        let (mut w, _) = start_with_user_data(assignor);
+        w.ask(&join("new")).unwrap();
+        assert_eq!(w.listed().0, GroupKind::Consumer);
+    }
 }
 
 #[test]

@@ -45,6 +45,7 @@ struct World {
     in_flight: VecDeque<(AppendId, Vec<KeyValue>)>,
     holds_appends: bool,
     log: Vec<KeyValue>,
+    warnings: Vec<String>,
 }
 
 impl World {
@@ -62,6 +63,7 @@ impl World {
             in_flight: VecDeque::new(),
             holds_appends: false,
             log: Vec::new(),
+            warnings: Vec::new(),
         };
         world.set_topic("t", TOPIC, 4);
         world.move_coordinator();
@@ -155,6 +157,7 @@ impl World {
                         all.iter().map(|record| GroupCoordinator::encode(record).unwrap());
                     self.in_flight.push_back((id, encoded.collect()));
                 }
+                Effect::Other(notice) if notice.is_warning => self.warnings.push(notice.message),
                 Effect::Append { .. } | Effect::Other(_) => {}
             }
         }

@@ -48,24 +48,29 @@ while [ $# -gt 0 ]; do
 done
 [ ${#words[@]} = 3 ] || { usage >&2; exit 2; }
 [ $reads$writes != nono ] || reads=yes writes=yes
-add_machine "${words[0]}"
+add_machine "${words[0]}" stays
 name=${words[1]} topic=${words[2]} group=${group:-${words[1]}}
-[[ $name =~ ^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$ ]] || fail "a client's name has at most 64 letters, digits and . _ -" 2
+check_client_name "$name"
 [[ $topic =~ ^[A-Za-z0-9._-]{1,249}$ ]] || fail "a topic's name has at most 249 letters, digits and . _ -" 2
 
 prepare_ssh
 connect 0
-inspect 0 no
-case ${fact[0.kafka.stage]:-0} in
-  0 | own) fail "${names[0]} has not been secured by deploy.sh --secure. For other clusters see docs/acls.md" ;;
-  1 | 2) echo "The move to TLS is not complete: ACLs are not enforced until deploy.sh --secure has closed the other ports." >&2 ;;
-esac
-[ "${fact[0.kafka.trusts]:-}" = "$(cat "$keys"/{,users/}authority.pem 2> /dev/null | sha256sum)" ] ||
+declare -A setting
+while IFS='=' read -r key value; do setting[$key]=$value; done < <(call 0 print_secured_lines)
+[ "${setting[ssl.keystore.location]:-}" = /opt/kafka/config/tls/server.pem ] && [ -n "${setting[authorizer.class.name]:-}" ] &&
+  [[ ,${setting[advertised.listeners]:-} =~ ,SSL://([^,]+) ]] ||
+  fail "${names[0]} has not been secured by deploy.sh --secure. For other clusters see docs/acls.md"
+address=${BASH_REMATCH[1]}
+[ "${setting[authorizer.dry.run]:-}" != true ] ||
+  echo "The move to TLS is not complete: ACLs are not enforced until deploy.sh --secure has closed the other ports." >&2
+trusted=$(call 0 print_authorities kafka)
+own=$(cat "$keys"/{,users/}authority.pem 2> /dev/null) && [[ $trusted == *"$own"* ]] ||
   fail "${names[0]} does not trust the authorities in $keys. Name the cluster's folder with --keys, or run deploy.sh --secure again"
-[[ ";${fact[0.kafka.super_users]:-};" != *";User:CN=$name;"* ]] || fail "User:CN=$name is a super user, and may do everything. Choose another name"
+[[ ";${setting[super.users]:-};" != *";User:CN=$name;"* ]] || fail "User:CN=$name is a super user, and may do everything. Choose another name"
 
 "$root/scripts/secure.sh" --users "$keys" "$name"
-address=${fact[0.kafka.advertised_tls]}
+# While the authority changes, a broker may show a certificate of either one. ZooKeeper's file has both, and none for clients.
+[ "$trusted" = "$own" ] || call 0 print_authorities zookeeper > "$keys/users/$name/authority.pem"
 grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")
 [ $writes = no ] || grant+=(--producer)
 [ $reads = no ] || grant+=(--consumer "--group=$group")

@@ -1,94 +1,111 @@
 #!/usr/bin/env bash
-# Sets up, upgrades or secures a cluster over ssh. Each machine runs a ZooKeeper server and a broker.
+# Sets up and changes a cluster over ssh. Each machine runs a ZooKeeper server and a broker.
+# The program deploy-planner of the package gathers the facts and decides. This script carries out its steps.
 set -euo pipefail
 export LC_ALL=C
 unset CDPATH
 
 usage() {
   cat <<'TEXT'
-usage: deploy.sh [USER@]HOST... [--secure] [--dry-run]
+usage: deploy.sh [USER@]HOST... [OPTION]...
 Installs both services on these machines and starts them. In a running cluster it upgrades one machine at a time, or
 replaces Apache's servers. It keeps data and your lines in the configuration, and continues an interrupted run.
-  HOST               a machine with Debian or Raspberry Pi OS, by the name that the others and the clients use
-  --secure           turns TLS and ACLs on, or renews the certificates
-  --dry-run          checks the machines and prints the plan
-  --close-plaintext  with --secure: closes the ports without TLS even if clients use them
-  --keys DIR         the folder of the certificates (default: keys of this checkout)
-  --packages DIR     takes zookeeper-kafka_ARCHITECTURE.deb from DIR, and builds nothing
-  --ssh-config FILE  ssh's configuration, in the place of ~/.ssh/config
-  --wait SECONDS     the longest wait for servers and replicas after a restart (default: 900)
-exit code: 0 done, 1 refused or failed, 2 wrong arguments, 3 clients still use the ports without TLS
+  HOST                  a machine with Debian or Raspberry Pi OS, by the name that the others and the clients use.
+                        Always name all machines of the cluster
+  --dry-run             checks the machines and prints the plan
+  --secure              turns TLS and ACLs on, or renews the certificates
+  --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
+  --add HOST            adds a machine and gives it replicas. Repeat the option for each new machine
+  --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
+  --new-cluster         founds a cluster on empty machines that were a part of another one
+  --keys DIR            the folder of the certificates (default: keys of this checkout)
+  --packages DIR        takes zookeeper-kafka_ARCHITECTURE.deb from DIR, and builds nothing
+  --ssh-config FILE     ssh's configuration, in the place of ~/.ssh/config
+  --wait SECONDS        the longest wait for servers and replicas after a restart (default: 900)
+exit code: 0 done, 1 refused or failed, 2 wrong arguments, 3 --secure would cut clients off
 TEXT
 }
 
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
-for part in setup deploy/{ssh,machine/properties,checks,packages,settings,rollout,report}; do
+for part in setup deploy/{ssh,packages,keys,steps}; do
   # shellcheck disable=SC1090 # each is checked by itself
   . "$root/scripts/$part.sh"
 done
 
-secure=no dry_run=no close_plaintext=no keys=$root/keys packages='' wait_seconds=900 plain_clients=''
-# Options that add-client.sh needs too.
-repeated_options=
+dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joining=() leaving=()
+# The options for the planner, and those that add-client.sh needs too.
+wishes=() repeated_options=
 while [ $# -gt 0 ]; do
   case $1 in
-    --keys=* | --packages=* | --ssh-config=* | --wait=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+    --keys=* | --packages=* | --ssh-config=* | --wait=* | --add=* | --remove-client=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
   esac
   case $1 in
-    --secure) secure=yes ;;
     --dry-run) dry_run=yes ;;
-    --close-plaintext) close_plaintext=yes ;;
-    --keys | --packages | --ssh-config | --wait)
+    --secure | --close-plaintext | --new-cluster) wishes+=("$1") ;;
+    --keys | --packages | --ssh-config | --wait | --add | --remove-client)
       [[ -n ${2:-} && $2 != --* ]] || fail "$1 needs a value" 2
       case $1 in
         --keys) keys=$(realpath -m -- "$2") repeated_options+=" $1 $(printf %q "$2")" ;;
         --packages) packages=$(realpath -m -- "$2") ;;
         --ssh-config) ssh_options=(-F "$2") repeated_options+=" $1 $(printf %q "$2")" ;;
         --wait) wait_seconds=$2 ;;
+        --add) joining+=("$2") ;;
+        --remove-client)
+          [ -z "$removed_client" ] || fail "remove one client at a time" 2
+          check_client_name "$2"
+          removed_client=$2 wishes+=("$1 $2")
+          ;;
       esac
       shift
       ;;
     -h | --help) usage; exit 0 ;;
     -*) fail "unknown option $(printf %q "$1"). --help lists the options" 2 ;;
-    *) add_machine "$1" ;;
+    *) add_machine "$1" stays ;;
   esac
   shift
 done
 [ ${#names[@]} != 0 ] || { usage >&2; exit 2; }
+for target in "${joining[@]}"; do add_machine "$target" joins; done
+remaining=("${names[@]}")
+for target in "${leaving[@]}"; do add_machine "$target" leaves; done
+
+is_wished() { [[ " ${wishes[*]} " == *" $1 "* ]]; }
+is_removal() { is_wished --back-to-apache || is_wished --uninstall; }
 [[ $wait_seconds =~ ^[1-9][0-9]{0,8}$ ]] || fail "--wait needs a number of seconds, such as 900" 2
-[ $close_plaintext = no ] || [ $secure = yes ] || fail "--close-plaintext needs --secure" 2
-[ ${#names[@]} != 2 ] || fail "two machines stop when either one fails. Name one, or three or more" 2
+for option in --close-plaintext --new-authority --drop-old-authority; do
+  ! is_wished $option || is_wished --secure || fail "$option needs --secure" 2
+  ! is_wished $option || [ -z "${joining[*]}${leaving[*]}$removed_client" ] || fail "$option needs a run of its own" 2
+done
+! is_removal || [ $((${#wishes[@]} + ${#joining[@]} + ${#leaving[@]})) = 1 ] || fail "--back-to-apache and --uninstall need a run of their own" 2
+[ ${#leaving[@]} -le 1 ] || fail "remove one machine at a time" 2
+[ ${#leaving[@]} = 0 ] || [ ${#remaining[@]} -ge 3 ] || fail "at least three machines must remain. Name another one with --add" 2
+[ ${#remaining[@]} != 2 ] || is_wished --uninstall || fail "two machines stop when either one fails. Name one, or three or more" 2
+[ -z "$removed_client" ] || is_known_client "$removed_client" || fail "$keys has no client $removed_client. Name the cluster's folder with --keys"
 
 prepare_ssh
 step "Checking ${names[*]}"
 for n in "${!names[@]}"; do
-  connect "$n"
-  inspect "$n" $secure
-  progress "$n" "${fact[$n.architecture]:-unknown architecture}, ${fact[$n.version]:-no package}"
+  if [ "${parts[n]}" = leaves ] && ! run_ssh "$n" true < /dev/null; then
+    progress "$n" "it does not answer, so it leaves without any change to it"
+  else
+    connect "$n"
+    inspect_system "$n"
+    progress "$n" "${fact[$n.architecture]:-unknown architecture}, ${fact[$n.version]:-no package}"
+  fi
 done
-check_cluster
 find_packages
-if [ ${#problems[@]} != 0 ]; then
-  printf '%s\n' "${problems[@]}" >&2
-  fail "nothing was changed"
-fi
-print_plan
-[ $dry_run = no ] || exit 0
-
-[ "$uses_keys" = no ] || make_keys
+stop_for_problems
 build_packages
-send_packages
-start_missing_servers
-! has_outdated_servers || step "Updating one machine at a time"
-roll "$lowest_stage"
-[ $secure = no ] || move_to_tls
-settle
+send_planners
+run_plan
 
+if is_removal; then
+  step "The package is removed. The data and your configuration files are still on the machines"
+  exit 0
+fi
 status=0
 print_verdict || status=1
-print_addresses
-if [ -n "$plain_clients" ]; then
-  print_plain_clients
-  exit 3
-fi
+step Addresses
+ask_planner addresses
+[ ! -s "$work/clients" ] || { print_clients; exit 3; }
 [ $status = 0 ] || fail "the servers run, and the doctor has found an error"

@@ -106,6 +106,8 @@ done
 for name in broker kafka-tools zk-server zk-cli; do
   program "$name" "$kafka/libs"
 done
+# Only deploy.sh uses this one.
+[ ! -x "$binaries/deploy-planner" ] || program deploy-planner "$kafka/libs"
 for script in "$scripts"/zk*.sh; do
   install -m 755 "$script" "$zookeeper/bin/"
 done

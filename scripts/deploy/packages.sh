@@ -1,6 +1,11 @@
 # shellcheck shell=bash
 # Finds or builds the package of each architecture. Sourced by deploy.sh, never run.
 
+# The version of the lines between these scripts and the planner.
+planner_protocol=1
+
+problem() { problems+=("$*"); }
+
 # By architecture. A package that has to be built has no checksum yet.
 declare -A package_file package_version package_checksum
 
@@ -45,7 +50,8 @@ find_packages() {
 }
 
 needs_package() { # number
-  local architecture=${fact[$1.architecture]}
+  local architecture=${fact[$1.architecture]:-}
+  [ -n "$architecture" ] || return 1
   [ "${fact[$1.version]:-}" != "${package_version[$architecture]}" ] ||
     [ "${fact[$1.checksum]:-${package_checksum[$architecture]}}" != "${package_checksum[$architecture]}" ]
 }
@@ -65,4 +71,36 @@ build_packages() {
     PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
     read_package "$architecture" || fail "package.sh has not written ${package_file[$architecture]}"
   done
+}
+
+send_package() { # number
+  local file=${package_file[${fact[$1.architecture]}]}
+  progress "$1" "copying ${file##*/}"
+  ln -s "$(realpath "$file")" "$work/given/package.deb"
+  change "$1" receive_package
+}
+
+# Prints the path of the planner on the machine.
+send_planner() { # number, a package or "installed"
+  local copy
+  [ "$2" != installed ] || { call "$1" receive_planner $planner_protocol installed; return; }
+  copy=$work/planner.$(md5sum <<< "$2" | cut -c1-32)
+  [ -e "$copy" ] || { dpkg-deb --fsys-tarfile "$2" | tar -xO --occurrence ./opt/kafka/libs/deploy-planner; } > "$copy" 2> /dev/null || true
+  [ -s "$copy" ] && call_with_input "$1" receive_planner $planner_protocol sent < "$copy"
+}
+
+# An older package has no planner. Then the installed one serves, or that of this checkout's package.
+send_planners() {
+  local n architecture source sources path
+  for n in "${!names[@]}"; do
+    architecture=${fact[$n.architecture]:-}
+    [ -n "$architecture" ] || continue
+    sources=("${package_file[$architecture]}" installed "$root/target/packages/zookeeper-kafka_$architecture.deb")
+    needs_package "$n" || sources=(installed "${sources[@]}")
+    for source in "${sources[@]}"; do
+      if path=$(send_planner "$n" "$source"); then planners[n]=$path; continue 2; fi
+    done
+    problem "${names[n]}: no package has a deploy-planner that runs there and fits this script. Build one with: scripts/package.sh $architecture"
+  done
+  stop_for_problems
 }

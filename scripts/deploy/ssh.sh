@@ -1,8 +1,9 @@
 # shellcheck shell=bash
 # Runs the functions of machine/ on the machines, as root. Sourced by deploy.sh and add-client.sh, never run.
 # Machines are numbered from 0. targets has what ssh connects to, names the same without a user.
+# planners has the path of the planner on each machine that answers.
 
-targets=() names=() sudo_commands=() passwords=() ssh_options=()
+targets=() names=() parts=() planners=() sudo_commands=() passwords=() ssh_options=()
 # fact[NUMBER.KEY], of machine/facts.sh
 declare -A fact
 problems=()
@@ -12,12 +13,16 @@ fail() { # sentence [status]
   exit "${2:-1}"
 }
 
-add_machine() { # [user@]name
+check_client_name() {
+  [[ $1 =~ ^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$ ]] || fail "a client's name has at most 64 letters, digits and . _ -" 2
+}
+
+add_machine() { # [user@]name, stays|joins|leaves
   local name=${1##*@} label='[A-Za-z0-9_][A-Za-z0-9_-]*'
   [[ $1 =~ ^([A-Za-z0-9_][A-Za-z0-9._-]*@)?$label(\.$label)*$ && ${#name} -le 64 ]] ||
     fail "$(printf %q "$1") is not a machine: write NAME or USER@NAME, of at most 64 characters, without a port or a comma" 2
   [[ " ${names[*]} " != *" $name "* ]] || fail "$name is named twice" 2
-  targets+=("$1") names+=("$name")
+  targets+=("$1") names+=("$name") parts+=("$2")
 }
 
 # Creates the folder $work, and reads the functions that each command sends along.
@@ -26,12 +31,13 @@ prepare_ssh() {
   # The path of a socket has at most 107 bytes, so TMPDIR may be too long.
   work=$(mktemp -d /tmp/deploy.XXXXXX)
   trap disconnect EXIT
-  { echo 'set -euo pipefail; umask 022; cd /; export LC_ALL=C PATH=$PATH:/usr/sbin:/sbin'; cat "$root"/scripts/deploy/machine/*.sh; echo '"$@"'; } > "$work/functions"
+  { echo 'set -euo pipefail; umask 022; cd /; export LC_ALL=C PATH=$PATH:/usr/sbin:/sbin'; cat "$root"/scripts/deploy/machine/*.sh; echo 'planner=$1; "${@:2}"'; } > "$work/functions"
   functions_size=$(wc -c < "$work/functions")
 }
 
 disconnect() {
   local n
+  for n in "${!planners[@]}"; do call "$n" remove_planner 2> /dev/null || true; done
   for n in "${!targets[@]}"; do [ ! -S "$work/$n.ssh" ] || run_ssh "$n" -O exit 2> /dev/null || true; done
   rm -rf "$work"
 }
@@ -69,16 +75,16 @@ connect() { # number
 # Runs a function on a machine. It gets this function's standard input.
 call_with_input() { # number function argument...
   local word command="${sudo_commands[$1]} bash -c 'eval \"\$(head -c $functions_size)\"' deploy" quote="'\\''"
-  for word in "${@:2}"; do command+=" '${word//\'/"$quote"}'"; done
+  for word in "${planners[$1]:-}" "${@:2}"; do command+=" '${word//\'/"$quote"}'"; done
   { [ -z "${passwords[$1]:-}" ] || printf '%s\n' "${passwords[$1]}"; cat "$work/functions" - || true; } | run_ssh "$1" "$command"
 }
 
 call() { call_with_input "$@" < /dev/null; }
 
-# Reads the facts of a machine, and adds its problems to the list.
-inspect() { # number, yes|no: whether TLS is wanted
+# Reads the architecture and the package of a machine, and adds its problems to the list.
+inspect_system() { # number
   local line lines key
-  lines=$(call "$1" print_facts "$2" "${names[@]}") || fail "${names[$1]} could not be inspected"
+  lines=$(call "$1" print_system) || fail "${names[$1]} could not be inspected"
   for key in "${!fact[@]}"; do [[ $key != "$1".* ]] || unset 'fact[$key]'; done
   while IFS= read -r line; do
     case $line in

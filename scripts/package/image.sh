@@ -136,6 +136,7 @@ service_files() {
   cp -a "$work/opt/$service" "$tree/opt/"
   # An image has neither man nor a shell that loads completions.
   rm -rf "$tree/opt/$service/share"
+  rm -f "$tree/opt/$service/libs/deploy-planner"
   install -m 644 scripts/package/image/wait.sh "$tree/opt/container/"
   install -m 755 scripts/package/image/{cub,dub,sh,wait-for-port} "$tree/usr/bin/"
   install -m 755 "scripts/package/image/$service-start" "$tree/opt/container/start"

@@ -7,6 +7,9 @@ change() { # function, arguments
   local status
   given=$(mktemp -d /var/tmp/zookeeper-kafka.XXXXXX)
   trap 'rm -rf "$given"' EXIT
+  # The step may outlast the run, which removes the planner at its end.
+  exec 8< "$planner"
+  planner=/proc/$$/fd/8
   tar -C "$given" -x --no-same-owner --no-overwrite-dir
   exec 9> $lock
   flock 9
@@ -20,22 +23,21 @@ change() { # function, arguments
 
 # Reads a configuration as a start does, with the options of the running server.
 check_config() { # service, folder with zookeeper/ and kafka/, file
-  local variables output command=("$2/kafka/bin/kafka-server-start.sh") folder=$2/zookeeper/conf
+  local output command=("$2/kafka/bin/kafka-server-start.sh") folder=$2/zookeeper/conf
   # The script runs the java.env of its --config folder as root, so no other user may own it.
   [ -z "$(find -H "$folder"{,/java.env,/zookeeper-env.sh} -maxdepth 0 ! -user root 2> /dev/null)" ] || folder=$given
   [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "$folder")
-  mapfile -t variables < <(java_variables "$1")
-  output=$(env "${variables[@]}" "${command[@]}" --check "$3" 2>&1) ||
-    fail "$1 would not start with ${config[$1]}: $(tail -n 3 <<< "$output")"
+  output=$(with_options_of "$1" "${command[@]}" --check "$3" 2>&1) ||
+    fail "$1 would not start with ${server[$1.config]}: $(tail -n 3 <<< "$output")"
 }
 
 # Keeps the package for install_package, if its programs accept the files of the running cluster.
 receive_package() {
   local service
   for service in zookeeper kafka; do
-    [ -n "$(data_folders $service | find_data)" ] || continue
+    [ -n "${server[$service.data]}" ] || continue
     [ -d "$given/tree" ] || dpkg-deb --extract "$given/package.deb" "$given/tree"
-    check_config $service "$given/tree/opt" "${config[$service]}"
+    check_config $service "$given/tree/opt" "${server[$service.config]}"
   done
   mv -f "$given/package.deb" $state/package.deb
 }
@@ -49,63 +51,99 @@ link_tools() {
   done
 }
 
-install_package() {
+run_dpkg() {
   local end=$((SECONDS + 600))
   # SYSTEMD_OFFLINE keeps the package from restarting the services. Updates of the system may hold dpkg's lock.
-  until SYSTEMD_OFFLINE=1 DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install $state/package.deb 2> "$given/errors"; do
+  until SYSTEMD_OFFLINE=1 DEBIAN_FRONTEND=noninteractive dpkg "$@" 2> "$given/errors"; do
     grep -q 'lock.* by another process\|locked by' "$given/errors" && [ $SECONDS -lt $end ] || fail "$(cat "$given/errors")"
     sleep 2
   done
   systemctl daemon-reload
+}
+
+install_package() {
+  run_dpkg --force-confold --install $state/package.deb
   link_tools
   sha256sum < $state/package.deb | replace_file $state/package.sha256
   rm $state/package.deb
 }
 
-# Applies the given files of each service: see settings.sh.
+remove_package() {
+  run_dpkg --remove $package
+  rm -f $state/{package.sha256,package.deb,zookeeper.started,kafka.started}
+  # Apache's scripts do not work through the links of link_tools.
+  for link in /usr/local/bin/{zk,kafka-}*.sh; do
+    case $(readlink "$link") in /opt/zookeeper/bin/* | /opt/kafka/bin/*) rm "$link" ;; esac
+  done
+}
+
+# Whether the file is missing, or is the unchanged sample of the package.
+is_sample() { # file
+  local sum
+  [ -e "$1" ] || return 0
+  sum=$(md5sum < "$1")
+  [[ $(dpkg-query --show --showformat '${Conffiles}' $package 2> /dev/null) == *" $1 ${sum%% *}"* ]]
+}
+
+# Applies the planner's files: SERVICE.new has all settings of a new file, SERVICE the changes of an existing one.
 configure() {
   local service file
   for service in zookeeper kafka; do
-    file=${config[$service]}
-    [ ! -d "$given/$service.tls" ] || install_keys $service
-    # Premise: only an unchanged sample is replaced. Any other file keeps each of its lines.
-    if [ -e "$given/$service.new" ] && is_unconfigured $service; then
-      cp "$given/$service.new" "$given/next"
-    elif [ -e "$given/$service.changes" ]; then
+    file=${server[$service.config]}
+    if [ -e "$given/$service.new" ]; then
+      # Premise: only an unchanged sample is replaced. Any other file keeps each of its lines.
+      is_sample "$file" || fail "$file has changed since the plan was made"
+      "$planner" write $service < "$given/$service.new" > "$given/next"
+    elif [ -e "$given/$service" ]; then
       read_file "$file" > "$given/now"
-      edit_properties "$given/now" keep "$given/$service.sample" < "$given/$service.changes" > "$given/next"
+      "$planner" edit "$given/now" < "$given/$service" > "$given/next"
     else
       continue
     fi
-    ! cmp -s "$given/next" "$file" || continue
-    if [ -n "${pid[$service]}" ]; then
-      [ -z "$(data_folders $service | find_data)" ] || check_config $service /opt "$given/next"
+    if [ -n "${server[$service.pid]}" ]; then
+      # A single server needs its id before its file lists members.
+      [ $service = kafka ] || write_myid
+      [ -z "${server[$service.data]}" ] || check_config $service /opt "$given/next"
       [ -e "$state/$service.started" ] || config_checksum $service | replace_file "$state/$service.started"
     fi
     replace_file "$file" < "$given/next"
   done
   find_servers
-  [ -e "$given/myid" ] && [ "$(myid)" != "$(< "$given/myid")" ] || return 0
-  # Premise: no znodes belong to the id that is overwritten.
-  [ -z "$(myid)" ] || [ -z "$(data_folders zookeeper | find_data)" ] || fail "$(zookeeper_data) has the data of server $(myid)"
-  make_folders zookeeper
-  replace_file "$(zookeeper_data)/myid" "$(user_of zookeeper):" < "$given/myid"
+  write_myid
 }
 
-# The servers read changed certificates without a restart.
-install_keys() { # service
-  copy_keys "${tls[$1]}" "$(user_of "$1"):" .before-deploy "$given/$1.tls"/*
+write_myid() {
+  local folder=${server[zookeeper.folders]%%$'\n'*} id=${server[zookeeper.id]}
+  [ -e "$given/myid" ] && [ "$id" != "$(< "$given/myid")" ] || return 0
+  # Premise: no znodes belong to the id that is overwritten.
+  [ -z "$id" ] || [ -z "${server[zookeeper.data]}" ] || fail "$folder has the data of server $id"
+  make_folders zookeeper
+  replace_file "$folder/myid" "${server[zookeeper.user]}:" < "$given/myid"
+}
+
+# The servers read changed certificates without a restart. With Trust, the given files are added to the former ones.
+install_keys() { # Trust|Certificate|All
+  local service file former
+  for service in zookeeper kafka; do
+    for file in "$given/$service.tls"/*; do
+      [ "$1" = Trust ] && [ -e "${tls[$service]}/${file##*/}" ] || continue
+      former=$(read_file "${tls[$service]}/${file##*/}")
+      [[ $former != *"$(< "$file")"* ]] || : > "$file"
+      echo "$former" >> "$file"
+    done
+    copy_keys "${tls[$service]}" "${server[$service.user]}:" .before-deploy "$given/$service.tls"/*
+  done
 }
 
 # Creates the folders of data and logs. A folder with files keeps its owner.
 make_folders() { # service
   local folder user
-  user=$(user_of "$1")
+  user=${server[$1.user]}
   while IFS= read -r folder; do
     [ -e "$folder" ] || (enter_folder "$folder" && chmod 750 .)
     (
       enter_folder "$folder" || exit
       [ -n "$(find . -mindepth 1 -maxdepth 1 ! -name myid ! -name lost+found -print -quit)" ] || chown "$user:" .
     )
-  done < <(data_folders "$1"; echo "/opt/$1/logs")
+  done < <(echo "${server[$1.folders]}"; echo "/opt/$1/logs")
 }

@@ -7,17 +7,17 @@ units=/etc/systemd/system
 write_drop_in() { # service
   local user folders file=$units/$1.service.d/deploy.conf text=
   [ ! -e "$file" ] && [ ! -e "$units/$1.service" ] || return 0
-  user=$(user_of "$1")
-  folders=$(data_folders "$1" | paste -sd ' ')
+  user=${server[$1.user]}
+  folders=$(echo "${server[$1.folders]}" | paste -sd ' ')
   # With "-" the unit also starts if a folder is gone, as one in /tmp is after a boot.
   [ "$folders" = "/opt/$1_data" ] || text+=$'[Unit]\n'"RequiresMountsFor=$folders"$'\n[Service]\n'"ReadWritePaths=-${folders// / -}"$'\n'
   [ "$user" = "$1" ] || text+=$'[Service]\n'"User=$user"$'\n'
   [ "$user" != root ] || text+=$'CapabilityBoundingSet=~\n'
-  if [ "${config[$1]}" != "${default_config[$1]}" ]; then
+  if [ "${server[$1.config]}" != "${default_config[$1]}" ]; then
     text+=$'[Service]\nExecStart=\n'
     case $1 in
-      zookeeper) text+="ExecStart=/opt/zookeeper/bin/zkServer.sh --config ${config[$1]%/*} start-foreground ${config[$1]}"$'\n' ;;
-      kafka) text+="ExecStart=/opt/kafka/bin/kafka-server-start.sh ${config[$1]}"$'\n' ;;
+      zookeeper) text+="ExecStart=/opt/zookeeper/bin/zkServer.sh --config ${server[$1.config]%/*} start-foreground ${server[$1.config]}"$'\n' ;;
+      kafka) text+="ExecStart=/opt/kafka/bin/kafka-server-start.sh ${server[$1.config]}"$'\n' ;;
     esac
   fi
   [ -n "$text" ] || return 0
@@ -40,6 +40,10 @@ record_dependents() { # unit
 # Starts them only if both servers run, because a dependent unit would start them too early. Its failure is not that of the cluster.
 start_dependents() {
   [ -e $state/dependents ] && systemctl is-active --quiet zookeeper && systemctl is-active --quiet kafka || return 0
+  start_recorded_units
+}
+
+start_recorded_units() {
   xargs -r -d '\n' -n 1 systemctl start --no-block < $state/dependents || true
   rm $state/dependents
 }
@@ -48,8 +52,8 @@ start_dependents() {
 find_replaced_files() { # service, the unit of its process
   if [ -e "$units/$1.service" ] || [ "$2" = "$1.service" ]; then
     printf '%s\n' "$units/$1".service{,.d}
-  elif [ "$(systemctl show --property=User --value "$1")" != "$(user_of "$1")" ] ||
-    [ "$(cat "$state/$1.config" 2> /dev/null || echo "${default_config[$1]}")" != "${config[$1]}" ]; then
+  elif [ "$(systemctl show --property=User --value "$1")" != "${server[$1.user]}" ] ||
+    [ "$(cat "$state/$1.config" 2> /dev/null || echo "${default_config[$1]}")" != "${server[$1.config]}" ]; then
     echo "$units/$1.service.d/deploy.conf"
   else
     echo
@@ -58,7 +62,7 @@ find_replaced_files() { # service, the unit of its process
 
 start_service() { # service
   local file
-  [ -z "${pid[$1]}" ] || return 0
+  [ -z "${server[$1.pid]}" ] || return 0
   if [ -e "$state/$1.replaced" ]; then
     # An interrupted run of an earlier version has left an empty record.
     [ -s "$state/$1.replaced" ] || printf '%s\n' "$units/$1".service{,.d} > "$state/$1.replaced"
@@ -81,15 +85,12 @@ start_service() { # service
 
 # Ends a server that its unit does not run: one of Apache's, or one that was started by hand.
 stop_other_server() { # service
-  local number=${pid[$1]} unit end=$((SECONDS + 300))
-  unit=$(sed -n 's|.*/system\.slice/\([^/]*\.service\)$|\1|p' "/proc/$number/cgroup" | sed -n 1p)
+  local number=${server[$1.pid]} unit=${server[$1.unit]} end=$((SECONDS + 300))
   [ -e "$state/$1.replaced" ] || find_replaced_files "$1" "$unit" | replace_file "$state/$1.replaced"
-  echo "${config[$1]}" | replace_file "$state/$1.config"
-  user_of "$1" | replace_file "$state/$1.user"
-  # A service such as cron may merely have started it.
-  if [[ $unit =~ kafka|zookeeper ]] || { [ -n "$unit" ] && [ "$(systemctl show --property=MainPID --value "$unit")" = "$number" ]; }; then
-    systemctl disable --now "$unit"
-  fi
+  echo "${server[$1.config]}" | replace_file "$state/$1.config"
+  echo "${server[$1.user]}" | replace_file "$state/$1.user"
+  [ "$(< "/proc/$number/comm")" != java ] || echo "$unit" | replace_file "$state/$1.unit"
+  [ -z "$unit" ] || systemctl disable --now "$unit"
   kill "$number" 2> /dev/null || true
   while grep -qs '^State:\s*[^Z[:space:]]' "/proc/$number/status"; do
     [ $SECONDS -lt $end ] || fail "$1 (process $number) has not ended five minutes after its signal"
@@ -97,34 +98,48 @@ stop_other_server() { # service
   done
 }
 
-stop_stale_services() {
-  local service stale=() obstacles id end
+stop_service() { # service
+  record_dependents "$1"
+  if [ -z "${server[$1.pid]}" ] || [ -n "${server[$1.is_managed]}" ]; then systemctl stop "$1"; else stop_other_server "$1"; fi
+  # A broker that was killed counts as in sync until its session ends.
+  [ "$1" = zookeeper ] || run_planner missing '"Unregistered"' 120
+}
+
+retire_service() { # service
+  stop_service "$1"
+  ! systemctl is-enabled --quiet "$1" || systemctl disable --quiet "$1"
+}
+
+restart_services() { # service...
+  local service started=()
+  for service in "$@"; do
+    [ -z "${server[$service.obstacles]:-}" ] || fail "${server[$service.obstacles]}"
+    [ -z "${server[$service.pid]}" ] || check_config "$service" /opt "${server[$service.config]}"
+  done
   for service in kafka zookeeper; do
-    needs_restart $service || continue
-    stale+=("$service")
-    check_config $service /opt "${config[$service]}"
-    obstacles=$(is_managed $service || find_obstacles $service)
-    [ -z "$obstacles" ] || fail "$obstacles"
+    # A drop-in may let the broker stop together with ZooKeeper.
+    [[ $* != *$service* && -z ${server[$service.pid]} ]] || started=("$service" "${started[@]}")
+    [[ $* != *$service* ]] || stop_service $service
   done
-  for service in "${stale[@]}"; do
-    record_dependents "$service"
-    if is_managed "$service"; then systemctl stop "$service"; else stop_other_server "$service"; fi
-    [ "$service" = kafka ] || continue
-    # A broker that was killed counts as in sync until its session ends.
-    id=$(broker_id) end=$((SECONDS + 120))
-    while [[ $(print_brokers) == *" $id "* ]] && [ $SECONDS -lt $end ]; do sleep 0.5; done
-  done
+  find_servers
+  for service in "${started[@]}"; do start_service "$service"; done
 }
 
-restart_services() {
-  local service
-  stop_stale_services
-  find_servers
-  for service in zookeeper kafka; do start_service $service; done
+set_members() {
+  configure
+  restart_services zookeeper
 }
 
-print_stale_services() {
-  local service
-  find_servers
-  for service in zookeeper kafka; do ! needs_restart $service || echo $service; done
+# Starts Apache's server with its unit, or else with its script. That one runs outside of the ssh session, and as the data's owner.
+start_apache() { # service [unit]
+  local file=${server[$1.config]} command
+  command=(/opt/kafka/bin/kafka-server-start.sh -daemon "$file")
+  [ "$1" = kafka ] || command=(/opt/zookeeper/bin/zkServer.sh --config "${file%/*}" start "$file")
+  if [ -n "${2:-}" ]; then
+    systemctl enable --now "$2"
+  else
+    systemd-run --quiet --collect --uid "${server[$1.user]}" -p Type=oneshot -p KillMode=process -p LimitNOFILE=100000 \
+      bash -lc 'exec "$$0" "$$@"' "${command[@]}"
+  fi
+  [ "$1" = zookeeper ] || [ ! -e $state/dependents ] || start_recorded_units
 }

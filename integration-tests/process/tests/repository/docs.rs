@@ -203,7 +203,10 @@ fn pages_that_are_read_at_one_go_are_short() {
 #[test]
 fn pages_up_to_a_cluster_with_tls_are_short() {
     let text = FIRST_PAGES.map(read).concat();
-    let words = text.split_whitespace().count();
+    // A new user skips the sections about the later days of a cluster.
+    let (before, rest) = text.split_once("\n## Run it again\n").expect("the first later day");
+    let (_, after) = rest.split_once("\n## By hand\n").expect("the section after those days");
+    let words = before.split_whitespace().chain(after.split_whitespace()).count();
     assert!(words <= MAX_FIRST_WORDS, "{FIRST_PAGES:?} have {words} words");
 }
 

@@ -109,9 +109,9 @@ fn deployment_keeps_the_id_of_a_server_with_znodes() {
     let root = dir.path();
     write_files(root, &["data/myid", "data/version-2/log.1"]);
     fs::write(root.join("myid"), "2\n").unwrap();
-    let script = r#". "$0/servers.sh"; . "$0/install.sh"; given=$PWD; config=([zookeeper]=none [kafka]=none)
-        find_servers() { :; }; zookeeper_data() { echo data; }; data_folders() { echo data; }; make_folders() { :; }
-        configure"#;
+    let script = r#". "$0/servers.sh"; . "$0/install.sh"; given=$PWD
+        server=([zookeeper.folders]=data [zookeeper.id]=mine [zookeeper.data]=data/version-2/log.1)
+        write_myid"#;
     let mut configure = Command::new("bash");
     configure.args(["-euc", script]).arg(repo_root().join("scripts/deploy/machine"));
     configure.current_dir(root);
@@ -128,8 +128,8 @@ fn deployment_keeps_the_keys_that_it_replaces() {
     fs::create_dir(root.join("kafka.tls")).unwrap();
     fs::write(root.join("kafka.tls/server.pem"), "new").unwrap();
     let script = r#". "$0/servers.sh"; . "$0/files.sh"; . "$0/install.sh"; given=$PWD; tls[kafka]=$PWD/tls
-        user_of() { id -un; }
-        install_keys kafka"#;
+        server=([zookeeper.user]=$(id -un) [kafka.user]=$(id -un)); tls[zookeeper]=$PWD/other; cp -r kafka.tls zookeeper.tls
+        install_keys All"#;
     let mut install = Command::new("bash");
     install.args(["-euc", script]).arg(repo_root().join("scripts/deploy/machine"));
     install.current_dir(root);

@@ -91,6 +91,7 @@ fn scripts_units_and_files_of_the_user_outlast_the_package() {
     let tests = repo_root().join("integration-tests/packages");
     let mut walk = Command::new(tests.join("tree"));
     walk.arg(&tree).args(["walk-back", "steps.sh"].map(|name| tests.join(name))).arg(&scripts);
+    walk.arg(harness::proc::binary("deploy-planner"));
     let walked = run_slow(walk);
     assert!(walked.ends_with("walk passed\n"), "{walked}");
 }

@@ -54,7 +54,9 @@ const WITHOUT_USER_DATA: &[&str] = &[
     // temporary files, and renames that replace nothing
     "scripts/deploy/machine/health.sh",
     "scripts/deploy/machine/units.sh",
-    "scripts/deploy/rollout.sh",
+    "scripts/deploy/machine/facts.sh",
+    "scripts/deploy/keys.sh",
+    "scripts/deploy/steps.sh",
     "scripts/deploy/ssh.sh",
     "scripts/package/postinst",
     "zk-server/src/store/snapshot/output.rs",

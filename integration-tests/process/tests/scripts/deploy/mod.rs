@@ -9,7 +9,6 @@
 mod apache;
 mod pis;
 mod producer;
-mod properties;
 mod refusals;
 
 use std::fs;

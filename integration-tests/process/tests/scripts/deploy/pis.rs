@@ -1,4 +1,4 @@
-//! Three machines for `deploy.sh`. Each is a Debian with its own systemd, dpkg and sshd, in a network namespace.
+//! Machines for `deploy.sh`. Each is a Debian with its own systemd, dpkg and sshd, in a network namespace.
 
 use std::fs;
 use std::net::TcpStream;
@@ -12,6 +12,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 pub(super) const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
+/// The three machines, and those that a cluster can grow by.
+pub(super) const ALL_NAMES: [&str; 5] = [NAMES[0], NAMES[1], NAMES[2], "pi-node16", "pi-node17"];
 
 /// A running tree of `integration-tests/packages/tree`.
 struct Pi {
@@ -49,8 +51,12 @@ pub(super) fn shell(script: &str, folder: &Path) -> String {
 }
 
 impl Pis {
-    /// Boots the machines, and puts the calling thread on their switch. Returns `None` for a skipped test.
     pub(super) fn boot() -> Option<Self> {
+        Self::boot_some(3)
+    }
+
+    /// Boots the machines, and puts the calling thread on their switch. Returns `None` for a skipped test.
+    pub(super) fn boot_some(count: usize) -> Option<Self> {
         let missing =
             ["/usr/sbin/sshd", "/usr/bin/sudo"].into_iter().find(|path| !Path::new(path).exists());
         let reason = netns::unavailable()
@@ -62,7 +68,7 @@ impl Pis {
         }
         let mut pis = Self {
             machines: Vec::new(),
-            net: Net::new(3).unwrap(),
+            net: Net::new(count as u8).unwrap(),
             dir: tempfile::tempdir().unwrap(),
         };
         let keys = "for key in host_key user_key; do ssh-keygen -q -t ed25519 -N '' -f $key; done
@@ -74,24 +80,25 @@ impl Pis {
         shell(keys, pis.dir.path());
         fs::write(pis.path("hosts"), pis.hosts(None)).unwrap();
         pis.net.enter();
-        pis.machines = (0..3).map(|n| pis.power_on(n)).collect();
-        (0..3).for_each(|n| pis.wait_for_sshd(n));
+        pis.machines = (0..count).map(|n| pis.power_on(n)).collect();
+        (0..count).for_each(|n| pis.wait_for_sshd(n));
         Some(pis)
     }
 
     /// The text of `/etc/hosts`. Debian gives a machine's own name the address 127.0.1.1.
     fn hosts(&self, own: Option<usize>) -> String {
-        let lines = (0..3).map(|n| match own == Some(n) {
-            true => format!("127.0.1.1 {}\n", NAMES[n]),
-            false => format!("{} {}\n", self.net.addr(n as u8 + 1), NAMES[n]),
+        let lines = (0..ALL_NAMES.len()).map(|n| match own == Some(n) {
+            true => format!("127.0.1.1 {}\n", ALL_NAMES[n]),
+            false => format!("{} {}\n", self.net.addr(n as u8 + 1), ALL_NAMES[n]),
         });
         lines.fold("127.0.0.1 localhost\n".to_owned(), |all, line| all + &line)
     }
 
     fn power_on(&self, n: usize) -> Pi {
-        let (own, tests) = (self.path(NAMES[n]), repo_root().join("integration-tests/packages"));
+        let (own, tests) =
+            (self.path(ALL_NAMES[n]), repo_root().join("integration-tests/packages"));
         fs::create_dir_all(own.join("tree")).unwrap();
-        fs::write(own.join("hostname"), NAMES[n]).unwrap();
+        fs::write(own.join("hostname"), ALL_NAMES[n]).unwrap();
         fs::write(own.join("hosts"), self.hosts(Some(n))).unwrap();
         let mut command = Command::new(tests.join("tree"));
         let network = format!("/run/netns/{}", self.net.host(n as u8 + 1));
@@ -99,7 +106,7 @@ impl Pis {
         command.arg(own.join("tree")).arg(tests.join("host"));
         command.args(["hostname", "hosts"].map(|file| own.join(file)));
         command.args(["host_key", "authorized_keys"].map(|file| self.path(file)));
-        let mut tree = Process::spawn(NAMES[n], command, &own.join("log"));
+        let mut tree = Process::spawn(ALL_NAMES[n], command, &own.join("log"));
         let mut systemd = None;
         wait_until("systemd to start", || {
             tree.assert_running();
@@ -176,11 +183,14 @@ impl Pis {
         self.pack_tree();
     }
 
-    /// Makes packages without programs, for runs that install nothing.
+    /// Makes packages with only the planner, for runs that install nothing.
     pub(super) fn pack_nothing(&self) {
         let control = "mkdir -p tree/DEBIAN; printf '%s\\n' 'Package: zookeeper-kafka' 'Version: 0' 'Maintainer: none' \
             'Description: none' \"Architecture: $(dpkg --print-architecture)\" > tree/DEBIAN/control";
         shell(control, self.dir.path());
+        let planner = binary("deploy-planner");
+        let copy = format!("install -Ds -t tree/opt/kafka/libs '{}'", planner.display());
+        shell(&copy, self.dir.path());
         self.pack_tree();
     }
 
@@ -226,10 +236,15 @@ impl Pis {
     /// Runs `deploy.sh` for the three machines, and returns what it has printed.
     #[track_caller]
     pub(super) fn deploy(&self, options: &str, code: i32) -> String {
-        let mut deploy = self.start_deploy(options);
+        self.deploy_line(&format!("{} --wait 300 {options}", NAMES.join(" ")), code)
+    }
+
+    #[track_caller]
+    pub(super) fn deploy_line(&self, line: &str, code: i32) -> String {
+        let mut deploy = self.spawn("deploy.sh", self.script("deploy.sh", line));
         follow(&mut deploy, |_| false);
         let log = deploy.log();
-        println!("---- deploy.sh {options}\n{log}");
+        println!("---- deploy.sh {line}\n{log}");
         assert_eq!(deploy.wait().code(), Some(code), "{log}");
         log
     }
@@ -251,7 +266,7 @@ impl Drop for Pis {
         if !std::thread::panicking() {
             return;
         }
-        for (n, name) in NAMES.iter().enumerate().take(self.machines.len()) {
+        for (n, name) in ALL_NAMES.iter().enumerate().take(self.machines.len()) {
             let logs = "tail -n 5 /root/output; journalctl -q -o cat -n 20 -u zookeeper -u kafka";
             println!("---- {name}\n{}", self.try_on(n, logs).stdout);
         }

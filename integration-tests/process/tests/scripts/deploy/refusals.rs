@@ -45,6 +45,13 @@ fn unfit_machines_are_refused_before_any_change() {
         "printf '#!/bin/sh\\nexec /bin/date -d \"1 day ago\" \"$@\"\\n' > /usr/local/bin/date; chmod +x /usr/local/bin/date",
     );
     pis.on(2, "mkdir /opt/kafka_data; mount -t tmpfs -o size=20m small /opt/kafka_data");
+    // Any user can run a program with the broker's name, and with a file and a folder of its own.
+    pis.on(
+        2,
+        "cp /usr/bin/tail /tmp/broker; install -d -o nobody /tmp/own; echo log.dirs=/tmp/own > /tmp/file
+         systemd-run --quiet --unit login --uid nobody -p Type=oneshot --remain-after-exit sh -c '/tmp/broker -f /tmp/file &'
+         until pgrep -x broker; do sleep 0.1; done",
+    );
     harness::proc::wait_until("the other program to listen", || {
         pis.on(0, "ss -Hltn").contains(":9092")
     });
@@ -52,6 +59,7 @@ fn unfit_machines_are_refused_before_any_change() {
         "pi-node13: pi-node14 has the address 127.0.1.1 there. Write into its /etc/hosts: 10.77.0.2 pi-node14",
         "pi-node13: port 9092 is taken by sshd",
         "pi-node13: /opt/kafka_data/meta.properties is data of an earlier cluster",
+        "of nobody looks like kafka, and deploy.sh does not trust that user",
         "s ahead of that of pi-node14",
         "pi-node15: the disk of /opt/kafka_data has 20 MB free",
     ];
@@ -98,6 +106,8 @@ fn wrong_arguments_are_refused_before_any_connection() {
         ("deploy.sh", "a --wait soon", "a number of seconds"),
         ("deploy.sh", "a --keys --secure", "--keys needs a value"),
         ("deploy.sh", "a --close-plaintext", "needs --secure"),
+        ("deploy.sh", "a --add b", "two machines stop when either one fails"),
+        ("deploy.sh", "a --remove-client ../b", "a client's name"),
         ("add-client.sh", "a ../name topic", "a client's name"),
         ("add-client.sh", "a name *", "a topic's name"),
     ] {

@@ -1,0 +1,183 @@
+//! The inputs of a plan: the state of each machine, and the user's wish.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::health::Cluster;
+use crate::settings::Settings;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Service {
+    ZooKeeper,
+    Kafka,
+}
+
+/// Both services, in the order of their start.
+pub(crate) const SERVICES: [Service; 2] = [Service::ZooKeeper, Service::Kafka];
+
+impl Service {
+    pub(crate) fn pick<T>(self, zookeeper: T, kafka: T) -> T {
+        match self {
+            Self::ZooKeeper => zookeeper,
+            Self::Kafka => kafka,
+        }
+    }
+
+    pub(crate) fn default_config(self) -> &'static str {
+        self.pick("/opt/zookeeper/conf/zoo.cfg", "/opt/kafka/config/server.properties")
+    }
+
+    pub(crate) fn tls_file(self, name: &str) -> String {
+        format!("{}/tls/{name}", self.pick("/opt/zookeeper/conf", "/opt/kafka/config"))
+    }
+}
+
+impl fmt::Display for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.pick("zookeeper", "kafka"))
+    }
+}
+
+/// The kind of a running server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Runs {
+    /// Our program, in the package's unit.
+    Unit,
+    /// Our program, started in another way.
+    Other,
+    Apache,
+}
+
+/// The way to start Apache's server when the package is gone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum WayBack {
+    Unit(String),
+    Script,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Server {
+    pub config: String,
+    /// False if the file is missing, or is the unchanged sample of the package.
+    pub has_file: bool,
+    pub settings: Settings,
+    /// The content of `myid`, or the `broker.id` in `meta.properties`.
+    pub stored_id: Option<i64>,
+    /// A file with data in the folders of the settings.
+    pub data: Option<String>,
+    /// A file with data in the package's folder.
+    pub default_data: Option<String>,
+    pub runs: Option<Runs>,
+    pub user: String,
+    /// True if the program or the file is not the one of the last start by `deploy.sh`.
+    pub is_stale: bool,
+    /// True if the file has changed since the process began.
+    pub is_edited: bool,
+    /// The text of `tls/authority.pem`, without white space.
+    pub trusts: String,
+    pub way_back: Option<WayBack>,
+}
+
+/// A program that listens on a port.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Listener {
+    pub program: String,
+    pub pid: u32,
+    pub is_quickstart: bool,
+}
+
+/// The report of one machine.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Facts {
+    /// A text that two names of one machine have in common.
+    pub identity: String,
+    pub time_s: i64,
+    pub own_addresses: Vec<String>,
+    /// The address that each name of the command has on this machine.
+    pub resolved: BTreeMap<String, String>,
+    /// Ports of other programs than the two servers.
+    pub taken_ports: BTreeMap<u16, Listener>,
+    /// Free space by mount point.
+    pub free_mb: BTreeMap<String, u64>,
+    /// Reasons why this machine cannot be changed, whatever the wish is.
+    pub obstacles: Vec<String>,
+    pub zookeeper: Server,
+    pub kafka: Server,
+    pub is_serving: bool,
+    pub is_leader: bool,
+    pub cluster_id: Option<String>,
+    /// `None` if this machine could not read the brokers' znodes.
+    pub cluster: Option<Cluster>,
+}
+
+impl Facts {
+    pub(crate) fn server(&self, service: Service) -> &Server {
+        service.pick(&self.zookeeper, &self.kafka)
+    }
+
+    pub(crate) fn server_mut(&mut self, service: Service) -> &mut Server {
+        service.pick(&mut self.zookeeper, &mut self.kafka)
+    }
+
+    pub(crate) fn broker_id(&self) -> Option<i64> {
+        let written = self.kafka.settings.get("broker.id").and_then(|id| id.parse().ok());
+        written.filter(|id| *id >= 0).or(self.kafka.stored_id)
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Part {
+    #[default]
+    Stays,
+    Joins,
+    Leaves,
+}
+
+/// A machine of the command line.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Machine {
+    pub name: String,
+    pub part: Part,
+    /// True if ssh fails. Only a machine that leaves may be unreachable, and its facts are then unknown.
+    pub is_unreachable: bool,
+    pub installed: Option<String>,
+    /// The version to install, if the machine has another package or none.
+    pub offered: Option<String>,
+    pub architecture: String,
+    /// The least and the most by which its clock is ahead of the user's.
+    pub clock_ms: (i64, i64),
+    pub facts: Facts,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Goal {
+    #[default]
+    Run,
+    BackToApache,
+    Uninstall,
+}
+
+/// The options of the command, and the content of the folder `keys`.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Wish {
+    pub goal: Goal,
+    pub is_secure: bool,
+    pub closes_plaintext: bool,
+    pub is_new_cluster: bool,
+    pub adds_authority: bool,
+    pub drops_authority: bool,
+    pub removed_client: Option<String>,
+    /// True after a step `PlanAgain`.
+    pub is_second_plan: bool,
+    pub keys: String,
+    /// The certificates of the two authorities in `keys`, without white space.
+    pub authority: String,
+    pub users_authority: String,
+    /// The machines of each cluster that was deployed with this folder.
+    pub known_clusters: Vec<Vec<String>>,
+    /// The first machine as ssh gets it, and the options that `add-client.sh` needs too.
+    pub target: String,
+    pub repeated_options: String,
+}

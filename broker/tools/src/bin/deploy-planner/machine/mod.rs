@@ -1,0 +1,228 @@
+//! Reads the state of the machine that this program runs on. A file that cannot be read is an error, and never empty.
+#![allow(clippy::disallowed_methods, reason = "a driver: reads files, processes and the clock")]
+
+mod clients;
+mod processes;
+mod servers;
+mod zookeeper;
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::net::ToSocketAddrs;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use proto::java::properties::escape_value;
+
+use crate::Failure;
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Facts, Listener, Runs};
+use crate::health::Condition;
+use crate::settings::join_address;
+
+use servers::Found;
+
+/// The folder of the records that let a later run continue.
+const STATE: &str = "/var/lib/zookeeper-kafka";
+const MAX_FILE_BYTES: u64 = 4 << 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// The time in which a server that is only in an election finds its leader.
+const ELECTION_WAIT_S: u64 = 3;
+
+/// Returns `None` for a missing file. A service's user may have put a pipe or a device in its place.
+pub(crate) fn read_file(path: &str) -> Result<Option<Vec<u8>>, Failure> {
+    let mut bytes = Vec::new();
+    let file = fs::File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path);
+    match file.and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)) {
+        Ok(length) if (length as u64) < MAX_FILE_BYTES => Ok(Some(bytes)),
+        Ok(_) => Err(Failure::Unreadable(path.into(), io::ErrorKind::FileTooLarge.into())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Failure::Unreadable(path.into(), error)),
+    }
+}
+
+fn read_text(path: &str) -> Result<Option<String>, Failure> {
+    let text = read_file(path)?.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+    Ok(text.filter(|text| !text.is_empty()))
+}
+
+/// Returns the output of a command that succeeds.
+fn output(program: &str, args: &[&str]) -> Result<String, Failure> {
+    let failure = |error| Failure::Unreadable(format!("the output of {program}"), error);
+    let done = Command::new(program).args(args).stdin(Stdio::null()).output().map_err(failure)?;
+    match done.status.success() {
+        true => Ok(String::from_utf8_lossy(&done.stdout).trim_end().to_owned()),
+        false => Err(failure(io::Error::other(String::from_utf8_lossy(&done.stderr).trim()))),
+    }
+}
+
+fn is_same_file(one: impl AsRef<Path>, other: impl AsRef<Path>) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+    identity(one.as_ref()).is_some_and(|own| Some(own) == identity(other.as_ref()))
+}
+
+/// The two servers of this machine.
+pub(crate) struct Host {
+    zookeeper: Found,
+    kafka: Found,
+}
+
+impl Host {
+    pub(crate) fn read() -> Result<Self, Failure> {
+        let all = processes::find_servers()?;
+        Ok(Self { zookeeper: Found::read(ZooKeeper, &all)?, kafka: Found::read(Kafka, &all)? })
+    }
+
+    /// Returns the facts that a condition needs.
+    fn read_health(&self, condition: Condition) -> Facts {
+        let mode = self.ask_zookeeper("Mode").unwrap_or_default();
+        // A server in the mode read-only has no quorum.
+        let is_serving = matches!(&*mode, "leader" | "follower" | "observer" | "standalone");
+        let cluster = match condition {
+            _ if !is_serving => None,
+            Condition::Serving | Condition::InUnits => None,
+            Condition::Registered | Condition::Unregistered => self.read_cluster(false),
+            Condition::InSync(_) | Condition::Leads(_) | Condition::Drained(_) => {
+                self.read_cluster(true)
+            }
+        };
+        let (zookeeper, kafka) = (self.zookeeper.server.clone(), self.kafka.server.clone());
+        Facts {
+            zookeeper,
+            kafka,
+            is_serving,
+            is_leader: mode == "leader",
+            cluster,
+            ..Facts::default()
+        }
+    }
+
+    /// Returns lines of `SERVICE.NAME VALUE` for `scripts/deploy/machine/servers.sh`.
+    pub(crate) fn shell_variables(&self) -> Result<Vec<String>, Failure> {
+        let mut lines = Vec::new();
+        for found in [&self.zookeeper, &self.kafka] {
+            let (server, process) = (&found.server, found.process.as_ref());
+            let mut add =
+                |name: &str, value: &str| lines.push(format!("{}.{name} {value}", found.service));
+            add("config", &server.config);
+            add("user", &server.user);
+            add("data", server.data.as_deref().unwrap_or_default());
+            add("id", &server.stored_id.map(|id| id.to_string()).unwrap_or_default());
+            add("pid", &process.map(|process| process.pid.to_string()).unwrap_or_default());
+            add("unit", process.and_then(|process| process.unit.as_deref()).unwrap_or_default());
+            add("is_managed", if server.runs == Some(Runs::Unit) { "yes" } else { "" });
+            found.folders.iter().for_each(|folder| add("folders", folder));
+            process
+                .iter()
+                .flat_map(|process| process.java_variables())
+                .for_each(|variable| add("variables", &variable));
+            found.find_obstacles(self)?.iter().for_each(|obstacle| add("obstacles", obstacle));
+        }
+        let settings = &self.kafka.server.settings;
+        let address = match settings.plain_listener() {
+            Some(_) => settings.plain_address("localhost"),
+            None => settings.tls_address("localhost"),
+        };
+        lines.push(format!("kafka.address {}", join_address(address)));
+        Ok(lines)
+    }
+
+    /// Returns the settings of a client that uses the broker's own stores, if the broker has only TLS.
+    pub(crate) fn client_lines(&self) -> Vec<String> {
+        let settings = &self.kafka.server.settings;
+        if settings.plain_listener().is_some()
+            || !settings.has("security.inter.broker.protocol", "SSL")
+        {
+            return Vec::new();
+        }
+        let stores = settings
+            .0
+            .iter()
+            .filter(|(key, _)| key.starts_with("ssl.key") || key.starts_with("ssl.trust"));
+        stores
+            .map(|(key, value)| format!("{key}={}", escape_value(value)))
+            .chain(["security.protocol=SSL".into()])
+            .collect()
+    }
+
+    fn find_taken_ports(&self) -> Result<BTreeMap<u16, Listener>, Failure> {
+        let sockets = output("ss", &["-Hltnp"])?;
+        // A unit may have restarted its server since the first search.
+        let now = Self::read()?;
+        let own = [&self.zookeeper, &self.kafka, &now.zookeeper, &now.kafka]
+            .map(|one| Some(one.process.as_ref()?.pid));
+        let listeners = sockets.lines().filter_map(|line| {
+            let port = line.split_whitespace().nth(3)?.rsplit(':').next()?.parse().ok()?;
+            let (program, rest) = line.split_once("((\"")?.1.split_once("\",pid=")?;
+            let pid =
+                rest.split(',').next()?.parse().ok().filter(|pid| !own.contains(&Some(*pid)))?;
+            let is_quickstart = fs::read_link(format!("/proc/{pid}/exe"))
+                .ok()?
+                .to_string_lossy()
+                .contains("/target/quickstart/");
+            Some((port, Listener { program: program.into(), pid, is_quickstart }))
+        });
+        Ok(listeners.collect())
+    }
+
+    fn measure_free_space(&self) -> BTreeMap<String, u64> {
+        let folders = self.zookeeper.folders.iter().chain(&self.kafka.folders).map(String::as_str);
+        let disks = folders.chain(["/opt", "/var/lib"]).filter_map(|folder| {
+            let path = Path::new(folder).ancestors().find_map(|path| path.canonicalize().ok())?;
+            let device = |path: &Path| fs::metadata(path).ok().map(|file| file.dev());
+            let top = path.ancestors().take_while(|above| device(above) == device(&path)).last()?;
+            let space = nix::sys::statvfs::statvfs(&path).ok()?;
+            let bytes = u128::from(space.blocks_available()) * u128::from(space.fragment_size());
+            Some((top.display().to_string(), u64::try_from(bytes >> 20).ok()?))
+        });
+        disks.collect()
+    }
+}
+
+pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
+    let mut host = Host::read()?;
+    if host.zookeeper.process.is_some() {
+        wait_for(Condition::Serving, ELECTION_WAIT_S)?;
+    }
+    host.zookeeper.read_details()?;
+    host.kafka.read_details()?;
+    let resolved = names.iter().filter_map(|name| {
+        let address = (*name, 0).to_socket_addrs().ok()?.min_by_key(|address| address.is_ipv6())?;
+        Some((name.to_string(), address.ip().to_string()))
+    });
+    let boot = read_text("/proc/sys/kernel/random/boot_id")?.unwrap_or_default();
+    let mut facts = Facts {
+        identity: format!("{boot} {}", fs::read_link("/proc/self/ns/net")?.display()),
+        time_s: proto_runtime::process::clock::now_ms() / 1000,
+        own_addresses: output("hostname", &["-I"])
+            .unwrap_or_default()
+            .split_whitespace()
+            .map(Into::into)
+            .collect(),
+        resolved: resolved.collect(),
+        taken_ports: host.find_taken_ports()?,
+        free_mb: host.measure_free_space(),
+        obstacles: [host.zookeeper.find_obstacles(&host)?, host.kafka.find_obstacles(&host)?]
+            .concat(),
+        cluster_id: host.kafka.read_stored("cluster.id")?,
+        ..host.read_health(Condition::InSync(None))
+    };
+    // A broker that has never run may have another path for its znodes than the cluster.
+    facts.cluster = facts.cluster.filter(|_| host.kafka.server.data.is_some());
+    Ok(facts)
+}
+
+/// Returns the reason why the condition does not hold after some seconds.
+pub(crate) fn wait_for(condition: Condition, seconds: u64) -> Result<Option<String>, Failure> {
+    let start = Instant::now();
+    loop {
+        let missing = condition.find_missing(&Host::read()?.read_health(condition));
+        if missing.is_none() || start.elapsed().as_secs() >= seconds {
+            return Ok(missing);
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,158 @@
+//! Finds the processes that look like a server, ours or Apache's.
+
+use std::fs;
+use std::path::{Component, Path};
+use std::time::{Duration, SystemTime};
+
+use nix::unistd::{Uid, User};
+
+use super::{is_same_file, output};
+use crate::Failure;
+use crate::facts::Service;
+
+/// The unit of times in `/proc` on Linux.
+const TICK_MS: u64 = 10;
+
+#[derive(Clone)]
+pub(super) struct Process {
+    pub pid: u32,
+    pub service: Service,
+    pub is_java: bool,
+    pub uid: u32,
+    pub words: Vec<String>,
+    pub config: String,
+    /// The system's unit that exists to run this process. A service such as cron may merely have started it.
+    pub unit: Option<String>,
+}
+
+pub(super) fn find_servers() -> Result<Vec<Process>, Failure> {
+    let pids =
+        fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    Ok(pids.filter_map(Process::read).collect())
+}
+
+pub(super) fn user_name(uid: u32) -> String {
+    User::from_uid(Uid::from_raw(uid))
+        .ok()
+        .flatten()
+        .map_or_else(|| uid.to_string(), |user| user.name)
+}
+
+fn read_entry(pid: u32, name: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{name}")).ok()?).into_owned())
+}
+
+fn classify(program: &str, words: &[String]) -> Option<Service> {
+    let has = |ends: &[&str]| words.iter().any(|word| ends.iter().any(|end| word.ends_with(end)));
+    let is_other = words.len() < 2
+        || words[0].starts_with("zk-") && words[0] != "zk-server"
+        || has(&["--check", "--value", "--version", "four-letter-word"])
+        || words.iter().any(|word| word.contains("/target/quickstart/"));
+    match program {
+        _ if is_other => None,
+        "zk-server" => Some(Service::ZooKeeper),
+        "broker" => Some(Service::Kafka),
+        "java" if has(&[".QuorumPeerMain", ".ZooKeeperServerMain"]) => Some(Service::ZooKeeper),
+        "java" if words.iter().any(|word| word == "kafka.Kafka") => Some(Service::Kafka),
+        _ => None,
+    }
+}
+
+impl Process {
+    /// Returns `None` for another program, for a server in a container, and for a process that has ended.
+    fn read(pid: u32) -> Option<Self> {
+        let name = read_entry(pid, "comm")?;
+        let program =
+            ["java", "zk-server", "broker"].into_iter().find(|known| *known == name.trim_end())?;
+        // With a link, any user can give this name to a program that runs as root.
+        let file = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+        let is_genuine = file.file_name()?.to_string_lossy().starts_with(program);
+        if !is_genuine || !is_same_file(format!("/proc/{pid}/ns/pid"), "/proc/self/ns/pid") {
+            return None;
+        }
+        let words =
+            Vec::from_iter(read_entry(pid, "cmdline")?.split_terminator('\0').map(str::to_owned));
+        let service = classify(program, &words)?;
+        let last = words.iter().take_while(|word| *word != "--override").last()?;
+        let mut config = fs::read_link(format!("/proc/{pid}/cwd")).ok()?.join(last);
+        if config.components().any(|part| part == Component::ParentDir) {
+            config = config.canonicalize().unwrap_or(config);
+        }
+        let status = read_entry(pid, "status")?;
+        let uid = status
+            .lines()
+            .find_map(|line| line.strip_prefix("Uid:"))?
+            .split_whitespace()
+            .next()?
+            .parse()
+            .ok()?;
+        let config = config.display().to_string();
+        Some(Self {
+            pid,
+            service,
+            is_java: program == "java",
+            uid,
+            words,
+            config,
+            unit: find_unit(pid),
+        })
+    }
+
+    /// True if the unit of the service's name runs a program of the package.
+    pub(super) fn is_managed(&self) -> bool {
+        let folder = Path::new(&self.words[0]).parent().unwrap_or(Path::new(""));
+        self.unit == Some(format!("{}.service", self.service))
+            && ["/opt/zookeeper/lib", "/opt/kafka/libs"].iter().any(|own| is_same_file(folder, own))
+    }
+
+    pub(super) fn java_variables(&self) -> Vec<String> {
+        let names = ["KAFKA_OPTS=", "SERVER_JVMFLAGS=", "JVMFLAGS=", "JAVA_TOOL_OPTIONS="];
+        let all = read_entry(self.pid, "environ").unwrap_or_default();
+        let wanted = all.split('\0').filter(|line| names.iter().any(|name| line.starts_with(name)));
+        wanted.map(|line| line.replace(['\n', '\t'], " ")).collect()
+    }
+
+    pub(super) fn start_time(&self) -> Option<SystemTime> {
+        let ticks: u64 = read_entry(self.pid, "stat")?
+            .rsplit(')')
+            .next()?
+            .split_whitespace()
+            .nth(19)?
+            .parse()
+            .ok()?;
+        let uptime = nix::time::clock_gettime(nix::time::ClockId::CLOCK_BOOTTIME).ok()?;
+        Some(SystemTime::now().checked_sub(uptime.into())? + Duration::from_millis(ticks * TICK_MS))
+    }
+
+    /// Returns the version of Apache's broker, which the name of its jar has.
+    pub(super) fn kafka_version(&self) -> Option<String> {
+        fs::read_dir(format!("/proc/{}/fd", self.pid)).ok()?.find_map(|entry| {
+            let file = fs::read_link(entry.ok()?.path()).ok()?;
+            Some(
+                file.file_name()?
+                    .to_str()?
+                    .strip_prefix("kafka_")?
+                    .strip_suffix(".jar")?
+                    .split_once('-')?
+                    .1
+                    .to_owned(),
+            )
+        })
+    }
+}
+
+fn find_unit(pid: u32) -> Option<String> {
+    let groups = read_entry(pid, "cgroup")?;
+    // A user can create groups of any name below user.slice.
+    let mut lines = groups.lines().filter(|line| !line.contains("/user.slice/"));
+    let unit = lines.find_map(|line| {
+        line.rsplit_once("/system.slice/")
+            .map(|(_, unit)| unit)
+            .filter(|unit| unit.ends_with(".service") && !unit.contains('/'))
+    })?;
+    let is_own = unit.contains("kafka")
+        || unit.contains("zookeeper")
+        || output("systemctl", &["show", "--property=MainPID", "--value", unit]).ok()?
+            == pid.to_string();
+    is_own.then(|| unit.to_owned())
+}

@@ -1,0 +1,85 @@
+//! The part of `scripts/deploy.sh` that reads and decides. The script takes it from the package, and runs it on the machines.
+//!
+//! `machine` gathers the facts, `plan` turns facts and a wish into steps, and the script carries the steps out.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
+
+mod facts;
+mod health;
+mod machine;
+mod plan;
+mod script;
+mod settings;
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+use facts::Service;
+use machine::Host;
+
+/// The version of the commands and lines between the script and this program. `scripts/deploy/packages.sh` has it too.
+const PROTOCOL: &str = "1";
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("deploy-planner is a part of deploy.sh, and does not understand \"{0}\"")]
+    Request(String),
+    #[error("{0} cannot be read: {1}")]
+    Unreadable(String, io::Error),
+    #[error("ZooKeeper does not give access to the ACLs")]
+    NoAcls,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Properties(#[from] proto::java::properties::PropertiesError),
+}
+
+fn main() -> ExitCode {
+    proto_security::kerberos::use_config_from_env(
+        &proto_runtime::process::java_options::kafka_variables(),
+    );
+    proto_runtime::process::console::exit_on_broken_pipe();
+    let args = proto_runtime::process::console::arguments();
+    match run(&Vec::from_iter(args.iter().map(String::as_str))) {
+        Ok(lines) => {
+            // A value from a file or a process must not begin a line of its own.
+            lines.iter().for_each(|line| println!("{}", line.replace(|c: char| c < ' ', "?")));
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
+    let request = || script::read_request(&io::read_to_string(io::stdin())?);
+    let changes = || serde_json::from_reader(io::stdin());
+    let write = |text: Vec<u8>| io::stdout().write_all(&text).map(|()| Vec::new());
+    Ok(match *args {
+        ["protocol"] => vec![PROTOCOL.into()],
+        ["plan"] => request().map(|(machines, wish)| script::answer(&machines, &wish))?,
+        ["addresses"] => {
+            request().map(|(machines, wish)| plan::report::describe_addresses(&machines, &wish))?
+        }
+        ["write", "zookeeper"] => write(settings::write_new(Service::ZooKeeper, &changes()?))?,
+        ["write", "kafka"] => write(settings::write_new(Service::Kafka, &changes()?))?,
+        ["edit", path] => {
+            write(settings::edit(&machine::read_file(path)?.unwrap_or_default(), &changes()?)?)?
+        }
+        ["facts", ref names @ ..] => {
+            vec![format!("facts {}", serde_json::to_string(&machine::gather_facts(names)?)?)]
+        }
+        ["variables"] => Host::read()?.shell_variables()?,
+        ["client-file"] => Host::read()?.client_lines(),
+        ["missing", condition, seconds] => Vec::from_iter(machine::wait_for(
+            serde_json::from_str(condition)?,
+            serde_json::from_str(seconds)?,
+        )?),
+        ["clients", since_s] => Host::read()?.list_clients(serde_json::from_str(since_s)?)?,
+        ["remove-acls", user] => Host::read()?.remove_acls(user)?,
+        _ => return Err(Failure::Request(args.join(" "))),
+    })
+}

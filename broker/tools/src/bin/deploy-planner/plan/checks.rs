@@ -1,0 +1,364 @@
+//! Finds the reasons to change nothing.
+
+use std::collections::BTreeSet;
+
+use super::layout::Layout;
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Goal, Listener, Part, Runs, SERVICES};
+use crate::health::START_EMPTY_KEY;
+use crate::settings::is_loopback;
+
+const MAX_CLOCK_DIFFERENCE_MS: i64 = 10_000;
+const NOTED_CLOCK_DIFFERENCE_MS: i64 = 1000;
+const MIN_FREE_MB: u64 = 500;
+
+impl Layout<'_> {
+    pub(super) fn check(&mut self) {
+        if self.wish.goal == Goal::Uninstall {
+            return self.check_uninstall();
+        }
+        self.reachable().into_iter().for_each(|n| self.check_machine(n));
+        let identities =
+            self.machines.iter().map(|one| (!one.is_unreachable).then_some(&one.facts.identity));
+        self.check_distinct(identities.collect(), "are the same machine. Name it once");
+        self.check_clocks();
+        match self.founder {
+            Some(founder) => self.check_existing_cluster(founder),
+            None => self.check_new_cluster(),
+        }
+        self.check_security();
+        if self.uses_keys() || self.has_new_server() {
+            self.remaining().into_iter().for_each(|n| self.check_name(n));
+        }
+        if self.wish.goal == Goal::BackToApache {
+            self.check_way_back();
+        }
+    }
+
+    fn check_distinct<T: PartialEq>(&mut self, values: Vec<Option<T>>, sentence: &str) {
+        for (n, value) in values.iter().enumerate().filter(|(_, value)| value.is_some()) {
+            if let Some(m) = values[..n].iter().position(|other| other == value) {
+                self.problems.push(format!("{} and {} {sentence}", self.name(m), self.name(n)));
+            }
+        }
+    }
+
+    fn check_machine(&mut self, n: usize) {
+        let facts = &self.machines[n].facts;
+        let (zookeeper, kafka) = (&facts.zookeeper, &facts.kafka);
+        facts.obstacles.iter().for_each(|obstacle| self.refuse(n, obstacle));
+        if self.part(n) == Part::Leaves {
+            return;
+        }
+        for (disk, free) in facts.free_mb.iter().filter(|(_, free)| **free < MIN_FREE_MB) {
+            self.refuse(
+                n,
+                format!("the disk of {disk} has {free} MB free, and needs {MIN_FREE_MB}"),
+            );
+        }
+        if let Some((written, stored)) =
+            facts.broker_id().zip(kafka.stored_id).filter(|(one, other)| one != other)
+        {
+            self.refuse(n, format!("{} has broker.id={written}, and its data is that of broker {stored}. Correct that line", kafka.config));
+        }
+        if kafka.settings.get("process.roles").is_some() {
+            self.refuse(
+                n,
+                format!("{} is for KRaft, which this broker does not have", kafka.config),
+            );
+        }
+        if kafka.settings.has(START_EMPTY_KEY, "true") {
+            self.notes.push(format!(
+                "Remove {START_EMPTY_KEY} on {} when all partitions have leaders.",
+                self.name(n)
+            ));
+        }
+        let member = self.server_ids[n].and_then(|id| self.members.get(&id));
+        let mut ports =
+            Vec::from_iter(member.map_or("2888:3888", |member| &member.ports).split(':'));
+        ports.push(zookeeper.settings.client_port());
+        ports.extend(kafka.settings.plain_listener().map(|(_, port)| port));
+        ports.extend(["2281", "9093"].into_iter().filter(|_| self.uses_keys()));
+        for port in Vec::from_iter(ports.into_iter().filter_map(|port| port.parse::<u16>().ok())) {
+            if let Some(Listener { program, pid, is_quickstart }) = facts.taken_ports.get(&port) {
+                let remedy = if *is_quickstart {
+                    "Run scripts/quickstart.sh stop there"
+                } else {
+                    "Stop that program"
+                };
+                self.refuse(
+                    n,
+                    format!("port {port} is taken by {program} (process {pid}). {remedy}"),
+                );
+            }
+        }
+    }
+
+    /// The time of a command is uncertain, so this finds the difference that the clocks have at least.
+    fn check_clocks(&mut self) {
+        let machines = self.machines.iter().filter(|machine| !machine.is_unreachable);
+        let ahead = machines.clone().max_by_key(|machine| machine.clock_ms.0);
+        let Some((ahead, behind)) = ahead.zip(machines.min_by_key(|machine| machine.clock_ms.1))
+        else {
+            return;
+        };
+        let difference = ahead.clock_ms.0.saturating_sub(behind.clock_ms.1);
+        let sentence = format!(
+            "The clock of {} is {} s ahead of that of {}. Run on both: sudo timedatectl set-ntp true",
+            ahead.name,
+            difference / 1000,
+            behind.name
+        );
+        if difference > MAX_CLOCK_DIFFERENCE_MS {
+            self.problems.push(sentence);
+        } else if difference > NOTED_CLOCK_DIFFERENCE_MS {
+            self.notes.push(sentence);
+        }
+    }
+
+    fn check_name(&mut self, n: usize) {
+        let (name, own) = (self.name(n), &self.machines[n].facts.own_addresses);
+        let remedy = format!(
+            "Write into its /etc/hosts: {} {name}",
+            own.first().map_or("ADDRESS", String::as_str)
+        );
+        let mut seen = None;
+        for m in self.reachable() {
+            match (self.machines[m].facts.resolved.get(name), seen) {
+                (None, _) => self.refuse(m, format!("{name} has no address there. {remedy}")),
+                (Some(address), _) if is_loopback(address) => {
+                    if m != n {
+                        self.refuse(m, format!("{name} has the address {address} there. {remedy}"));
+                    } else if self.machines.len() > 1 {
+                        self.notes.push(format!(
+                            "{name} calls itself {address}, so its servers listen on all addresses."
+                        ));
+                    }
+                }
+                (Some(address), Some(other))
+                    if address != other && !(own.contains(address) && own.contains(other)) =>
+                {
+                    self.refuse(m, format!("{name} is {address} there, and {other} on another machine. Correct /etc/hosts"));
+                }
+                (address, _) => seen = address,
+            }
+        }
+        if let Some(seen) = seen.filter(|seen| !own.contains(seen)) {
+            self.notes.push(format!(
+                "The other machines know {name} as {seen}, which is not among its addresses."
+            ));
+        }
+    }
+
+    fn check_new_cluster(&mut self) {
+        if self.is_resized() {
+            return self.refuse(0, "it has no znodes, and --add needs a cluster. Name the cluster's machines without an option");
+        }
+        for n in self.all() {
+            let (zookeeper, kafka) = (self.server(n, ZooKeeper), self.server(n, Kafka));
+            if let Some(data) = [&kafka.data, &kafka.default_data, &zookeeper.default_data]
+                .into_iter()
+                .flatten()
+                .next()
+            {
+                self.refuse(n, format!(
+                    "{data} is data of an earlier cluster, and no dataDir of these machines has its znodes. \
+                     Restore that cluster's configuration, or move the folder away"
+                ));
+            }
+            if kafka.settings.chroot() != self.settings(0, Kafka).chroot() {
+                self.problems.push(format!(
+                    "{} and {} have different paths in zookeeper.connect",
+                    self.name(0),
+                    self.name(n)
+                ));
+            }
+        }
+        // An empty machine cannot know its past, but clients and brokers still have its address.
+        let is_named = |name: &String| self.machines.iter().any(|machine| machine.name == *name);
+        let mut known = self.wish.known_clusters.iter().filter(|_| !self.wish.is_new_cluster);
+        if let Some(names) =
+            known.find(|names| names.iter().any(is_named) && !names.iter().all(is_named))
+        {
+            self.problems.push(format!(
+                "{} knows the cluster {}, and this command would found a second one at one of its addresses. \
+                 Name all of its machines. If that cluster no longer exists, add --new-cluster",
+                self.wish.keys, names.join(" ")
+            ));
+        }
+    }
+
+    fn check_existing_cluster(&mut self, founder: usize) {
+        let mut first_cluster = None;
+        for n in self.reachable() {
+            self.check_files(n);
+            let Some(id) = &self.machines[n].facts.cluster_id else { continue };
+            let (m, first) = *first_cluster.get_or_insert((n, id));
+            if first != id {
+                self.problems.push(format!(
+                    "{} and {} have data of different Kafka clusters: see cluster.id in meta.properties",
+                    self.name(m), self.name(n)
+                ));
+            }
+        }
+        self.check_votes(founder);
+        self.check_distinct(self.server_ids.clone(), "have the same myid");
+        self.check_distinct(self.broker_ids.clone(), "have the same broker.id");
+        self.check_new_settings();
+        if self.is_resized() {
+            self.all().for_each(|n| self.check_resize(n));
+        }
+        for n in self.remaining() {
+            let topics = Vec::from_iter(self.find_lost_topics(n)).join(", ");
+            if !topics.is_empty() {
+                self.notes.push(format!(
+                    "{} had the only replica of partitions of these topics: {topics}. They have no leader until you restore \
+                     its disk, or set {START_EMPTY_KEY}=true there. See \"Missing logs\" in docs/troubleshoot.md.",
+                    self.name(n)
+                ));
+            }
+        }
+    }
+
+    /// Returns the topics with a partition whose only replica was on a disk that is gone.
+    pub(super) fn find_lost_topics(&self, n: usize) -> BTreeSet<&str> {
+        let is_empty = self.server(n, Kafka).data.is_none() && self.machines.len() > 1;
+        let partitions =
+            self.cluster.iter().filter(|_| is_empty).flat_map(|cluster| &cluster.partitions);
+        let lost = partitions.filter(|one| one.replicas == self.broker_ids[n].as_slice());
+        lost.map(|one| one.topic.as_str()).collect()
+    }
+
+    fn check_files(&mut self, n: usize) {
+        let has_apache = self
+            .all()
+            .any(|m| SERVICES.iter().any(|one| self.server(m, *one).runs == Some(Runs::Apache)));
+        let has_data = SERVICES.iter().any(|service| self.server(n, *service).data.is_some());
+        // Only its process shows where a server of Apache has its files. A stopped one must not be set up again.
+        let may_hide = (has_apache && self.part(n) == Part::Stays)
+            || (has_data && self.machines[n].installed.is_none());
+        for service in SERVICES {
+            let server = self.server(n, service);
+            let config = &server.config;
+            match &server.data {
+                Some(data)
+                    if !server.has_file
+                        && ((server.settings.0.is_empty()
+                            && (self.is_resized() || self.wish.is_secure))
+                            || self.select(|m| self.part(m) == Part::Stays).len() > 1) =>
+                {
+                    self.refuse(
+                        n,
+                        format!(
+                            "{data} is data, and {config} is missing or a sample. Restore that file"
+                        ),
+                    );
+                }
+                None if may_hide && self.is_new(n, service) => self.refuse(
+                    n,
+                    format!(
+                        "no server of {service} runs, and {config} is missing or a sample. \
+                     Start that server, or write its configuration to that file"
+                    ),
+                ),
+                _ => {}
+            }
+        }
+    }
+
+    /// Empty servers with a majority would elect one of themselves, and the others would drop their znodes.
+    fn check_votes(&mut self, founder: usize) {
+        let voters = self.select(|n| {
+            self.server_ids[n].and_then(|id| self.members.get(&id)).is_some_and(|one| one.is_voter)
+        });
+        let empty = self.select(|n| voters.contains(&n) && self.has_lost_znodes(n));
+        if !empty.is_empty() && 2 * empty.len() >= voters.len() {
+            self.problems.push(format!(
+                "{} have no znodes, and would outvote {}. Follow \"From one machine to three\" in docs/migrate.md",
+                Vec::from_iter(empty.iter().map(|n| self.name(*n))).join(" "),
+                self.name(founder)
+            ));
+        }
+    }
+
+    /// A machine that is just joining has never acknowledged a znode, so it has lost none.
+    pub(super) fn has_lost_znodes(&self, n: usize) -> bool {
+        let facts = &self.machines[n].facts;
+        let is_joining =
+            self.part(n) == Part::Joins && !self.is_new(n, ZooKeeper) && facts.kafka.data.is_none();
+        facts.zookeeper.data.is_none()
+            && !is_joining
+            && (!facts.is_serving || self.is_new(n, ZooKeeper))
+    }
+
+    fn check_resize(&mut self, n: usize) {
+        let zookeeper = self.settings(n, ZooKeeper);
+        if zookeeper.has("reconfigEnabled", "true")
+            || zookeeper.0.keys().any(|key| key.starts_with("group."))
+        {
+            self.refuse(n, "its ensemble has reconfigEnabled or groups. Follow \"Add and remove members\" in docs/zookeeper.md");
+        }
+        let (host, _) = self.settings(n, Kafka).tls_address(self.name(n));
+        if is_loopback(host) {
+            self.refuse(n, format!("other machines cannot reach its broker at {host}. Correct listeners and advertised.listeners"));
+        }
+        if self.part(n) == Part::Joins && self.lists[n].as_ref().is_some_and(|list| list.len() == 1)
+        {
+            self.refuse(n, "it has a cluster of its own. Stop its servers, and move their data and configuration files away");
+        }
+        if self.part(n) != Part::Leaves {
+            return;
+        }
+        if !self.is_in(n, &self.members) {
+            self.notes.push(format!("{} is not a member of this cluster.", self.name(n)));
+        }
+        let Some((id, cluster)) = self.broker_ids[n].zip(self.cluster) else { return };
+        let is_gone = self.is_new(n, Kafka);
+        if is_gone && cluster.brokers.contains_key(&id) {
+            self.refuse(n, format!("its broker {id} is still registered, and ssh does not reach that broker. Repair ssh, or turn the machine off and wait a minute"));
+        }
+        if let Some(one) = cluster.partitions_on(id).find(|one| one.factor > self.remaining().len())
+        {
+            self.refuse(n, format!(
+                "{} has {} replicas, and fewer brokers would remain. First run kafka-topics.sh --alter --replication-factor",
+                one.topic, one.factor
+            ));
+        }
+        if let Some(one) = cluster.partitions_on(id).find(|one| is_gone && one.replicas == [id]) {
+            self.refuse(n, format!(
+                "{}-{} has its only replica there. First bring the machine back, with a new card if necessary",
+                one.topic, one.index
+            ));
+        }
+    }
+
+    fn check_way_back(&mut self) {
+        for (n, service) in self.all().flat_map(|n| SERVICES.map(|service| (n, service))) {
+            let server = self.server(n, service);
+            if server.way_back.is_none() || self.is_new(n, service) {
+                self.refuse(n, format!(
+                    "deploy.sh finds neither a unit nor the scripts of Apache's {service}. Go back by hand: docs/migrate.md"
+                ));
+            }
+        }
+        if self.uses_revocations() {
+            self.notes.push("Apache's brokers accept the certificates of removed clients. These clients still have no ACLs.".into());
+        }
+        self.notes.push("Apache's brokers do not serve share groups or group.protocol=consumer. See docs/groups.md.".into());
+    }
+
+    /// A part of a running cluster must give its replicas and its vote away first.
+    fn check_uninstall(&mut self) {
+        for n in self.all() {
+            let mut ids = self.lists[n].iter().flat_map(|list| list.keys());
+            let is_part = ids.any(|id| !self.server_ids.contains(&Some(*id)));
+            if is_part && self.machines[n].facts.is_serving {
+                self.refuse(n, "it serves a cluster with other machines. Name them all, or first take it out with --remove");
+            }
+            let is_foreign = |service| self.server(n, service).runs == Some(Runs::Apache);
+            if self.machines[n].installed.is_some() && SERVICES.into_iter().any(is_foreign) {
+                self.refuse(n, "a server of Apache runs here, which the removal could stop. Use --back-to-apache");
+            }
+        }
+    }
+}

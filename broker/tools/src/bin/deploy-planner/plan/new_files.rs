@@ -1,0 +1,216 @@
+//! The settings of a new server: those of the template in a new cluster, and else those of the other machines.
+
+use super::layout::Layout;
+use super::security::{self, Stage};
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Part, SERVICES, Service};
+use crate::health::START_EMPTY_KEY;
+use crate::settings::{Settings, is_loopback, is_wildcard, join_address};
+
+/// Keys that are 1 on a single machine, each with its value in a cluster.
+pub(super) const REPLICA_KEYS: [(&str, &str); 5] = [
+    ("default.replication.factor", "3"),
+    ("offsets.topic.replication.factor", "3"),
+    ("transaction.state.log.replication.factor", "3"),
+    ("min.insync.replicas", "2"),
+    ("transaction.state.log.min.isr", "2"),
+];
+
+/// Beginnings of keys that a machine never gets from another.
+const OWN_KEYS: [&str; 6] =
+    ["server.", "peerType", "broker.id", "broker.rack", "advertised.", START_EMPTY_KEY];
+
+/// Keys whose value is an address of the machine.
+const ADDRESS_KEYS: [&str; 6] = [
+    "clientPortAddress",
+    "secureClientPortAddress",
+    "admin.serverAddress",
+    "metricsProvider.httpHost",
+    "metrics.http.host",
+    "host.name",
+];
+
+/// Keys that decide which records a broker deletes. Followers adopt the deletions of their leader.
+const DELETING_KEYS: [&str; 8] = [
+    "log.retention.ms",
+    "log.retention.minutes",
+    "log.retention.hours",
+    "log.retention.bytes",
+    "log.cleanup.policy",
+    "log.cleaner.delete.retention.ms",
+    "log.cleaner.min.compaction.lag.ms",
+    "log.message.timestamp.type",
+];
+
+fn is_own(key: &str) -> bool {
+    OWN_KEYS.iter().any(|start| key.starts_with(start))
+}
+
+impl Layout<'_> {
+    /// Returns the machines whose settings count. A new server copies those of the first.
+    fn donors(&self, service: Service) -> Vec<usize> {
+        let mut donors = self.select(|n| self.part(n) == Part::Stays && !self.is_new(n, service));
+        donors.sort_by_key(|n| (self.server(*n, service).data.is_none(), self.stage(*n, service)));
+        donors
+    }
+
+    /// Returns the settings of a new server, without the list of members.
+    pub(super) fn new_settings(&self, n: usize, service: Service) -> Settings {
+        let donor = self.donors(service).first().copied();
+        let mut settings = match donor {
+            Some(donor) => self.inherit(n, self.settings(donor, service)),
+            None => self.template(service),
+        };
+        let server = self.server(n, service);
+        let (sample, is_log_dir_own) =
+            (Settings::sample(service), server.settings.get("log.dir").is_some());
+        if is_log_dir_own {
+            settings.remove("log.dirs");
+        }
+        for (key, value) in server.settings.0.iter().filter(|_| server.has_file) {
+            // A line that the user has left as in the sample is not a choice.
+            match sample.has(key, value) {
+                true => settings.set_default(key, value),
+                false => settings.set(key, value),
+            }
+        }
+        match service {
+            ZooKeeper => {
+                settings.0.retain(|key, _| !key.starts_with("server."));
+                settings.set_default("dataDir", "/opt/zookeeper_data");
+            }
+            Kafka => self.identify_broker(n, &mut settings),
+        }
+        if donor.is_none() {
+            self.secure(n, service, self.first_stage(), &mut settings);
+        }
+        settings
+    }
+
+    fn template(&self, service: Service) -> Settings {
+        let mut settings = Settings::template(service);
+        if service == Kafka && self.machines.len() == 1 {
+            REPLICA_KEYS.iter().for_each(|(key, _)| settings.set(key, "1"));
+        }
+        settings
+    }
+
+    fn inherit(&self, n: usize, donor: &Settings) -> Settings {
+        let mut settings = donor.clone();
+        settings.0.retain(|key, _| !is_own(key));
+        // The machine's own name may stand for 127.0.1.1 there.
+        let mut seen =
+            self.machines.iter().filter_map(|other| other.facts.resolved.get(self.name(n)));
+        let address =
+            seen.find(|address| !is_loopback(address)).map_or(self.name(n), String::as_str);
+        let adapt = |host| if is_wildcard(host) || is_loopback(host) { host } else { address };
+        for (key, host) in ADDRESS_KEYS.iter().filter_map(|key| Some((key, donor.get(key)?))) {
+            settings.set(key, adapt(host));
+        }
+        let listeners = ["PLAINTEXT", "SSL"].into_iter().filter_map(|protocol| {
+            let (host, port) = donor.listener("listeners", protocol)?;
+            Some(format!("{protocol}://{}:{port}", adapt(host)))
+        });
+        if donor.get("listeners").is_some() {
+            settings.set("listeners", Vec::from_iter(listeners).join(","));
+        }
+        settings
+    }
+
+    fn identify_broker(&self, n: usize, settings: &mut Settings) {
+        settings.set("broker.id", self.broker_ids[n].unwrap_or_default().to_string());
+        if settings.get("log.dir").is_none() {
+            settings.set_default("log.dirs", "/opt/kafka_data");
+        }
+        let Ok(stage) = security::read_stage(Kafka, settings) else { return };
+        let plain = format!("PLAINTEXT://{}", join_address(settings.plain_address(self.name(n))));
+        let tls = format!("SSL://{}", join_address(settings.tls_address(self.name(n))));
+        let advertised = match stage {
+            Stage::Plain => plain,
+            Stage::Accepts | Stage::Uses => format!("{plain},{tls}"),
+            Stage::Closed => tls,
+        };
+        settings.set("advertised.listeners", advertised);
+        self.name_machines(settings);
+    }
+
+    /// Gives a broker the addresses and the names of the machines that remain.
+    pub(super) fn name_machines(&self, settings: &mut Settings) {
+        let has_tls = settings.has("zookeeper.ssl.client.enable", "true");
+        settings.set("zookeeper.connect", self.zookeeper_connect(has_tls, settings.chroot()));
+        if security::read_stage(Kafka, settings).is_ok_and(|stage| stage != Stage::Plain) {
+            self.add_super_users(settings);
+        }
+    }
+
+    pub(super) fn check_new_settings(&mut self) {
+        for n in self.remaining() {
+            let Some(&donor) = self.donors(Kafka).iter().find(|donor| **donor != n) else {
+                continue;
+            };
+            let broker = self.server(n, Kafka);
+            if broker.runs.is_some() || (broker.data.is_some() && self.part(n) == Part::Stays) {
+                continue;
+            }
+            let own = if self.is_new(n, Kafka) {
+                self.new_settings(n, Kafka)
+            } else {
+                broker.settings.clone()
+            };
+            for key in DELETING_KEYS {
+                let differs = |m: &usize| self.settings(*m, Kafka).get(key) != own.get(key);
+                let Some(other) = self.donors(Kafka).into_iter().find(differs) else { continue };
+                let [own, theirs] = [&own, self.settings(other, Kafka)]
+                    .map(|all| all.get(key).unwrap_or("not set"));
+                self.refuse(n, format!(
+                    "{key} would be {own} here, and is {theirs} on {}. One broker could delete records that another keeps. \
+                     Give all brokers the same line",
+                    self.name(other)
+                ));
+            }
+            if self.settings(donor, Kafka).get("broker.rack").is_some()
+                && own.get("broker.rack").is_none()
+            {
+                self.refuse(
+                    n,
+                    format!(
+                        "the other brokers have a broker.rack. Write that line into {} there",
+                        broker.config
+                    ),
+                );
+            }
+        }
+        for service in SERVICES {
+            self.note_donor(service);
+        }
+    }
+
+    fn note_donor(&mut self, service: Service) {
+        let donors = self.donors(service);
+        let Some((&donor, others)) = donors.split_first() else { return };
+        let given = self.settings(donor, service);
+        let mut differing = std::collections::BTreeSet::from_iter(
+            others.iter().flat_map(|m| given.changes_to(self.settings(*m, service)).into_keys()),
+        );
+        differing.retain(|key| {
+            !is_own(key) && key != "listeners" && !ADDRESS_KEYS.contains(&key.as_str())
+        });
+        let differing = Vec::from_iter(differing).join(", ");
+        for n in self.select(|n| self.part(n) != Part::Leaves && self.is_new(n, service)) {
+            let own = self.new_settings(n, service);
+            let folder = own
+                .get(service.pick("dataDir", "log.dirs"))
+                .or(own.get("log.dir"))
+                .unwrap_or_default();
+            let mut note = format!(
+                "{} gets the settings of {service} from {}, and keeps its data in {folder}.",
+                self.name(n),
+                self.name(donor)
+            );
+            if !differing.is_empty() {
+                note += &format!(" The other machines differ in {differing}.");
+            }
+            self.notes.push(note);
+        }
+    }
+}

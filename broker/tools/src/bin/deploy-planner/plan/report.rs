@@ -1,0 +1,170 @@
+//! The sentences for the user: the plan before a run, and the addresses after it.
+
+use super::layout::Layout;
+use super::security::{Stage, read_stage};
+use super::{Edit, Keys, Plan, Step};
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Machine, Runs, Server, Service, Wish};
+use crate::settings::join_address;
+
+pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], wish: &Wish) -> Vec<String> {
+    let (mut lines, mut machines) = (Vec::new(), machines.to_vec());
+    for (n, step) in &plan.steps {
+        if let Step::Heading(heading) = step {
+            lines.push(format!("{heading}:"));
+        }
+        lines.extend(describe_common_step(step, wish).map(|text| format!("  {text}")));
+        let texts = describe_step(step, &mut machines[*n]);
+        lines.extend(texts.iter().map(|text| format!("  {}: {text}", machines[*n].name)));
+    }
+    if lines.is_empty() {
+        lines.push("No machine needs a change.".into());
+    }
+    if plan.steps.iter().any(|(_, step)| matches!(step, Step::Restart(_))) {
+        lines.push(String::from(match machines.len() {
+            1 => "Clients wait during a restart, because there is no other machine.",
+            _ => "Working servers restart on one machine at a time, and only while all replicas are in sync.",
+        }));
+    }
+    lines.extend(plan.notes.iter().map(|note| format!("Note: {note}")));
+    lines
+}
+
+fn describe_common_step(step: &Step, wish: &Wish) -> Option<String> {
+    Some(match step {
+        Step::MakeKeys(_) => format!("make or renew the certificates in {}", wish.keys),
+        Step::MakeRevocations => {
+            format!("revoke the certificate of {}", wish.removed_client.as_ref()?)
+        }
+        Step::PlanAgain => "check the brokers again, which may change the next steps".into(),
+        Step::CheckClients => "stop here if the next stage would cut clients off".into(),
+        Step::Replicate => "give three replicas to each topic".into(),
+        Step::Balance => "spread the replicas evenly over all brokers".into(),
+        Step::Drain(id) => format!("move all replicas away from broker {id}"),
+        Step::RemoveAcls(user) => format!("remove all ACLs of {user}"),
+        _ => return None,
+    })
+}
+
+/// Changes the machine so that a later step does not report the same takeover again.
+fn describe_step(step: &Step, machine: &mut Machine) -> Vec<String> {
+    vec![match step {
+        Step::Send => "copy the package, and check the files with its programs".into(),
+        Step::Install => {
+            let former =
+                machine.installed.as_ref().map(|version| format!(", in the place of {version}"));
+            format!(
+                "install {} for {}{}",
+                machine.offered.as_deref().unwrap_or_default(),
+                machine.architecture,
+                former.unwrap_or_default()
+            )
+        }
+        Step::CopyKeys(Keys::Trust) => "copy the new authority".into(),
+        Step::CopyKeys(_) => "copy the certificates".into(),
+        Step::Configure(edit) => return describe_edit(edit, machine),
+        Step::SetMembers(edit) => {
+            format!("{}, and restart zookeeper", describe_edit(edit, machine).join(", "))
+        }
+        Step::Start(service) if machine.facts.server(*service).data.is_some() => {
+            format!("start {service}, with the data that it has")
+        }
+        Step::Start(service) => format!("start {service}"),
+        Step::Restart(services) => {
+            return services
+                .iter()
+                .map(|one| describe_restart(*one, machine.facts.server_mut(*one)))
+                .collect();
+        }
+        Step::Stop(service) => format!("stop {service}"),
+        Step::Uninstall => "remove the package, and keep the data and your files".into(),
+        Step::StartApache(service, _) => format!("start Apache's {service}"),
+        _ => return Vec::new(),
+    }]
+}
+
+fn describe_restart(service: Service, server: &mut Server) -> String {
+    let kept = format!("with its data, its user {} and {}", server.user, server.config);
+    match server.runs.replace(Runs::Unit) {
+        Some(Runs::Apache) => format!("replace Apache's {service}, {kept}"),
+        Some(Runs::Other) => format!("restart {service} in a unit, {kept}"),
+        _ => format!("restart {service}"),
+    }
+}
+
+fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
+    let texts = edit.files.iter().map(|(service, changes)| {
+        let server = machine.facts.server(*service);
+        let (had_file, config) = (!edit.new_files.contains(service), &server.config);
+        let identity = match service {
+            ZooKeeper => edit.myid.map(|id| format!("server {id}")),
+            Kafka => {
+                changes.get("broker.id").and_then(Option::as_ref).map(|id| format!("broker {id}"))
+            }
+        };
+        match (had_file, identity) {
+            (false, Some(identity)) => format!("write {config} for {identity}"),
+            (false, None) => format!("write {config}"),
+            (true, Some(identity)) => {
+                format!("add the lines of {identity} to {config}, and keep yours")
+            }
+            (true, None) if changes.len() > 3 => {
+                format!("change {} lines in {config}", changes.len())
+            }
+            (true, None) => {
+                format!("change {} in {config}", Vec::from_iter(changes.keys().cloned()).join(", "))
+            }
+        }
+    });
+    texts.collect()
+}
+
+pub(crate) fn describe_addresses(machines: &[Machine], wish: &Wish) -> Vec<String> {
+    let layout = Layout::read(machines, wish);
+    let (Server { config, settings, .. }, stage) = (layout.server(0, Kafka), layout.first_stage());
+    if read_stage(Kafka, settings).is_err() {
+        return vec![format!("The listeners are those of {config}.")];
+    }
+    let Wish { keys, target, repeated_options, .. } = wish;
+    let brokers =
+        layout.remaining().into_iter().map(|n| (layout.settings(n, Kafka), layout.name(n)));
+    let plain =
+        Vec::from_iter(brokers.clone().map(|(own, name)| join_address(own.plain_address(name))));
+    let tls = Vec::from_iter(brokers.map(|(own, name)| join_address(own.tls_address(name))));
+    let (mut lines, mut sudo, mut connection) = (Vec::new(), "", plain[0].clone());
+    if stage < Stage::Closed {
+        lines.push(format!("Kafka:        {}", plain.join(",")));
+        lines.push(format!("ZooKeeper:    {}", layout.zookeeper_connect(false, settings.chroot())));
+    }
+    if stage > Stage::Plain {
+        let connect = layout.zookeeper_connect(true, settings.chroot());
+        lines
+            .push(format!("Kafka, TLS:   {}, with {keys}/client/client.properties", tls.join(",")));
+        lines.push(format!("ZooKeeper:    {connect}, with {keys}/client/zookeeper.cfg"));
+        lines.push(format!(
+            "A new client: scripts/add-client.sh {target} NAME TOPIC{repeated_options}"
+        ));
+        (sudo, connection) = (
+            "sudo ",
+            format!("{} --command-config {}", tls[0], Kafka.tls_file("client.properties")),
+        );
+    }
+    lines.push(format!(
+        "Try it:       ssh -t {target} {sudo}/opt/kafka/bin/kafka-topics.sh --bootstrap-server {connection} --create --topic test"
+    ));
+    lines.push(match settings.get("metrics.http.port") {
+        Some(port) => format!("Status pages: ssh -N -L 7071:localhost:{port} -L 8080:localhost:8080 {target}, then http://localhost:7071/"),
+        None => format!("Status pages: add metrics.http.port=7071 and metrics.http.host=127.0.0.1 to {config}, and run this again"),
+    });
+    // With ACLs the status pages show no records.
+    if stage > Stage::Plain {
+        lines.push(format!(
+            "All records:  ssh -t -o ExitOnForwardFailure=yes -L 7073:127.0.0.1:7073 {target} sudo /opt/kafka/bin/kafka-browse.sh \
+             --port 7073 --bootstrap-server {connection}"
+        ));
+    }
+    if stage < Stage::Closed {
+        lines.push("Any program that reaches the ports without TLS can read and change all data. --secure closes them.".into());
+    }
+    lines
+}

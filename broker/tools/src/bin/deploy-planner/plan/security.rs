@@ -1,0 +1,310 @@
+//! The stages of the move to TLS and ACLs, and the authorities that the machines trust.
+
+use super::layout::Layout;
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Part, SERVICES, Service};
+use crate::settings::{Settings, join_address};
+
+pub(super) const REVOCATIONS_KEY: &str = "ssl.crl.location";
+
+/// A server of one stage works with those of the stage before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    Plain,
+    /// All servers also accept TLS, and ACLs are only logged.
+    Accepts,
+    /// The servers connect to each other with TLS.
+    Uses,
+    /// The ports without TLS are closed, and ACLs are enforced.
+    Closed,
+}
+
+pub(super) const STAGES: [(Stage, &str); 3] = [
+    (Stage::Accepts, "accept TLS too"),
+    (Stage::Uses, "use TLS between the servers"),
+    (Stage::Closed, "close the ports without TLS, and enforce ACLs"),
+];
+
+/// The relation of a server to the authority in the folder `keys`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Trust {
+    Missing,
+    /// The server trusts a former authority too.
+    Shared,
+    Sole,
+}
+
+/// The error is a key of a setup that `deploy.sh` has not made.
+pub(super) fn read_stage(service: Service, settings: &Settings) -> Result<Stage, &str> {
+    let store = service.pick("ssl.quorum.keyStore.location", "ssl.keystore.location");
+    let is_ours = settings.has(store, &service.tls_file("server.pem"))
+        && (service == ZooKeeper || settings.get("authorizer.class.name").is_some());
+    if !is_ours {
+        let own = settings.0.iter().find(|(key, value)| is_own_setup(service, key, value));
+        return own.map_or(Ok(Stage::Plain), |(key, _)| Err(key));
+    }
+    if service == ZooKeeper {
+        return Ok(
+            match (settings.has("sslQuorum", "true"), settings.has("portUnification", "true")) {
+                (false, _) => Stage::Accepts,
+                (true, true) => Stage::Uses,
+                (true, false) => Stage::Closed,
+            },
+        );
+    }
+    let uses_tls = settings.has("security.inter.broker.protocol", "SSL");
+    match (
+        settings.plain_listener().is_some(),
+        settings.has("authorizer.dry.run", "true"),
+        uses_tls,
+    ) {
+        (true, true, false) => Ok(Stage::Accepts),
+        (true, true, true) => Ok(Stage::Uses),
+        (false, false, true) => Ok(Stage::Closed),
+        _ => Err("listeners"),
+    }
+}
+
+fn is_own_setup(service: Service, key: &str, value: &str) -> bool {
+    let begins = |starts: &[&str]| starts.iter().any(|start| key.starts_with(start));
+    match service {
+        ZooKeeper => {
+            begins(&["ssl", "secureClientPort", "dynamicConfigFile"])
+                || (begins(&["server."]) && value.contains(';'))
+        }
+        Kafka if key == "listeners" => {
+            value.contains(',') || !value.starts_with("PLAINTEXT:") || value.ends_with(":9093")
+        }
+        Kafka => {
+            begins(&["ssl.", "zookeeper.ssl.", "sasl.", "authorizer.", "listener."])
+                || key.ends_with("listener.name")
+        }
+    }
+}
+
+pub(super) fn principal(name: &str) -> String {
+    format!("User:CN={name}")
+}
+
+fn secure_zookeeper(stage: Stage, settings: &mut Settings) {
+    settings.set("secureClientPort", "2281");
+    // Apache's server has TLS only with this class.
+    settings.set("serverCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory");
+    for prefix in ["ssl", "ssl.quorum"] {
+        settings.set(&format!("{prefix}.keyStore.location"), ZooKeeper.tls_file("server.pem"));
+        settings.set(&format!("{prefix}.trustStore.location"), ZooKeeper.tls_file("authority.pem"));
+    }
+    settings.set("portUnification", "true");
+    if stage >= Stage::Uses {
+        settings.set("sslQuorum", "true");
+    }
+    if stage == Stage::Closed {
+        settings.remove("portUnification");
+        settings.set("clientPortAddress", "127.0.0.1");
+        settings.set("admin.serverAddress", "127.0.0.1");
+    }
+}
+
+fn set_stores(prefix: &str, settings: &mut Settings) {
+    for (store, file) in [("keystore", "server.pem"), ("truststore", "authority.pem")] {
+        settings.set(&format!("{prefix}.{store}.type"), "PEM");
+        settings.set(&format!("{prefix}.{store}.location"), Kafka.tls_file(file));
+    }
+}
+
+impl Layout<'_> {
+    pub(super) fn stage(&self, n: usize, service: Service) -> Stage {
+        read_stage(service, self.settings(n, service)).unwrap_or(Stage::Plain)
+    }
+
+    fn servers(&self) -> impl Iterator<Item = (usize, Service)> {
+        self.remaining().into_iter().flat_map(|n| SERVICES.map(|service| (n, service)))
+    }
+
+    fn has_tls(&self) -> bool {
+        self.servers().any(|(n, service)| self.stage(n, service) != Stage::Plain)
+    }
+
+    /// Returns the stage that all servers have reached. A new cluster begins with the last one.
+    pub(super) fn first_stage(&self) -> Stage {
+        let existing = self.servers().filter(|(n, service)| !self.is_new(*n, *service));
+        let new = if self.wish.is_secure || self.has_tls() { Stage::Closed } else { Stage::Plain };
+        existing.map(|(n, service)| self.stage(n, service)).min().unwrap_or(new)
+    }
+
+    pub(super) fn uses_keys(&self) -> bool {
+        let is_growing = self.all().any(|n| self.part(n) == Part::Joins);
+        self.wish.is_secure
+            || self.wish.removed_client.is_some()
+            || (self.has_tls() && (self.has_new_server() || is_growing))
+    }
+
+    pub(super) fn uses_revocations(&self) -> bool {
+        let file = Kafka.tls_file("revoked.pem");
+        self.wish.removed_client.is_some()
+            || self.all().any(|n| self.settings(n, Kafka).has(REVOCATIONS_KEY, &file))
+    }
+
+    fn trust(&self, n: usize, service: Service) -> Trust {
+        let (trusts, authority) = (&self.server(n, service).trusts, &self.wish.authority);
+        match trusts.strip_prefix(authority) {
+            _ if self.stage(n, service) == Stage::Plain => Trust::Sole,
+            _ if authority.is_empty() || !trusts.contains(authority) => Trust::Missing,
+            Some(rest) if rest.is_empty() || rest == self.wish.users_authority => Trust::Sole,
+            _ => Trust::Shared,
+        }
+    }
+
+    pub(super) fn least_trust(&self) -> Trust {
+        self.servers().map(|(n, service)| self.trust(n, service)).min().unwrap_or(Trust::Sole)
+    }
+
+    /// True if the authority changes in phases. A cluster that is down can change it at once.
+    pub(super) fn rotates_authority(&self) -> bool {
+        let is_down = self.machines.iter().all(|machine| !machine.facts.is_serving);
+        self.wish.is_secure
+            && self.least_trust() != Trust::Sole
+            && !(is_down && self.wish.drops_authority)
+    }
+
+    pub(super) fn add_super_users(&self, settings: &mut Settings) {
+        for user in self.remaining().into_iter().map(|n| principal(self.name(n))) {
+            if !settings.super_users().any(|known| known == user) {
+                let users = Vec::from_iter(settings.super_users().chain([user.as_str()]));
+                settings.set("super.users", users.join(";"));
+            }
+        }
+    }
+
+    /// Raises the settings to a stage, unless they have reached it.
+    pub(super) fn secure(&self, n: usize, service: Service, stage: Stage, settings: &mut Settings) {
+        let former = settings.clone();
+        let Some(reached) = read_stage(service, &former).ok().filter(|reached| *reached < stage)
+        else {
+            return;
+        };
+        if service == ZooKeeper {
+            return secure_zookeeper(stage, settings);
+        }
+        let (host, port) = former.plain_listener().unwrap_or(("", "9092"));
+        let tls = join_address(former.tls_address(self.name(n)));
+        if stage == Stage::Closed {
+            settings.set("listeners", format!("SSL://{host}:9093"));
+            settings.set("advertised.listeners", format!("SSL://{tls}"));
+            settings.remove("authorizer.dry.run");
+            settings.remove("allow.everyone.if.no.acl.found");
+        } else {
+            // A broker without advertised.listeners keeps the name that its clients use.
+            let plain = join_address(
+                former.plain_advertised().unwrap_or((host.trim_start_matches("0.0.0.0"), port)),
+            );
+            settings.set("listeners", format!("PLAINTEXT://{host}:{port},SSL://{host}:9093"));
+            settings.set("advertised.listeners", format!("PLAINTEXT://{plain},SSL://{tls}"));
+            settings.set("authorizer.dry.run", "true");
+        }
+        if reached == Stage::Plain {
+            set_stores("ssl", settings);
+            settings.set("ssl.client.auth", "required");
+            settings.set("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer");
+            settings.set("super.users", principal("client"));
+            self.add_super_users(settings);
+        }
+        if stage >= Stage::Uses {
+            set_stores("zookeeper.ssl", settings);
+            settings.set("security.inter.broker.protocol", "SSL");
+            settings.set("zookeeper.connect", self.zookeeper_connect(true, former.chroot()));
+            settings
+                .set("zookeeper.clientCnxnSocket", "org.apache.zookeeper.ClientCnxnSocketNetty");
+            settings.set("zookeeper.ssl.client.enable", "true");
+        }
+    }
+
+    pub(super) fn check_security(&mut self) {
+        let own = self.servers().find_map(|(n, service)| {
+            let key = read_stage(service, self.settings(n, service)).err()?;
+            Some((n, format!("{} has {key}", self.server(n, service).config)))
+        });
+        match own {
+            Some((n, own)) if self.wish.is_secure => self.refuse(n, format!(
+                "{own}, which --secure does not change. Follow docs/tls.md and docs/acls.md, or leave out --secure"
+            )),
+            Some((n, own)) if self.is_resized() => self.refuse(n, format!(
+                "{own}, so deploy.sh cannot change the members. Follow \"Add and remove members\" in docs/zookeeper.md"
+            )),
+            Some((n, own)) if self.founder.is_some() && self.has_new_server() => self.refuse(n, format!(
+                "{own}, which deploy.sh cannot repeat on a new machine. Copy both configuration files and the keys there"
+            )),
+            _ if self.uses_keys() => self.remaining().into_iter().for_each(|n| self.check_keys(n)),
+            _ => {}
+        }
+        if self.wish.is_secure && self.first_stage() != Stage::Closed {
+            let mut ids = self.cluster.into_iter().flat_map(|cluster| cluster.brokers.keys());
+            if let Some(id) = ids.find(|id| !self.broker_ids.contains(&Some(**id))) {
+                self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/tls.md"));
+            }
+        }
+        if self.rotates_authority() && (self.wish.adds_authority || self.wish.drops_authority) {
+            self.check_rotation();
+        }
+        if let Some(client) = &self.wish.removed_client {
+            self.check_removed_client(&principal(client));
+        }
+    }
+
+    /// Another authority, or a certificate for another name, would lock the machine out.
+    fn check_keys(&mut self, n: usize) {
+        let (name, wish, keys) = (self.name(n), self.wish, &self.wish.keys);
+        let broker = self.settings(n, Kafka);
+        let problem = match self.trust(n, ZooKeeper).min(self.trust(n, Kafka)) {
+            _ if name == "client" || name == "users" => {
+                format!("is the name of a folder in {keys}. Use another name of that machine")
+            }
+            Trust::Missing if !wish.adds_authority => format!(
+                "trusts another authority than that in {keys}. Name the folder that secured this cluster with --keys"
+            ),
+            Trust::Shared if !wish.adds_authority && !wish.drops_authority => format!(
+                "trusts another authority in addition to those in {keys}. Remove it from tls/authority.pem"
+            ),
+            _ if self.stage(n, Kafka) != Stage::Plain
+                && !broker.super_users().any(|user| user == principal(name)) =>
+            {
+                format!(
+                    "was secured under another name. Use the names of super.users: {}",
+                    broker.get("super.users").unwrap_or_default()
+                )
+            }
+            _ => return,
+        };
+        self.problems.push(format!("{name} {problem}"));
+    }
+
+    fn check_rotation(&mut self) {
+        if self.has_new_server() || self.first_stage() == Stage::Plain {
+            self.problems.push(
+                "a server without a certificate cannot join while the authority changes. Stop both servers on all machines, \
+                 and use --new-authority together with --drop-old-authority".into(),
+            );
+        }
+        self.notes.push(String::from(match self.wish.drops_authority {
+            true => "Each client needs files that add-client.sh has made with the new authority. All other clients are cut off.",
+            false => "Next, run add-client.sh for each client, and give it the new files. Then run this with --secure --drop-old-authority.",
+        }));
+    }
+
+    fn check_removed_client(&mut self, user: &str) {
+        if self.founder.is_none() || self.first_stage() != Stage::Closed {
+            self.problems.push("this cluster still admits clients without a certificate. First run this with --secure".into());
+        }
+        for n in self.all() {
+            let settings = self.settings(n, Kafka);
+            if settings.super_users().any(|known| known == user) {
+                self.refuse(n, format!("{user} is a super user. First remove it from super.users"));
+            }
+            if let Some(file) =
+                settings.get(REVOCATIONS_KEY).filter(|file| *file != Kafka.tls_file("revoked.pem"))
+            {
+                self.refuse(n, format!("{file} is your own list of revoked certificates. Follow docs/certificates.md"));
+            }
+        }
+    }
+}

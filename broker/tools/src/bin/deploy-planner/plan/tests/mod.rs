@@ -1,0 +1,140 @@
+//! Tables of states, each with its refusal or its steps.
+
+mod model;
+mod random;
+
+use super::{Step, plan};
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Goal, Part, Runs, Wish};
+use crate::health::{Condition, START_EMPTY_KEY};
+
+use model::{RETENTION, World};
+
+type Event = fn(&mut World, &mut Wish);
+
+/// Runs a command on a secured cluster of three, after an event.
+fn run_after(events: &[(&str, Event)], check: impl Fn(&str, World, Result<bool, Vec<String>>)) {
+    let sound = World::running(3, true);
+    for (expected, event) in events {
+        let (mut world, mut wish) = (sound.clone(), Wish::default());
+        event(&mut world, &mut wish);
+        let result = world.run(&wish, usize::MAX);
+        check(expected, world, result);
+    }
+}
+
+const REFUSALS: &[(&str, Event)] = &[
+    ("Name all of its machines", |world, _| world.named.truncate(1)),
+    ("Write --add before a new one", |world, _| world.named.push((3, Part::Stays))),
+    ("would outvote pi0", |world, _| (1..3).for_each(|n| world.replace_card(n))),
+    ("would found a second one", |world, wish| {
+        world.replace_card(1);
+        world.named = vec![(1, Part::Stays)];
+        wish.known_clusters = vec![vec!["pi0".into(), "pi1".into()]];
+    }),
+    ("would be -1 here, and is 5 on pi2", |world, _| {
+        world.replace_card(1);
+        world.write(2, Kafka, RETENTION, "5");
+    }),
+    ("log.retention.ms would be 9 here, and is not set on pi0", |world, _| {
+        world.replace_card(1);
+        world.write(1, Kafka, "log.retention.ms", "9");
+    }),
+    ("have a broker.rack", |world, _| {
+        world.replace_card(1);
+        world.write(0, Kafka, "broker.rack", "left");
+    }),
+    ("list different members", |world, _| world.write(1, ZooKeeper, "server.3", "other:1:2")),
+    ("its data is that of broker 2", |world, _| world.write(1, Kafka, "broker.id", "9")),
+    ("different Kafka clusters", |world, _| {
+        (0..2).for_each(|n| world.facts(n).cluster_id = Some(n.to_string()))
+    }),
+    ("trusts another authority than", |world, wish| {
+        (world.authority, wish.is_secure) = ("<new>".into(), true)
+    }),
+    ("is a super user", |_, wish| wish.removed_client = Some("client".into())),
+    ("fewer brokers would remain", |world, _| world.named[2].1 = Part::Leaves),
+    ("has a cluster of its own", |world, _| {
+        world.facts(3).zookeeper.data = Some("log.1".into());
+        world.named.push((3, Part::Joins));
+    }),
+    ("first take it out with --remove", |world, wish| {
+        world.named.truncate(1);
+        wish.goal = Goal::Uninstall;
+    }),
+    ("neither a unit nor the scripts", |world, wish| {
+        (world.facts(2).kafka.way_back, wish.goal) = (None, Goal::BackToApache)
+    }),
+];
+
+#[test]
+fn unsafe_commands_are_refused_with_their_reason() {
+    run_after(REFUSALS, |sentence, world, result| {
+        let problems = result.expect_err(sentence).join("\n");
+        assert!(problems.contains(sentence) && world.done.is_empty(), "{sentence}: {problems}");
+    });
+}
+
+const ORDERS: &[(&str, Event)] = &[
+    ("", |_, wish| wish.is_secure = true),
+    ("1 restarts, 2 restarts, 0 restarts", |world, _| {
+        (0..3).for_each(|n| world.facts(n).is_leader = n == 0);
+        world.version = 2;
+    }),
+    ("1 starts zookeeper, 1 starts kafka", |world, _| world.replace_card(1)),
+    ("1 starts zookeeper, 0 starts zookeeper, 0 starts kafka", |world, _| {
+        world.replace_card(0);
+        world.stop(1, ZooKeeper);
+    }),
+    // A server may call itself 0.0.0.0.
+    ("1 restarts", |world, _| world.write(1, ZooKeeper, "server.2", "0.0.0.0:2888:3888")),
+    // The corrected broker is first, although its machine has ZooKeeper's leader.
+    ("2 restarts, 0 restarts", |world, _| {
+        world.write(2, Kafka, "advertised.listeners", "SSL://typo:9093");
+        world.start(2, Kafka, Runs::Unit);
+        world.catch_up();
+        world.write(2, Kafka, "advertised.listeners", "SSL://pi2:9093");
+        world.write(0, Kafka, "num.partitions", "2");
+    }),
+];
+
+#[test]
+fn servers_start_and_restart_in_a_safe_order() {
+    run_after(ORDERS, |expected, world, result| {
+        let steps = world.done.iter().filter_map(|(n, step)| match step {
+            Step::Start(service) => Some(format!("{n} starts {service}")),
+            Step::Restart(_) => Some(format!("{n} restarts")),
+            _ => None,
+        });
+        assert_eq!((Vec::from_iter(steps).join(", ").as_str(), result), (expected, Ok(true)));
+    });
+}
+
+#[test]
+fn new_card_gets_the_settings_that_its_machine_had() {
+    let mut world = World::running(3, true);
+    for n in 0..3 {
+        world.write(n, Kafka, "metrics.http.host", &format!("10.0.0.{n}"));
+        world.write(n, ZooKeeper, "maxClientCnxns", "7");
+        world.facts(n).kafka.settings.remove("min.insync.replicas");
+    }
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    let before = world.pis[1].started.clone();
+    world.write(0, Kafka, START_EMPTY_KEY, "true");
+    world.replace_card(1);
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    assert_eq!(world.pis[1].started, before);
+}
+
+#[test]
+fn topic_whose_only_replica_is_lost_is_named_with_its_remedy() {
+    let mut world = World::running(3, false);
+    world.cluster.partitions[0].replicas = vec![2];
+    world.replace_card(1);
+    world.catch_up();
+    let machines = world.machines();
+    let notes = plan(&machines, &Wish::default()).unwrap().notes.concat();
+    for text in [notes, Condition::Leads(2).find_missing(&machines[0].facts).unwrap()] {
+        assert!(text.contains("orders") && text.contains(START_EMPTY_KEY), "{text}");
+    }
+}

@@ -7,6 +7,7 @@
 )]
 
 mod apache;
+mod days;
 mod pis;
 mod producer;
 mod refusals;

@@ -1,0 +1,192 @@
+//! The later days of a cluster, as `docs/cluster.md` has them, under a producer.
+
+use harness::proc::run;
+use harness::rng::Rng;
+use nix::sys::signal::Signal;
+
+use super::pis::{ALL_NAMES, Pis, follow, shell};
+use super::producer::{ADMIN, Producer, TOPIC, assert_all_stored, connection, create_topic};
+use super::{BROKER_FILE, PIDS};
+
+const OWN_LINE: &str = "log.retention.hours=-1";
+const CLIENT: &str = "keys/users/importer/client.properties";
+
+struct Life {
+    producer: Option<Producer>,
+    pis: Pis,
+    members: Vec<usize>,
+    version: u8,
+    is_secure: bool,
+    producer_count: u8,
+    acknowledged: Vec<String>,
+    /// The source of interruptions, if there are any.
+    rng: Option<Rng>,
+}
+
+impl Life {
+    fn begin(machine_count: usize, member_count: usize, is_secure: bool) -> Option<Self> {
+        let pis = Pis::boot_some(machine_count)?;
+        pis.pack();
+        for n in 0..member_count {
+            pis.on(n, &format!("mkdir -p /opt/kafka/config; echo {OWN_LINE} > {BROKER_FILE}"));
+        }
+        let members = (0..member_count).collect();
+        let mut life = Self {
+            producer: None,
+            pis,
+            members,
+            version: 1,
+            is_secure,
+            producer_count: 0,
+            acknowledged: Vec::new(),
+            rng: None,
+        };
+        life.deploy(if is_secure { "--secure" } else { "" });
+        create_topic(&life.pis, life.admin());
+        life.replace_producer();
+        Some(life)
+    }
+
+    fn admin(&self) -> Option<&'static str> {
+        self.is_secure.then_some(ADMIN)
+    }
+
+    fn line(&self, options: &str) -> String {
+        let names = Vec::from_iter(self.members.iter().map(|n| ALL_NAMES[*n])).join(" ");
+        format!("{names} --wait 200 --packages {} {options}", self.version)
+    }
+
+    /// Runs a command as a dry run, perhaps with an interruption, and then to its end.
+    #[track_caller]
+    fn deploy(&mut self, options: &str) -> String {
+        let (line, pis) = (self.line(options), &self.pis);
+        let pids = || Vec::from_iter(self.members.iter().map(|n| pis.on(*n, PIDS)));
+        let before = pids();
+        let plan = run(pis.script("deploy.sh", &format!("{line} --dry-run")), b"").success();
+        assert_eq!(pids(), before);
+        if let Some(rng) = &mut self.rng {
+            // A run prints its plan, and then about one line for each line of the plan.
+            let length = plan.lines().count();
+            let last = length + rng.below(length - self.members.len());
+            let mut deploy = pis.spawn("deploy.sh", pis.script("deploy.sh", &line));
+            follow(&mut deploy, |log| log.lines().count() >= last);
+            if deploy.exited().is_none() {
+                deploy.signal(Signal::SIGTERM);
+            }
+            assert_ne!(deploy.wait().code(), Some(1), "{}", deploy.log());
+            println!("---- interrupted after: {}", deploy.log().lines().last().unwrap());
+        }
+        pis.deploy_line(&line, 0)
+    }
+
+    fn add_client(&self, name: &str) {
+        let line = format!("{} {name} {TOPIC}", ALL_NAMES[self.members[0]]);
+        run(self.pis.script("add-client.sh", &line), b"").success();
+    }
+
+    fn stop_producer(&mut self) {
+        self.acknowledged.extend(self.producer.take().into_iter().flat_map(Producer::finish));
+    }
+
+    fn replace_producer(&mut self) {
+        self.stop_producer();
+        if self.is_secure {
+            self.add_client("importer");
+        }
+        self.producer_count += 1;
+        self.producer =
+            Some(Producer::start(&self.pis, self.producer_count, self.is_secure.then_some(CLIENT)));
+    }
+
+    fn tool(&self, line: &str) -> String {
+        run(self.pis.tool(&format!("{line} {}", connection("--command-config", self.admin()))), b"")
+            .success()
+    }
+
+    #[track_caller]
+    fn assert_sound(&self) {
+        let topic = self.tool(&format!("kafka-topics --describe --topic {TOPIC}"));
+        let lists =
+            topic.split("Replicas: ").skip(1).map(|rest| rest.split_whitespace().next().unwrap());
+        let mut replicas = Vec::from_iter(lists.flat_map(|list| list.split(',')));
+        assert_eq!(replicas.len(), 9, "{topic}");
+        let mut voters = 0;
+        for n in self.members.iter().copied() {
+            let id = self.pis.on(
+                n,
+                &format!(
+                    "grep -qx {OWN_LINE} {BROKER_FILE}; sed -n s/^broker.id=//p {BROKER_FILE}"
+                ),
+            );
+            assert!(replicas.contains(&id.trim()), "{id} in {topic}");
+            replicas.retain(|other| *other != id.trim());
+            voters += usize::from(!self.pis.on(n, "zkServer.sh status").contains("observer"));
+        }
+        assert_eq!((replicas.len(), voters), (0, (self.members.len() - 1) | 1));
+        self.producer.as_ref().unwrap().wait_for_more();
+    }
+
+    fn resize(&mut self, joining: &[usize], leaving: Option<usize>) {
+        self.members.retain(|n| Some(*n) != leaving);
+        let added = joining.iter().map(|n| format!(" --add {}", ALL_NAMES[*n]));
+        self.deploy(&String::from_iter(
+            added.chain(leaving.map(|n| format!(" --remove {}", ALL_NAMES[n]))),
+        ));
+        self.members.extend(joining);
+        if let Some(n) = leaving {
+            self.pis
+                .on(n, "! pgrep -x 'broker|zk-server' && ! systemctl is-enabled kafka zookeeper");
+            self.pis.replace_disk(n);
+        }
+        self.assert_sound();
+    }
+
+    /// Copies the files of a client to the folder `former`, and checks that they work.
+    fn keep_client(&self, name: &str) {
+        let copy = format!(
+            "rm -rf former; cp -r keys/users/{name} former; sed -i s#keys/users/{name}#former# former/client.properties"
+        );
+        shell(&copy, &self.pis.path(""));
+        assert!(self.is_former_client_admitted());
+    }
+
+    fn is_former_client_admitted(&self) -> bool {
+        // With TLS 1.2 the refusal is a part of the handshake.
+        let address = format!("10.77.0.{}:9093", self.members[0] + 1);
+        let line = format!(
+            "openssl s_client -tls1_2 -connect {address} -cert former/client.pem > /dev/null 2>&1 || echo refused"
+        );
+        shell(&line, &self.pis.path("")).is_empty()
+    }
+
+    fn remove_client(&mut self) {
+        self.add_client("guest");
+        self.keep_client("guest");
+        self.deploy("--remove-client guest");
+        assert!(!self.is_former_client_admitted());
+        let acls = self.tool("kafka-acls --list");
+        assert!(acls.contains("CN=importer") && !acls.contains("CN=guest"), "{acls}");
+    }
+
+    fn end(mut self) {
+        self.stop_producer();
+        assert_all_stored(&self.pis, self.admin(), &self.acknowledged);
+    }
+}
+
+#[test]
+#[ignore = "four machines"]
+fn cluster_grows_from_one_machine_to_four() {
+    let Some(mut life) = Life::begin(4, 1, true) else { return };
+    life.resize(&[1, 2], None);
+    life.resize(&[3], None);
+    life.end();
+}
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn removed_client_is_refused() {
+    let Some(mut life) = Life::begin(3, 3, true) else { return };
+    life.remove_client();
+    life.end();
+}

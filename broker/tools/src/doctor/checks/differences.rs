@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_common::config::{Settings, TopicConfig, TopicOverrides, keys};
 use proto::java::properties::Properties;
 use proto_runtime::format::text::format_first_names;
-use proto_status::doctor::facts::{Facts, Kind};
+use proto_status::doctor::facts::{ConfigFile, Facts, Kind};
 use proto_status::findings::{Finding, Level, Rule};
 
 type Effect = (Level, &'static str);
@@ -70,19 +70,42 @@ fn describe_difference(all: &[(String, TopicConfig)], read: Read) -> Option<Stri
     (places.len() > 1).then(|| Vec::from_iter(parts).join("; "))
 }
 
+/// True if two brokers have a ZooKeeper server and their path in common.
+fn shares_znodes(one: &ConfigFile, other: &ConfigFile) -> bool {
+    let [(servers, path), (other_servers, other_path)] = [one, other].map(|file| {
+        let connect = file.value("zookeeper.connect").unwrap_or_default();
+        connect.split_once('/').unwrap_or((connect, ""))
+    });
+    let is_shared =
+        |server: &str| other_servers.split(',').any(|other| other.trim() == server.trim());
+    path == other_path && servers.split(',').any(is_shared)
+}
+
+/// Returns for each file the defaults of all files of its cluster. A machine may have brokers of several clusters.
+fn group_files(facts: &Facts) -> Vec<Vec<(String, TopicConfig)>> {
+    let groups = facts.files(Kind::Broker).map(|(_, own)| {
+        let files = facts.files(Kind::Broker).filter(|(_, file)| shares_znodes(own, file));
+        Vec::from_iter(files.filter_map(|(machine, file)| {
+            let of = if machine.name.is_empty() { "" } else { " of " };
+            Some((
+                format!("{}{of}{}", file.path, machine.name),
+                read_defaults(|key| file.value(key))?,
+            ))
+        }))
+    });
+    groups.collect()
+}
+
 /// Compares the running brokers, and then the files, which count from the next start on.
 pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
     let brokers = facts.kafka().into_iter().flat_map(|kafka| &kafka.settings);
     let running = Vec::from_iter(brokers.filter_map(|(id, set)| {
         Some((format!("broker {id}"), read_defaults(|key| set.get(key).map(String::as_str))?))
     }));
-    let files = Vec::from_iter(facts.files(Kind::Broker).filter_map(|(machine, file)| {
-        let of = if machine.name.is_empty() { "" } else { " of " };
-        Some((format!("{}{of}{}", file.path, machine.name), read_defaults(|key| file.value(key))?))
-    }));
+    let clusters = group_files(facts);
     let found = COMPARED.into_iter().filter_map(|(key, (level, effect), read)| {
-        let values =
-            describe_difference(&running, read).or_else(|| describe_difference(&files, read))?;
+        let values = describe_difference(&running, read)
+            .or_else(|| clusters.iter().find_map(|files| describe_difference(files, read)))?;
         let sentence = format!("the default of {key} is {values}: {effect}");
         let keys = synonyms(key).join(", ");
         let command =

@@ -163,3 +163,15 @@ fn warning_of_the_check_is_not_repeated() {
     let rules: Vec<Rule> = run(&facts).iter().map(|one| one.rule).collect();
     assert_eq!(rules, [Rule::Volatile]);
 }
+
+#[test]
+fn files_of_different_clusters_are_not_compared() {
+    for (connect, is_compared) in
+        [("pi9:2181, pi1:2181", true), ("pi1:2182", false), ("pi1:2181/other", false)]
+    {
+        let mut facts = sound();
+        let text = format!("broker.id=9\nzookeeper.connect={connect}\nlog.retention.hours=1\n");
+        facts.machines[0].files.push(super::file(Kind::Broker, "other.properties", &text));
+        assert_eq!(texts(&facts).contains("the default of retention.ms"), is_compared, "{connect}");
+    }
+}

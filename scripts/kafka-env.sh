@@ -171,3 +171,16 @@ stop_server() {
   # shellcheck disable=SC2086 # one word a process
   kill -s "${SIGNAL:-TERM}" $pids
 }
+
+# On a machine of deploy.sh a unit runs the server, as a user of its own. Passes start or stop on to that unit.
+# Fails on other machines, for another file, inside of the unit, and for a user without sudo.
+ask_unit() { # start|stop [configuration file]
+  local record=/var/lib/zookeeper-kafka/kafka sudo=(sudo -n)
+  [ "$kafka_home" -ef /opt/kafka ] && [ -e $record.started ] && ! grep -qs '/kafka\.service$' /proc/self/cgroup || return 1
+  [ $# = 1 ] || [ "$2" -ef "$(cat $record.config 2> /dev/null || echo /opt/kafka/config/server.properties)" ] || return 1
+  [ "$EUID" != 0 ] || sudo=()
+  case $1:$(systemctl is-enabled kafka):$(systemctl is-active kafka) in
+    start:enabled:* | stop:*:activ*) "${sudo[@]}" systemctl "$1" kafka 2> /dev/null ;;
+    *) return 1 ;;
+  esac
+}

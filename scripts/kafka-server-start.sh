@@ -11,6 +11,7 @@ fi
 if [ "$1" = -daemon ]; then
   daemon_mode=yes
   shift
+  if [ $# = 1 ] && ask_unit start "$1"; then exit 0; fi
 fi
 program=$(kafka_binary broker) || exit 1
 [ "$1" != --check ] || exec "$program" "$@"

@@ -233,6 +233,19 @@ answers() {
   ask > /dev/null
 }
 
+# On a machine of deploy.sh a unit runs the server, as a user of its own. Passes start or stop on to that unit.
+# Fails on other machines, for another file, inside of the unit, and for a user without sudo.
+ask_unit() { # start|stop [configuration file]
+  local record=/var/lib/zookeeper-kafka/zookeeper sudo=(sudo -n)
+  [ "$ZOOKEEPER_PREFIX" -ef /opt/zookeeper ] && [ -e $record.started ] && ! grep -qs '/zookeeper\.service$' /proc/self/cgroup || return 1
+  [ $# = 1 ] || [ "$2" -ef "$(cat $record.config 2> /dev/null || echo /opt/zookeeper/conf/zoo.cfg)" ] || return 1
+  [ "$EUID" != 0 ] || sudo=()
+  case $1:$(systemctl is-enabled zookeeper):$(systemctl is-active zookeeper) in
+    start:enabled:* | stop:*:activ*) "${sudo[@]}" systemctl "$1" zookeeper 2> /dev/null ;;
+    *) return 1 ;;
+  esac
+}
+
 start() {
   echo -n "Starting zookeeper ... "
   local other service
@@ -247,6 +260,7 @@ start() {
     [ -z "$service" ] || echo "systemd has started it: see systemctl status $service" >&2
     exit 1
   fi
+  if ask_unit start "$ZOOCFG"; then echo STARTED; return; fi
   # Checked first, so that no server starts that could not be stopped.
   if ! { mkdir -p "$(dirname "$pid_file")" && : >> "$pid_file"; } 2> /dev/null; then
     no_pid
@@ -293,6 +307,7 @@ stop() {
   local pid='' tries=0 other service
   [ ! -f "$pid_file" ] || pid=$(cat "$pid_file")
   if ! is_server "$pid"; then
+    if ask_unit stop "$ZOOCFG"; then echo STOPPED; exit 0; fi
     other=$(find_other)
     service=$([ -z "$other" ] || service_of "$other")
     if [ -n "$service" ]; then

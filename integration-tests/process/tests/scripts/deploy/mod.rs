@@ -11,6 +11,7 @@ mod days;
 mod pis;
 mod producer;
 mod refusals;
+mod tutorial;
 
 use std::fs;
 

@@ -15,8 +15,13 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --dry-run             checks the machines and prints the plan
   --secure              turns TLS and ACLs on, or renews the certificates
   --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
+  --new-authority       with --secure: lets the servers also trust a new authority, if the folder of the keys is lost
+  --drop-old-authority  with --secure: lets the servers use and trust only that new authority
   --add HOST            adds a machine and gives it replicas. Repeat the option for each new machine
+  --remove HOST         moves all replicas away from a machine, and takes it out of the cluster
   --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
+  --back-to-apache      removes the package and starts Apache's servers again, one machine at a time
+  --uninstall           stops the cluster and removes the package. Data and configuration stay
   --new-cluster         founds a cluster on empty machines that were a part of another one
   --keys DIR            the folder of the certificates (default: keys of this checkout)
   --packages DIR        takes zookeeper-kafka_ARCHITECTURE.deb from DIR, and builds nothing
@@ -37,12 +42,12 @@ dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joinin
 wishes=() repeated_options=
 while [ $# -gt 0 ]; do
   case $1 in
-    --keys=* | --packages=* | --ssh-config=* | --wait=* | --add=* | --remove-client=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+    --keys=* | --packages=* | --ssh-config=* | --wait=* | --add=* | --remove=* | --remove-client=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
   esac
   case $1 in
     --dry-run) dry_run=yes ;;
-    --secure | --close-plaintext | --new-cluster) wishes+=("$1") ;;
-    --keys | --packages | --ssh-config | --wait | --add | --remove-client)
+    --secure | --close-plaintext | --new-authority | --drop-old-authority | --back-to-apache | --uninstall | --new-cluster) wishes+=("$1") ;;
+    --keys | --packages | --ssh-config | --wait | --add | --remove | --remove-client)
       [[ -n ${2:-} && $2 != --* ]] || fail "$1 needs a value" 2
       case $1 in
         --keys) keys=$(realpath -m -- "$2") repeated_options+=" $1 $(printf %q "$2")" ;;
@@ -50,6 +55,7 @@ while [ $# -gt 0 ]; do
         --ssh-config) ssh_options=(-F "$2") repeated_options+=" $1 $(printf %q "$2")" ;;
         --wait) wait_seconds=$2 ;;
         --add) joining+=("$2") ;;
+        --remove) leaving+=("$2") ;;
         --remove-client)
           [ -z "$removed_client" ] || fail "remove one client at a time" 2
           check_client_name "$2"

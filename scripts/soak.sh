@@ -19,6 +19,7 @@
 #   scripts/soak.sh histories [MINUTES]  only the histories; 0 minutes is one run
 #   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
 #   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
+#   scripts/soak.sh deploy [MINUTES]     random days of a cluster of deploy.sh, with interruptions; 0 minutes is one sequence
 #   scripts/soak.sh failover             the times to fail over, on the machines of the endurance test
 #   scripts/soak.sh plateau [WAVES]      equal waves of work must not make a server grow; 60 waves, at least 12
 #
@@ -27,7 +28,7 @@ set -uo pipefail
 
 only=
 case ${1:-} in
-  histories | endurance | operator | failover | plateau)
+  histories | endurance | operator | deploy | failover | plateau)
     only=$1
     shift
     ;;
@@ -38,7 +39,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | operator | failover] [MINUTES], or scripts/soak.sh plateau [WAVES]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | operator | deploy | failover] [MINUTES], or scripts/soak.sh plateau [WAVES]" >&2
     exit 2
     ;;
 esac
@@ -71,6 +72,19 @@ if [ "$only" = histories ]; then
   exit
 fi
 status=0
+if [ "$only" = deploy ]; then
+  seed=${TEST_SEED:-$(date +%s)}
+  while :; do
+    if CI=true TEST_SEED=$seed cargo test --quiet --workspace --test scripts -- --ignored deploy::days::random_days; then
+      echo "seed $seed has passed"
+    else
+      status=1
+      echo "seed $seed has failed. Repeat it with: TEST_SEED=$seed scripts/soak.sh deploy 0"
+    fi
+    [ $SECONDS -lt $((minutes * 60)) ] || exit $status
+    seed=$((seed + 1))
+  done
+fi
 further() { TEST_MATCH=$1 scripts/test.sh all clients integration || status=1; }
 [ "${SOAK_MIXTURES:-yes}" = no ] || further '^zk::(ensemble|members|sync)::|^broker::(mixed_clusters|live_swap)::'
 [ "${SOAK_CLIENTS:-yes}" = no ] || further '^suites::librdkafka'

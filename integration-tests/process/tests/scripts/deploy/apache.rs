@@ -8,7 +8,7 @@ use harness::proc::{run, skipped, wait_until};
 
 use super::assert_installed_programs_run;
 use super::pis::{Pis, shell};
-use super::producer::{Producer, TOPIC, assert_all_stored, connection, create_topic};
+use super::producer::{ADMIN, Producer, TOPIC, assert_all_stored, connection, create_topic};
 
 const SET_UP: &str = r#"
 mkdir -p /opt/zookeeper_data /srv/kafka /etc/kafka
@@ -83,4 +83,11 @@ fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
     run(pis.script("add-client.sh", &add), b"").success();
     let reader = Some("keys/users/reader/client.properties");
     assert_all_stored(&pis, reader, &acknowledged);
+
+    // Apache's servers run again in the way that they were started, now with TLS.
+    let producer = Producer::start(&pis, 2, Some(ADMIN));
+    pis.deploy("--packages 1 --back-to-apache", 0);
+    let back = "test ! -e /opt/kafka/libs/broker -a ! -e /srv/run-as-root; systemctl -q is-enabled kafka; ps -o user= -C java";
+    assert_eq!(pis.on_each(back), ["pi\npi\n"; 3]);
+    assert_all_stored(&pis, reader, &[acknowledged, producer.finish()].concat());
 }

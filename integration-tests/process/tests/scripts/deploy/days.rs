@@ -1,7 +1,9 @@
 //! The later days of a cluster, as `docs/cluster.md` has them, under a producer.
 
-use harness::proc::run;
-use harness::rng::Rng;
+use std::fs;
+
+use harness::proc::{run, wait_until};
+use harness::rng::{Rng, seed};
 use nix::sys::signal::Signal;
 
 use super::pis::{ALL_NAMES, Pis, follow, shell};
@@ -126,6 +128,19 @@ impl Life {
         self.producer.as_ref().unwrap().wait_for_more();
     }
 
+    fn upgrade(&mut self) {
+        self.version = 3 - self.version;
+        self.deploy("");
+    }
+
+    fn replace_card(&mut self, n: usize) {
+        self.pis.replace_disk(n);
+        let alone = self.pis.deploy_line(&format!("{} --packages 1", ALL_NAMES[n]), 1);
+        assert!(alone.contains("would found a second one"));
+        self.deploy("");
+        self.assert_sound();
+    }
+
     fn resize(&mut self, joining: &[usize], leaving: Option<usize>) {
         self.members.retain(|n| Some(*n) != leaving);
         let added = joining.iter().map(|n| format!(" --add {}", ALL_NAMES[*n]));
@@ -168,6 +183,26 @@ impl Life {
         assert!(acls.contains("CN=importer") && !acls.contains("CN=guest"), "{acls}");
     }
 
+    fn lose_keys(&mut self) {
+        self.keep_client("importer");
+        fs::remove_dir_all(self.pis.path("keys")).unwrap();
+        assert!(self.pis.deploy_line(&self.line("--secure"), 1).contains("--new-authority"));
+        self.deploy("--secure --new-authority");
+        self.replace_producer();
+        self.deploy("--secure --drop-old-authority");
+        assert!(!self.is_former_client_admitted());
+    }
+
+    fn reinstall(&mut self) {
+        self.stop_producer();
+        self.deploy("--uninstall");
+        for n in &self.members {
+            self.pis.on(*n, "test ! -e /opt/kafka/libs/broker; ! pgrep -x 'broker|zk-server'");
+        }
+        self.deploy("");
+        self.replace_producer();
+    }
+
     fn end(mut self) {
         self.stop_producer();
         assert_all_stored(&self.pis, self.admin(), &self.acknowledged);
@@ -175,18 +210,74 @@ impl Life {
 }
 
 #[test]
-#[ignore = "four machines"]
-fn cluster_grows_from_one_machine_to_four() {
-    let Some(mut life) = Life::begin(4, 1, true) else { return };
+#[ignore = "five machines"]
+fn cluster_grows_from_one_machine_to_five_and_shrinks_to_three() {
+    let Some(mut life) = Life::begin(5, 1, true) else { return };
     life.resize(&[1, 2], None);
     life.resize(&[3], None);
+    life.resize(&[4], None);
+    life.resize(&[], Some(0));
+    life.resize(&[], Some(2));
     life.end();
 }
 
 #[test]
 #[ignore = "further ways through deploy.sh"]
-fn removed_client_is_refused() {
+fn removed_client_and_lost_authority_are_refused() {
     let Some(mut life) = Life::begin(3, 3, true) else { return };
     life.remove_client();
+    life.lose_keys();
+    life.end();
+}
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn records_outlast_a_dead_card_a_dead_machine_and_the_package() {
+    let Some(mut life) = Life::begin(4, 3, false) else { return };
+    life.tool("kafka-topics --create --topic single --replica-assignment 2");
+    life.pis.on(0, "echo lost | kafka-console-producer.sh --bootstrap-server pi-node13:9092 --topic single --request-required-acks -1");
+    life.pis.replace_disk(1);
+    let log = life.pis.deploy_line(&life.line(""), 1);
+    assert!(log.contains("these topics: single") && log.contains("single-0 has no leader"));
+    life.pis.on(1, &format!("echo lost.partitions.start.empty=true >> {BROKER_FILE}"));
+    life.deploy("");
+
+    life.pis.replace_disk(2);
+    life.pis.on(2, "rm /etc/ssh/test_keys");
+    wait_until("the session of the dead broker to end", || {
+        life.pis.on(0, "zookeeper-shell.sh localhost:2181 ls /brokers/ids").contains("[1, 2]")
+    });
+    life.resize(&[3], Some(2));
+    life.reinstall();
+    life.end();
+}
+
+/// `scripts/soak.sh deploy` runs this with one seed after the other.
+#[test]
+#[ignore = "five machines"]
+fn random_days_with_interruptions_lose_no_record() {
+    let mut rng = Rng::new(seed());
+    let Some(mut life) = Life::begin(5, *rng.pick(&[1, 3, 4]), rng.chance(50)) else { return };
+    life.rng = Some(Rng::new(rng.next_u64()));
+    for _ in 0..4 {
+        let (member, count) = (*rng.pick(&life.members), life.members.len());
+        let spare = Vec::from_iter((0..5).filter(|n| !life.members.contains(n)));
+        match rng.below(8) {
+            _ if count == 1 => life.resize(&spare[..2], None),
+            0 => life.replace_card(member),
+            1 | 2 if count < 5 => life.resize(&spare[..=rng.below(spare.len())], None),
+            1..=3 => life.resize(&spare[..usize::from(count == 3)], Some(member)),
+            4 if life.is_secure => life.remove_client(),
+            5 if life.is_secure => life.lose_keys(),
+            4 | 5 => {
+                life.stop_producer();
+                life.deploy("--secure");
+                life.is_secure = true;
+                life.replace_producer();
+            }
+            6 => life.reinstall(),
+            _ => life.upgrade(),
+        }
+    }
     life.end();
 }

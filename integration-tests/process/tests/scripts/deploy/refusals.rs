@@ -107,6 +107,8 @@ fn wrong_arguments_are_refused_before_any_connection() {
         ("deploy.sh", "a --keys --secure", "--keys needs a value"),
         ("deploy.sh", "a --close-plaintext", "needs --secure"),
         ("deploy.sh", "a --add b", "two machines stop when either one fails"),
+        ("deploy.sh", "a b --remove c", "at least three machines must remain"),
+        ("deploy.sh", "a --uninstall --secure", "a run of their own"),
         ("deploy.sh", "a --remove-client ../b", "a client's name"),
         ("add-client.sh", "a ../name topic", "a client's name"),
         ("add-client.sh", "a name *", "a topic's name"),

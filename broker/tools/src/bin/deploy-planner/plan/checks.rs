@@ -152,7 +152,7 @@ impl Layout<'_> {
 
     fn check_new_cluster(&mut self) {
         if self.is_resized() {
-            return self.refuse(0, "it has no znodes, and --add needs a cluster. Name the cluster's machines without an option");
+            return self.refuse(0, "it has no znodes, and --add and --remove need a cluster. Name the cluster's machines without an option");
         }
         for n in self.all() {
             let (zookeeper, kafka) = (self.server(n, ZooKeeper), self.server(n, Kafka));

@@ -189,7 +189,7 @@ impl<'a> Layout<'a> {
                 }
             }
             _ => self.problems.push(format!(
-                "{} and {} list different members in {}. Repeat an interrupted --add, or correct the lines server.N",
+                "{} and {} list different members in {}. Repeat an interrupted --add or --remove, or correct the lines server.N",
                 self.name(founder),
                 self.name(*n),
                 self.server(*n, ZooKeeper).config
@@ -218,7 +218,7 @@ impl<'a> Layout<'a> {
             || self.members.keys().any(|id| !self.server_ids.contains(&Some(*id)))
         {
             self.problems.push(format!(
-                "{} is in an ensemble of {}: {}. Name all of its machines. Write --add before a new one",
+                "{} is in an ensemble of {}: {}. Name all of its machines. Write --add before a new one, and --remove before one that leaves",
                 self.name(founder),
                 self.members.len(),
                 members::describe(&self.members)

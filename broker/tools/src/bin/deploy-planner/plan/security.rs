@@ -260,10 +260,11 @@ impl Layout<'_> {
                 format!("is the name of a folder in {keys}. Use another name of that machine")
             }
             Trust::Missing if !wish.adds_authority => format!(
-                "trusts another authority than that in {keys}. Name the folder that secured this cluster with --keys"
+                "trusts another authority than that in {keys}. Name the folder that secured this cluster with --keys. \
+                 If that folder is lost, use --secure --new-authority"
             ),
             Trust::Shared if !wish.adds_authority && !wish.drops_authority => format!(
-                "trusts another authority in addition to those in {keys}. Remove it from tls/authority.pem"
+                "trusts another authority in addition to those in {keys}. End that change with --secure --drop-old-authority"
             ),
             _ if self.stage(n, Kafka) != Stage::Plain
                 && !broker.super_users().any(|user| user == principal(name)) =>

@@ -49,7 +49,7 @@ const REFUSALS: &[(&str, Event)] = &[
     ("different Kafka clusters", |world, _| {
         (0..2).for_each(|n| world.facts(n).cluster_id = Some(n.to_string()))
     }),
-    ("trusts another authority than", |world, wish| {
+    ("use --secure --new-authority", |world, wish| {
         (world.authority, wish.is_secure) = ("<new>".into(), true)
     }),
     ("is a super user", |_, wish| wish.removed_client = Some("client".into())),

@@ -3,9 +3,9 @@
 
 units=/etc/systemd/system
 
-# Gives the package's unit the user, the file and the folders of this machine's server.
+# Gives the package's unit the user, the file, the folders and the exporter of this machine's server.
 write_drop_in() { # service
-  local user folders file=$units/$1.service.d/deploy.conf text=
+  local user folders exporter variable=KAFKA_OPTS file=$units/$1.service.d/deploy.conf text=
   [ ! -e "$file" ] && [ ! -e "$units/$1.service" ] || return 0
   user=${server[$1.user]}
   folders=$(echo "${server[$1.folders]}" | paste -sd ' ')
@@ -20,6 +20,10 @@ write_drop_in() { # service
       kafka) text+="ExecStart=/opt/kafka/bin/kafka-server-start.sh ${server[$1.config]}"$'\n' ;;
     esac
   fi
+  exporter=$(cat "$state/$1.exporter" 2> /dev/null) || exporter=
+  [ "$1" = kafka ] || variable=SERVER_JVMFLAGS
+  # The same option in java.env does no harm, because a server opens only one port for it.
+  [ -z "$exporter" ] || text+=$'[Service]\n'"Environment=$variable=$exporter"$'\n'
   [ -n "$text" ] || return 0
   mkdir -p "${file%/*}"
   printf '%s\n%s' "# Written by deploy.sh, which keeps later changes." "$text" | replace_file "$file"
@@ -89,6 +93,7 @@ stop_other_server() { # service
   [ -e "$state/$1.replaced" ] || find_replaced_files "$1" "$unit" | replace_file "$state/$1.replaced"
   echo "${server[$1.config]}" | replace_file "$state/$1.config"
   echo "${server[$1.user]}" | replace_file "$state/$1.user"
+  echo "${server[$1.exporter]:-}" | replace_file "$state/$1.exporter"
   [ "$(< "/proc/$number/comm")" != java ] || echo "$unit" | replace_file "$state/$1.unit"
   [ -z "$unit" ] || systemctl disable --now "$unit"
   kill "$number" 2> /dev/null || true

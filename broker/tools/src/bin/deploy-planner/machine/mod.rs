@@ -113,6 +113,7 @@ impl Host {
             add("id", &server.stored_id.map(|id| id.to_string()).unwrap_or_default());
             add("pid", &process.map(|process| process.pid.to_string()).unwrap_or_default());
             add("unit", process.and_then(|process| process.unit.as_deref()).unwrap_or_default());
+            add("exporter", &process.and_then(|one| one.exporter_option()).unwrap_or_default());
             add("is_managed", if server.runs == Some(Runs::Unit) { "yes" } else { "" });
             found.folders.iter().for_each(|folder| add("folders", folder));
             process

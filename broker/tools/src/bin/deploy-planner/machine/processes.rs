@@ -5,6 +5,9 @@ use std::path::{Component, Path};
 use std::time::{Duration, SystemTime};
 
 use nix::unistd::{Uid, User};
+use proto_runtime::process::java_options::{
+    AFTER_COMMAND_LINE, BEFORE_COMMAND_LINE, kafka_variables,
+};
 
 use super::{is_same_file, output};
 use crate::Failure;
@@ -112,6 +115,25 @@ impl Process {
         wanted.map(|line| line.replace(['\n', '\t'], " ")).collect()
     }
 
+    /// Returns the option that starts Prometheus' JMX exporter, with absolute paths.
+    pub(super) fn exporter_option(&self) -> Option<String> {
+        let folder = fs::read_link(format!("/proc/{}/cwd", self.pid)).ok()?;
+        let environment = read_entry(self.pid, "environ").unwrap_or_default();
+        let names = [kafka_variables(), vec!["SERVER_JVMFLAGS", "JVMFLAGS"]].concat();
+        let values = environment.split('\0').filter_map(|line| line.split_once('='));
+        // Java has the options of Apache's scripts in its command line. Other variables may be those of the other service.
+        let values = values.filter(|(name, _)| match self.is_java {
+            true => BEFORE_COMMAND_LINE.contains(name) || *name == AFTER_COMMAND_LINE,
+            false => {
+                names.contains(name)
+                    && name.contains("JVMFLAGS") == (self.service == Service::ZooKeeper)
+            }
+        });
+        let options = values.flat_map(|(_, value)| value.split_whitespace());
+        let mut words = self.words.iter().map(String::as_str).chain(options);
+        words.find_map(|word| anchor_exporter(word, &folder))
+    }
+
     pub(super) fn start_time(&self) -> Option<SystemTime> {
         let ticks: u64 = read_entry(self.pid, "stat")?
             .rsplit(')')
@@ -139,6 +161,15 @@ impl Process {
             )
         })
     }
+}
+
+/// Returns `None` for another option than `-javaagent:JAR=[HOST:]PORT:RULES`.
+fn anchor_exporter(option: &str, folder: &Path) -> Option<String> {
+    let (jar, arguments) = option.strip_prefix("-javaagent:")?.split_once('=')?;
+    let (address, rules) = arguments.rsplit_once(':')?;
+    address.rsplit(':').next()?.parse::<u16>().ok()?;
+    let (jar, rules) = (folder.join(jar), folder.join(rules));
+    Some(format!("-javaagent:{}={address}:{}", jar.display(), rules.display()))
 }
 
 fn find_unit(pid: u32) -> Option<String> {

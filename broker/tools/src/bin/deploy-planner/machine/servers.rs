@@ -241,6 +241,12 @@ impl Found {
                 found.push(format!("{service} runs with {name}, which its unit would not have. Replace this server by hand: docs/migrate.md"));
             }
         }
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._+-:=[]@".contains(c);
+        if let Some(option) = process.exporter_option().filter(|one| !one.chars().all(is_plain)) {
+            found.push(format!(
+                "a unit cannot have {option}: it needs paths of letters, digits and . _ + -"
+            ));
+        }
         // Root must not give the user a folder only because the user's file names it.
         for folder in &self.folders {
             if output("runuser", &["-u", user, "--", "test", "-w", folder]).is_err() {

@@ -22,6 +22,8 @@ root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 . "$root/scripts/setup.sh"
 # shellcheck source=scripts/deploy/ssh.sh
 . "$root/scripts/deploy/ssh.sh"
+# shellcheck source=scripts/deploy/keys.sh
+. "$root/scripts/deploy/keys.sh"
 
 keys=$root/keys group='' reads=no writes=no words=()
 while [ $# -gt 0 ]; do
@@ -68,7 +70,9 @@ own=$(cat "$keys"/{,users/}authority.pem 2> /dev/null) && [[ $trusted == *"$own"
   fail "${names[0]} does not trust the authorities in $keys. Name the cluster's folder with --keys, or run deploy.sh --secure again"
 [[ ";${setting[super.users]:-};" != *";User:CN=$name;"* ]] || fail "User:CN=$name is a super user, and may do everything. Choose another name"
 
+record_serial "$name"
 "$root/scripts/secure.sh" --users "$keys" "$name"
+record_serial "$name"
 # While the authority changes, a broker may show a certificate of either one. ZooKeeper's file has both, and none for clients.
 [ "$trusted" = "$own" ] || call 0 print_authorities zookeeper > "$keys/users/$name/authority.pem"
 grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")

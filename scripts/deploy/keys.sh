@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Handles the folder of the keys, whose authorities never leave the user's computer. Sourced by deploy.sh, never run.
-# Its file .clusters has one line for each cluster. users/.revoked has the certificates of removed clients.
+# Handles the folder of the keys, whose authorities never leave the user's computer. Sourced by deploy.sh and add-client.sh, never run.
+# Its file .clusters has one line for each cluster. users/.issued and users/.revoked have one file of serial numbers for each client.
 
 has_revocations=no
 
@@ -30,25 +30,36 @@ make_keys() { # the names of a machine, separated by commas...
   "$root/scripts/secure.sh" --users "$keys"
 }
 
-is_known_client() { [ -e "$keys/users/$1/client.pem" ] || [ -d "$keys/users/.revoked/$1" ]; }
+is_known_client() { [ -e "$keys/users/$1/client.pem" ] || [ -e "$keys/users/.issued/$1" ]; }
 
-print_serial() { openssl x509 -in "$1" -noout -serial | cut -d= -f2; }
+# A certificate must be revoked even after a renewal has replaced it, or after the user has moved its folder to the client.
+record_serial() { # client
+  local serial file=$keys/users/$1/client.pem
+  [ -e "$file" ] || return 0
+  serial=$(openssl x509 -in "$file" -noout -serial) serial=${serial#*=}
+  mkdir -p "$keys/users/.issued"
+  grep -qsx "$serial" "$keys/users/.issued/$1" || echo "$serial" >> "$keys/users/.issued/$1"
+}
+
+revoke_client() { # client
+  record_serial "$1"
+  mkdir -p "$keys"/users/{.revoked,.removed}
+  # Otherwise add-client.sh would hand the revoked certificate out again.
+  [ ! -e "$keys/users/$1" ] || mv -T --backup=numbered "$keys/users/$1" "$keys/users/.removed/$1"
+  cat "$keys/users/.issued/$1" >> "$keys/users/.revoked/$1"
+}
 
 # Writes a list of revoked certificates for each authority, because a broker refuses a peer whose authority has none.
 make_revocations() {
-  local folder file serial start=() client=$keys/users/$removed_client
-  if [ -n "$removed_client" ] && [ -e "$client/client.pem" ]; then
-    serial=$(print_serial "$client/client.pem")
-    mkdir -p "$keys/users/.revoked/$removed_client"
-    mv -T --backup=numbered "$client" "$keys/users/.revoked/$removed_client/$serial"
-  fi
+  local folder file start=()
+  [ -z "$removed_client" ] || revoke_client "$removed_client"
   # Lists begin in 1970 like the certificates, for a machine whose clock is behind. OpenSSL 1.1 has no option for that.
   [[ $(openssl ca -help 2>&1) != *-crl_lastupdate* ]] || start=(-crl_lastupdate 700101000000Z)
   printf '%s\n' '[ca]' 'default_ca = own' '[own]' "database = $work/index" 'default_md = sha256' 'unique_subject = no' \
     'crl_extensions = extensions' '[extensions]' 'authorityKeyIdentifier = keyid' > "$work/openssl.cnf"
   for folder in "$keys" "$keys/users"; do
-    for file in "$folder"/.revoked/*/*/client.pem; do
-      [ ! -e "$file" ] || printf 'R\t491231235959Z\t700101000000Z\t%s\tunknown\t/CN=client\n' "$(print_serial "$file")"
+    for file in "$folder"/.revoked/*; do
+      [ ! -e "$file" ] || sed 's#.*#R\t491231235959Z\t700101000000Z\t&\tunknown\t/CN=client#' "$file"
     done | sort -u > "$work/index"
     openssl ca -gencrl -config "$work/openssl.cnf" -cert "$folder/authority.pem" -keyfile "$folder/authority.key" -crldays 7300 \
       "${start[@]}" 2> "$work/errors" || fail "openssl cannot list the revoked certificates: $(< "$work/errors")"

@@ -177,6 +177,9 @@ impl Life {
     fn remove_client(&mut self) {
         self.add_client("guest");
         self.keep_client("guest");
+        // The folder of the keys no longer has the certificate that the client uses.
+        fs::remove_dir_all(self.pis.path("keys/users/guest")).unwrap();
+        self.add_client("guest");
         self.deploy("--remove-client guest");
         assert!(!self.is_former_client_admitted());
         let acls = self.tool("kafka-acls --list");
@@ -191,6 +194,34 @@ impl Life {
         self.replace_producer();
         self.deploy("--secure --drop-old-authority");
         assert!(!self.is_former_client_admitted());
+    }
+
+    /// Restarts all servers with certificates that have expired, and then renews them.
+    fn renew_expired(&mut self) {
+        for n in self.members.iter().copied() {
+            self.pis.on(n, "systemctl stop kafka");
+        }
+        for n in self.members.iter().copied() {
+            let file = format!("keys/{}/server.pem", ALL_NAMES[n]);
+            let expire = format!(
+                "openssl pkey -in {file} > expired
+                 openssl x509 -in {file} -CA keys/authority.pem -CAkey keys/authority.key -set_serial 1 -days 0 >> expired
+                 mv expired {file}"
+            );
+            shell(&expire, &self.pis.path(""));
+            let check = format!("openssl x509 -in {file} -checkend 0 || true");
+            wait_until("the expiry", || shell(&check, &self.pis.path("")).contains("will expire"));
+            for folder in ["/opt/zookeeper/conf", "/opt/kafka/config"] {
+                let installed = self.pis.file(n, &format!("{folder}/tls/server.pem"));
+                fs::write(installed, fs::read(self.pis.path(&file)).unwrap()).unwrap();
+            }
+            self.pis.on(n, "systemctl restart zookeeper");
+        }
+        wait_until("the end of the quorum", || {
+            !self.pis.try_on(self.members[0], "zkServer.sh status").status.success()
+        });
+        self.deploy("--secure");
+        self.assert_sound();
     }
 
     fn reinstall(&mut self) {
@@ -232,6 +263,14 @@ fn removed_client_and_lost_authority_are_refused() {
 
 #[test]
 #[ignore = "further ways through deploy.sh"]
+fn expired_certificates_are_renewed_on_a_cluster_that_is_down() {
+    let Some(mut life) = Life::begin(3, 3, true) else { return };
+    life.renew_expired();
+    life.end();
+}
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
 fn records_outlast_a_dead_card_a_dead_machine_and_the_package() {
     let Some(mut life) = Life::begin(4, 3, false) else { return };
     life.tool("kafka-topics --create --topic single --replica-assignment 2");
@@ -262,14 +301,15 @@ fn random_days_with_interruptions_lose_no_record() {
     for _ in 0..4 {
         let (member, count) = (*rng.pick(&life.members), life.members.len());
         let spare = Vec::from_iter((0..5).filter(|n| !life.members.contains(n)));
-        match rng.below(8) {
+        match rng.below(10) {
             _ if count == 1 => life.resize(&spare[..2], None),
-            0 => life.replace_card(member),
+            0 | 8 => life.replace_card(member),
             1 | 2 if count < 5 => life.resize(&spare[..=rng.below(spare.len())], None),
             1..=3 => life.resize(&spare[..usize::from(count == 3)], Some(member)),
             4 if life.is_secure => life.remove_client(),
             5 if life.is_secure => life.lose_keys(),
-            4 | 5 => {
+            7 if life.is_secure => life.renew_expired(),
+            4 | 5 | 7 => {
                 life.stop_producer();
                 life.deploy("--secure");
                 life.is_secure = true;

@@ -3,6 +3,9 @@
 # broker/tools/src/bin/deploy-planner/script.rs describes the lines of both directions.
 
 has_begun=no
+# The plan comes from one machine, which must not run any other command on the others.
+step_functions='(install|remove)_package|configure|set_members|(start|retire)_service|restart_services|start_apache'
+step_functions+='|replicate_topics|balance_replicas|drain_broker|remove_acls'
 
 step() { printf '\n== %s\n' "$*"; }
 progress() { printf '%3d:%02d  %s: %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "${names[$1]}" "$2"; }
@@ -52,6 +55,7 @@ run_plan() {
     [[ $line =~ ^([a-z-]+)\ ([0-9]+)\ ?(.*)$ ]] || fail "the planner has printed a line that is not a step"
     verb=${BASH_REMATCH[1]} n=${BASH_REMATCH[2]} rest=${BASH_REMATCH[3]}
     read -ra words <<< "$rest"
+    [[ ! $verb =~ ^(change|call)$ || ${words[0]:-} =~ ^($step_functions)$ ]] || verb="$verb ${words[0]:-}"
     mkdir -p "$work/given"
     case $verb in
       problem) problems+=("$rest") ;;

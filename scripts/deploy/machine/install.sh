@@ -69,6 +69,8 @@ install_package() {
 }
 
 remove_package() {
+  local service link
+  for service in zookeeper kafka; do echo "${server[$service.user]}" | replace_file $state/$service.user; done
   run_dpkg --remove $package
   rm -f $state/{package.sha256,package.deb,zookeeper.started,kafka.started}
   # Apache's scripts do not work through the links of link_tools.
@@ -140,6 +142,13 @@ make_folders() { # service
   local folder user
   user=${server[$1.user]}
   while IFS= read -r folder; do
+    # A user who can rewrite the configuration must not get any folder of the system by naming it there.
+    if [[ $folder != /opt/$1_data && $folder != /opt/$1/logs && $user != "${SUDO_USER:-root}" ]] &&
+      [ "$(stat -c %U "${server[$1.config]}")" = "$user" ]; then
+      runuser -u "$user" -- mkdir -p "$folder" && runuser -u "$user" -- test -w "$folder" ||
+        fail "${server[$1.config]} belongs to $user, who cannot write $folder. If that folder is right, run: sudo install -d -o $user $folder"
+      continue
+    fi
     [ -e "$folder" ] || (enter_folder "$folder" && chmod 750 .)
     (
       enter_folder "$folder" || exit

@@ -82,7 +82,7 @@ start_service() { # service
   systemctl reset-failed "$1" 2> /dev/null || true
   config_checksum "$1" | replace_file "$state/$1.started"
   systemctl restart "$1"
-  # From here on the data shows its user.
+  # From here on the unit shows its user.
   rm -f "$state/$1.user"
   start_dependents
 }

@@ -291,6 +291,22 @@ fn records_outlast_a_dead_card_a_dead_machine_and_the_package() {
     life.end();
 }
 
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn files_of_the_service_user_give_it_no_rights() {
+    let Some(mut life) = Life::begin(1, 1, false) else { return };
+    life.pis.on(0, "runuser -u zookeeper -- ln -s /etc/hosts /opt/zookeeper_data/meta.properties");
+    life.upgrade();
+    assert_eq!(life.pis.on(0, "ps -o user:20= -C zk-server"), "zookeeper\n");
+    life.pis.on(
+        0,
+        "systemctl stop kafka zookeeper
+         runuser -u zookeeper -- sed -i '$a dataLogDir=/etc/of-root' /opt/zookeeper/conf/zoo.cfg",
+    );
+    assert!(life.pis.deploy_line(&life.line(""), 1).contains("who cannot write /etc/of-root"));
+    life.pis.on(0, "test ! -e /etc/of-root");
+}
+
 /// `scripts/soak.sh deploy` runs this with one seed after the other.
 #[test]
 #[ignore = "five machines"]

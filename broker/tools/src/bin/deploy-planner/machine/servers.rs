@@ -34,6 +34,20 @@ fn owner(path: &str) -> Option<u32> {
     fs::metadata(path).ok().map(|file| file.uid())
 }
 
+/// The service's user can make a file of root look like data, so the data counts only until the first start in a unit.
+fn find_stopped_user(service: Service, data: Option<&str>) -> Result<String, Failure> {
+    if read_record(service, "started")?.is_some() {
+        let unit =
+            output("systemctl", &["show", "--property=User,LoadState", &service.to_string()])?;
+        let user = unit.lines().find_map(|line| line.strip_prefix("User="));
+        if let Some(user) = user.filter(|_| unit.lines().any(|line| line == "LoadState=loaded")) {
+            return Ok(if user.is_empty() { "root" } else { user }.into());
+        }
+    }
+    let file = data.and_then(|path| fs::symlink_metadata(path).ok());
+    Ok(file.map_or(service.to_string(), |file| user_name(file.uid())))
+}
+
 /// Any user can run a program with a server's name. That user would get a unit, folders and the machine's key.
 fn is_trusted(process: &Process) -> bool {
     let Process { uid, service, .. } = process;
@@ -116,8 +130,10 @@ impl Found {
             .as_ref()
             .map(|process| user_name(process.uid))
             .or(read_record(service, "user")?);
-        let user =
-            user.or_else(|| owner(data.as_ref()?).map(user_name)).unwrap_or(service.to_string());
+        let user = match user {
+            Some(user) => user,
+            None => find_stopped_user(service, data.as_deref())?,
+        };
         let runs = process.as_ref().map(|process| match process {
             _ if process.is_java => Runs::Apache,
             _ if process.is_managed() => Runs::Unit,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::layout::Layout;
+use super::members;
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Listener, Part, Runs, SERVICES};
 use crate::health::START_EMPTY_KEY;
@@ -176,6 +177,20 @@ impl Layout<'_> {
         }
         // An empty machine cannot know its past, but clients and brokers still have its address.
         let is_named = |name: &String| self.machines.iter().any(|machine| machine.name == *name);
+        for n in self.select(|_| !self.wish.is_new_cluster) {
+            let (list, config) =
+                (members::read(self.settings(n, ZooKeeper)), &self.server(n, ZooKeeper).config);
+            if list.len() > self.machines.len() {
+                self.refuse(
+                    n,
+                    format!(
+                        "{config} lists the cluster {}, and this command would found a second one. \
+                     Name all of its machines. If that cluster no longer exists, add --new-cluster",
+                        members::describe(&list)
+                    ),
+                );
+            }
+        }
         let mut known = self.wish.known_clusters.iter().filter(|_| !self.wish.is_new_cluster);
         if let Some(names) =
             known.find(|names| names.iter().any(is_named) && !names.iter().all(is_named))

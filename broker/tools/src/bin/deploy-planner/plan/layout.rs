@@ -9,6 +9,9 @@ use crate::facts::{Machine, Part, Server, Service, Wish};
 use crate::health::Cluster;
 use crate::settings::{Settings, is_wildcard};
 
+/// The `zookeeper.connect` of our sample and of Apache's. Both also have `broker.id=0`.
+const SAMPLE_CONNECT: &str = "localhost:2181";
+
 pub(super) struct Layout<'a> {
     pub machines: &'a [Machine],
     pub wish: &'a Wish,
@@ -102,7 +105,9 @@ impl<'a> Layout<'a> {
         let server = self.server(n, service);
         let is_joined = match service {
             ZooKeeper => !members::read(&server.settings).is_empty(),
-            Kafka => server.settings.get("zookeeper.connect").is_some(),
+            Kafka => {
+                server.settings.get("zookeeper.connect").is_some_and(|all| all != SAMPLE_CONNECT)
+            }
         };
         self.founder.is_none() || (server.data.is_none() && !(server.has_file && is_joined))
     }
@@ -256,7 +261,10 @@ impl<'a> Layout<'a> {
 
     fn find_broker_ids(&mut self) {
         for n in self.select(|n| self.server(n, Kafka).has_file || !self.is_new(n, Kafka)) {
-            self.broker_ids[n] = self.machines[n].facts.broker_id();
+            let is_sample = self.is_new(n, Kafka)
+                && self.settings(n, Kafka).has("zookeeper.connect", SAMPLE_CONNECT);
+            self.broker_ids[n] =
+                self.machines[n].facts.broker_id().filter(|id| !is_sample || *id != 0);
         }
         let are_alike =
             self.all().all(|n| self.is_new(n, Kafka) || self.broker_ids[n] == self.server_ids[n]);

@@ -196,8 +196,12 @@ impl Rollout<'_> {
         let is_first =
             !std::mem::replace(&mut self.is_set_up[n], true) && layout.part(n) != Part::Leaves;
         let id = layout.server_ids[n];
+        // Only the znodes show which id the broker of a lost disk had. The second plan has read them.
+        let knows_ids =
+            layout.founder.is_none() || layout.cluster.is_some() || layout.wish.is_second_plan;
         let mut edit = self.edit(n, |service, settings| {
-            let is_new = is_first && layout.is_new(n, service);
+            let is_new =
+                is_first && layout.is_new(n, service) && (service == ZooKeeper || knows_ids);
             if is_new {
                 *settings = layout.new_settings(n, service);
             }
@@ -255,7 +259,11 @@ impl Rollout<'_> {
         for &n in &present {
             // A server that still runs alone would begin a history of its own.
             for service in [Kafka, ZooKeeper] {
-                if layout.is_new(n, service) && self.runs(n, service) {
+                // A unit that fails for want of myid would start as soon as that file is back, and vote too early.
+                let may_start = self.runs(n, service) || self.machines[n].installed.is_some();
+                let is_early =
+                    service == ZooKeeper && layout.founder.is_some() && layout.has_lost_znodes(n);
+                if (layout.is_new(n, service) && self.runs(n, service)) || (is_early && may_start) {
                     self.stop(n, service);
                 }
             }

@@ -7,6 +7,7 @@ use super::{Step, plan};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Part, Runs, Wish};
 use crate::health::{Condition, START_EMPTY_KEY};
+use crate::settings::Settings;
 
 use model::{RETENTION, World};
 
@@ -54,6 +55,10 @@ const REFUSALS: &[(&str, Event)] = &[
     }),
     ("is a super user", |_, wish| wish.removed_client = Some("client".into())),
     ("fewer brokers would remain", |world, _| world.named[2].1 = Part::Leaves),
+    ("lists the cluster server.1=pi0", |world, _| {
+        (world.facts(1).zookeeper.data, world.facts(1).kafka.data) = (None, None);
+        world.named = vec![(1, Part::Stays)];
+    }),
     ("has a cluster of its own", |world, _| {
         world.facts(3).zookeeper.data = Some("log.1".into());
         world.named.push((3, Part::Joins));
@@ -137,4 +142,38 @@ fn topic_whose_only_replica_is_lost_is_named_with_its_remedy() {
     for text in [notes, Condition::Leads(2).find_missing(&machines[0].facts).unwrap()] {
         assert!(text.contains("orders") && text.contains(START_EMPTY_KEY), "{text}");
     }
+}
+
+#[test]
+fn edited_sample_on_a_new_card_gets_the_id_and_the_settings() {
+    let mut world = World::running(3, true);
+    world.replace_card(1);
+    world.facts(1).kafka.settings = Settings::sample(Kafka);
+    world.write(1, Kafka, "broker.rack", "left");
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    for (key, value) in
+        [("broker.id", "2"), ("broker.rack", "left"), ("log.dirs", "/opt/kafka_data")]
+    {
+        assert_eq!(world.pis[1].started[1].get(key), Some(value));
+    }
+}
+
+#[test]
+fn new_broker_gets_no_id_while_the_replicas_are_unknown() {
+    let mut world = World::running(3, false);
+    world.cluster.partitions.iter_mut().for_each(|one| one.replicas = vec![0, 2, 3]);
+    world.replace_card(0);
+    (1..3).for_each(|n| world.stop(n, ZooKeeper));
+    let problems = world.run(&Wish::default(), usize::MAX).unwrap_err().concat();
+    assert!(problems.contains("does not follow from the others"), "{problems}");
+    assert!(!world.facts(0).kafka.has_file);
+}
+
+#[test]
+fn unit_of_an_emptied_server_stops_before_it_gets_its_id() {
+    let mut world = World::running(3, false);
+    world.stop(2, ZooKeeper);
+    (world.facts(2).zookeeper.data, world.facts(2).zookeeper.stored_id) = (None, None);
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    assert_eq!(world.done.iter().find(|(n, _)| *n == 2), Some(&(2, Step::Stop(ZooKeeper))));
 }

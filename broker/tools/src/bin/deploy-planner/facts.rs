@@ -78,6 +78,8 @@ pub(crate) struct Server {
     /// The text of `tls/authority.pem`, without white space.
     pub trusts: String,
     pub way_back: Option<WayBack>,
+    /// True if a unit of the user hides that of the package.
+    pub has_own_unit: bool,
 }
 
 /// A program that listens on a port.

@@ -166,6 +166,7 @@ impl Found {
             .unwrap_or_default()
             .split_whitespace()
             .collect();
+        server.has_own_unit = Path::new(&format!("/etc/systemd/system/{service}.service")).exists();
         server.way_back = find_way_back(service, self.process.as_ref())?;
         let Some(file) = fs::metadata(&server.config).ok().filter(|file| file.is_file()) else {
             return Ok(());

@@ -350,6 +350,9 @@ impl Layout<'_> {
     fn check_way_back(&mut self) {
         for (n, service) in self.all().flat_map(|n| SERVICES.map(|service| (n, service))) {
             let server = self.server(n, service);
+            if server.settings.has("authorizer.dry.run", "true") {
+                self.refuse(n, "Apache's broker has no authorizer.dry.run, and would refuse all clients without ACLs. First finish --secure");
+            }
             if server.way_back.is_none() || self.is_new(n, service) {
                 self.refuse(n, format!(
                     "deploy.sh finds neither a unit nor the scripts of Apache's {service}. Go back by hand: docs/migrate.md"

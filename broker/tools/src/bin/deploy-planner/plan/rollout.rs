@@ -3,7 +3,7 @@
 use super::layout::Layout;
 use super::members::{self, Members};
 use super::new_files::REPLICA_KEYS;
-use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, principal};
+use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, name_netty, principal};
 use super::{Edit, Keys, Patience, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Machine, Part, Runs, SERVICES, Server, Service};
@@ -59,6 +59,12 @@ impl Rollout<'_> {
             self.push(0, Step::PlanAgain);
         }
         self.start_brokers(broken);
+        let starts_own_unit = |(n, step): &(usize, Step)| matches!(step, Step::Start(service) if layout.server(*n, *service).has_own_unit);
+        if self.steps.iter().any(starts_own_unit) {
+            // A unit of the user may have started Apache's server.
+            self.settle();
+            self.push(0, Step::PlanAgain);
+        }
         self.roll("Updating one machine at a time", |_, _, _| {});
         if layout.is_resized() {
             self.resize();
@@ -571,6 +577,12 @@ impl Rollout<'_> {
             .chain(complete)
             .filter(|n| self.layout.machines[*n].installed.is_some())
         {
+            let edit = self.edit(n, |_, settings| {
+                if settings.get("secureClientPort").is_some() {
+                    name_netty(settings);
+                }
+            });
+            self.configure(n, edit);
             self.settle();
             [Kafka, ZooKeeper].into_iter().for_each(|service| self.stop(n, service));
             self.push(n, Step::Uninstall);

@@ -86,10 +86,14 @@ pub(super) fn principal(name: &str) -> String {
     format!("User:CN={name}")
 }
 
+/// Apache's server has TLS only with this class. Earlier versions of `deploy.sh` did not name it.
+pub(super) fn name_netty(settings: &mut Settings) {
+    settings.set("serverCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory");
+}
+
 fn secure_zookeeper(stage: Stage, settings: &mut Settings) {
     settings.set("secureClientPort", "2281");
-    // Apache's server has TLS only with this class.
-    settings.set("serverCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory");
+    name_netty(settings);
     for prefix in ["ssl", "ssl.quorum"] {
         settings.set(&format!("{prefix}.keyStore.location"), ZooKeeper.tls_file("server.pem"));
         settings.set(&format!("{prefix}.trustStore.location"), ZooKeeper.tls_file("authority.pem"));

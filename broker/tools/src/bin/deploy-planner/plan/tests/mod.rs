@@ -59,6 +59,10 @@ const REFUSALS: &[(&str, Event)] = &[
         (world.facts(1).zookeeper.data, world.facts(1).kafka.data) = (None, None);
         world.named = vec![(1, Part::Stays)];
     }),
+    ("First finish --secure", |world, wish| {
+        world.write(1, Kafka, "authorizer.dry.run", "true");
+        wish.goal = Goal::BackToApache;
+    }),
     ("has a cluster of its own", |world, _| {
         world.facts(3).zookeeper.data = Some("log.1".into());
         world.named.push((3, Part::Joins));
@@ -176,4 +180,22 @@ fn unit_of_an_emptied_server_stops_before_it_gets_its_id() {
     (world.facts(2).zookeeper.data, world.facts(2).zookeeper.stored_id) = (None, None);
     world.run(&Wish::default(), usize::MAX).unwrap();
     assert_eq!(world.done.iter().find(|(n, _)| *n == 2), Some(&(2, Step::Stop(ZooKeeper))));
+}
+
+#[test]
+fn apaches_zookeeper_gets_the_class_that_it_needs_for_tls() {
+    let mut world = World::running(3, true);
+    world.facts(1).zookeeper.settings.remove("serverCnxnFactory");
+    world.run(&Wish { goal: Goal::BackToApache, ..Wish::default() }, usize::MAX).unwrap();
+    assert!(world.pis[1].started[0].get("serverCnxnFactory").unwrap().contains("Netty"));
+}
+
+#[test]
+fn server_that_a_unit_of_the_user_has_started_is_inspected() {
+    let mut world = World::running(3, false);
+    world.stop(1, Kafka);
+    world.facts(1).kafka.has_own_unit = true;
+    let steps = plan(&world.machines(), &Wish::default()).unwrap().steps;
+    let mut later = steps.iter().skip_while(|(_, step)| *step != Step::Start(Kafka));
+    assert!(later.any(|(_, step)| *step == Step::PlanAgain));
 }

@@ -88,8 +88,9 @@ is_sample() { # file
 }
 
 # Applies the planner's files: SERVICE.new has all settings of a new file, SERVICE the changes of an existing one.
-configure() {
-  local service file
+configure() { # [joins]
+  local service file foreign own_id=
+  [ $# != 0 ] || [ ! -e "$given/myid" ] || own_id=$(< "$given/myid")
   for service in zookeeper kafka; do
     file=${server[$service.config]}
     if [ -e "$given/$service.new" ]; then
@@ -101,6 +102,11 @@ configure() {
       "$planner" edit "$given/now" < "$given/$service" > "$given/next"
     else
       continue
+    fi
+    if [ $service = zookeeper ] && [ -z "${server[zookeeper.data]}" ]; then
+      # The plan has not seen the folders that come from another machine's file. Znodes in them could win the election.
+      foreign=$("$planner" foreign-znodes "$given/next" "$own_id")
+      [ -z "$foreign" ] || fail "$foreign is data of another ZooKeeper server. Move its folder away"
     fi
     if [ -n "${server[$service.pid]}" ]; then
       # A single server needs its id before its file lists members.

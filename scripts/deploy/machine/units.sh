@@ -131,7 +131,7 @@ restart_services() { # service...
 }
 
 set_members() {
-  configure
+  configure joins
   restart_services zookeeper
 }
 

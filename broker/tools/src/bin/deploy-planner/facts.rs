@@ -99,6 +99,8 @@ pub(crate) struct Facts {
     pub own_addresses: Vec<String>,
     /// The address that each name of the command has on this machine.
     pub resolved: BTreeMap<String, String>,
+    /// Names and ports of ZooKeeper's members that a firewall hides. Only a machine without an ensemble tries them.
+    pub blocked_ports: Vec<(String, u16)>,
     /// Ports of other programs than the two servers.
     pub taken_ports: BTreeMap<u16, Listener>,
     /// Free space by mount point.

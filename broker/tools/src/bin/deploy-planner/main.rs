@@ -72,6 +72,9 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
         ["facts", ref names @ ..] => {
             vec![format!("facts {}", serde_json::to_string(&machine::gather_facts(names)?)?)]
         }
+        ["foreign-znodes", config, own_id] => {
+            Vec::from_iter(machine::find_foreign_znodes(config, own_id)?)
+        }
         ["variables"] => Host::read()?.shell_variables()?,
         ["client-file"] => Host::read()?.client_lines(),
         ["missing", condition, seconds] => Vec::from_iter(machine::wait_for(

@@ -307,6 +307,28 @@ fn files_of_the_service_user_give_it_no_rights() {
     life.pis.on(0, "test ! -e /etc/of-root");
 }
 
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn machine_with_a_firewall_or_other_znodes_does_not_join() {
+    let Some(mut life) = Life::begin(3, 1, false) else { return };
+    life.pis.on(
+        0,
+        "systemctl stop kafka zookeeper; cp -a /opt/zookeeper_data /srv/znodes
+         echo dataDir=/srv/znodes >> /opt/zookeeper/conf/zoo.cfg",
+    );
+    life.deploy("");
+    let (before, line) = (life.pis.on(0, PIDS), life.line("--add pi-node14 --add pi-node15"));
+    life.pis.on(
+        1,
+        "nft 'add table ip own; add chain ip own in { type filter hook input priority 0; }; add rule ip own in tcp dport 3888 drop'",
+    );
+    assert!(life.pis.deploy_line(&line, 1).contains("does not reach port 3888 of pi-node14"));
+    life.pis.on(1, "nft flush ruleset; install -D /etc/hosts /srv/znodes/version-2/log.1");
+    assert!(life.pis.deploy_line(&line, 1).contains("log.1 is data of another ZooKeeper server"));
+    assert_eq!(life.pis.on(0, PIDS), before);
+    life.end();
+}
+
 /// `scripts/soak.sh deploy` runs this with one seed after the other.
 #[test]
 #[ignore = "five machines"]

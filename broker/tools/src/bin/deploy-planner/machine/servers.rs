@@ -107,6 +107,13 @@ fn data_folders(service: Service, settings: &Settings) -> Vec<String> {
     list.split(',').map(str::trim).filter(|folder| !folder.is_empty()).map(Into::into).collect()
 }
 
+/// Returns a file with znodes in the folders of a new `zoo.cfg`, unless they are those of the member `own_id`.
+pub(crate) fn find_foreign_znodes(config: &str, own_id: &str) -> Result<Option<String>, Failure> {
+    let folders = data_folders(ZooKeeper, &read_settings(config)?);
+    let is_own = read_text(&format!("{}/myid", folders[0]))?.is_some_and(|id| id == own_id);
+    Ok(find_data(&folders)?.filter(|_| !is_own))
+}
+
 impl Found {
     /// Reads the facts that are cheap enough for each poll.
     pub(super) fn read(service: Service, all: &[Process]) -> Result<Self, Failure> {

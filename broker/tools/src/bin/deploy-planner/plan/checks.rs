@@ -322,10 +322,16 @@ impl Layout<'_> {
             self.refuse(n, "it has a cluster of its own. Stop its servers, and move their data and configuration files away");
         }
         if self.part(n) != Part::Leaves {
-            return;
+            return self.check_paths(n);
         }
         if !self.is_in(n, &self.members) {
-            self.notes.push(format!("{} is not a member of this cluster.", self.name(n)));
+            self.notes.push(format!("{} is not a member of ZooKeeper's ensemble.", self.name(n)));
+        }
+        if self.machines[n].is_unreachable {
+            self.notes.push(format!(
+                "If {} boots again, its broker joins the cluster. Erase its card before that, or else repeat --remove.",
+                self.name(n)
+            ));
         }
         let Some((id, cluster)) = self.broker_ids[n].zip(self.cluster) else { return };
         let is_gone = self.is_new(n, Kafka);
@@ -344,6 +350,27 @@ impl Layout<'_> {
                 "{}-{} has its only replica there. First bring the machine back, with a new card if necessary",
                 one.topic, one.index
             ));
+        }
+    }
+
+    /// A single server that grows has no quorum until it reaches the second one.
+    fn check_paths(&mut self, n: usize) {
+        for m in self.remaining().into_iter().filter(|m| *m != n) {
+            let member = self.server_ids[m].and_then(|id| self.wanted_members.get(&id));
+            let is_used =
+                |port: u16| member.is_some_and(|one| one.ports.contains(&port.to_string()));
+            let mut blocked = self.machines[n].facts.blocked_ports.iter();
+            if let Some((name, port)) =
+                blocked.find(|(name, port)| name == self.name(m) && is_used(*port))
+            {
+                self.refuse(n, format!("it does not reach port {port} of {name}. Open the ports of SECURITY.md in the firewall"));
+            }
+        }
+        let has_tls =
+            self.all().any(|m| self.settings(m, Kafka).has("zookeeper.ssl.client.enable", "true"));
+        if !has_tls && self.settings(n, ZooKeeper).get("clientPortAddress").is_some_and(is_loopback)
+        {
+            self.refuse(n, "other machines cannot reach its ZooKeeper server. Remove clientPortAddress, or first run --secure");
         }
     }
 

@@ -128,8 +128,8 @@ impl Rollout<'_> {
         let condition =
             |n| if self.runs(n, Kafka) { Condition::Registered } else { Condition::Serving };
         let mut conditions = Vec::from_iter(self.present().into_iter().map(|n| (n, condition(n))));
-        let gone =
-            layout.all().find(|n| layout.part(*n) == Part::Leaves && layout.is_new(*n, Kafka));
+        let is_gone = |n| layout.is_new(n, Kafka) || !layout.is_in(n, &layout.members);
+        let gone = layout.all().find(|n| layout.part(*n) == Part::Leaves && is_gone(*n));
         conditions.push((0, Condition::InSync(gone.and_then(|n| layout.broker_ids[n]))));
         self.wait(Patience::Full, conditions);
     }
@@ -469,7 +469,8 @@ impl Rollout<'_> {
                 },
             );
         }
-        if joining.len() + 1 == layout.machines.len() {
+        // Two machines stay if a growth from one was interrupted.
+        if layout.machines.len() - joining.len() < 3 {
             self.replicate();
         }
         if !joining.is_empty() {
@@ -480,11 +481,17 @@ impl Rollout<'_> {
     }
 
     fn retire_broker(&mut self, n: usize) {
-        let Some(id) = self.layout.broker_ids[n].filter(|_| self.layout.is_in(n, &self.members))
-        else {
+        let is_member = self.layout.is_in(n, &self.members);
+        // A machine that was removed while it was dead may have booted again.
+        let has_returned =
+            !is_member && !self.layout.is_new(n, Kafka) && self.machines[n].installed.is_some();
+        let Some(id) = self.layout.broker_ids[n].filter(|_| is_member || has_returned) else {
             return;
         };
         self.begin(&format!("Emptying broker {id}"));
+        if has_returned {
+            self.stop(n, ZooKeeper);
+        }
         self.settle();
         self.push(0, Step::Drain(id));
         if !self.layout.is_new(n, Kafka) {

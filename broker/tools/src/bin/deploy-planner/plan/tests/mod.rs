@@ -63,6 +63,15 @@ const REFUSALS: &[(&str, Event)] = &[
         world.write(1, Kafka, "authorizer.dry.run", "true");
         wish.goal = Goal::BackToApache;
     }),
+    ("pi3: it does not reach port 3888 of pi0", |world, _| {
+        world.facts(3).blocked_ports = vec![("pi0".into(), 3888)];
+        world.named.push((3, Part::Joins));
+    }),
+    ("Remove clientPortAddress", |world, _| {
+        *world = World::running(1, false);
+        world.write(0, ZooKeeper, "clientPortAddress", "127.0.0.1");
+        world.named.extend([(1, Part::Joins), (2, Part::Joins)]);
+    }),
     ("has a cluster of its own", |world, _| {
         world.facts(3).zookeeper.data = Some("log.1".into());
         world.named.push((3, Part::Joins));
@@ -198,4 +207,19 @@ fn server_that_a_unit_of_the_user_has_started_is_inspected() {
     let steps = plan(&world.machines(), &Wish::default()).unwrap().steps;
     let mut later = steps.iter().skip_while(|(_, step)| *step != Step::Start(Kafka));
     assert!(later.any(|(_, step)| *step == Step::PlanAgain));
+}
+
+#[test]
+fn removed_machine_that_has_booted_again_is_drained() {
+    let mut world = World::running(4, false);
+    let former = world.pis[3].clone();
+    world.named[3].1 = Part::Leaves;
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.pis[3] = former;
+    world.catch_up();
+    world.create_topic();
+    assert!(world.cluster.partitions_on(4).next().is_some());
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    assert!(world.cluster.partitions_on(4).next().is_none());
+    assert!(!world.pis[3].runs(Kafka) && !world.pis[3].runs(ZooKeeper));
 }

@@ -85,7 +85,7 @@ send_planner() { # number, a package or "installed"
   local copy
   [ "$2" != installed ] || { call "$1" receive_planner $planner_protocol installed; return; }
   copy=$work/planner.$(md5sum <<< "$2" | cut -c1-32)
-  [ -e "$copy" ] || { dpkg-deb --fsys-tarfile "$2" | tar -xO --occurrence ./opt/kafka/libs/deploy-planner; } > "$copy" 2> /dev/null || true
+  [ -s "$copy" ] || { dpkg-deb --fsys-tarfile "$2" | tar -xO --occurrence ./opt/kafka/libs/deploy-planner; } > "$copy" 2> /dev/null || true
   [ -s "$copy" ] && call_with_input "$1" receive_planner $planner_protocol sent < "$copy"
 }
 
@@ -95,11 +95,16 @@ send_planners() {
   for n in "${!names[@]}"; do
     architecture=${fact[$n.architecture]:-}
     [ -n "$architecture" ] || continue
-    sources=("${package_file[$architecture]}" installed "$root/target/packages/zookeeper-kafka_$architecture.deb")
+    sources=("${package_file[$architecture]}" installed {"$root/target/packages","$work"}"/zookeeper-kafka_$architecture.deb")
     needs_package "$n" || sources=(installed "${sources[@]}")
     for source in "${sources[@]}"; do
       if path=$(send_planner "$n" "$source"); then planners[n]=$path; continue 2; fi
     done
+    if [ -n "$packages" ] && ! dpkg-deb --contents "${package_file[$architecture]}" | grep /deploy-planner > /dev/null; then
+      step "The given package has no deploy-planner. Building one for $architecture (the first time takes many minutes)"
+      PACKAGE_DIR=$work "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
+      if path=$(send_planner "$n" "$work/zookeeper-kafka_$architecture.deb"); then planners[n]=$path; continue; fi
+    fi
     problem "${names[n]}: no package has a deploy-planner that runs there and fits this script. Build one with: scripts/package.sh $architecture"
   done
   stop_for_problems

@@ -5,6 +5,8 @@
 # Prints a path without links. Fails for a link of another user than root that leads to a file which is not that user's.
 resolve_path() ( # path [links so far]
   case $1 in / | .) cd "$1" && pwd -P; exit ;; esac
+  # Most paths have no link, and the walk below runs five programs for each part.
+  [ "$(realpath -m -- "$1")" != "$1" ] || [ -L "$1" ] || { printf '%s\n' "$1"; exit; }
   parent=$(resolve_path "$(dirname "$1")" "${2:-0}") || exit
   path=$(realpath -ms "${parent%/}/$(basename "$1")")
   link=$(find "$path" -maxdepth 0 -type l -printf '%U %l' 2> /dev/null) || link=

@@ -27,6 +27,15 @@ struct Life {
 
 impl Life {
     fn begin(machine_count: usize, member_count: usize, is_secure: bool) -> Option<Self> {
+        Self::begin_with(machine_count, member_count, is_secure, None)
+    }
+
+    fn begin_with(
+        machine_count: usize,
+        member_count: usize,
+        is_secure: bool,
+        rng: Option<Rng>,
+    ) -> Option<Self> {
         let pis = Pis::boot_some(machine_count)?;
         pis.pack();
         for n in 0..member_count {
@@ -41,7 +50,7 @@ impl Life {
             is_secure,
             producer_count: 0,
             acknowledged: Vec::new(),
-            rng: None,
+            rng,
         };
         life.deploy(if is_secure { "--secure" } else { "" });
         create_topic(&life.pis, life.admin());
@@ -58,25 +67,29 @@ impl Life {
         format!("{names} --wait 200 --packages {} {options}", self.version)
     }
 
-    /// Runs a command as a dry run, perhaps with an interruption, and then to its end.
+    /// Runs a command as a dry run or with an interruption, and then to its end.
     #[track_caller]
     fn deploy(&mut self, options: &str) -> String {
         let (line, pis) = (self.line(options), &self.pis);
-        let pids = || Vec::from_iter(self.members.iter().map(|n| pis.on(*n, PIDS)));
-        let before = pids();
-        let plan = run(pis.script("deploy.sh", &format!("{line} --dry-run")), b"").success();
-        assert_eq!(pids(), before);
         if let Some(rng) = &mut self.rng {
-            // A run prints its plan, and then about one line for each line of the plan.
-            let length = plan.lines().count();
-            let last = length + rng.below(length - self.members.len());
             let mut deploy = pis.spawn("deploy.sh", pis.script("deploy.sh", &line));
-            follow(&mut deploy, |log| log.lines().count() >= last);
+            // The parts of the output are the checks, the plan, and then about one line for each step of the plan.
+            follow(&mut deploy, |log| log.matches("\n== ").count() >= 3);
+            let count = |text: &str| text.lines().filter(|line| line.starts_with("  ")).count();
+            let parts = Vec::from_iter(deploy.log().split("\n== ").map(count));
+            assert!(parts.len() > 3, "{}", deploy.log());
+            let last = parts[1] + parts[2] + 1 + rng.below(parts[2] * 3 / 4 + 1);
+            follow(&mut deploy, |log| count(log) >= last);
             if deploy.exited().is_none() {
                 deploy.signal(Signal::SIGTERM);
             }
             assert_ne!(deploy.wait().code(), Some(1), "{}", deploy.log());
             println!("---- interrupted after: {}", deploy.log().lines().last().unwrap());
+        } else {
+            let pids = || Vec::from_iter(self.members.iter().map(|n| pis.on(*n, PIDS)));
+            let before = pids();
+            run(pis.script("deploy.sh", &format!("{line} --dry-run")), b"").success();
+            assert_eq!(pids(), before);
         }
         pis.deploy_line(&line, 0)
     }
@@ -205,7 +218,8 @@ impl Life {
             let file = format!("keys/{}/server.pem", ALL_NAMES[n]);
             let expire = format!(
                 "openssl pkey -in {file} > expired
-                 openssl x509 -in {file} -CA keys/authority.pem -CAkey keys/authority.key -set_serial 1 -days 0 >> expired
+                 openssl x509 -x509toreq -copy_extensions copy -in {file} -key {file} |
+                   openssl x509 -req -copy_extensions copy -CA keys/authority.pem -CAkey keys/authority.key -set_serial 1 -days 0 >> expired
                  mv expired {file}"
             );
             shell(&expire, &self.pis.path(""));
@@ -334,9 +348,11 @@ fn machine_with_a_firewall_or_other_znodes_does_not_join() {
 #[ignore = "five machines"]
 fn random_days_with_interruptions_lose_no_record() {
     let mut rng = Rng::new(seed());
-    let Some(mut life) = Life::begin(5, *rng.pick(&[1, 3, 4]), rng.chance(50)) else { return };
-    life.rng = Some(Rng::new(rng.next_u64()));
-    for _ in 0..4 {
+    let (count, interruptions) = (*rng.pick(&[1, 3, 3, 4]), Rng::new(rng.next_u64()));
+    let Some(mut life) = Life::begin_with(5, count, rng.chance(60), Some(interruptions)) else {
+        return;
+    };
+    for _ in 0..3 {
         let (member, count) = (*rng.pick(&life.members), life.members.len());
         let spare = Vec::from_iter((0..5).filter(|n| !life.members.contains(n)));
         match rng.below(10) {

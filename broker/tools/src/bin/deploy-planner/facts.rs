@@ -101,6 +101,8 @@ pub(crate) struct Facts {
     pub resolved: BTreeMap<String, String>,
     /// Names and ports of ZooKeeper's members that a firewall hides. Only a machine without an ensemble tries them.
     pub blocked_ports: Vec<(String, u16)>,
+    /// The address of a ZooKeeper server that takes this empty machine for a member.
+    pub caller: Option<String>,
     /// Ports of other programs than the two servers.
     pub taken_ports: BTreeMap<u16, Listener>,
     /// Free space by mount point.

@@ -343,6 +343,19 @@ fn machine_with_a_firewall_or_other_znodes_does_not_join() {
     life.end();
 }
 
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn new_card_founds_no_cluster_from_another_clone() {
+    let Some(mut life) = Life::begin(3, 3, false) else { return };
+    life.pis.replace_disk(0);
+    life.pis.on(1, "systemctl restart zookeeper");
+    for _ in 0..2 {
+        let log = life.pis.deploy_line("pi-node13 --packages 1 --keys elsewhere", 1);
+        assert!(log.contains("has it in its cluster"));
+    }
+    life.end();
+}
+
 /// `scripts/soak.sh deploy` runs this with one seed after the other.
 #[test]
 #[ignore = "five machines"]

@@ -2,13 +2,14 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: reads files, processes and the clock")]
 
 mod clients;
+mod peers;
 mod processes;
 mod servers;
 mod zookeeper;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::net::{IpAddr, TcpStream, ToSocketAddrs};
+use std::net::ToSocketAddrs;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -29,7 +30,6 @@ pub(crate) use servers::find_foreign_znodes;
 /// The folder of the records that let a later run continue.
 const STATE: &str = "/var/lib/zookeeper-kafka";
 const MAX_FILE_BYTES: u64 = 4 << 20;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The time in which a server that is only in an election finds its leader.
 const ELECTION_WAIT_S: u64 = 3;
@@ -185,21 +185,6 @@ impl Host {
     }
 }
 
-/// A port without a server refuses the connection. A firewall usually drops it.
-fn find_blocked_ports(addresses: &BTreeMap<String, String>) -> Vec<(String, u16)> {
-    let ports = addresses.iter().flat_map(|machine| [(machine, 2888), (machine, 3888)]);
-    thread::scope(|scope| {
-        let probes = Vec::from_iter(ports.map(|((name, address), port)| {
-            scope.spawn(move || {
-                let address = (address.parse::<IpAddr>().ok()?, port).into();
-                let error = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?;
-                (error.kind() != io::ErrorKind::ConnectionRefused).then(|| (name.clone(), port))
-            })
-        }));
-        probes.into_iter().filter_map(|probe| probe.join().ok()?).collect()
-    })
-}
-
 pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
     let mut host = Host::read()?;
     if host.zookeeper.process.is_some() {
@@ -229,7 +214,10 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
         ..host.read_health(Condition::InSync(None))
     };
     if facts.zookeeper.settings.0.keys().filter(|key| key.starts_with("server.")).count() <= 1 {
-        facts.blocked_ports = find_blocked_ports(&facts.resolved);
+        facts.blocked_ports = peers::find_blocked_ports(&facts.resolved);
+    }
+    if names.len() == 1 && facts.zookeeper.data.is_none() && facts.zookeeper.runs.is_none() {
+        facts.caller = peers::find_caller()?;
     }
     // A broker that has never run may have another path for its znodes than the cluster.
     facts.cluster = facts.cluster.filter(|_| host.kafka.server.data.is_some());

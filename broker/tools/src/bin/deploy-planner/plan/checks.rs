@@ -180,7 +180,12 @@ impl Layout<'_> {
         for n in self.select(|_| !self.wish.is_new_cluster) {
             let (list, config) =
                 (members::read(self.settings(n, ZooKeeper)), &self.server(n, ZooKeeper).config);
-            if list.len() > self.machines.len() {
+            if let Some(caller) = &self.machines[n].facts.caller {
+                self.refuse(n, format!(
+                    "the ZooKeeper server at {caller} has it in its cluster, and this command would found a second one. \
+                     Name all machines of that cluster"
+                ));
+            } else if list.len() > self.machines.len() {
                 self.refuse(
                     n,
                     format!(

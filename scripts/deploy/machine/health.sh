@@ -7,6 +7,7 @@ hopeless=4
 # Waits for some seconds. Fails with what is still missing.
 await() { # condition of the planner
   local missing service
+  hold_planner
   find_servers
   missing=$(run_planner missing "$1" 4)
   [ -n "$missing" ] || return 0

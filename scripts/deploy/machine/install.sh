@@ -7,9 +7,7 @@ change() { # function, arguments
   local status
   given=$(mktemp -d /var/tmp/zookeeper-kafka.XXXXXX)
   trap 'rm -rf "$given"' EXIT
-  # The step may outlast the run, which removes the planner at its end.
-  exec 8< "$planner"
-  planner=/proc/$$/fd/8
+  hold_planner
   tar -C "$given" -x --no-same-owner --no-overwrite-dir
   exec 9> $lock
   flock 9

@@ -15,6 +15,12 @@ fail() {
   exit 1
 }
 
+# A function may outlast an interrupted run, which removes the planner at its end.
+hold_planner() {
+  exec 8< "$planner"
+  planner=/proc/$$/fd/8
+}
+
 find_servers() {
   local lines key value
   lines=$("$planner" variables) || exit

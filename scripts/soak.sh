@@ -74,6 +74,9 @@ fi
 status=0
 if [ "$only" = deploy ]; then
   seed=${TEST_SEED:-$(date +%s)}
+  TEST_PACKAGE_CACHE=$(mktemp -d)
+  export TEST_PACKAGE_CACHE
+  trap 'rm -r "$TEST_PACKAGE_CACHE"' EXIT
   while :; do
     if CI=true TEST_SEED=$seed cargo test --quiet --workspace --test scripts -- --ignored deploy::days::random_days; then
       echo "seed $seed has passed"

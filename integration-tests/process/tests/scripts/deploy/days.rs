@@ -156,6 +156,7 @@ impl Life {
 
     fn resize(&mut self, joining: &[usize], leaving: Option<usize>) {
         self.members.retain(|n| Some(*n) != leaving);
+        joining.iter().for_each(|n| self.pis.boot_up_to(n + 1));
         let added = joining.iter().map(|n| format!(" --add {}", ALL_NAMES[*n]));
         self.deploy(&String::from_iter(
             added.chain(leaving.map(|n| format!(" --remove {}", ALL_NAMES[n]))),
@@ -362,10 +363,10 @@ fn new_card_founds_no_cluster_from_another_clone() {
 fn random_days_with_interruptions_lose_no_record() {
     let mut rng = Rng::new(seed());
     let (count, interruptions) = (*rng.pick(&[1, 3, 3, 4]), Rng::new(rng.next_u64()));
-    let Some(mut life) = Life::begin_with(5, count, rng.chance(60), Some(interruptions)) else {
+    let Some(mut life) = Life::begin_with(count, count, rng.chance(60), Some(interruptions)) else {
         return;
     };
-    for _ in 0..3 {
+    for _ in 0..std::env::var("TEST_DAYS").map_or(3, |count| count.parse().unwrap()) {
         let (member, count) = (*rng.pick(&life.members), life.members.len());
         let spare = Vec::from_iter((0..5).filter(|n| !life.members.contains(n)));
         match rng.below(10) {

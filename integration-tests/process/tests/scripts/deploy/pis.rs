@@ -68,7 +68,7 @@ impl Pis {
         }
         let mut pis = Self {
             machines: Vec::new(),
-            net: Net::new(count as u8).unwrap(),
+            net: Net::new(ALL_NAMES.len() as u8).unwrap(),
             dir: tempfile::tempdir().unwrap(),
         };
         let keys = "for key in host_key user_key; do ssh-keygen -q -t ed25519 -N '' -f $key; done
@@ -80,9 +80,15 @@ impl Pis {
         shell(keys, pis.dir.path());
         fs::write(pis.path("hosts"), pis.hosts(None)).unwrap();
         pis.net.enter();
-        pis.machines = (0..count).map(|n| pis.power_on(n)).collect();
-        (0..count).for_each(|n| pis.wait_for_sshd(n));
+        pis.boot_up_to(count);
         Some(pis)
+    }
+
+    pub(super) fn boot_up_to(&mut self, count: usize) {
+        let new = self.machines.len()..count;
+        let booted = Vec::from_iter(new.clone().map(|n| self.power_on(n)));
+        self.machines.extend(booted);
+        new.for_each(|n| self.wait_for_sshd(n));
     }
 
     /// The text of `/etc/hosts`. Debian gives a machine's own name the address 127.0.1.1.
@@ -161,7 +167,22 @@ impl Pis {
     }
 
     /// Packs the programs under test with `package.sh`, into the folders `1` and `2` with these versions.
+    /// Tests of the same programs can share them in the empty folder that `TEST_PACKAGE_CACHE` names.
     pub(super) fn pack(&self) {
+        let Some(cache) = std::env::var_os("TEST_PACKAGE_CACHE") else {
+            return self.pack_programs();
+        };
+        if !Path::new(&cache).join("2").exists() {
+            self.pack_programs();
+            shell(
+                "flock \"$TEST_PACKAGE_CACHE\" mv -n 1 2 \"$TEST_PACKAGE_CACHE\" || true; rm -rf 1 2",
+                self.dir.path(),
+            );
+        }
+        shell("ln -s \"$TEST_PACKAGE_CACHE\"/[12] .", self.dir.path());
+    }
+
+    fn pack_programs(&self) {
         // The NOTICE and compression take longer than all else. So dpkg-deb only keeps the files, and gzip drops the archive.
         let tools = self.path("tools");
         fs::create_dir(&tools).unwrap();

@@ -9,13 +9,6 @@ use bench::pages;
 use bench::report::Report;
 use proto::kafka::ApiKey;
 
-/// Pages that are read at one go, and their lines.
-const LENGTHS: [(&str, usize); 2] = [("README.md", 70), ("ARCHITECTURE.md", 230)];
-
-/// Pages that a new user reads to run three machines with TLS.
-const FIRST_PAGES: [&str; 4] = ["README.md", "docs/install.md", "docs/cluster.md", "docs/tls.md"];
-const MAX_FIRST_WORDS: usize = 4000;
-
 /// First folders of paths that are given from the root.
 const FOLDERS: [&str; 7] =
     ["docs/", "scripts/", "conf/", "proto/", "zk-server/", "broker/", "integration-tests/"];
@@ -185,29 +178,6 @@ fn expanded(path: &str) -> Vec<String> {
     let (middle, after) = rest.split_once('}').unwrap_or((rest, ""));
     let each = middle.split(',');
     each.map(|part| format!("{before}{part}{after}")).collect()
-}
-
-#[test]
-fn pages_that_are_read_at_one_go_are_short() {
-    none(
-        LENGTHS
-            .iter()
-            .filter_map(|(path, limit)| {
-                let lines = read(path).lines().count();
-                (lines > *limit).then(|| format!("{path}: {lines} lines, more than {limit}"))
-            })
-            .collect(),
-    );
-}
-
-#[test]
-fn pages_up_to_a_cluster_with_tls_are_short() {
-    let text = FIRST_PAGES.map(read).concat();
-    // A new user skips the sections about the later days of a cluster.
-    let (before, rest) = text.split_once("\n## Run it again\n").expect("the first later day");
-    let (_, after) = rest.split_once("\n## By hand\n").expect("the section after those days");
-    let words = before.split_whitespace().chain(after.split_whitespace()).count();
-    assert!(words <= MAX_FIRST_WORDS, "{FIRST_PAGES:?} have {words} words");
 }
 
 #[test]

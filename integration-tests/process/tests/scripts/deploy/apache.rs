@@ -18,9 +18,11 @@ printf '%s\n' tickTime=2000 initLimit=20 syncLimit=10 dataDir=/opt/zookeeper_dat
 printf '%s\n' broker.id=1$id log.dirs=/srv/kafka default.replication.factor=3 min.insync.replicas=2 \
   'zookeeper.connect= pi-node13:2181, pi-node14:2181, pi-node15:2181/kafka' zookeeper.connection.timeout.ms=120000 > /etc/kafka/broker.properties
 echo '[ $(id -u) != 0 ] || touch /srv/run-as-root' > /opt/zookeeper/conf/java.env
+printf 'log4j.%s\n' rootLogger=WARN,out appender.out=org.apache.log4j.ConsoleAppender \
+  appender.out.layout=org.apache.log4j.SimpleLayout > /etc/kafka/log4j.properties
 chown -R pi: /opt/zookeeper /opt/zookeeper_data /srv/kafka
 printf '%s\n' '[Service]' User=pi Restart=always \
-  'ExecStart=/usr/bin/java -Xmx256m -XX:TieredStopAtLevel=1 -cp /srv/apache/* kafka.Kafka /etc/kafka/broker.properties' \
+  'ExecStart=/usr/bin/java -Xmx256m -XX:TieredStopAtLevel=1 -Dlog4j.configuration=file:/etc/kafka/log4j.properties -cp /srv/apache/* kafka.Kafka /etc/kafka/broker.properties' \
   '[Install]' WantedBy=multi-user.target > /etc/systemd/system/kafka.service
 systemctl daemon-reload
 systemd-run --quiet --unit login --uid pi --remain-after-exit -p Type=oneshot /opt/zookeeper/bin/zkServer.sh start

@@ -3,7 +3,7 @@
 use super::layout::Layout;
 use super::members::{self, Members};
 use super::new_files::REPLICA_KEYS;
-use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, name_netty, principal};
+use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, add_lines_for_apache, principal};
 use super::{Edit, Keys, Patience, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Machine, Part, Runs, SERVICES, Server, Service};
@@ -586,7 +586,7 @@ impl Rollout<'_> {
         {
             let edit = self.edit(n, |_, settings| {
                 if settings.get("secureClientPort").is_some() {
-                    name_netty(settings);
+                    add_lines_for_apache(settings);
                 }
             });
             self.configure(n, edit);

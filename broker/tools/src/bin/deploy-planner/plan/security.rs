@@ -86,14 +86,18 @@ pub(super) fn principal(name: &str) -> String {
     format!("User:CN={name}")
 }
 
-/// Apache's server has TLS only with this class. Earlier versions of `deploy.sh` did not name it.
-pub(super) fn name_netty(settings: &mut Settings) {
+/// Adds the lines that only Apache's server needs for TLS. Earlier versions of `deploy.sh` did not write them.
+pub(super) fn add_lines_for_apache(settings: &mut Settings) {
     settings.set("serverCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory");
+    // By default, Apache's ZooKeeper 3.9 accepts only TLS 1.3, and Apache's Kafka 3.9 offers it only TLS 1.2.
+    if settings.get("ssl.protocol").is_none() {
+        settings.set_default("ssl.enabledProtocols", "TLSv1.3,TLSv1.2");
+    }
 }
 
 fn secure_zookeeper(stage: Stage, settings: &mut Settings) {
     settings.set("secureClientPort", "2281");
-    name_netty(settings);
+    add_lines_for_apache(settings);
     for prefix in ["ssl", "ssl.quorum"] {
         settings.set(&format!("{prefix}.keyStore.location"), ZooKeeper.tls_file("server.pem"));
         settings.set(&format!("{prefix}.trustStore.location"), ZooKeeper.tls_file("authority.pem"));

@@ -229,6 +229,7 @@ impl Layout<'_> {
             self.all().for_each(|n| self.check_resize(n));
         }
         for n in self.remaining() {
+            self.check_written_id(n);
             let topics = Vec::from_iter(self.find_lost_topics(n)).join(", ");
             if !topics.is_empty() {
                 self.notes.push(format!(
@@ -237,6 +238,19 @@ impl Layout<'_> {
                     self.name(n)
                 ));
             }
+        }
+    }
+
+    /// With a wrong id, the broker of a new disk would never get its replicas back.
+    fn check_written_id(&mut self, n: usize) {
+        let Some((cluster, id)) = self.cluster.zip(self.broker_ids[n]) else { return };
+        let is_empty = self.part(n) == Part::Stays && self.server(n, Kafka).data.is_none();
+        let absent = self.find_absent_brokers();
+        if is_empty && cluster.partitions_on(id).next().is_none() && !absent.is_empty() {
+            self.refuse(n, format!(
+                "broker {id} has no replicas, while the brokers {absent:?} have replicas and do not run. \
+                 If this machine was one of them, correct its broker.id. Otherwise start or drain them first"
+            ));
         }
     }
 

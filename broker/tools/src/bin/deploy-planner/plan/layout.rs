@@ -1,5 +1,6 @@
 //! Works out which cluster the machines form: its members, and the ids of each machine.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::Problems;
@@ -259,6 +260,17 @@ impl<'a> Layout<'a> {
         (highest..i64::MAX).skip(1).find(|id| !is_taken(*id)).unwrap_or(highest)
     }
 
+    /// Returns the brokers that have replicas, do not run, and belong to none of the machines.
+    pub(super) fn find_absent_brokers(&self) -> Vec<i64> {
+        let Some(cluster) = self.cluster else { return Vec::new() };
+        let ids = BTreeSet::from_iter(
+            cluster.partitions.iter().flat_map(|one| one.replicas.iter().copied()),
+        );
+        ids.into_iter()
+            .filter(|id| !cluster.brokers.contains_key(id) && !self.broker_ids.contains(&Some(*id)))
+            .collect()
+    }
+
     fn find_broker_ids(&mut self) {
         for n in self.select(|n| self.server(n, Kafka).has_file || !self.is_new(n, Kafka)) {
             let is_sample = self.is_new(n, Kafka)
@@ -271,7 +283,10 @@ impl<'a> Layout<'a> {
         let partitions = self.cluster.iter().flat_map(|cluster| &cluster.partitions);
         let mut orphans = Vec::from_iter(partitions.flat_map(|one| one.replicas.iter().copied()));
         orphans.retain(|id| !self.broker_ids.contains(&Some(*id)));
-        for n in self.select(|n| self.is_new(n, Kafka) && self.broker_ids[n].is_none()) {
+        let unknown = self.select(|n| self.is_new(n, Kafka) && self.broker_ids[n].is_none());
+        let lost_count = unknown.iter().filter(|n| self.part(**n) != Part::Joins).count();
+        let absent = self.find_absent_brokers();
+        for n in unknown {
             // Replicas of another id without a machine may be those of this machine's former disk.
             let is_doubtful =
                 !are_alike || orphans.iter().any(|id| !self.server_ids.contains(&Some(*id)));
@@ -282,9 +297,16 @@ impl<'a> Layout<'a> {
                 || (are_alike && has_replicas)
             {
                 self.broker_ids[n] = self.server_ids[n];
+            } else if let (1, [id]) = (lost_count, &absent[..]) {
+                self.broker_ids[n] = Some(*id);
+            } else if self.cluster.is_none()
+                && !self.wish.is_second_plan
+                && self.part(n) == Part::Stays
+            {
+                // The second plan reads the replicas, and only that one writes the broker's file.
             } else if self.part(n) == Part::Stays {
                 let config = &self.server(n, Kafka).config;
-                self.refuse(n, format!("its broker.id does not follow from the others. Create {config} there, with only that line"));
+                self.refuse(n, format!("its broker.id does not follow from the others. The brokers {absent:?} have replicas and do not run. Create {config} there, with only the line broker.id"));
             } else if self.cluster.is_none() || !orphans.is_empty() {
                 self.refuse(n, "its broker.id does not follow from the others. First run kafka-reassign-partitions.sh --drain for it");
             }

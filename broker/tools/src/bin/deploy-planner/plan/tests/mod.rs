@@ -172,14 +172,17 @@ fn edited_sample_on_a_new_card_gets_the_id_and_the_settings() {
 }
 
 #[test]
-fn new_broker_gets_no_id_while_the_replicas_are_unknown() {
+fn new_card_gets_the_id_of_the_only_absent_broker() {
     let mut world = World::running(3, false);
     world.cluster.partitions.iter_mut().for_each(|one| one.replicas = vec![0, 2, 3]);
     world.replace_card(0);
     (1..3).for_each(|n| world.stop(n, ZooKeeper));
-    let problems = world.run(&Wish::default(), usize::MAX).unwrap_err().concat();
-    assert!(problems.contains("does not follow from the others"), "{problems}");
-    assert!(!world.facts(0).kafka.has_file);
+    let mut guessed = world.clone();
+    guessed.write(0, Kafka, "broker.id", "1");
+    let problems = guessed.run(&Wish::default(), usize::MAX).unwrap_err().concat();
+    assert!(problems.contains("the brokers [0] have replicas"), "{problems}");
+    world.run(&Wish::default(), usize::MAX).unwrap();
+    assert_eq!(world.facts(0).broker_id(), Some(0));
 }
 
 #[test]

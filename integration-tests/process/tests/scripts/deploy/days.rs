@@ -357,6 +357,18 @@ fn new_card_founds_no_cluster_from_another_clone() {
     life.end();
 }
 
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn undone_edit_is_applied() {
+    let Some(mut life) = Life::begin(1, 1, false) else { return };
+    life.pis.on(0, &format!("echo num.partitions=7 >> {BROKER_FILE}; systemctl restart kafka"));
+    life.producer.as_ref().unwrap().wait_for_more();
+    life.pis.on(0, &format!("sed -i '$d' {BROKER_FILE}"));
+    assert!(life.deploy("").contains(": restarting kafka"));
+    assert!(life.deploy("").contains("No machine needs a change"));
+    life.end();
+}
+
 /// `scripts/soak.sh deploy` runs this with one seed after the other.
 #[test]
 #[ignore = "five machines"]

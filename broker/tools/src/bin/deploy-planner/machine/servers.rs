@@ -194,11 +194,11 @@ impl Found {
         let is_changed =
             read_record(service, "started")?.is_some_and(|started| !started.starts_with(&checksum));
         let program = service.pick("/opt/zookeeper/lib/zk-server", "/opt/kafka/libs/broker");
-        server.is_stale = is_changed
-            || !process.is_managed()
-            || !is_same_file(format!("/proc/{}/exe", process.pid), program);
         // The user may have restarted the server with a wrong line, and then restored the file.
         server.is_edited = is_changed || file.modified().ok() > process.start_time();
+        server.is_stale = server.is_edited
+            || !process.is_managed()
+            || !is_same_file(format!("/proc/{}/exe", process.pid), program);
         Ok(())
     }
 

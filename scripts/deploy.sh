@@ -86,7 +86,7 @@ done
 [ ${#leaving[@]} -le 1 ] || fail "remove one machine at a time" 2
 [ ${#leaving[@]} = 0 ] || [ ${#remaining[@]} -ge 3 ] || fail "at least three machines must remain. Name another one with --add" 2
 [ ${#remaining[@]} != 2 ] || is_wished --uninstall || fail "two machines stop when either one fails. Name one, or three or more" 2
-[ -z "$removed_client" ] || is_known_client "$removed_client" || fail "$keys has no client $removed_client. Name the cluster's folder with --keys"
+[ -z "$removed_client" ] || is_known_client "$removed_client" || fail "$keys has no client $removed_client. See its folder users, or name the cluster's folder with --keys"
 
 prepare_ssh
 step "Checking ${names[*]}"
@@ -107,6 +107,7 @@ run_plan
 
 if is_removal; then
   step "The package is removed. The data and your configuration files are still on the machines"
+  is_wished --uninstall || echo "Apache's servers run on all machines, and all replicas are in sync."
   exit 0
 fi
 status=0

@@ -21,7 +21,7 @@ add_machine() { # [user@]name, stays|joins|leaves
   local name=${1##*@} label='[A-Za-z0-9_][A-Za-z0-9_-]*'
   [[ $1 =~ ^([A-Za-z0-9_][A-Za-z0-9._-]*@)?$label(\.$label)*$ && ${#name} -le 64 ]] ||
     fail "$(printf %q "$1") is not a machine: write NAME or USER@NAME, of at most 64 characters, without a port or a comma" 2
-  [[ " ${names[*]} " != *" $name "* ]] || fail "$name is named twice" 2
+  [[ " ${names[*]} " != *" $name "* ]] || fail "$name is named twice. A machine after --add or --remove needs no other mention" 2
   targets+=("$1") names+=("$name") parts+=("$2")
 }
 

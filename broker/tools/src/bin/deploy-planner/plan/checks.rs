@@ -175,6 +175,7 @@ impl Layout<'_> {
                 ));
             }
         }
+        self.notes.push("This founds a new cluster. To replace a card, name all machines of its cluster instead.".into());
         // An empty machine cannot know its past, but clients and brokers still have its address.
         let is_named = |name: &String| self.machines.iter().any(|machine| machine.name == *name);
         for n in self.select(|_| !self.wish.is_new_cluster) {

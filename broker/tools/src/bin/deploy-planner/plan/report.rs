@@ -108,7 +108,7 @@ fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
             (true, Some(identity)) => {
                 format!("add the lines of {identity} to {config}, and keep yours")
             }
-            (true, None) if changes.len() > 3 => {
+            (true, None) if changes.len() > 5 => {
                 format!("change {} lines in {config}", changes.len())
             }
             (true, None) => {

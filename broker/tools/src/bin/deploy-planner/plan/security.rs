@@ -251,6 +251,12 @@ impl Layout<'_> {
                 self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/tls.md"));
             }
         }
+        let is_stuck = |n: usize| {
+            self.server(n, ZooKeeper).runs.is_some() && !self.machines[n].facts.is_serving
+        };
+        if self.has_tls() && !self.uses_keys() && self.all().all(is_stuck) {
+            self.notes.push("All ZooKeeper servers run, and none serves. If their certificates have expired, add --secure.".into());
+        }
         if self.rotates_authority() && (self.wish.adds_authority || self.wish.drops_authority) {
             self.check_rotation();
         }
@@ -268,7 +274,7 @@ impl Layout<'_> {
                 format!("is the name of a folder in {keys}. Use another name of that machine")
             }
             Trust::Missing if !wish.adds_authority => format!(
-                "trusts another authority than that in {keys}. Name the folder that secured this cluster with --keys. \
+                "trusts another authority than that in {keys}, or that folder is missing. Name the folder that secured this cluster with --keys. \
                  If that folder is lost, use --secure --new-authority"
             ),
             Trust::Shared if !wish.adds_authority && !wish.drops_authority => format!(

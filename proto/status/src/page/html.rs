@@ -28,8 +28,9 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
         Query { is_paused, ..query }.href()
     };
     let here = href(false);
+    let has_records = matches!(query.subject, Subject::Records(_));
     // Records would move while they are read, and each reload would read the logs.
-    let can_update = !matches!(query.subject, Subject::Records(_));
+    let can_update = !has_records || query.records.is_live;
     let service = &site.address.service;
     let markup = html! {
         (DOCTYPE)
@@ -59,7 +60,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
                             a.neighbour href=(href) { (service) }
                         }
                     }
-                    @if can_update { (render_search(query)) }
+                    @if !has_records { (render_search(query)) }
                 }
                 p id="stale" role="alert" hidden {}
                 main { (render_content(query, page, now_ms)) }

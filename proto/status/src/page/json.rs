@@ -36,6 +36,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
     }
     if let Some(listing) = &page.records {
         value["records"] = records_json(query, listing);
+        value["cursor"] = listing.cursor.format().into();
     }
     format!("{value:#}\n")
 }

@@ -13,6 +13,7 @@ use proto_security::secrets::shown_value;
 
 use super::commands::Place;
 use super::ensemble::Server;
+use super::records::max_count_fact;
 use super::{Cell, Page, Query, Subject, Table};
 use crate::findings::rules::{Health, is_disk_low};
 use crate::findings::{Finding, Level, Rule};
@@ -351,8 +352,13 @@ impl Cluster {
         page.summary =
             Some("Each partition has a leader, and all replicas are in sync.".to_owned());
         page.findings = partition_findings(&rated, None);
+        let logs = topic.partitions.iter().map(|one| {
+            let [first, end, _] = offsets(one.index);
+            Some(first?..end?)
+        });
         page.facts = vec![
             ("Partitions", Cell::count(rated.len())),
+            max_count_fact(logs),
             ("Minimum in sync", topic.min_in_sync.map_or(Cell::Unknown, Cell::count)),
             ("Size", Cell::bytes(once)),
             ("With replicas", Cell::bytes(all)),

@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::process::Command;
 
 use harness::broker::{BrokerConfig, Client, RawKafka, create_on, produce};
-use harness::proc::{Port, Process, wait_until};
+use harness::proc::{Port, Process, binary, wait_until};
 use harness::zk::{ZkConfig, http_get};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_topics::CreatableTopicConfig;
@@ -22,7 +23,7 @@ const AUTHORIZER: [&str; 2] =
 pub(super) struct Broker {
     pub(super) config: BrokerConfig,
     web: Port,
-    process: Process,
+    pub(super) process: Process,
 }
 
 impl Broker {
@@ -39,6 +40,12 @@ impl Broker {
 
     pub(super) fn page(&self) -> SocketAddr {
         self.web.addr()
+    }
+
+    pub(super) fn tool(&self, line: &str) -> Command {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args(line.split(' ')).arg("--bootstrap-server").arg(self.config.addr().to_string());
+        command
     }
 
     pub(super) fn create(&self, topic: &str, replicas: &[&[i32]]) {
@@ -77,7 +84,7 @@ impl Broker {
     }
 
     /// Returns the first page of records on which no leader was too slow.
-    fn records(&self, query: &str) -> Value {
+    pub(super) fn records(&self, query: &str) -> Value {
         let mut page = Value::Null;
         wait_until(query, || {
             page = status(self.page(), &format!("records={query}"));
@@ -86,7 +93,7 @@ impl Broker {
         page
     }
 
-    fn values(&self, query: &str) -> Vec<String> {
+    pub(super) fn values(&self, query: &str) -> Vec<String> {
         let page = self.records(query);
         let records = page["records"].as_array().unwrap().iter();
         records.map(|one| one["value"]["text"].as_str().unwrap().to_owned()).collect()

@@ -6,12 +6,15 @@ mod advice;
 mod browse;
 mod browser;
 mod cluster;
+mod records;
 mod refusals;
 
 use std::net::SocketAddr;
+use std::process::Command;
 
 use harness::broker::{BrokerConfig, Client, RawKafka, create_on};
-use harness::proc::{Port, TEST_TIMEOUT, exchange, wait_until};
+use harness::peers::python;
+use harness::proc::{Port, TEST_TIMEOUT, exchange, skipped, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, http_get, http_post};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::offset_commit::{
@@ -34,6 +37,14 @@ fn admin_lines(port: &Port) -> [String; 3] {
         "admin.serverAddress=127.0.0.1".to_owned(),
         format!("admin.serverPort={}", port.number()),
     ]
+}
+
+/// Returns the command for a Python program with librdkafka, or notes the test as skipped.
+fn librdkafka(program: &str) -> Option<Command> {
+    let python = python("confluent-kafka-2.4.0", &["confluent_kafka==2.4.0"]);
+    let mut command = Command::new(python.map_err(|why| skipped(&why)).ok()?);
+    command.args(["-c", program]);
+    Some(command)
 }
 
 fn html(addr: SocketAddr, path: &str) -> String {

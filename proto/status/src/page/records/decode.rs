@@ -40,6 +40,8 @@ pub(super) struct Filter {
 #[derive(Debug, Default)]
 pub(super) struct Decoded {
     pub(super) records: VecDeque<Record>,
+    /// records that match the filter, without those of aborted and undecided transactions
+    pub(super) committed: usize,
     /// the offset where the next fetch begins
     pub(super) next: Option<i64>,
     /// bytes that were fetched or decompressed
@@ -71,21 +73,23 @@ impl Filter {
         !self.keeps_last && kept.len() >= self.count
     }
 
-    /// The records of a batch that the page may show.
+    /// The records of a batch that the page may show, and the number of the matches that were read.
     fn select<'a>(
         &self,
         batch: &Batch<'a>,
         scratch: &'a mut Vec<u8>,
-    ) -> Result<VecDeque<records::Record<'a>>, RecordsError> {
+    ) -> Result<(VecDeque<records::Record<'a>>, usize), RecordsError> {
         batch.check_crc()?;
-        let mut kept = VecDeque::new();
+        let (mut kept, mut matches) = (VecDeque::new(), 0);
         for record in batch.records(scratch, MAX_BATCH_BYTES)? {
             let record = record?;
-            if self.matches(&record) && self.keep(&mut kept, record) {
+            let is_match = self.matches(&record);
+            matches += usize::from(is_match);
+            if is_match && self.keep(&mut kept, record) {
                 break;
             }
         }
-        Ok(kept)
+        Ok((kept, matches))
     }
 }
 
@@ -115,7 +119,8 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
         } else {
             scratch.clear();
             match filter.select(&batch, &mut scratch) {
-                Ok(selected) => {
+                Ok((selected, matches)) => {
+                    decoded.committed += if transaction.is_none() { matches } else { 0 };
                     for record in selected {
                         let record = copy(&record, data.partition_index, transaction, filter.cut);
                         is_complete |= filter.keep(&mut decoded.records, record);
@@ -183,7 +188,8 @@ mod tests {
         };
         let filter =
             Filter { offsets: 0..5, text: None, count: 9, keeps_last: false, cut: Cut::IN_LIST };
-        let records = decode(&data, &filter, MAX_BATCH_BYTES).records;
+        let Decoded { records, committed, .. } = decode(&data, &filter, MAX_BATCH_BYTES);
+        assert_eq!(committed, 1);
         let states: Vec<_> = records.iter().map(|one| (one.offset, one.transaction)).collect();
         assert_eq!(states, [(0, Some("aborted")), (2, None), (4, Some("undecided"))]);
     }

@@ -65,8 +65,10 @@ impl Field {
     pub(super) fn format(&self, format: Format) -> (String, Format) {
         let is_binary = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{1b}');
         let text = std::str::from_utf8(&self.head).ok();
-        let is_json =
-            |text| self.cut_bytes() == 0 && serde_json::from_str::<IgnoredAny>(text).is_ok();
+        let is_json = |text: &str| match serde_json::from_str::<IgnoredAny>(text) {
+            Ok(_) => self.cut_bytes() == 0,
+            Err(error) => self.cut_bytes() > 0 && error.is_eof() && text.starts_with(['{', '[']),
+        };
         match (format, text.filter(|text| !text.contains(is_binary))) {
             (Format::Text, _) => (String::from_utf8_lossy(&self.head).into_owned(), Format::Text),
             (Format::Hex, _) | (_, None) => (to_hex(&self.head), Format::Hex),
@@ -89,7 +91,7 @@ fn to_hex(bytes: &[u8]) -> String {
     text
 }
 
-/// Changes only the blanks of valid JSON. A parser would round long numbers, and drop repeated names.
+/// Changes only the blanks of valid JSON, or of its beginning. A parser would round long numbers, and drop repeated names.
 fn indent_json(json: &str) -> String {
     let mut out = String::with_capacity(2 * json.len());
     let (mut depth, mut is_in_string, mut is_escaped) = (0usize, false, false);
@@ -137,6 +139,13 @@ mod tests {
         let indented = "{\n  \"a\": 1.10,\n  \"a\": [],\n  \"b\": [\n    \"x\\\",{\\\\\",\n    12345678901234567890123\n  ]\n}";
         assert_eq!(shown(json, Format::Json), indented);
         assert_eq!(shown(b"{a, b}", Format::Json), "{a, b}");
+    }
+
+    #[test]
+    fn beginning_of_long_json_is_indented() {
+        let field = Field::new(br#"{"a":1e400,"b":"x, y and z"}"#, 20);
+        assert_eq!(field.format(Format::Json).0, "{\n  \"a\": 1e400,\n  \"b\": \"x, y");
+        assert_eq!(shown(b"[1,2", Format::Json), "[1,2");
     }
 
     #[test]

@@ -4,11 +4,13 @@
 //! | --- | --- |
 //! | `selection` | the records that a URL asks for |
 //! | `reading` | the partitions of one page, and its limits |
+//! | `cursor` | the order of several partitions, and the place of the next page |
 //! | `reader` | the fetches of one partition |
 //! | `decode` | batches into records that are cut |
 //! | `field` | keys, values and headers as text |
 //! | `render` | HTML and JSON |
 
+mod cursor;
 mod decode;
 mod field;
 mod reader;
@@ -16,7 +18,9 @@ mod reading;
 mod render;
 mod selection;
 
+pub use cursor::Cursor;
 pub use field::{Field, Format};
+pub(super) use reading::max_count_fact;
 pub use reading::{Leaders, Records};
 pub(super) use render::{records_json, render_records};
 pub use selection::{Selection, Start, Wanted};
@@ -46,4 +50,6 @@ pub struct Listing {
     pub older: Option<i64>,
     /// if it has newer ones: the offset where they begin
     pub newer: Option<i64>,
+    /// if several partitions are shown: those that have older records
+    pub cursor: Cursor,
 }

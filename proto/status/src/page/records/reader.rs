@@ -38,6 +38,8 @@ pub(super) struct Reader {
     /// bytes after which no further step begins
     pub(super) budget: usize,
     pub(super) spent: usize,
+    /// matching records that were read, without those of aborted and undecided transactions
+    pub(super) committed: usize,
     /// the last offset of a batch that cannot be read, and the reason
     pub(super) skipped: Option<(i64, RecordsError)>,
 }
@@ -96,6 +98,7 @@ impl Reader {
             });
             let decoded = decoded.await.map_err(|error| error.to_string())?;
             self.spent += decoded.bytes;
+            self.committed += decoded.committed;
             self.skipped = decoded.skipped.or(self.skipped.take());
             // Compaction may have removed all further records.
             let next = decoded.next.filter(|next| *next > offset);
@@ -110,9 +113,9 @@ impl Reader {
         Ok((kept, first..filter.offsets.start))
     }
 
-    /// Reads the first records of the filter's offsets, or the last ones.
+    /// Reads the first records of the filter's offsets, or the last ones. A filter that keeps no record only counts.
     pub(super) async fn read(&mut self, filter: &Filter) -> Result<Found, String> {
-        if !filter.keeps_last {
+        if !filter.keeps_last || filter.count == 0 {
             return self.scan(filter.clone(), self.budget).await;
         }
         // A log can only be read forwards, and its records have any size: the steps back begin small.

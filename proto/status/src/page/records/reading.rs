@@ -16,7 +16,7 @@ use super::decode::{Cut, Filter};
 use super::reader::{Reader, Turn};
 use super::{Listing, Start, Wanted};
 use crate::page::kafka::Topic;
-use crate::page::{Page, Query};
+use crate::page::{Cell, Page, Query};
 
 /// Partitions of a topic whose offsets are asked for.
 const MAX_LOCATED_PARTITIONS: usize = 1000;
@@ -26,8 +26,21 @@ const PAGE_RECORDS: usize = 50;
 const MAX_READ_PARTITIONS: usize = 100;
 /// Bytes that one page fetches and decompresses, shared by its partitions. Each may exceed its share by one step.
 const MAX_READ_BYTES: usize = 32 << 20;
+/// Replaces [`MAX_READ_BYTES`] for a page that updates itself.
+const MAX_LIVE_BYTES: usize = 8 << 20;
 /// After this time a page begins no further partition.
 const MAX_READ_TIME: Duration = Duration::from_secs(10);
+
+/// The number of offsets in these logs, if all are known. Compaction and transactions leave offsets without a record.
+pub(in crate::page) fn max_count_fact(
+    mut logs: impl Iterator<Item = Option<Range<i64>>>,
+) -> (&'static str, Cell) {
+    let sum = logs.try_fold(0i64, |sum, log| {
+        let log = log.filter(|log| log.start >= 0 && log.end >= log.start)?;
+        Some(sum.saturating_add(log.end - log.start))
+    });
+    ("Records at most", Cell::number(sum))
+}
 
 /// The brokers that lead the partitions of one topic.
 pub trait Leaders: Sync {
@@ -63,17 +76,19 @@ impl Records {
             turn: Arc::new(self.turn.clone().lock_owned().await),
             listing: Listing { partitions: topic.partitions.len(), ..Listing::default() },
             notes: Vec::new(),
+            facts: Vec::new(),
         };
         match query.records.parse(now_ms()) {
             Err(mistake) => reading.notes.push(mistake),
             Ok(wanted) => {
-                if let Err(refusal) = reading.read(wanted, query.search.clone()).await {
+                if let Err(refusal) = reading.read(&wanted, query.search.clone()).await {
                     return Page::forbidden(title, refusal);
                 }
             }
         }
         let mut page = Page::titled(title);
         (page.records, page.notes) = (Some(reading.listing), reading.notes);
+        page.facts = reading.facts;
         page
     }
 }
@@ -98,11 +113,12 @@ struct Reading<'a, L> {
     turn: Turn,
     listing: Listing,
     notes: Vec<String>,
+    facts: Vec<(&'static str, Cell)>,
 }
 
 impl<L: Leaders> Reading<'_, L> {
     /// Asks the leaders for the offsets of the wanted partitions.
-    async fn locate(&mut self, wanted: Wanted) -> Vec<Part> {
+    async fn locate(&mut self, wanted: &Wanted) -> Vec<Part> {
         let mut all: Vec<_> = self.topic.partitions.iter().collect();
         all.retain(|one| wanted.partition.is_none_or(|index| index == one.index));
         if all.is_empty() {
@@ -118,11 +134,20 @@ impl<L: Leaders> Reading<'_, L> {
             Start::Time(ms) => fetch(ms).await,
             _ => Default::default(),
         };
+        let log_of = |index: &i32| Some(*firsts.get(index)?..*ends.get(index)?);
+        if !wanted.is_single && !indexes.is_empty() {
+            self.facts
+                .push(max_count_fact(indexes.iter().map(log_of).chain(is_cut.then_some(None))));
+        }
+        let end_of = |index: i32, end: i64| match &wanted.cursor {
+            Some(cursor) => cursor.0.get(&index).copied().unwrap_or(0),
+            None => end,
+        };
         let part = |index: i32, at: String, leader| {
-            let log = *firsts.get(&index)?..*ends.get(&index)?;
+            let log = log_of(&index)?;
             let inside = |offset: i64| offset.max(log.start).min(log.end);
             let offsets = match wanted.start {
-                Start::Before(end) => log.start..inside(end),
+                Start::Before(end) => log.start..inside(end_of(index, end)),
                 Start::Offset(one) if wanted.is_single => {
                     inside(one)..inside(one.saturating_add(1))
                 }
@@ -139,7 +164,14 @@ impl<L: Leaders> Reading<'_, L> {
             let at = format!("{}-{}", self.name, known.index);
             match part(known.index, at.clone(), known.leader) {
                 Some(part) => parts.push(part),
-                None => unanswered.push(at),
+                None => {
+                    unanswered.push(at);
+                    if let (Start::Before(end), ..=MAX_READ_PARTITIONS) =
+                        (wanted.start, unanswered.len())
+                    {
+                        self.leave_for_next_page(wanted, known.index, 0..end_of(known.index, end));
+                    }
+                }
             }
         }
         if !unanswered.is_empty() {
@@ -149,8 +181,11 @@ impl<L: Leaders> Reading<'_, L> {
         if self.is_one_partition(wanted) {
             return parts;
         }
+        // A cursor has only the partitions that its first page has read.
+        let filled = parts.iter().filter(|part| !part.log.is_empty()).count();
+        let was_cut = wanted.cursor.is_some() && filled > MAX_READ_PARTITIONS;
         parts.retain(|part| !part.offsets.is_empty());
-        if is_cut || parts.len() > MAX_READ_PARTITIONS {
+        if is_cut || was_cut || parts.len() > MAX_READ_PARTITIONS {
             parts.truncate(MAX_READ_PARTITIONS);
             self.notes.push(
                 "Only the first partitions are read: name one to see its records.".to_owned(),
@@ -159,11 +194,20 @@ impl<L: Leaders> Reading<'_, L> {
         parts
     }
 
-    fn is_one_partition(&self, wanted: Wanted) -> bool {
+    fn is_one_partition(&self, wanted: &Wanted) -> bool {
         wanted.partition.is_some() || self.topic.partitions.len() == 1
     }
 
-    async fn read(&mut self, wanted: Wanted, text: Option<String>) -> Result<(), String> {
+    /// Notes the offsets of a partition that the page of older records has to read.
+    fn leave_for_next_page(&mut self, wanted: &Wanted, index: i32, offsets: Range<i64>) {
+        let is_backward = matches!(wanted.start, Start::Before(_)) && !wanted.is_count;
+        match is_backward && !self.is_one_partition(wanted) && !offsets.is_empty() {
+            true => self.listing.cursor.0.insert(index, offsets.end),
+            false => self.listing.cursor.0.remove(&index),
+        };
+    }
+
+    async fn read(&mut self, wanted: &Wanted, text: Option<String>) -> Result<(), String> {
         let parts = self.locate(wanted).await;
         let mut connections = BTreeMap::new();
         let leaders: BTreeSet<i32> = parts.iter().map(|part| part.leader).collect();
@@ -177,9 +221,15 @@ impl<L: Leaders> Reading<'_, L> {
             keeps_last: matches!(wanted.start, Start::Before(_)),
             cut: if wanted.is_single { Cut::SINGLE } else { Cut::IN_LIST },
         };
-        let (began, budget) = (Instant::now(), MAX_READ_BYTES / parts.len().max(1));
+        if wanted.is_count {
+            (filter.count, filter.keeps_last) = (0, true);
+        }
+        let max_bytes = if wanted.is_live { MAX_LIVE_BYTES } else { MAX_READ_BYTES };
+        let (began, budget) = (Instant::now(), max_bytes / parts.len().max(1));
+        let mut committed = 0;
         let (mut failed, mut stopped) = (Vec::new(), Vec::new());
         for part in parts {
+            self.leave_for_next_page(wanted, part.index, part.offsets.clone());
             let is_late = began.elapsed() > MAX_READ_TIME;
             let Some(connection) = connections[&part.leader].clone().filter(|_| !is_late) else {
                 failed.push((part.at, "its leader is too slow".to_owned()));
@@ -191,6 +241,7 @@ impl<L: Leaders> Reading<'_, L> {
                 turn: self.turn.clone(),
                 budget,
                 spent: 0,
+                committed: 0,
                 skipped: None,
             };
             filter.offsets = part.offsets.clone();
@@ -206,24 +257,29 @@ impl<L: Leaders> Reading<'_, L> {
                 self.notes
                     .push(format!("The batch up to offset {offset} of {at} is left out: {error}."));
             }
-            if records.len() < filter.count && searched != part.offsets {
+            if (wanted.is_count || records.len() < filter.count) && searched != part.offsets {
                 let (first, last) =
                     (format_thousands(searched.start), format_thousands(searched.end - 1));
                 stopped.push(format!("{} from offset {first} to {last}", part.at));
             }
+            if wanted.is_count {
+                committed += reader.committed;
+                continue;
+            }
+            self.leave_for_next_page(wanted, part.index, part.log.start..searched.start);
             let is_one_partition = self.is_one_partition(wanted);
             let listing = &mut self.listing;
-            listing.records.extend(records);
             if is_one_partition {
+                listing.records.extend(records);
                 listing.older = Some(searched.start).filter(|start| *start > part.log.start);
                 listing.newer = Some(searched.end).filter(|end| *end < part.log.end);
+            } else if filter.keeps_last {
+                let shown = std::mem::take(&mut listing.records).into();
+                listing.records = listing.cursor.merge([shown, records], filter.count);
             } else {
+                listing.records.extend(records);
                 listing.records.sort_by_key(|one| (one.timestamp, one.partition, one.offset));
-            }
-            let excess = listing.records.len().saturating_sub(filter.count);
-            match filter.keeps_last {
-                true => drop(listing.records.drain(..excess)),
-                false => listing.records.truncate(filter.count),
+                listing.records.truncate(filter.count);
             }
         }
         if filter.keeps_last {
@@ -237,7 +293,14 @@ impl<L: Leaders> Reading<'_, L> {
             let parts = format_first_names(stopped.into_iter());
             self.notes.push(format!("One page reads a limited amount. This one has read {parts}."));
         }
-        if self.listing.records.is_empty() && self.notes.is_empty() {
+        if wanted.is_count {
+            // Each note is about records that were not read.
+            if self.notes.is_empty() {
+                self.facts = vec![("Records", Cell::count(committed))];
+            } else {
+                self.facts.insert(0, ("Records at least", Cell::count(committed)));
+            }
+        } else if self.listing.records.is_empty() && self.notes.is_empty() {
             self.notes.push("No record was found.".to_owned());
         }
         Ok(())

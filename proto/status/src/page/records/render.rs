@@ -10,7 +10,7 @@ use super::{Field, Format, Listing, Record, Selection};
 use crate::page::query::Query;
 
 /// The link to other records of a partition, with the format and the search of this page.
-fn href(query: &Query, partition: i32, select: impl FnOnce(&mut Selection)) -> String {
+fn href(query: &Query, partition: impl ToString, select: impl FnOnce(&mut Selection)) -> String {
     let mut records = Selection {
         partition: partition.to_string(),
         format: query.records.format,
@@ -22,17 +22,16 @@ fn href(query: &Query, partition: i32, select: impl FnOnce(&mut Selection)) -> S
     query.href()
 }
 
-/// The format of the values. A single record has room for indented JSON.
-fn value_format(selection: &Selection) -> Format {
-    match selection.format {
-        Format::Auto if selection.is_single => Format::Json,
+/// The format of the values. A list for programs has them as they are.
+fn value_format(query: &Query) -> Format {
+    match query.records.format {
+        Format::Auto if query.records.is_single || !query.is_json => Format::Json,
         format => format,
     }
 }
 
 pub(in crate::page) fn render_records(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
     let selection = &query.records;
-    let partition = selection.partition.parse().unwrap_or(0);
     let zone = LocalTime::from_millis(now_ms).zone;
     html! {
         form.card id="selection" {
@@ -60,12 +59,38 @@ pub(in crate::page) fn render_records(query: &Query, listing: &Listing, now_ms: 
                 }
             }
             button { "Show" }
+            button.other name="count" value="1" { "Count" }
         }
+        @if selection.is_count {
+            small { "The count includes tombstones. It leaves out the records of aborted and undecided transactions." }
+        } @else {
+            (render_list(query, listing, now_ms))
+        }
+    }
+}
+
+fn render_list(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
+    let selection = &query.records;
+    let (partition, cursor) = (selection.partition.parse().unwrap_or(0), listing.cursor.format());
+    let is_live = selection.is_live && !query.is_paused;
+    let resumed = Query { is_paused: false, ..query.clone() };
+    html! {
         section.card.list[!selection.is_single] id="records" {
-            h2 { "Records " span.count { (listing.records.len()) } }
+            h2 {
+                "Records " span.count { (listing.records.len()) }
+                @if is_live { " " span.state.ok { "live" } }
+                @if !selection.is_single {
+                    a href=(href(&resumed, &selection.partition, |next| next.is_live = !is_live)) {
+                        @if is_live { "Stop following" } @else { "Follow new records" }
+                    }
+                }
+            }
             @for record in &listing.records { (render_record(query, record, now_ms)) }
-            @if listing.older.is_some() || listing.newer.is_some() {
+            @if listing.older.is_some() || listing.newer.is_some() || cursor.is_some() {
                 p.pager {
+                    @if let Some(cursor) = cursor {
+                        a href=(href(query, "", |next| next.cursor = cursor)) { "Older" }
+                    }
                     @if let Some(offset) = listing.older {
                         a href=(href(query, partition, |next| next.before = offset.to_string())) { "Older" }
                     }
@@ -105,7 +130,7 @@ fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
                 @if more_headers > 0 { dt { "Header" } dd { small { "and " (more_headers) " more" } } }
                 dt { "Value" }
                 dd.value {
-                    (render_field(record.value.as_ref(), value_format(&query.records)))
+                    (render_field(record.value.as_ref(), value_format(query)))
                     @if is_cut && !query.records.is_single { small { " · " a href=(single) { "Open the record" } } }
                 }
             }
@@ -144,7 +169,7 @@ pub(in crate::page) fn records_json(query: &Query, listing: &Listing) -> Value {
             "transaction": record.transaction,
             "key": field(record.key.as_ref(), format),
             "headers": Value::Array(headers.collect()),
-            "value": field(record.value.as_ref(), value_format(&query.records)),
+            "value": field(record.value.as_ref(), value_format(query)),
         })
     };
     listing.records.iter().map(record).collect()

@@ -4,6 +4,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, civil};
 use proto_runtime::format::text::format_name;
 
+use super::Cursor;
 use super::field::Format;
 
 /// The parameters as they were typed.
@@ -13,9 +14,14 @@ pub struct Selection {
     pub(super) offset: String,
     pub(super) before: String,
     pub(super) time: String,
+    pub(super) cursor: String,
     pub(super) format: Format,
     /// only the record at `offset`, with more of its bytes
     pub(super) is_single: bool,
+    /// the page updates itself
+    pub(in crate::page) is_live: bool,
+    /// the number of the records instead of the records
+    pub(super) is_count: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,12 +33,15 @@ pub enum Start {
     Time(i64),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
     /// `None`: all
     pub partition: Option<i32>,
     pub start: Start,
+    pub cursor: Option<Cursor>,
     pub is_single: bool,
+    pub is_live: bool,
+    pub is_count: bool,
 }
 
 impl Selection {
@@ -45,6 +54,9 @@ impl Selection {
             "time" => self.time = value,
             "format" => self.format = Format::from_name(&value),
             "single" => self.is_single = true,
+            "cursor" => self.cursor = value,
+            "live" => self.is_live = true,
+            "count" => self.is_count = true,
             _ => {}
         }
     }
@@ -60,7 +72,10 @@ impl Selection {
             ("offset", &self.offset),
             ("before", &self.before),
             ("time", &self.time),
+            ("cursor", &self.cursor),
             ("format", format),
+            ("live", if self.is_live { "1" } else { "" }),
+            ("count", if self.is_count { "1" } else { "" }),
             ("single", if self.is_single { "1" } else { "" }),
         ];
         let given = all.into_iter().filter(|(_, value)| !value.is_empty());
@@ -84,7 +99,12 @@ impl Selection {
         };
         let partition = Some(self.partition.as_str()).filter(|text| !text.is_empty());
         let partition = partition.map(|text| parse_number(text, "the number of a partition"));
-        Ok(Wanted { partition: partition.transpose()?, start, is_single: self.is_single })
+        let cursor = Some(self.cursor.as_str()).filter(|text| !text.is_empty()).map(|text| {
+            Cursor::parse(text).ok_or_else(|| format!("'{}' is not a cursor.", format_name(text)))
+        });
+        let Self { is_single, is_live, is_count, .. } = *self;
+        let (partition, cursor) = (partition.transpose()?, cursor.transpose()?);
+        Ok(Wanted { partition, start, cursor, is_single, is_live, is_count })
     }
 }
 

@@ -449,6 +449,8 @@ fn queue_is_read_described_reset_and_deleted_by_the_tools() {
         mixed.contains("'old' is not a share group") && mixed.contains("successfully: 'jobs'"),
         "{mixed}"
     );
+    let missing = tool(broker, delete);
+    assert!(!missing.status.success() && missing.stdout.contains("does not exist"), "{missing:?}");
     assert_eq!(tool(broker, "kafka-share-groups --list").success(), "");
     assert_eq!(tool(broker, "kafka-consumer-groups --list").success(), "old\n");
 }

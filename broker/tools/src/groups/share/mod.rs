@@ -21,6 +21,7 @@ use super::reset::{clamp_to_log, current_offsets, named_partitions, offsets_at_t
 use super::table::{format_known, format_partitions, format_table};
 use super::time::parse_date_time;
 use crate::errors::{Failure, format_exception};
+use crate::shared::listing::has_incomplete_list;
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
@@ -56,9 +57,13 @@ async fn execute(options: &Options, action: Action) -> Result<i32, Failure> {
     }
 }
 
+fn is_share_group(group: &ListedGroup) -> bool {
+    group.group_type.eq_ignore_ascii_case("share")
+}
+
 async fn share_groups(admin: &mut Admin, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
     let mut groups = admin.list_all(states, &[]).await?;
-    groups.retain(|group| group.group_type.eq_ignore_ascii_case("share"));
+    groups.retain(is_share_group);
     Ok(groups)
 }
 
@@ -191,14 +196,16 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
 
 async fn delete(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
     // DeleteGroups deletes a group of any kind.
-    let known = share_groups(admin, &[]).await?;
+    let known = admin.list_all(&[], &[]).await?;
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
     for id in selected_groups(admin, options).await? {
-        let why = match known.iter().any(|group| *group.group_id == *id) {
-            false => {
+        let why = match known.iter().find(|group| *group.group_id == *id) {
+            None if has_incomplete_list() => format_exception(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+            None => format_exception(ErrorCode::GROUP_ID_NOT_FOUND),
+            Some(group) if !is_share_group(group) => {
                 format!("java.lang.IllegalArgumentException: Group '{id}' is not a share group.")
             }
-            true => match admin.delete(&id).await? {
+            Some(_) => match admin.delete(&id).await? {
                 ErrorCode::NONE => {
                     deleted.push(format!("'{id}'"));
                     continue;

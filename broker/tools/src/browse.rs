@@ -1,7 +1,9 @@
-//! `kafka-browse`: serves the status page's records to a browser on this machine. It reads them as a client does, so the
+//! `kafka-browse`: serves records, clients, ACLs and users to a browser on this machine. It reads them as a client does, so the
 //! cluster's ACLs apply. A broker's own page shows no records if there are ACLs.
 //!
 //! Other users of this machine reach the port too. So each path begins with a random word, which only the terminal shows.
+
+mod access;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::Ipv4Addr;
@@ -13,6 +15,7 @@ use proto::kafka::ErrorCode;
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto_client::kafka_client::offsets::list_reachable_offsets;
 use proto_client::kafka_client::{Cluster, Connection};
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::Service;
 use proto_status::http::{self, Limits, Request, Response};
 use proto_status::page::kafka::{Partition, Topic};
@@ -22,18 +25,23 @@ use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::clients::fetch_list;
 use crate::errors::Failure;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse,
 };
 
-const ABOUT: &str =
-    "Shows the records of topics in a browser on this machine, with the rights of your own login.";
+const ABOUT: &str = "Shows records, clients, ACLs and users in a browser on this machine, with the rights of your own login.";
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
 const DEFAULT_PORT: i32 = 7072;
-const MENU: &[(&str, &str)] = &[("Topics", "?table=topics&page=1")];
+const MENU: &[(&str, &str)] = &[
+    ("Topics", "?table=topics&page=1"),
+    ("Clients", "?clients"),
+    ("ACLs", "?acls"),
+    ("Users", "?users"),
+];
 /// Time for the brokers to answer one question.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const HTTP_LIMITS: Limits =
@@ -119,6 +127,18 @@ impl Pages {
     }
 
     async fn page(&self, query: &Query) -> Page {
+        match query.subject {
+            Subject::Acls => access::acls_page(query, &mut *self.cluster.lock().await).await,
+            Subject::Users => access::users_page(query, &mut *self.cluster.lock().await).await,
+            Subject::Clients => match fetch_list(&mut *self.cluster.lock().await).await {
+                Ok(list) => list.page(query, now_ms()),
+                Err(failure) => Page::missing("Clients".to_owned(), &failure.0),
+            },
+            _ => self.records_page(query).await,
+        }
+    }
+
+    async fn records_page(&self, query: &Query) -> Page {
         let topics = match self.fetch_topics().await {
             Ok(topics) => topics,
             Err(why) => {

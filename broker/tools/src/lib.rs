@@ -10,6 +10,7 @@ mod acls;
 mod api_versions;
 mod backup;
 mod browse;
+mod clients;
 mod cluster;
 mod configs;
 pub mod consumer;
@@ -292,10 +293,17 @@ static TOOLS: &[Tool] = &[
     },
     Tool {
         script: "kafka-browse.sh",
-        summary: "Show the records of topics in a browser, with the rights of your own login",
+        summary: "Show records, clients, ACLs and users in a browser, with the rights of your own login",
         classes: &[],
         command: browse::Options::command,
         run: |args| Box::pin(browse::run(args)),
+    },
+    Tool {
+        script: "kafka-clients.sh",
+        summary: "List the clients of the last day, and whether they would work with Kafka 4",
+        classes: &[],
+        command: clients::Options::command,
+        run: |args| Box::pin(clients::run(args)),
     },
     Tool {
         script: "kafka-backup.sh",

@@ -8,6 +8,7 @@ use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
 use crate::service::Broker;
+use crate::service::clients::cut_name;
 use crate::service::shared_lease::{WATCHER_CLIENT_ID, WatcherGuard};
 
 /// Answers, or refuses names of client software that KIP-511 does not allow.
@@ -15,6 +16,11 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
     let named = call.api_version < 3
         || (is_valid_name(&request.client_software_name)
             && is_valid_name(&request.client_software_version));
+    if named && call.api_version >= 3 {
+        let (name, version) =
+            (cut_name(&request.client_software_name), cut_name(&request.client_software_version));
+        call.peer.software.get_or_init(|| cut_name(&format!("{name} {version}")).to_owned());
+    }
     let response = if named {
         // no finalized features: an epoch of 0 is what /feature has from its first writing on
         ApiVersionsResponse {

@@ -28,6 +28,7 @@ use tracing::{debug, warn};
 use super::access::DeniedNames;
 use super::records::{self, leader_of};
 use super::{Answer, Call, Handled};
+use crate::service::clients::Direction;
 
 /// From this version on a consumer may be sent to a follower, which serves it (`FetchParams.fetchOnlyLeader`). What a
 /// follower's own `replica.selector.class` is does not count: a leader that sends consumers here has another one.
@@ -84,6 +85,12 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
                 refused.push(Answered { wanted: one, data: error_partition(error), is_idle: false })
             }
             None => reading.push(one),
+        }
+    }
+    if follower.is_none() {
+        let by_topic = reading.chunk_by(|a, b| a.topic == b.topic);
+        for topic in by_topic.filter_map(|partitions| partitions[0].topic.as_ref()) {
+            fetch.call.note_topic(Direction::Read, topic);
         }
     }
     if reading.is_empty() && idle == 0 {

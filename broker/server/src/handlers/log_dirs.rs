@@ -31,10 +31,13 @@ const FIRST_VERSION_WITH_TAGS: i16 = 2;
 
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
-        let is_inquiry = !request.unknown_tags.is_empty() && call.is_from_broker();
-        if let Some(asked) = is_inquiry.then(|| Inquiry::from_tags(&request.unknown_tags)).flatten()
-        {
-            let reply = inquiry::reply(&call.broker, &asked).await;
+        // The permission for this request also lists the users and their ACLs.
+        let may_ask = |asked: &Inquiry| *asked == Inquiry::Clients || call.is_from_broker();
+        if let Some(asked) = Inquiry::from_tags(&request.unknown_tags).filter(may_ask) {
+            let mut reply = inquiry::reply(&call.broker, &asked).await;
+            if let Some(report) = reply.as_mut().and_then(|reply| reply.clients.as_mut()) {
+                call.hide_topics(report);
+            }
             return call.answer(&DescribeLogDirsResponse {
                 unknown_tags: reply.map(|reply| reply.to_tags()).unwrap_or_default(),
                 ..DescribeLogDirsResponse::default()

@@ -12,6 +12,7 @@ mod add_partitions_to_txn;
 mod alter_configs;
 mod api_versions;
 mod client_quotas;
+mod clients;
 mod control;
 mod create_partitions;
 mod create_topics;
@@ -420,6 +421,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         needs: api.needs,
         is_refused: false,
     };
+    call.note_client();
     let is_early = !broker.cluster_known.is_open() && needs_cluster(api.key);
     if is_early || broker.lease.is_in_doubt() && !has_lease_for(broker, api.key) {
         let body = frame.slice(frame.len() - decoder.remaining()..);

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use broker_common::security::{PeerAccess, Principal};
 
+use crate::service::clients::Senders;
 use crate::service::shared_lease::WatcherGuard;
 use crate::service::shares::ShareConnection;
 
@@ -30,6 +31,10 @@ pub struct Peer {
     pub(super) watcher: OnceLock<WatcherGuard>,
     /// ends the share sessions of the connection
     pub(super) share_connection: OnceLock<ShareConnection>,
+    /// name and version from ApiVersions
+    pub(crate) software: OnceLock<String>,
+    /// only the requests of this connection take the lock
+    senders: Mutex<Senders>,
 }
 
 impl Peer {
@@ -45,6 +50,8 @@ impl Peer {
             behind_unacknowledged: AtomicU8::new(0),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
+            software: OnceLock::new(),
+            senders: Mutex::default(),
         }
     }
 
@@ -61,6 +68,10 @@ impl Peer {
         let new = || PeerAccess::new(self.principal.clone(), self.address.ip());
         let access = self.access.get_or_init(|| Box::new(Mutex::new(new())));
         access.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn senders(&self) -> MutexGuard<'_, Senders> {
+        self.senders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Nothing is read from it, and no further request begun, before this millisecond. Whether that is later than before.

@@ -26,6 +26,7 @@ use super::access::DeniedNames;
 use super::offload;
 use super::records::{check_allowed, leader_of, partition};
 use super::{Answer, Call, Handled, transactions};
+use crate::service::clients::Direction;
 
 /// Client id that may write to internal topics (`AdminUtils.ADMIN_CLIENT_ID`).
 const ADMIN_CLIENT: &str = "__admin_client";
@@ -216,6 +217,9 @@ impl Produce {
                     base_offset: -1,
                     ..PartitionProduceResponse::default()
                 });
+            }
+            if self.at.last().is_some_and(|place| place.topic == self.response.responses.len()) {
+                self.call.note_topic(Direction::Write, &topic.name);
             }
             self.response.responses.push(TopicProduceResponse {
                 name: topic.name,

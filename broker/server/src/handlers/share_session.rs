@@ -12,6 +12,7 @@ use proto::kafka::{ErrorCode, Str};
 use super::Call;
 use super::access::DeniedNames;
 use super::records::leader_of;
+use crate::service::clients::Direction;
 use crate::service::shares::{Confirmation, ShareRuntime};
 use crate::share::{
     AckBatch, PartitionKey, Refusal, SessionId, SessionRequest, ShareSettings, Ticket,
@@ -98,6 +99,7 @@ pub(super) fn check_led(
     if known.leader != call.broker.id || !call.broker.may_lead(name, known) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
+    call.note_topic(Direction::Read, name);
     let at = TopicPartition::new(name, key.partition);
     Ok((at, LeaderEpoch(known.leader_epoch)))
 }

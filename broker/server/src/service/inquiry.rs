@@ -1,4 +1,4 @@
-//! Replies to the status page of any broker, this one included: the history and the curves of this broker.
+//! Replies to the status page of any broker, this one included: the history, the curves and the clients of this broker.
 
 use proto_runtime::process::clock::now_ms;
 use proto_status::history::Question;
@@ -38,6 +38,12 @@ pub(crate) async fn reply(broker: &Broker, inquiry: &Inquiry) -> Option<Reply> {
             reply.curves.extend(read(&[Measure::FreeDisk], ""));
             let lags = curves.read_highest(step, Measure::Lag, MAX_LINES);
             reply.curves.extend(lags);
+        }
+        Inquiry::Clients => {
+            let mut report = broker.clients.report(broker.uptime_ms());
+            report.has_authorizer = broker.access.is_some();
+            report.fit_into_reply();
+            reply.clients = Some(report);
         }
         Inquiry::TopicCurves(topic) => reply.curves = read(&TRAFFIC, topic),
         Inquiry::GroupCurves(group) => reply.curves = read(&[Measure::Lag], group),

@@ -18,12 +18,14 @@
 //! | `shares`, `share_states` | the driver of share groups, and its calls to their coordinators |
 //! | `end_offsets` | the ends of logs, from their leaders |
 //! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
-//! | `inquiry` | the history and the curves, for the status page of any broker |
+//! | `clients` | the clients of the last day |
+//! | `inquiry` | the history, the curves and the clients, for the status page of any broker |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
 mod access_control;
 mod broker;
 pub(crate) mod broker_watch;
+pub(crate) mod clients;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;

@@ -12,7 +12,7 @@ mod plan;
 mod reset;
 pub(super) mod share;
 pub(super) mod streams_reset;
-mod table;
+pub(crate) mod table;
 mod time;
 mod view;
 

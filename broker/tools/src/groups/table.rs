@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use proto::kafka::Str;
 
 /// The cell of a value that is not known.
-pub(super) const MISSING: &str = "-";
+pub(crate) const MISSING: &str = "-";
 
 /// A column: its title, its least width, and whether it is printed.
-pub(super) type Column = (&'static str, usize, bool);
+pub(crate) type Column = (&'static str, usize, bool);
 
 /// Formats the titles and the rows, after an empty line.
-pub(super) fn format_table<const N: usize>(
+pub(crate) fn format_table<const N: usize>(
     columns: [Column; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {

@@ -252,6 +252,7 @@ fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
         let is_wide = |cell: &Cell| match cell {
             Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.len() > 10,
             Cell::State(_, word) | Cell::LabelledState { label: word, .. } => word.len() > 10,
+            Cell::Names(names) => names.iter().any(|name| name.len() > 10),
             _ => matches!(cell, Cell::Time(_) | Cell::Disk { .. } | Cell::Replicas(_)),
         };
         if cells(column).any(is_number) {
@@ -304,6 +305,10 @@ fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
         Cell::Unknown => html! { span.unknown { "–" } },
         Cell::Text(text) => html! { (escape::line(text)) },
         Cell::Code(text) => html! { code { (escape::line(text)) } },
+        Cell::Names(names) if names.is_empty() => render_cell(&Cell::Unknown, now_ms),
+        Cell::Names(names) => {
+            html! { ul.names { @for name in names { li { (escape::line(name)) } } } }
+        }
         Cell::Number(number) => html! { (format_thousands(*number)) },
         Cell::Bytes(bytes) => html! { (format_size(*bytes)) },
         Cell::Time(ms) => html! {

@@ -5,6 +5,7 @@ use proto::kafka::types::{TaggedField, Tags};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::clients::Report;
 use super::curves::Curve;
 use crate::history::Answer;
 
@@ -12,7 +13,7 @@ use crate::history::Answer;
 const TAG: u32 = 10_001;
 /// A larger field is ignored. The name of a group has up to 32 KiB, and JSON may escape each byte.
 const MAX_INQUIRY_BYTES: usize = 256 << 10;
-const MAX_REPLY_BYTES: usize = 4 << 20;
+pub(super) const MAX_REPLY_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -23,6 +24,8 @@ pub enum Inquiry {
     BrokerCurves,
     TopicCurves(String),
     GroupCurves(String),
+    /// the only question that tools ask too
+    Clients,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -32,6 +35,7 @@ pub struct Reply {
     pub now_ms: i64,
     pub answer: Answer,
     pub curves: Vec<Curve>,
+    pub clients: Option<Report>,
 }
 
 impl Inquiry {

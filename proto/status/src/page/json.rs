@@ -73,6 +73,7 @@ fn field_json(name: &str, cell: &Cell) -> (String, Value) {
         Cell::Unknown => Value::Null,
         Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.as_str().into(),
         Cell::Number(number) | Cell::Time(number) => (*number).into(),
+        Cell::Names(names) => names.as_slice().into(),
         Cell::Bytes(bytes) => (*bytes).into(),
         Cell::State(_, word) | Cell::LabelledState { value: word, .. } => (*word).into(),
         Cell::Replicas(replicas) => {

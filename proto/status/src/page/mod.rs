@@ -12,6 +12,7 @@
 //! | `shared` | one computation for all viewers |
 //! | `neighbour` | the page of the other service on this machine |
 //! | [`curves`], [`chart`] | the values of the last hour, and their drawing |
+//! | [`clients`] | the clients of Kafka |
 //! | [`ensemble`] | ZooKeeper's servers |
 //! | [`events`] | the history |
 //! | [`inquiry`] | questions to other brokers |
@@ -19,6 +20,7 @@
 //! | [`records`] | the records of a topic |
 
 pub mod chart;
+pub mod clients;
 mod commands;
 pub mod curves;
 pub mod ensemble;

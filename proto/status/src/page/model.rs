@@ -14,6 +14,7 @@ pub enum Cell {
     Text(String),
     /// an address, a path or an id
     Code(String),
+    Names(Vec<String>),
     Number(i64),
     Bytes(u64),
     /// milliseconds since 1970

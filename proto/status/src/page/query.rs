@@ -17,6 +17,12 @@ pub enum Subject {
     /// the settings of a topic
     Settings(String),
     Group(String),
+    /// the clients of Kafka
+    Clients,
+    /// the ACLs of Kafka
+    Acls,
+    /// the users of Kafka
+    Users,
     Znode(String),
     Session(String),
     /// the znodes with the most bytes and the most children
@@ -29,6 +35,9 @@ impl Subject {
         Some(match self {
             Self::Overview => return None,
             Self::Largest => ("largest", ""),
+            Self::Clients => ("clients", ""),
+            Self::Acls => ("acls", ""),
+            Self::Users => ("users", ""),
             Self::Broker(id) => ("broker", id),
             Self::Topic(name) => ("topic", name),
             Self::Records(name) => ("records", name),
@@ -43,7 +52,11 @@ impl Subject {
     pub fn href(&self) -> String {
         match self.parameter() {
             None => "?".to_owned(),
-            Some((name, _)) if *self == Self::Largest => format!("?{name}"),
+            Some((name, _))
+                if matches!(self, Self::Largest | Self::Clients | Self::Acls | Self::Users) =>
+            {
+                format!("?{name}")
+            }
             Some((name, value)) => format!("?{name}={}", encode(value)),
         }
     }
@@ -101,6 +114,9 @@ impl Query {
                 "znode" => query.subject = Subject::Znode(value),
                 "session" => query.subject = Subject::Session(value),
                 "largest" => query.subject = Subject::Largest,
+                "clients" => query.subject = Subject::Clients,
+                "acls" => query.subject = Subject::Acls,
+                "users" => query.subject = Subject::Users,
                 "table" => query.table = Some(value),
                 "page" => query.page = value.parse().unwrap_or(1).max(1),
                 "sort" => {

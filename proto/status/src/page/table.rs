@@ -99,6 +99,7 @@ fn contains(cell: &Cell, text: &str) -> bool {
     match cell {
         Cell::Text(own) | Cell::Code(own) | Cell::Link(own, _) => own.to_lowercase().contains(text),
         Cell::State(_, word) | Cell::LabelledState { label: word, .. } => word.contains(text),
+        Cell::Names(names) => names.iter().any(|name| name.to_lowercase().contains(text)),
         _ => false,
     }
 }
@@ -123,6 +124,7 @@ fn sort_key(cell: &Cell) -> Option<SortKey> {
         Cell::State(level, word) | Cell::LabelledState { level, label: word, .. } => {
             SortKey::State(*level, word)
         }
+        Cell::Names(names) => SortKey::Text(names.first()?.to_lowercase()),
         Cell::Replicas(all) => SortKey::Brokers(all.iter().map(|(id, _)| *id).collect()),
     })
 }

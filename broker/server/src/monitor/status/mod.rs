@@ -2,6 +2,7 @@
 //! brokers are asked with the requests that Kafka's tools use, so they may be Apache's.
 
 mod charts;
+mod clients;
 mod cluster;
 mod groups;
 mod peers;
@@ -20,6 +21,7 @@ use proto_runtime::process::runner::Service;
 use proto_status::findings::{Rule, certificates};
 use proto_status::history::{Answer, Question};
 use proto_status::http::{Request, Response};
+use proto_status::page::clients::ClientList;
 use proto_status::page::ensemble::{self, Server, State};
 use proto_status::page::events::{self, Answers};
 use proto_status::page::kafka::{BrokerState, Cluster};
@@ -35,6 +37,7 @@ const MENU: &[(&str, &str)] = &[
     ("Overview", "?"),
     ("Topics", "?table=topics&page=1"),
     ("Groups", "?table=groups&page=1"),
+    ("Clients", "?clients"),
     ("Events", "?table=events&page=1"),
 ];
 
@@ -55,6 +58,7 @@ pub(super) struct StatusPage {
     cluster: Shared<Cluster>,
     groups: Shared<groups::Groups>,
     zookeeper: Shared<Vec<Server>>,
+    clients: Shared<ClientList>,
     answers: Answers,
     charts: Charts,
     records: Records,
@@ -86,6 +90,7 @@ impl StatusPage {
             cluster: Shared::new(LIFETIME),
             groups: Shared::new(LIFETIME),
             zookeeper: Shared::new(LIFETIME),
+            clients: Shared::new(LIFETIME),
             answers: Answers::default(),
             charts: Charts::default(),
             records: Records::default(),
@@ -133,6 +138,14 @@ impl StatusPage {
             }
             Subject::Group(name) => {
                 groups::group_page(query, &self.asker, &*self.cached_cluster().await, name).await
+            }
+            Subject::Clients => {
+                clients::page(query, &self.clients, &self.asker, &*self.cached_cluster().await)
+                    .await
+            }
+            Subject::Acls | Subject::Users => {
+                let note = "This page has no login. kafka-browse.sh shows ACLs and users with your own login.";
+                Page::missing("ACLs and users".to_owned(), note)
             }
             Subject::Znode(_) | Subject::Session(_) | Subject::Largest => {
                 let note = "Znodes and sessions are on the status page of zk-server.";

@@ -1,9 +1,8 @@
 //! `kafka-browse.sh` in Chromium, against a broker with ACLs.
 
 use std::net::SocketAddr;
-use std::process::Command;
 
-use harness::proc::{Process, binary, run, wait_until};
+use harness::proc::{Process, run, wait_until};
 use harness::zk::{ZkConfig, http_get};
 use proto::records::Compression;
 
@@ -23,12 +22,7 @@ fn records_are_shown_with_the_rights_of_the_login() {
         "allow.everyone.if.no.acl.found=true",
     ];
     let broker = Broker::start(dir.path(), 1, &zookeeper.addr().to_string(), &lines);
-    let tool = |line: &str| {
-        let mut command = Command::new(binary("kafka-tools"));
-        command.args(line.split(' ')).arg("--bootstrap-server");
-        command.arg(broker.config.addr().to_string());
-        command
-    };
+    let tool = |line: &str| broker.tool(line);
     for topic in ["orders", "listed", "hidden"] {
         broker.create(topic, &[&[1]]);
         let values = [(0, &b"order 4711"[..]), (1, MARKUP.as_bytes())];
@@ -69,4 +63,24 @@ fn records_are_shown_with_the_rights_of_the_login() {
         let records = browser.text("#records");
         records.contains("order 4711") && !records.contains(MARKUP)
     });
+
+    let user = "kafka-configs --alter --entity-type users --entity-name <b>ob";
+    run(tool(&format!("{user} --add-config SCRAM-SHA-512=[password=secret]")), b"").success();
+    for (link, table, words) in [
+        ("ACLs", "#acls", "User:other allow Describe Topic hidden Literal *"),
+        ("Users", "#users", "User:<b>ob SCRAM-SHA-512 0 User:ANONYMOUS – 1"),
+        ("Clients", "#clients", "tests 127.0.0.1 User:ANONYMOUS – yes – listed orders –"),
+    ] {
+        browser.click(link);
+        wait_until(words, || {
+            Vec::from_iter(browser.text(table).split_whitespace()).join(" ").contains(words)
+        });
+    }
+    run(tool("kafka-acls --add --operation Describe --allow-principal User:other --cluster"), b"");
+    for query in ["acls", "users", "clients"] {
+        wait_until("the refusal", || {
+            let page = html(addr, &format!("{path}?{query}"));
+            page.contains("Describe on the cluster") && !page.contains("User:")
+        });
+    }
 }

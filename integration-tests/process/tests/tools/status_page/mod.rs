@@ -5,6 +5,7 @@
 mod advice;
 mod browse;
 mod browser;
+mod clients;
 mod cluster;
 mod records;
 mod refusals;

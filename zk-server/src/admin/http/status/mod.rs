@@ -107,6 +107,10 @@ impl StatusPage {
                 }
                 page
             }
+            Subject::Clients | Subject::Acls | Subject::Users => {
+                let note = "kafka-browse.sh shows the clients, the ACLs and the users of Kafka.";
+                Page::missing("Kafka".to_owned(), note)
+            }
             Subject::Largest => {
                 let largest = self.largest.get(PublicTree::read(net, znodes::Largest::find)).await;
                 znodes::largest_page(query, net, (*largest).as_ref())

@@ -10,7 +10,7 @@ pub(super) const HAS_AUTHORIZER: &str = "The cluster has an authorizer, so this 
     shows them with your own login: give it --bootstrap-server, and your client's file as --command-config.";
 
 /// The error is a sentence for the viewer. `tunnel` is the command that makes a viewer local, except in a container.
-pub(super) fn check(
+pub(in crate::monitor::status) fn check(
     config: &KafkaConfig,
     viewer: &Viewer,
     tunnel: Option<&str>,

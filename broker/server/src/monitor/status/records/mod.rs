@@ -1,6 +1,6 @@
 //! The page of a topic's records, read with the broker's own rights. `access` decides which viewers get it.
 
-mod access;
+pub(super) mod access;
 
 use std::collections::HashMap;
 

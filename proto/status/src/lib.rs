@@ -2,6 +2,7 @@
 
 pub mod check;
 pub mod doctor;
+pub mod exporter;
 pub mod findings;
 pub mod history;
 pub mod http;

@@ -4,7 +4,7 @@
 use fancy_regex::{Captures, Regex};
 
 /// Java's names for what others write in brackets. They stand for ASCII alone.
-const CLASSES: [(&str, &str); 19] = [
+const CLASSES: [(&str, &str); 21] = [
     (r"\p{Alnum}", "[0-9A-Za-z]"),
     (r"\p{Alpha}", "[A-Za-z]"),
     (r"\p{ASCII}", r"[\x00-\x7f]"),
@@ -24,10 +24,30 @@ const CLASSES: [(&str, &str); 19] = [
     (r"\S", r"[^ \t-\r]"),
     (r"\w", "[0-9A-Za-z_]"),
     (r"\W", "[^0-9A-Za-z_]"),
+    // Elsewhere these two are the ends of a word.
+    (r"\<", "<"),
+    (r"\>", ">"),
 ];
 
 #[derive(Debug)]
 pub struct JavaRegex(Regex);
+
+/// The groups of one match.
+pub struct Groups<'t>(Captures<'t, str>);
+
+impl Groups<'_> {
+    /// Fills in a replacement, as [`JavaRegex::replace_all`] does.
+    pub fn expand(&self, replacement: &str) -> String {
+        let mut out = String::new();
+        expand_replacement(&self.0, replacement, &mut out);
+        out
+    }
+
+    /// Returns the position behind the last byte that a group has.
+    pub fn end(&self) -> usize {
+        (1..self.0.len()).filter_map(|at| Some(self.0.get(at)?.end())).max().unwrap_or(0)
+    }
+}
 
 impl JavaRegex {
     /// The error says what is wrong with the pattern.
@@ -46,6 +66,12 @@ impl JavaRegex {
     /// A search that would take too long finds nothing.
     pub fn is_match(&self, text: &str) -> bool {
         self.0.is_match(text).unwrap_or(false)
+    }
+
+    /// Returns the groups of the first match.
+    pub fn find_groups<'t>(&self, text: &'t str) -> Option<Groups<'t>> {
+        // The search without groups is much quicker.
+        self.is_match(text).then(|| self.0.captures_from_pos(text, 0).ok()?.map(Groups))?
     }
 
     /// Refuses a replacement with a `$` that names no group. Java fails with it at each use. As text it would make all

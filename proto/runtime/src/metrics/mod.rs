@@ -99,6 +99,18 @@ impl Summary {
         }
     }
 
+    /// The standard deviation; 0 for fewer than two values.
+    pub fn deviation(&self) -> f64 {
+        let Some(buckets) = self.buckets.as_ref().filter(|_| self.count > 1) else {
+            return 0.0;
+        };
+        let squares = buckets.iter().enumerate().filter(|(_, n)| **n > 0).map(|(at, n)| {
+            let value = bucket_upper_bound(at).clamp(self.min, self.max);
+            (value as f64 - self.avg()).powi(2) * f64::from(*n)
+        });
+        (squares.sum::<f64>() / (self.count - 1) as f64).sqrt()
+    }
+
     /// The value below which the share `rank` (0 to 1) of all lies; 0 when there are none.
     #[allow(
         clippy::cast_precision_loss,

@@ -7,29 +7,8 @@ use nix::sys::resource::{Resource, getrlimit};
 use crate::metrics::telemetry::MetricFamily;
 
 /// Appends the `process_*` families.
-#[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
 pub fn export_metrics(out: &mut Vec<MetricFamily>) {
-    let stat = Stat::read();
-    let open = std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);
-    let most = getrlimit(Resource::RLIMIT_NOFILE).map_or(0, |(soft, _)| soft);
-    out.push(MetricFamily::counter(
-        "process_cpu_seconds_total",
-        "Total user and system CPU time spent in seconds.",
-        stat.cpu_seconds,
-    ));
-    for (name, help, value) in [
-        (
-            "process_start_time_seconds",
-            "Start time of the process since unix epoch in seconds.",
-            stat.started,
-        ),
-        ("process_open_fds", "Number of open file descriptors.", open as f64),
-        ("process_max_fds", "Maximum number of open file descriptors.", most as f64),
-        ("process_virtual_memory_bytes", "Virtual memory size in bytes.", stat.virtual_bytes),
-        ("process_resident_memory_bytes", "Resident memory size in bytes.", resident_bytes()),
-    ] {
-        out.push(MetricFamily::gauge(name, help, value));
-    }
+    Usage::read().export(out);
 }
 
 /// Disk I/O of this process.
@@ -59,16 +38,41 @@ fn resident_bytes() -> f64 {
     kb * 1024.0
 }
 
-/// Content of `/proc/self/stat`.
-struct Stat {
-    cpu_seconds: f64,
-    virtual_bytes: f64,
+/// Resources that this process uses.
+pub struct Usage {
+    pub cpu_seconds: f64,
+    pub virtual_bytes: f64,
     /// seconds since 1970
-    started: f64,
+    pub started: f64,
+    pub open_files: usize,
+    pub max_files: usize,
 }
 
-impl Stat {
-    fn read() -> Self {
+impl Usage {
+    /// Appends the `process_*` families.
+    #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
+    pub fn export(&self, out: &mut Vec<MetricFamily>) {
+        out.push(MetricFamily::counter(
+            "process_cpu_seconds_total",
+            "Total user and system CPU time spent in seconds.",
+            self.cpu_seconds,
+        ));
+        for (name, help, value) in [
+            (
+                "process_start_time_seconds",
+                "Start time of the process since unix epoch in seconds.",
+                self.started,
+            ),
+            ("process_open_fds", "Number of open file descriptors.", self.open_files as f64),
+            ("process_max_fds", "Maximum number of open file descriptors.", self.max_files as f64),
+            ("process_virtual_memory_bytes", "Virtual memory size in bytes.", self.virtual_bytes),
+            ("process_resident_memory_bytes", "Resident memory size in bytes.", resident_bytes()),
+        ] {
+            out.push(MetricFamily::gauge(name, help, value));
+        }
+    }
+
+    pub fn read() -> Self {
         let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
         let fields = split_stat(&text);
         let field = |at| field_number(&fields, at);
@@ -81,6 +85,9 @@ impl Stat {
             cpu_seconds: cpu_seconds(&fields),
             virtual_bytes: field(20),
             started: boot + field(19) / ticks_per_second(),
+            open_files: std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count),
+            max_files: getrlimit(Resource::RLIMIT_NOFILE)
+                .map_or(0, |(soft, _)| usize::try_from(soft).unwrap_or(usize::MAX)),
         }
     }
 }

@@ -50,6 +50,7 @@ pub struct Request {
     /// decoded names and values
     pub query: Vec<(String, String)>,
     pub accept: Option<String>,
+    pub accept_encoding: Option<String>,
     pub authorization: Option<String>,
     pub forwarded_for: Option<String>,
     /// a proxy has added one of its headers
@@ -63,6 +64,12 @@ pub struct Request {
 }
 
 impl Request {
+    /// Returns the names that a scrape asks for with `name[]`.
+    pub fn metric_names(&self) -> Vec<&str> {
+        let names = self.query.iter().filter(|(name, _)| name == "name[]");
+        names.map(|(_, value)| value.as_str()).collect()
+    }
+
     /// Whether `Host` is `localhost` or a loopback address. No other site can have such a name.
     pub fn is_for_localhost(&self) -> bool {
         let name = self.host.as_deref().and_then(host::host_without_port);
@@ -85,9 +92,7 @@ impl Response {
 
     /// Answers a scrape by Prometheus, in the format that it prefers.
     pub fn metrics(request: &Request, mut families: Vec<MetricFamily>) -> Self {
-        let names = request.query.iter().filter(|(name, _)| name == "name[]");
-        let names: Vec<&str> = names.map(|(_, value)| value.as_str()).collect();
-        telemetry::retain_named(&mut families, &names);
+        telemetry::retain_named(&mut families, &request.metric_names());
         let (kind, body) = telemetry::encode_for_accept(request.accept.as_deref(), &families);
         Self::new(200, kind, body.freeze())
     }
@@ -212,6 +217,7 @@ fn read(
         path: parts.uri.path().to_owned(),
         query: parts.uri.query().map(parse_query).unwrap_or_default(),
         accept: header(hyper::header::ACCEPT),
+        accept_encoding: header(hyper::header::ACCEPT_ENCODING),
         authorization: header(hyper::header::AUTHORIZATION),
         forwarded_for: header(HeaderName::from_static("x-forwarded-for")),
         is_forwarded: PROXY_HEADERS.iter().any(|name| parts.headers.contains_key(*name)),

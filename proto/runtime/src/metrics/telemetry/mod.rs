@@ -8,7 +8,7 @@ pub use family::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType, Quantile,
     Summary, Untyped,
 };
-pub use text::write_text;
+pub use text::{write_header, write_label, write_number, write_text};
 
 use bytes::{BufMut, BytesMut};
 use prost::Message;

@@ -11,25 +11,32 @@ use super::family::{LabelPair, Metric, MetricFamily, MetricType};
 pub fn write_text(families: &[MetricFamily], out: &mut String) {
     for family in families {
         let name = family.name.as_deref().unwrap_or_default();
-        out.push_str("# HELP ");
-        out.push_str(name);
-        out.push(' ');
-        escape(family.help.as_deref().unwrap_or_default(), false, out);
-        out.push_str("\n# TYPE ");
-        out.push_str(name);
-        out.push(' ');
-        out.push_str(match family.r#type() {
-            MetricType::Counter => "counter",
-            MetricType::Gauge => "gauge",
-            MetricType::Summary => "summary",
-            MetricType::Untyped => "untyped",
-            MetricType::Histogram => "histogram",
-        });
-        out.push('\n');
+        write_header(name, family.help.as_deref().unwrap_or_default(), family.r#type(), out);
         for metric in &family.metric {
             write_metric(name, metric, out);
         }
     }
+}
+
+/// Appends the two comments that begin a family.
+pub fn write_header(name: &str, help: &str, kind: MetricType, out: &mut String) {
+    out.extend(["# HELP ", name, " "]);
+    escape(help, false, out);
+    let kind = match kind {
+        MetricType::Counter => "counter",
+        MetricType::Gauge => "gauge",
+        MetricType::Summary => "summary",
+        MetricType::Untyped => "untyped",
+        MetricType::Histogram => "histogram",
+    };
+    out.extend(["\n# TYPE ", name, " ", kind, "\n"]);
+}
+
+/// Appends a label and a comma.
+pub fn write_label(name: &str, value: &str, out: &mut String) {
+    out.extend([name, "=\""]);
+    escape(value, true, out);
+    out.push_str("\",");
 }
 
 fn write_metric(name: &str, metric: &Metric, out: &mut String) {
@@ -103,26 +110,26 @@ fn write_sample(
     for (name, value) in own.chain(extra) {
         out.push_str(if first { "{" } else { "" });
         first = false;
-        out.push_str(name);
-        out.push_str("=\"");
-        escape(value, true, out);
-        out.push_str("\",");
+        write_label(name, value, out);
     }
     out.push_str(if first { " " } else { "} " });
-    out.push_str(&format_number(value));
+    write_number(value, out);
     out.push('\n');
 }
 
+/// Appends the value of a sample.
+pub fn write_number(value: f64, out: &mut String) {
+    if value.is_infinite() {
+        out.push_str(if value > 0.0 { "+Inf" } else { "-Inf" });
+    } else {
+        // Writing into a String cannot fail.
+        let _ = write!(out, "{value:?}");
+    }
+}
+
 fn format_number(value: f64) -> String {
-    if value == f64::INFINITY {
-        return "+Inf".to_owned();
-    }
-    if value == f64::NEG_INFINITY {
-        return "-Inf".to_owned();
-    }
     let mut text = String::new();
-    // Writing into a String cannot fail.
-    let _ = write!(text, "{value:?}");
+    write_number(value, &mut text);
     text
 }
 

@@ -1,12 +1,15 @@
 //! Options meant for a JVM (`SERVER_JVMFLAGS`, `JVMFLAGS`, the command line): `-Dname=value` counts
 //! as in Java, everything else has no meaning without a JVM and is only collected for one note.
 
+use proto_status::exporter::Agent;
+
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// JVM options that a server without a JVM applies.
 #[derive(Debug, Clone, Default)]
 pub struct JvmFlags {
     properties: Vec<(String, String, String)>,
+    exporters: Vec<String>,
     ignored: Vec<String>,
 }
 
@@ -26,7 +29,10 @@ impl JvmFlags {
             return;
         }
         let Some(definition) = option.strip_prefix("-D") else {
-            self.ignored.push(option.to_owned());
+            match Agent::parse(option) {
+                Some(_) => self.exporters.push(option.to_owned()),
+                None => self.ignored.push(option.to_owned()),
+            }
             return;
         };
         let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
@@ -48,7 +54,11 @@ impl JvmFlags {
             .map(|(name, value, source)| (name.as_str(), value.as_str(), source.as_str()))
     }
 
-    /// Options without meaning here: heap sizes, collectors, agents.
+    pub fn exporters(&self) -> Vec<Agent> {
+        Agent::find_all(self.exporters.iter().map(String::as_str))
+    }
+
+    /// Options without meaning here: heap sizes, collectors, other agents.
     pub fn ignored(&self) -> &[String] {
         &self.ignored
     }

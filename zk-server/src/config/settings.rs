@@ -9,6 +9,7 @@ use proto::java::config_lint::is_for_a_shell;
 use proto::java::properties::{Place, Properties};
 use proto::java::text::trim;
 use proto_status::check::{Effective, Problem, ProblemKind};
+use proto_status::exporter::Agent;
 use proto_status::page::Audience;
 
 use super::access::{Access, ThrottleSettings, read_access, read_connection_throttle};
@@ -65,6 +66,8 @@ pub struct Config {
     pub four_letter: FourLetter,
     pub admin: Admin,
     pub metrics: Metrics,
+    /// ports of Prometheus' JMX exporter
+    pub exporters: Vec<Agent>,
     pub path_stats: PathStats,
     /// system properties as Java would see them
     pub properties: Vec<(String, String)>,
@@ -263,6 +266,7 @@ impl Config {
             four_letter: read_four_letter(set),
             admin: read_admin(set)?,
             metrics: read_metrics(set)?,
+            exporters: set.flags().exporters(),
             path_stats: read_path_stats(set),
             properties: set.system_properties(),
             in_force: set.effective_values(),

@@ -196,6 +196,7 @@ async fn run(
     if net.config.metrics.prometheus {
         monitor::serve(net).await;
     }
+    monitor::start_exporters(net);
     let files = &net.config.files;
     tracing::info!("autopurge.snapRetainCount set to {}", files.retain);
     let interval = format_hours(files.purge_interval_ms);

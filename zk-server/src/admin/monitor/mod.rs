@@ -2,6 +2,7 @@
 //! Prometheus (Java: `ServerMetrics`, `ServerStats`, the metrics providers). All three read the same
 //! [`Metrics`].
 
+mod beans;
 mod member;
 mod metrics;
 mod names;
@@ -23,7 +24,8 @@ use crate::threads::deferred_flush;
 use crate::zab::leader::ProposalSizes;
 pub use member::{Member, zab_name};
 pub use metrics::Metrics;
-pub use serve::serve;
+pub use proto_status::exporter::format_java_double;
+pub use serve::{serve, start_exporters};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
@@ -264,8 +266,12 @@ fn version_dir(dir: &Path) -> String {
 
 /// Returns the bytes in the folders of snapshots and of the log. A hanging disk must not block threads that serve clients.
 pub fn dir_sizes(net: &Net) -> (u64, u64) {
+    deferred_flush::flush_and_block(|| measure_dirs(net))
+}
+
+fn measure_dirs(net: &Net) -> (u64, u64) {
     let size = |dir: &Path| size_of(&dir.join(crate::store::facade::VERSION_DIR), 0);
-    deferred_flush::flush_and_block(|| (size(&net.config.data_dir), size(&net.config.data_log_dir)))
+    (size(&net.config.data_dir), size(&net.config.data_log_dir))
 }
 
 fn size_of(dir: &Path, depth: u32) -> u64 {
@@ -300,18 +306,6 @@ fn us_to_ms(us: f64) -> f64 {
 
 fn round_to_four_digits(value: f64) -> f64 {
     (value * 10_000.0).round() / 10_000.0
-}
-
-/// `Double.toString` for the numbers that occur here.
-pub fn format_java_double(value: f64) -> String {
-    if value.abs() < 1e7 {
-        return format!("{value:?}");
-    }
-    let text = format!("{value:E}");
-    match text.split_once('E') {
-        Some((digits, power)) if !digits.contains('.') => format!("{digits}.0E{power}"),
-        _ => text,
-    }
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
+use proto_status::exporter;
 use proto_status::http::{Https, Limits, Request, Response, serve_with_tls};
 
+use super::beans::Beans;
 use crate::net::Net;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,6 +37,18 @@ pub async fn serve(net: &Arc<Net>) {
     }
 }
 
+/// Serves the ports of the JMX exporter that the Java options name.
+pub fn start_exporters(net: &Arc<Net>) {
+    for agent in &net.config.exporters {
+        exporter::start(agent, http_limits(net), Arc::new(Beans(net.clone())));
+    }
+}
+
+fn http_limits(net: &Net) -> Limits {
+    let crowded_from = net.descriptors.crowded_threshold();
+    Limits { idle: IDLE_TIMEOUT, connections: MAX_CONNECTIONS, crowded_from }
+}
+
 async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Https>) {
     let metrics = &net.config.metrics;
     let host = &metrics.host;
@@ -56,11 +70,7 @@ async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Http
         "Starting /metrics {scheme} endpoint at host: {host}, port: {port}, exportJvmInfo: {}",
         metrics.export_process
     );
-    let limits = Limits {
-        idle: IDLE_TIMEOUT,
-        connections: MAX_CONNECTIONS,
-        crowded_from: net.descriptors.crowded_threshold(),
-    };
+    let limits = http_limits(net);
     let net = net.clone();
     tokio::spawn(serve_with_tls(listener, https, limits, move |request: Request| {
         let net = net.clone();

@@ -1,5 +1,6 @@
 //! Commands to a shard, and their results.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -204,6 +205,8 @@ pub(super) struct LogCheckpoint {
 /// available.
 pub(super) type Work = Box<dyn FnOnce(Result<&mut Partition, LogError>) + Send>;
 
+pub(super) type Inspection = Box<dyn FnOnce(&HashMap<TopicPartition, Partition>) + Send>;
+
 /// Number of attempts of a command that found uncached data, and was repeated once it was read.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Tries(u32);
@@ -255,6 +258,8 @@ pub(super) enum Command {
         partition: TopicPartition,
         work: Work,
     },
+    /// Looks at partitions. Unlike `Run`, it wakes no fetch that waits for them.
+    Inspect(Inspection),
     /// A log that was loaded elsewhere moves in.
     Host {
         partition: TopicPartition,

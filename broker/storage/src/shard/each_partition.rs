@@ -11,6 +11,9 @@ use crate::log::LogError;
 /// More partitions than this are left to the shards' threads, which work at the same time.
 const MAX_INLINE_PARTITIONS: usize = 8;
 
+/// Partitions that a shard looks at before it serves other commands again.
+const MAX_INSPECTED_PARTITIONS: usize = 128;
+
 /// The threads that may do the work on a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RunBy {
@@ -20,6 +23,29 @@ pub enum RunBy {
 }
 
 impl Shards {
+    /// Looks at each partition. The answers are in their order, with `None` for one that has no log here.
+    pub async fn inspect_each<T: Send + 'static>(
+        &self,
+        partitions: &[TopicPartition],
+        look: impl Fn(&Partition) -> T + Copy + Send + 'static,
+    ) -> Result<Vec<Option<T>>, ShardGone> {
+        let mut all: Vec<Option<T>> = partitions.iter().map(|_| None).collect();
+        for (shard, places, _) in self.split_by_shard(partitions.to_vec(), |name| name) {
+            for places in places.chunks(MAX_INSPECTED_PARTITIONS) {
+                let names: Vec<_> = places.iter().map(|at| partitions[*at].clone()).collect();
+                let (reply, answer) = oneshot::channel::<Vec<_>>();
+                let inspect = Command::Inspect(Box::new(move |hosted| {
+                    let _ =
+                        reply.send(names.iter().map(|name| hosted.get(name).map(look)).collect());
+                }));
+                self.send(shard, inspect).await?;
+                let found = answer.await.map_err(|_| ShardGone)?;
+                places.iter().zip(found).for_each(|(at, one)| all[*at] = one);
+            }
+        }
+        Ok(all)
+    }
+
     /// Does `work` to each partition, on its shard's thread. The answers are in the order of the items.
     pub async fn run_on_each<I: Send + 'static, T: Send + 'static>(
         &self,

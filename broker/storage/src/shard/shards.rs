@@ -243,6 +243,11 @@ impl Shards {
         &self.context.uncommitted
     }
 
+    /// Commands that wait for the shards.
+    pub fn queued_commands(&self) -> usize {
+        self.senders.iter().map(|queue| queue.max_capacity() - queue.capacity()).sum()
+    }
+
     /// The threads that the shards run on.
     pub fn threads(&self) -> &Threads {
         &self.threads
@@ -323,7 +328,7 @@ impl Shards {
     }
 
     /// Items by shard, each with its place in the request.
-    fn split_by_shard<T>(
+    pub(super) fn split_by_shard<T>(
         &self,
         items: Vec<T>,
         partition: impl Fn(&T) -> &TopicPartition,

@@ -107,6 +107,7 @@ impl Worker {
             }
             Command::ListOffsets { items, reply, tries } => self.list_offsets(items, reply, tries),
             Command::Run { partition, work } => self.run_work(&partition, work),
+            Command::Inspect(look) => look(&self.partitions),
             Command::Host { partition, log, high_watermark } => {
                 self.add_partition(partition, *log, high_watermark)
             }

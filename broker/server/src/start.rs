@@ -419,6 +419,7 @@ async fn wait_until_started(
     broker.metrics.state.set(BrokerState::Running);
     info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={id}] started");
     monitor::serve::start(broker).await;
+    monitor::exporter::start(broker);
     if let Some(ids) = broker.producer_ids.get() {
         ids.prefetch_block().await;
     }

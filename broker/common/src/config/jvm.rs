@@ -2,6 +2,7 @@
 //! one, so each gets a note with what to do instead.
 
 use proto_runtime::process::java_options;
+use proto_status::exporter::Agent;
 
 /// The variables of Kafka's scripts that get a note.
 pub fn variables() -> impl Iterator<Item = &'static str> {
@@ -42,7 +43,9 @@ pub fn ignored_option_notes(
         // docker --env-file leaves quotes around a value
         let options = options.split_whitespace();
         let options = options.map(|option| option.trim_matches(['"', '\'']));
-        let is_applied = |option: &str| APPLIED.iter().any(|begin| option.starts_with(begin));
+        let is_applied = |option: &str| {
+            APPLIED.iter().any(|begin| option.starts_with(begin)) || Agent::parse(option).is_some()
+        };
         let is_ignored = |option: &&str| !option.is_empty() && !is_applied(option);
         let options: Vec<&str> = options.filter(is_ignored).collect();
         if options.is_empty() {
@@ -85,7 +88,7 @@ mod tests {
         let notes = ignored_option_notes(variables);
         assert_eq!(notes.len(), 3);
         assert!(notes[0].ends_with("are ignored: -Xmx1G -Xms1G"), "{notes:?}");
-        assert!(notes[1].contains("metrics.http.port") && notes[1].contains("64 MB"));
+        assert!(!notes[1].contains("javaagent") && notes[1].contains("64 MB"));
         assert!(!notes[1].contains("login.config"), "that one applies");
         assert!(notes[2].starts_with("JMX_PORT: ") && notes[2].contains("metrics.http.port"));
     }

@@ -1,7 +1,7 @@
 //! ApiVersions: what this broker serves, read off the table of handlers. Mirrors
 //! kafka.server.KafkaApis.handleApiVersionsRequest and KIP-511.
 
-use broker_storage::metrics::Account;
+use broker_storage::metrics::{Account, Software};
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 
@@ -34,6 +34,15 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
             ..ApiVersionsResponse::default()
         }
     };
+    if named && call.api_version >= 3 {
+        call.peer.software_count.get_or_init(|| {
+            call.broker.metrics.connections.count_software(Software {
+                listener: call.peer.listener.clone(),
+                name: request.client_software_name.to_string(),
+                version: request.client_software_version.to_string(),
+            })
+        });
+    }
     if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
         let guard = || WatcherGuard(call.broker.lease.clone());
         call.peer.watcher.get_or_init(guard);

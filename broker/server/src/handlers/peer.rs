@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use broker_common::security::{PeerAccess, Principal};
+use broker_storage::metrics::SoftwareCount;
 
 use crate::service::clients::Senders;
 use crate::service::shared_lease::WatcherGuard;
@@ -25,6 +26,8 @@ pub struct Peer {
     /// by the broker's uptime; 0: it is not held
     held_until_ms: AtomicU64,
     spent_ns: AtomicU64,
+    /// counts the connection for the software that it has named, before or after its login
+    pub(super) software_count: Arc<OnceLock<Option<SoftwareCount>>>,
     /// produce requests that may still be in flight behind one that was appended and not acknowledged
     pub(super) behind_unacknowledged: AtomicU8,
     /// set if another broker watches this one over the connection
@@ -47,12 +50,20 @@ impl Peer {
             access: OnceLock::new(),
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
+            software_count: Arc::default(),
             behind_unacknowledged: AtomicU8::new(0),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
             software: OnceLock::new(),
             senders: Mutex::default(),
         }
+    }
+
+    /// Returns this client without a name, for the requests of a login.
+    pub(crate) fn to_stranger(&self) -> Self {
+        let mut stranger = Self::new(self.address, self.listener.clone());
+        stranger.software_count = self.software_count.clone();
+        stranger
     }
 
     pub(super) fn may_request_tokens(&self) -> bool {

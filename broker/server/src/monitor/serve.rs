@@ -14,6 +14,9 @@ use super::status::StatusPage;
 use super::{export, sampler};
 use crate::service::{Broker, inquiry};
 
+pub(super) const HTTP_LIMITS: Limits =
+    Limits { idle: Duration::from_secs(30), connections: 32, crowded_from: u64::MAX };
+
 /// Serves `/metrics` and the status page from now on, until the runtime ends.
 pub(crate) async fn start(broker: &Arc<Broker>) {
     let config = broker.config();
@@ -41,13 +44,12 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     };
     let port = listener.local_addr().map_or(port, |address| address.port());
     info!("Serving metrics for Prometheus at http://{host}:{port}/metrics");
-    let limits = Limits { idle: Duration::from_secs(30), connections: 32, crowded_from: u64::MAX };
     let broker = broker.clone();
     let lags = Arc::new(LagReader::default());
     let page = Arc::new(StatusPage::new(&broker, port));
     let watched = page.clone();
     tokio::spawn(async move { watched.watch_brokers().await });
-    tokio::spawn(serve(listener, limits, move |request| {
+    tokio::spawn(serve(listener, HTTP_LIMITS, move |request| {
         answer(broker.clone(), lags.clone(), page.clone(), request)
     }));
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use broker_storage::metrics::{Account, RequestTimer};
+use broker_storage::metrics::{Account, RequestTimer, UnsentAnswers};
 use proto::kafka::{ApiKey, FrameOut};
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::TcpStream;
@@ -107,6 +107,7 @@ pub(super) struct Connection {
     read_at: std::time::Instant,
     /// answers in the outbox, and what it has to have written for each
     sending: VecDeque<(u64, RequestTimer)>,
+    unsent: UnsentAnswers,
     /// the peer no longer sends, but may still read
     read_closed: bool,
     /// rings when a quota no longer holds it back
@@ -130,6 +131,7 @@ impl Connection {
             activity,
             stream: Arc::new(stream),
             peer: Arc::new(peer),
+            unsent: broker.metrics.connections.track_unsent(),
             broker,
             rules,
             buf: ReadBuffer::default(),
@@ -301,6 +303,7 @@ impl Connection {
             self.broker.metrics.requests.record_request(timed, now);
             self.sending.pop_front();
         }
+        self.unsent.set(self.sending.len());
         Ok(())
     }
 

@@ -106,7 +106,7 @@ impl Logins {
     ) -> Option<Granted> {
         let previous = of_session.map(|mechanism| (mechanism, peer.principal.clone()));
         let mut login = Login::new(self.settings.clone(), previous);
-        let stranger = Arc::new(Peer::new(peer.address, peer.listener.clone()));
+        let stranger = Arc::new(peer.to_stranger());
         let refusal = match self.run_exchange(&mut login, wire, &stranger, broker).await {
             Ok(granted) => {
                 let (kind, principal) = (login.auth_kind_name(), &granted.identity.principal);

@@ -100,18 +100,18 @@ pub enum ControllerTask {
 impl ControllerTask {
     /// Tasks with a timer, under Kafka's names of the timers.
     pub(crate) const TIMED: [(Self, &'static str); 12] = [
-        (Self::ControllerChange, "controllerchange"),
-        (Self::BrokerChange, "leaderelection"),
-        (Self::TopicChange, "topicchange"),
-        (Self::TopicDeletion, "topicdeletion"),
-        (Self::AlterPartitionReassignment, "partitionreassignment"),
-        (Self::AutoLeaderBalance, "autoleaderbalance"),
-        (Self::ManualLeaderBalance, "manualleaderbalance"),
-        (Self::ControlledShutdown, "controlledshutdown"),
-        (Self::IsrChange, "isrchange"),
-        (Self::LeaderAndIsrResponseReceived, "leaderandisrresponsereceived"),
-        (Self::LogDirChange, "logdirchange"),
-        (Self::TopicUncleanLeaderElectionEnable, "topicuncleanleaderelectionenable"),
+        (Self::ControllerChange, "ControllerChange"),
+        (Self::BrokerChange, "LeaderElection"),
+        (Self::TopicChange, "TopicChange"),
+        (Self::TopicDeletion, "TopicDeletion"),
+        (Self::AlterPartitionReassignment, "PartitionReassignment"),
+        (Self::AutoLeaderBalance, "AutoLeaderBalance"),
+        (Self::ManualLeaderBalance, "ManualLeaderBalance"),
+        (Self::ControlledShutdown, "ControlledShutdown"),
+        (Self::IsrChange, "IsrChange"),
+        (Self::LeaderAndIsrResponseReceived, "LeaderAndIsrResponseReceived"),
+        (Self::LogDirChange, "LogDirChange"),
+        (Self::TopicUncleanLeaderElectionEnable, "TopicUncleanLeaderElectionEnable"),
     ];
 }
 
@@ -211,6 +211,6 @@ mod tests {
         assert_eq!(meters.state(), 0);
         let counted: Vec<_> = meters.times().filter(|(_, l)| l.count() > 0).collect();
         assert_eq!(counted.len(), 1);
-        assert_eq!((counted[0].0, counted[0].1.sum()), ("topicchange", 7));
+        assert_eq!((counted[0].0, counted[0].1.sum()), ("TopicChange", 7));
     }
 }

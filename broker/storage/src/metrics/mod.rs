@@ -3,6 +3,7 @@
 //! `requests`, `topics`, `listeners` and `meters` are counters that the data path adds to: atomics, no locks.
 //! The server's module `monitor` exports them under the names that Kafka's MBeans have behind the JMX exporter.
 
+mod connections;
 mod listeners;
 mod meters;
 pub mod requests;
@@ -13,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use proto_runtime::metrics::Latency;
 
+pub use connections::{ConnectionMeters, Software, SoftwareCount, UnsentAnswers};
 pub use listeners::{ListenerMeters, Listeners};
 pub use meters::{
     BrokerState, ControllerMeters, ControllerTask, IsrMeters, StateMeter, VerificationMeters,
@@ -28,6 +30,7 @@ pub struct Metrics {
     pub requests: RequestMetrics,
     pub topics: BrokerTopicStats,
     pub listeners: Listeners,
+    pub connections: Arc<ConnectionMeters>,
     pub zookeeper: ZooKeeperMeters,
     /// of requests to ZooKeeper
     pub zookeeper_latency: OnceLock<Arc<Latency>>,

@@ -27,16 +27,16 @@ const ERRORS: usize = 160;
 
 /// The parts of a request's time, and its size. Total comes first: every request has one.
 pub const PARTS: [&str; 10] = [
-    "totaltimems",
-    "requestqueuetimems",
-    "localtimems",
-    "remotetimems",
-    "responsequeuetimems",
-    "responsesendtimems",
-    "requestbytes",
-    "messageconversionstimems",
-    "temporarymemorybytes",
-    "throttletimems",
+    "TotalTimeMs",
+    "RequestQueueTimeMs",
+    "LocalTimeMs",
+    "RemoteTimeMs",
+    "ResponseQueueTimeMs",
+    "ResponseSendTimeMs",
+    "RequestBytes",
+    "MessageConversionsTimeMs",
+    "TemporaryMemoryBytes",
+    "ThrottleTimeMs",
 ];
 const REQUEST_BYTES_PART: usize = 6;
 const TEMPORARY_MEMORY_PART: usize = 8;
@@ -194,13 +194,31 @@ pub struct ApiMetrics {
     pub versions: Vec<(usize, u64)>,
     pub count: u64,
     /// of each of [`PARTS`]
-    pub parts: Vec<PartMetrics>,
+    pub parts: Vec<Distribution>,
 }
 
-pub struct PartMetrics {
+/// The sum of all values, and the spread of recent ones.
+pub struct Distribution {
     pub sum: f64,
     /// in the order of [`RANKS`]
     pub quantiles: [f64; RANKS.len()],
+    pub min: f64,
+    pub max: f64,
+    pub deviation: f64,
+}
+
+impl Distribution {
+    /// Divides all values by `unit`.
+    #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
+    pub fn new(sum: u64, recent: &Summary, unit: f64) -> Self {
+        Self {
+            sum: sum as f64 / unit,
+            quantiles: RANKS.map(|(_, rank)| recent.percentile(rank) as f64 / unit),
+            min: recent.min() as f64 / unit,
+            max: recent.max() as f64 / unit,
+            deviation: recent.deviation() / unit,
+        }
+    }
 }
 
 impl RequestMetrics {
@@ -282,10 +300,9 @@ impl RequestMetrics {
                 _ => values.record_many(0, recent.saturating_sub(values.count())),
             }
             let sum: u64 = meters.iter().map(|m| m.parts[part].sum()).sum();
-            PartMetrics {
-                sum: to_display_unit(part, sum),
-                quantiles: RANKS.map(|(_, rank)| to_display_unit(part, values.percentile(rank))),
-            }
+            let is_size = matches!(part, REQUEST_BYTES_PART | TEMPORARY_MEMORY_PART);
+            // Times are shown in milliseconds.
+            Distribution::new(sum, &values, if is_size { 1.0 } else { 1000.0 })
         });
         let parts = parts.collect();
         Some(ApiMetrics {
@@ -311,15 +328,6 @@ impl RequestMetrics {
             }
         }
         all
-    }
-}
-
-/// Milliseconds of microseconds; bytes stay what they are.
-#[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn to_display_unit(part: usize, value: u64) -> f64 {
-    match part {
-        REQUEST_BYTES_PART | TEMPORARY_MEMORY_PART => value as f64,
-        _ => value as f64 / 1000.0,
     }
 }
 

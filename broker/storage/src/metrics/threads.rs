@@ -16,6 +16,8 @@ pub struct ThreadMeters(Mutex<Option<Watched>>);
 
 #[derive(Debug)]
 struct Watched {
+    /// when the first threads began
+    began: Instant,
     since: Instant,
     runtimes: Vec<RuntimeMetrics>,
     /// how long the threads before these have idled, on average
@@ -39,6 +41,7 @@ impl ThreadMeters {
         let busy = busy_times(&runtimes);
         let mut watched = self.lock();
         *watched = Some(Watched {
+            began: watched.as_ref().map_or(now, |watched| watched.began),
             since: now,
             before: watched.as_ref().map_or(Duration::ZERO, Watched::idle_time),
             last: BusySample { at: now, idle: vec![1.0; busy.len()], busy },
@@ -49,6 +52,11 @@ impl ThreadMeters {
     /// Average idle time of a thread since its start.
     pub fn idle_time(&self) -> Option<Duration> {
         self.lock().as_ref().map(Watched::idle_time)
+    }
+
+    /// Time over which [`Self::idle_time`] has counted.
+    pub fn age(&self) -> Option<Duration> {
+        self.lock().as_ref().map(|watched| watched.began.elapsed())
     }
 
     /// The idle share of each thread since it was last asked.

@@ -28,7 +28,7 @@ use proto::records::{BatchBuilder, BatchOptions, Compression, MessageSetBuilder}
 
 /// Names of Java that have no counterpart here, by what they begin with, and why.
 const NOT_HERE: &[(&str, &str)] = &[
-    ("kafka_network_requestchannel_", "no queue between network and handlers"),
+    ("kafka_network_requestchannel_response", "no queue for each thread"),
     ("kafka_network_socketserver_controlplane", "no listener of the controller's own"),
     ("kafka_network_socketserver_expiredconnections", "SASL"),
     ("kafka_controller_controllerchannelmanager_requestrate", "no connection to itself"),
@@ -124,7 +124,7 @@ fn fetch(broker: &mut RawKafka, min_bytes: i32, max_wait_ms: i32) {
 }
 
 /// A little of everything that is measured.
-fn use_it(addr: SocketAddr) {
+pub(crate) fn use_it(addr: SocketAddr) {
     let mut broker = RawKafka::connect(addr).unwrap();
     wait_until("a coordinator", || {
         let find = FindCoordinatorRequest { key: "group".into(), ..Default::default() };

@@ -5,37 +5,49 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto_runtime::metrics::telemetry::Metric;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::{MetricsBuilder, count_of};
+use super::{Group, MetricsBuilder};
 use crate::controller::request::{ControllerMetrics, ControllerRequest};
 use crate::service::Broker;
+
+const CONTROLLER_CHANNEL_MANAGER: Group = Group("kafka.controller", "ControllerChannelManager");
+const CONTROLLER_EVENT_MANAGER: Group = Group("kafka.controller", "ControllerEventManager");
+const CONTROLLER_STATS: Group = Group("kafka.controller", "ControllerStats");
+const KAFKA_CONTROLLER: Group = Group("kafka.controller", "KafkaController");
+const METADATA_LOADER: Group = Group("kafka.server", "MetadataLoader");
 
 /// A controller that waits for ZooKeeper must not keep Prometheus waiting.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBuilder) {
+pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBuilder<'_>) {
     export_cluster(broker, out);
     let meters = &broker.metrics.controller;
-    out.add_gauge(
-        "kafka_controller_kafkacontroller_controllerstate",
-        "What the controller is at work on (kafka.controller.ControllerState); 0 idle",
-        f64::from(meters.state()),
+    out.add_value(
+        KAFKA_CONTROLLER.named(
+            "ControllerState",
+            "What the controller is at work on (kafka.controller.ControllerState); 0 idle",
+        ),
+        meters.state(),
     );
     for (name, latency) in meters.times() {
-        let name = format!("kafka_controller_controllerstats_{name}rateandtimems");
-        out.add_latency(&name, "Milliseconds of a task of the controller", latency);
+        let name = format!("{name}RateAndTimeMs");
+        out.add_timer(
+            CONTROLLER_STATS.named(&name, "Milliseconds of a task of the controller"),
+            latency,
+        );
     }
     out.add_latency(
-        "kafka_controller_controllereventmanager_eventqueuetimems",
-        "Milliseconds that events waited for the controller",
+        CONTROLLER_EVENT_MANAGER
+            .named("EventQueueTimeMs", "Milliseconds that events waited for the controller"),
         &meters.queued,
     );
-    out.add_counter(
-        "kafka_controller_controllerstats_uncleanleaderelections_total",
-        "Leaders elected outside the ISR, with loss of data",
+    out.add_meter(
+        CONTROLLER_STATS.named(
+            "UncleanLeaderElectionsPerSec",
+            "Leaders elected outside the ISR, with loss of data",
+        ),
         meters.unclean_elections.get(),
     );
     let asked = match broker.is_controller() {
@@ -61,72 +73,66 @@ async fn query_controller(broker: &Arc<Broker>) -> Option<ControllerMetrics> {
 }
 
 /// Metrics that every broker derives from the metadata.
-fn export_cluster(broker: &Broker, out: &mut MetricsBuilder) {
+fn export_cluster(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let image = broker.metadata.load();
     let active = broker.is_controller();
     let partitions = || image.topics.values().flat_map(|t| t.partitions.values());
-    let here = |count: usize| if active { count_of(count) } else { 0.0 };
+    let here = |count: usize| if active { count } else { 0 };
     let offline = partitions().filter(|p| !image.nodes.contains_key(&p.leader)).count();
     let imbalanced = partitions().filter(|p| p.replicas.first() != Some(&p.leader)).count();
     for (name, help, value) in [
-        ("activecontrollercount", "1 on the broker that is the controller", here(1)),
-        ("offlinepartitionscount", "Partitions without a leader", here(offline)),
+        ("ActiveControllerCount", "1 on the broker that is the controller", here(1)),
+        ("OfflinePartitionsCount", "Partitions without a leader", here(offline)),
         (
-            "preferredreplicaimbalancecount",
+            "PreferredReplicaImbalanceCount",
             "Partitions that are not led by their preferred replica",
             here(imbalanced),
         ),
-        ("globaltopiccount", "Topics of the cluster", here(image.topics.len())),
-        ("globalpartitioncount", "Partitions of the cluster", here(partitions().count())),
-        ("activebrokercount", "Brokers that are registered", here(image.nodes.len())),
+        ("GlobalTopicCount", "Topics of the cluster", here(image.topics.len())),
+        ("GlobalPartitionCount", "Partitions of the cluster", here(partitions().count())),
+        ("ActiveBrokerCount", "Brokers that are registered", here(image.nodes.len())),
     ] {
-        let name = format!("kafka_controller_kafkacontroller_{name}");
-        out.add_gauge(&name, help, value);
+        out.add_value(KAFKA_CONTROLLER.named(name, help), value);
     }
-    out.add_gauge(
-        "kafka_server_metadataloader_currentcontrollerid",
-        "Id of the controller; -1 while there is none",
-        f64::from(image.controller_id.unwrap_or(-1)),
+    out.add_value(
+        METADATA_LOADER
+            .named("CurrentControllerId", "Id of the controller; -1 while there is none"),
+        image.controller_id.unwrap_or(-1),
     );
 }
 
-fn export_deletions(values: &ControllerMetrics, out: &mut MetricsBuilder) {
+fn export_deletions(values: &ControllerMetrics, out: &mut MetricsBuilder<'_>) {
     for (name, help, value) in [
-        ("topicstodeletecount", "Topics that are being deleted", values.topics_to_delete),
+        ("TopicsToDeleteCount", "Topics that are being deleted", values.topics_to_delete),
         (
-            "topicsineligibletodeletecount",
+            "TopicsIneligibleToDeleteCount",
             "Topics whose deletion waits for a broker that is away",
             values.topics_ineligible,
         ),
-        ("replicastodeletecount", "Replicas that are being deleted", values.replicas_to_delete),
+        ("ReplicasToDeleteCount", "Replicas that are being deleted", values.replicas_to_delete),
         (
-            "replicasineligibletodeletecount",
+            "ReplicasIneligibleToDeleteCount",
             "Replicas whose deletion waits for their broker",
             values.replicas_ineligible,
         ),
     ] {
-        let name = format!("kafka_controller_kafkacontroller_{name}");
-        out.add_gauge(&name, help, count_of(value));
+        out.add_value(KAFKA_CONTROLLER.named(name, help), value);
     }
 }
 
-fn export_queues(values: &ControllerMetrics, out: &mut MetricsBuilder) {
-    out.add_gauge(
-        "kafka_controller_controllereventmanager_eventqueuesize",
-        "Events that wait for the controller",
-        count_of(values.events),
+fn export_queues(values: &ControllerMetrics, out: &mut MetricsBuilder<'_>) {
+    out.add_value(
+        CONTROLLER_EVENT_MANAGER.named("EventQueueSize", "Events that wait for the controller"),
+        values.events,
     );
-    let each = values.channels.iter().map(|(broker, waiting)| {
-        Metric::gauge(count_of(*waiting)).with_label("broker_id", &broker.to_string())
-    });
-    out.add_gauges(
-        "kafka_controller_controllerchannelmanager_queuesize",
-        "Requests of the controller that wait for a broker",
-        each.collect(),
-    );
-    out.add_gauge(
-        "kafka_controller_controllerchannelmanager_totalqueuesize",
-        "Requests of the controller that wait for brokers",
-        count_of(values.channels.iter().map(|(_, waiting)| waiting).sum()),
+    let queue = CONTROLLER_CHANNEL_MANAGER
+        .named("QueueSize", "Requests of the controller that wait for a broker");
+    for (broker, waiting) in &values.channels {
+        out.add_value(queue.tagged(&[("broker-id", &broker.to_string())]), *waiting);
+    }
+    out.add_value(
+        CONTROLLER_CHANNEL_MANAGER
+            .named("TotalQueueSize", "Requests of the controller that wait for brokers"),
+        values.channels.iter().map(|(_, waiting)| waiting).sum::<usize>(),
     );
 }

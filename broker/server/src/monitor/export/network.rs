@@ -1,55 +1,102 @@
 //! Connections, the threads that serve them, and the memory of requests
 //! (kafka.network:type=SocketServer, Processor, Acceptor; kafka.server:type=KafkaRequestHandlerPool).
 
-use proto_runtime::metrics::telemetry::Metric;
+use proto_runtime::metrics::telemetry::{Metric, MetricType};
 
-use super::{MetricsBuilder, count_of, to_f64};
+use super::{Group, MetricsBuilder, count_of, to_f64};
 use crate::service::Broker;
 
-pub(super) fn export_network(broker: &Broker, out: &mut MetricsBuilder) {
+const ACCEPTOR: Group = Group("kafka.network", "Acceptor");
+const PROCESSOR: Group = Group("kafka.network", "Processor");
+const REQUEST_CHANNEL: Group = Group("kafka.network", "RequestChannel");
+const SOCKET_SERVER: Group = Group("kafka.network", "SocketServer");
+const KAFKA_REQUEST_HANDLER_POOL: Group = Group("kafka.server", "KafkaRequestHandlerPool");
+
+const SOCKETS: Group = Group("kafka.server", "socket-server-metrics");
+/// Connections are counted by listener, not by thread. Rules expect this tag, and dashboards sum over it.
+const ANY_PROCESSOR: (&str, &str) = ("networkProcessor", "0");
+const UNKNOWN_SOFTWARE: (&str, &str) = ("unknown", "unknown");
+
+pub(super) fn export_network(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     export_connections(broker, out);
     export_certificates(broker, out);
     export_threads(broker, out);
+    let help = "Appends, reads and other work that wait for the threads of the logs";
+    out.add_value(
+        REQUEST_CHANNEL.named("RequestQueueSize", help),
+        broker.shards().queued_commands(),
+    );
+    let unsent = broker.metrics.connections.unsent_answers();
+    out.add_value(
+        REQUEST_CHANNEL.named("ResponseQueueSize", "Answers that wait for sockets"),
+        unsent,
+    );
     if let Some((size, used)) = broker.metrics.listeners.memory() {
-        out.add_gauge(
-            "kafka_network_socketserver_memorypoolavailable",
-            "Bytes of requests for which there is room (queued.max.request.bytes)",
-            count_of(size.saturating_sub(used)),
+        out.add_value(
+            SOCKET_SERVER.named(
+                "MemoryPoolAvailable",
+                "Bytes of requests for which there is room (queued.max.request.bytes)",
+            ),
+            size.saturating_sub(used),
         );
-        out.add_gauge(
-            "kafka_network_socketserver_memorypoolused",
-            "Bytes of requests that are being read or handled",
-            count_of(used),
+        out.add_value(
+            SOCKET_SERVER
+                .named("MemoryPoolUsed", "Bytes of requests that are being read or handled"),
+            used,
         );
     }
 }
 
-fn export_connections(broker: &Broker, out: &mut MetricsBuilder) {
-    let (mut open, mut accepted, mut closed) = (Vec::new(), Vec::new(), Vec::new());
-    let mut blocked = Vec::new();
-    for (name, meters) in broker.metrics.listeners.all() {
-        let (in_all, gone) = meters.accepted_and_closed();
-        let labelled = |metric: Metric| metric.with_label("listener", &name);
-        open.push(labelled(Metric::gauge(to_f64(in_all - gone))));
-        accepted.push(labelled(Metric::counter(to_f64(in_all))));
-        closed.push(labelled(Metric::counter(to_f64(gone))));
-        blocked.push(labelled(Metric::counter(to_f64(meters.blocked_ns()))));
+fn export_connections(broker: &Broker, out: &mut MetricsBuilder<'_>) {
+    let software = broker.metrics.connections.by_software();
+    for (listener, meters) in broker.metrics.listeners.all() {
+        let (accepted, closed) = meters.accepted_and_closed();
+        let tag = ("listener", &*listener);
+        for (attribute, help, count) in [
+            ("connection-count", "Connections that are open", accepted - closed),
+            ("connection-creation-total", "Connections that were accepted", accepted),
+            ("connection-close-total", "Connections that were closed", closed),
+        ] {
+            let event = attribute.strip_suffix("-total");
+            let kind = event.map_or(MetricType::Gauge, |_| MetricType::Counter);
+            out.add_sample(SOCKETS.named(attribute, help).tagged(&[tag]), "", kind, to_f64(count));
+            out.with_bean(SOCKETS.1, &[tag, ANY_PROCESSOR], &|bean| {
+                bean.add(attribute, to_f64(count));
+                if let Some(event) = event {
+                    let rates = bean.track_rates(attribute, count, None);
+                    bean.add(&format!("{event}-rate"), rates.moving[0]);
+                }
+            });
+        }
+        let help = "Nanoseconds in which a listener took no connection because of a limit";
+        out.add_time_share(
+            ACCEPTOR.named("AcceptorBlockedPercent", help).tagged(&[tag]),
+            meters.blocked_ns(),
+            None,
+        );
+
+        let named = software.iter().filter(|(kind, _)| {
+            kind.listener == listener && (&*kind.name, &*kind.version) != UNKNOWN_SOFTWARE
+        });
+        let named = named.map(|(kind, count)| ((&*kind.name, &*kind.version), *count));
+        let unknown =
+            (accepted - closed).saturating_sub(named.clone().map(|(_, count)| count).sum());
+        for ((name, version), count) in named.chain([(UNKNOWN_SOFTWARE, unknown)]) {
+            let tags = [
+                ("clientSoftwareName", name),
+                ("clientSoftwareVersion", version),
+                tag,
+                ANY_PROCESSOR,
+            ];
+            out.with_bean(SOCKETS.1, &tags, &|bean| {
+                bean.add("connections", count);
+            });
+        }
     }
-    const PREFIX: &str = "kafka_server_socket_server_metrics_connection";
-    out.add_gauges(&format!("{PREFIX}_count"), "Connections that are open", open);
-    let help = "Connections that were accepted";
-    out.add_counters(&format!("{PREFIX}_creation_total"), help, accepted);
-    let help = "Connections that were closed";
-    out.add_counters(&format!("{PREFIX}_close_total"), help, closed);
-    out.add_counters(
-        "kafka_network_acceptor_acceptorblockedpercent_count",
-        "Nanoseconds in which a listener took no connection because of a limit",
-        blocked,
-    );
 }
 
 /// Apache's broker has no such metric.
-fn export_certificates(broker: &Broker, out: &mut MetricsBuilder) {
+fn export_certificates(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let listeners = broker.metrics.listeners.all();
     let days = listeners.iter().filter_map(|(name, meters)| {
         let days = meters.certificate_days_left()?;
@@ -72,13 +119,16 @@ fn average(shares: &[f64]) -> f64 {
 }
 
 /// Names that end in `_percent` are those of Strimzi's rules for the JMX exporter.
-fn export_threads(broker: &Broker, out: &mut MetricsBuilder) {
+fn export_threads(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let idle = broker.metrics.threads.idle_ratios();
     if !idle.is_empty() {
         let help = "Share of their time that network threads idle, 0 to 1";
-        const NAME: &str = "kafka_network_socketserver_networkprocessoravgidle";
-        out.add_gauge(&format!("{NAME}percent"), help, average(&idle));
-        out.add_gauge(&format!("{NAME}_percent"), help, average(&idle));
+        out.add_value(SOCKET_SERVER.named("NetworkProcessorAvgIdlePercent", help), average(&idle));
+        out.add_gauge(
+            "kafka_network_socketserver_networkprocessoravgidle_percent",
+            help,
+            average(&idle),
+        );
     }
     let handlers = broker.metrics.handlers.idle_ratios();
     if !handlers.is_empty() {
@@ -89,19 +139,16 @@ fn export_threads(broker: &Broker, out: &mut MetricsBuilder) {
         );
     }
     if let Some(idle) = broker.metrics.handlers.idle_time() {
-        out.add_counter(
-            "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_count",
-            "Nanoseconds that the threads of the logs idled, on average",
+        let help = "Nanoseconds that the threads of the logs idled, on average";
+        out.add_time_share(
+            KAFKA_REQUEST_HANDLER_POOL.named("RequestHandlerAvgIdlePercent", help),
             u64::try_from(idle.as_nanos()).unwrap_or(u64::MAX),
+            broker.metrics.handlers.age(),
         );
     }
-    let each = idle
-        .iter()
-        .enumerate()
-        .map(|(at, share)| Metric::gauge(*share).with_label("networkProcessor", &at.to_string()));
-    out.add_gauges(
-        "kafka_network_processor_idlepercent",
-        "Share of its time that a network thread idles, 0 to 1",
-        each.collect(),
-    );
+    let name =
+        PROCESSOR.named("IdlePercent", "Share of its time that a network thread idles, 0 to 1");
+    for (at, share) in idle.iter().enumerate() {
+        out.add_value(name.tagged(&[("networkProcessor", &at.to_string())]), *share);
+    }
 }

@@ -9,8 +9,14 @@ use proto_runtime::metrics::telemetry::Metric;
 use proto_runtime::process::clock::now_ms;
 
 use super::cleaner::export_cleaner;
-use super::{MetricsBuilder, cluster, count_of, to_f64};
+use super::{Group, MetricsBuilder, cluster, quote_dir, to_f64};
 use crate::service::Broker;
+
+const PARTITION: Group = Group("kafka.cluster", "Partition");
+const LOG: Group = Group("kafka.log", "Log");
+const LOG_FLUSH_STATS: Group = Group("kafka.log", "LogFlushStats");
+const LOG_MANAGER: Group = Group("kafka.log", "LogManager");
+const REPLICA_MANAGER: Group = Group("kafka.server", "ReplicaManager");
 
 /// Time that a coordinator has to end a transaction that has timed out.
 const LATE_MS: i64 = 5 * 60_000;
@@ -34,75 +40,72 @@ pub(super) struct LogMetrics {
     pub(super) in_sync: Option<InSync>,
 }
 
-pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBuilder) {
-    out.add_latency(
-        "kafka_log_logflushstats_logflushrateandtimems",
-        "Milliseconds of fsyncs of logs",
+pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBuilder<'_>) {
+    out.add_timer(
+        LOG_FLUSH_STATS.named("LogFlushRateAndTimeMs", "Milliseconds of fsyncs of logs"),
         broker.shards().flush_times(),
     );
     let mut hosted = broker.replicas.hosted_partitions();
     hosted.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     let longest_ms = i64::from(broker.config().transaction_max_timeout_ms) + LATE_MS;
     let late_ms = now_ms().saturating_sub(longest_ms);
-    let mut known = Vec::with_capacity(hosted.len());
-    for partition in &hosted {
-        let asked = broker.shards().run_on(partition.clone(), move |hosted| {
-            let log = &hosted.log;
-            Ok(LogMetrics {
-                size: log.size(),
-                start: log.log_start(),
-                high_watermark: log.high_watermark(),
-                end: log.log_end(),
-                segments: log.segment_count(),
-                unstable: log.high_watermark() - log.last_stable(),
-                producers: log.active_producers().count(),
-                is_held_up: log.active_producers().any(|(_, producer)| {
-                    producer.txn_first_offset.is_some() && producer.last_timestamp < late_ms
-                }),
-                failed: log.is_poisoned(),
-                in_sync: hosted.isr_status(),
-            })
-        });
-        if let Ok(Ok(values)) = asked.await {
-            known.push((partition, values));
+    let asked = broker.shards().inspect_each(&hosted, move |hosted| {
+        let log = &hosted.log;
+        LogMetrics {
+            size: log.size(),
+            start: log.log_start(),
+            high_watermark: log.high_watermark(),
+            end: log.log_end(),
+            segments: log.segment_count(),
+            unstable: log.high_watermark() - log.last_stable(),
+            producers: log.active_producers().count(),
+            is_held_up: log.active_producers().any(|(_, producer)| {
+                producer.txn_first_offset.is_some() && producer.last_timestamp < late_ms
+            }),
+            failed: log.is_poisoned(),
+            in_sync: hosted.isr_status(),
         }
+    });
+    // Counts without the logs of a broker that stops would look healthy.
+    let Ok(found) = asked.await else {
+        return;
+    };
+    let known: Vec<_> =
+        hosted.iter().zip(found).filter_map(|(at, values)| Some((at, values?))).collect();
+    for (at, values) in &known {
+        export_partition(at, values, out);
     }
-    export_logs(&known, out);
     export_directories(broker, out).await;
     export_replicas(broker, &hosted, &known, out);
-    cluster::export_partitions(broker, &known, out);
+    if out.is_for_own_port() {
+        cluster::export_partitions(broker, &known, out);
+    }
 }
 
 /// kafka.log:type=LogManager
-async fn export_directories(broker: &Broker, out: &mut MetricsBuilder) {
+async fn export_directories(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let dirs = broker.replicas.log_dirs().await;
     let offline = dirs.iter().filter(|(_, failed)| *failed).count();
-    out.add_gauge(
-        "kafka_log_logmanager_offlinelogdirectorycount",
-        "Log directories that have failed",
-        count_of(offline),
+    out.add_value(
+        LOG_MANAGER.named("OfflineLogDirectoryCount", "Log directories that have failed"),
+        offline,
     );
-    let each = dirs.iter().map(|(dir, failed)| {
-        // quoted, as in the name of Java's MBean
-        let name = format!("\"{}\"", dir.display());
-        Metric::gauge(f64::from(u8::from(*failed))).with_label("logDirectory", &name)
-    });
-    out.add_gauges(
-        "kafka_log_logmanager_logdirectoryoffline",
-        "1: the log directory has failed",
-        each.collect(),
-    );
-    export_disk_space(broker, out).await;
+    let name = LOG_MANAGER.named("LogDirectoryOffline", "1: the log directory has failed");
+    for (dir, failed) in &dirs {
+        out.add_value(name.tagged(&[("logDirectory", &quote_dir(dir))]), u8::from(*failed));
+    }
+    if out.is_for_own_port() {
+        export_disk_space(broker, out).await;
+    }
     export_cleaner(broker, dirs.iter().map(|(dir, _)| dir.as_path()), out);
 }
 
 /// Room on the volume of each log directory that has not failed.
-async fn export_disk_space(broker: &Broker, out: &mut MetricsBuilder) {
+async fn export_disk_space(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let dirs = broker.replicas.log_dir_space().await;
     let each = |value: fn(&(u64, u64)) -> u64| {
         let metrics = dirs.iter().map(|(dir, space)| {
-            let name = format!("\"{}\"", dir.display());
-            Metric::gauge(to_f64(value(space))).with_label("logDirectory", &name)
+            Metric::gauge(to_f64(value(space))).with_label("logDirectory", &quote_dir(dir))
         });
         metrics.collect()
     };
@@ -122,18 +125,39 @@ pub(super) fn partition_gauge(value: f64, topic: &str, partition: i32) -> Metric
     Metric::gauge(value).with_label("topic", topic).with_label("partition", &partition.to_string())
 }
 
-fn export_logs(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder) {
-    let offset = |offset: i64| to_f64(u64::try_from(offset).unwrap_or(0));
-    let mut family = |name: &str, help: &str, value: &dyn Fn(&LogMetrics) -> f64| {
-        let metrics = known
-            .iter()
-            .map(|(at, values)| partition_gauge(value(values), &at.topic, at.partition));
-        out.add_gauges(&format!("kafka_log_log_{name}"), help, metrics.collect());
-    };
-    family("size", "Bytes of a partition's log", &|f| to_f64(f.size));
-    family("logstartoffset", "First offset of a partition", &|f| offset(f.start));
-    family("logendoffset", "Offset behind the last message of a partition", &|f| offset(f.end));
-    family("numlogsegments", "Segments of a partition's log", &|f| count_of(f.segments));
+/// The beans of one partition. Those of its replicas are zero where another broker leads.
+fn export_partition(at: &TopicPartition, log: &LogMetrics, out: &mut MetricsBuilder<'_>) {
+    let partition = at.partition.to_string();
+    let tags = [("topic", &*at.topic), ("partition", &partition)];
+    let offset = |offset: i64| u64::try_from(offset).unwrap_or(0);
+    for (name, help, value) in [
+        ("Size", "Bytes of a partition's log", log.size),
+        ("LogStartOffset", "First offset of a partition", offset(log.start)),
+        ("LogEndOffset", "Offset behind the last message of a partition", offset(log.end)),
+        ("NumLogSegments", "Segments of a partition's log", log.segments as u64),
+    ] {
+        out.add_value(LOG.named(name, help).tagged(&tags), value);
+    }
+    let (replicas, in_sync) = log.in_sync.map_or((0, 0), |led| (led.replicas, led.in_sync));
+    let flag = |is: fn(&InSync) -> bool| u64::from(log.in_sync.as_ref().is_some_and(is));
+    for (name, help, value) in [
+        ("ReplicasCount", "Replicas of a partition led here", replicas as u64),
+        ("InSyncReplicasCount", "Replicas in sync of a partition led here", in_sync as u64),
+        ("UnderReplicated", "1: led here, and not all replicas are in sync", flag(is_behind)),
+        (
+            "UnderMinIsr",
+            "1: led here with fewer in sync than min.insync.replicas",
+            flag(is_under_min),
+        ),
+        ("AtMinIsr", "1: led here with just min.insync.replicas in sync", flag(is_at_min)),
+        (
+            "LastStableOffsetLag",
+            "Committed messages behind an open transaction",
+            offset(log.unstable),
+        ),
+    ] {
+        out.add_value(PARTITION.named(name, help).tagged(&tags), value);
+    }
 }
 
 /// Whether a partition that is led here has replicas outside the ISR.
@@ -153,90 +177,56 @@ fn export_replicas(
     broker: &Broker,
     hosted: &[TopicPartition],
     known: &[(&TopicPartition, LogMetrics)],
-    out: &mut MetricsBuilder,
+    out: &mut MetricsBuilder<'_>,
 ) {
-    export_per_partition(known, out);
     let led = known.iter().filter_map(|(_, values)| values.in_sync);
     let count = |is: fn(&InSync) -> bool| led.clone().filter(is).count();
     let producers = known.iter().map(|(_, values)| values.producers).sum();
     let offline = known.iter().filter(|(_, values)| values.failed).count();
     let held_up = known.iter().filter(|(_, values)| values.is_held_up);
     for (name, help, value) in [
-        ("leadercount", "Partitions led here", broker.replicas.leader_count()),
-        ("partitioncount", "Replicas here", hosted.len()),
-        ("offlinereplicacount", "Replicas here in log directories that have failed", offline),
+        ("LeaderCount", "Partitions led here", broker.replicas.leader_count()),
+        ("PartitionCount", "Replicas here", hosted.len()),
+        ("OfflineReplicaCount", "Replicas here in log directories that have failed", offline),
         (
-            "underreplicatedpartitions",
+            "UnderReplicatedPartitions",
             "Partitions led here with replicas that are not in sync",
             count(is_behind),
         ),
         (
-            "underminisrpartitioncount",
+            "UnderMinIsrPartitionCount",
             "Partitions led here with fewer replicas in sync than min.insync.replicas",
             count(is_under_min),
         ),
         (
-            "atminisrpartitioncount",
+            "AtMinIsrPartitionCount",
             "Partitions led here with just min.insync.replicas in sync",
             count(is_at_min),
         ),
         (
-            "reassigningpartitions",
+            "ReassigningPartitions",
             "Partitions led here that are being reassigned",
             broker.replicas.reassigning_leader_count(),
         ),
         (
-            "partitionswithlatetransactionscount",
+            "PartitionsWithLateTransactionsCount",
             "Replicas here with a transaction that has not ended",
             held_up.count(),
         ),
-        ("produceridcount", "Idempotent producers that logs here remember", producers),
+        ("ProducerIdCount", "Idempotent producers that logs here remember", producers),
     ] {
-        let name = format!("kafka_server_replicamanager_{name}");
-        out.add_gauge(&name, help, count_of(value));
+        out.add_value(REPLICA_MANAGER.named(name, help), value);
     }
     let isr = &broker.metrics.isr;
     for (name, help, counter) in [
-        ("isrshrinks", "Replicas taken out of ISRs here", &isr.shrinks),
-        ("isrexpands", "Replicas taken into ISRs here", &isr.expands),
-        ("failedisrupdates", "Changes of ISRs that the controller refused", &isr.failed_updates),
+        ("IsrShrinksPerSec", "Replicas taken out of ISRs here", &isr.shrinks),
+        ("IsrExpandsPerSec", "Replicas taken into ISRs here", &isr.expands),
+        (
+            "FailedIsrUpdatesPerSec",
+            "Changes of ISRs that the controller refused",
+            &isr.failed_updates,
+        ),
     ] {
-        let name = format!("kafka_server_replicamanager_{name}_total");
-        out.add_counter(&name, help, counter.get());
+        out.add_meter(REPLICA_MANAGER.named(name, help), counter.get());
     }
-}
-
-/// The families with a line for each partition; zeros where another broker leads.
-fn export_per_partition(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder) {
-    let flag = |is: bool| f64::from(u8::from(is));
-    let mut family = |name: &str, help: &str, value: &dyn Fn(&InSync) -> f64| {
-        let metrics = known.iter().map(|(at, values)| {
-            let value = values.in_sync.as_ref().map_or(0.0, value);
-            partition_gauge(value, &at.topic, at.partition)
-        });
-        let name = format!("kafka_cluster_partition_{name}");
-        out.add_gauges(&name, help, metrics.collect());
-    };
-    family("replicascount", "Replicas of a partition led here", &|s| count_of(s.replicas));
-    family("insyncreplicascount", "Replicas in sync of a partition led here", &|s| {
-        count_of(s.in_sync)
-    });
-    family("underreplicated", "1: led here, and not all replicas are in sync", &|s| {
-        flag(is_behind(s))
-    });
-    family("underminisr", "1: led here with fewer in sync than min.insync.replicas", &|s| {
-        flag(is_under_min(s))
-    });
-    family("atminisr", "1: led here with just min.insync.replicas in sync", &|s| {
-        flag(is_at_min(s))
-    });
-    let lags = known.iter().map(|(at, values)| {
-        let lag = to_f64(u64::try_from(values.unstable).unwrap_or(0));
-        partition_gauge(lag, &at.topic, at.partition)
-    });
-    out.add_gauges(
-        "kafka_cluster_partition_laststableoffsetlag",
-        "Committed messages behind an open transaction",
-        lags.collect(),
-    );
 }

@@ -1,28 +1,32 @@
 //! Use of client quotas (kafka.server:type=Produce, Fetch, Request and ControllerMutation). Nothing is exported until a
 //! quota is set, as with Java's broker.
 
-use proto_runtime::metrics::telemetry::Metric;
+use broker_common::quota::text::encode;
+use proto_runtime::metrics::telemetry::MetricType;
 
-use super::MetricsBuilder;
+use super::{Group, MetricsBuilder, to_f64};
 use crate::quota::{Kind, QuotaMetrics};
 use crate::service::Broker;
 
-/// Kind, name of the gauge, what it is, and where it is found.
+/// The own port has all kinds under one name, as the exporter's example rules for Kafka do.
+const QUOTA: Group = Group("kafka.server", "quota");
+
+/// Kind, attribute, what it is, and where it is found.
 type Gauge = (&'static [Kind], &'static str, &'static str, fn(&QuotaMetrics) -> f64);
 
 const GAUGES: [Gauge; 5] = [
-    (&[Kind::Produce, Kind::Fetch], "byte_rate", "Bytes a second of a user or client", |usage| {
+    (&[Kind::Produce, Kind::Fetch], "byte-rate", "Bytes a second of a user or client", |usage| {
         usage.rate
     }),
     (
         &[Kind::Request],
-        "request_time",
+        "request-time",
         "Hundredths of a thread's time that a user or client takes",
         |usage| usage.rate,
     ),
     (
         &[Kind::ControllerMutation],
-        "mutation_rate",
+        "mutation-rate",
         "Partitions a second that a user or client makes or deletes",
         |usage| usage.rate,
     ),
@@ -34,30 +38,42 @@ const GAUGES: [Gauge; 5] = [
     ),
     (
         &Kind::ALL,
-        "throttle_time",
+        "throttle-time",
         "Milliseconds that a user or client was held back, on average",
         |usage| usage.throttle_time,
     ),
 ];
 
-pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder) {
+pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     if !broker.quotas.are_set() {
         return;
     }
     let now_ms = broker.uptime_ms();
     let (all, evicted) = broker.quotas.with_usage(|usage| (usage.metrics(now_ms), usage.evicted()));
     let help = "Clients whose use of a quota was forgotten early, because there were too many";
-    out.add_counter("kafka_server_quota_evicted_clients_total", help, evicted);
-    for (kinds, name, help, value_of) in GAUGES {
-        let found = all.iter().filter(|usage| kinds.contains(&usage.kind));
-        let metrics = found.filter_map(|usage| {
-            let value = Some(value_of(usage)).filter(|value| !value.is_nan())?;
-            let metric = Metric::gauge(value)
-                .with_label("resource", &format!("{:?}", usage.kind))
-                .with_label("user", &usage.user)
-                .with_label("clientId", &usage.client);
-            Some(metric)
-        });
-        out.add_gauges(&format!("kafka_server_quota_{name}"), help, metrics.collect());
+    out.add_sample(
+        QUOTA.named("evicted-clients", help),
+        "_total",
+        MetricType::Counter,
+        to_f64(evicted),
+    );
+    for usage in &all {
+        let (kind, user) = (format!("{:?}", usage.kind), encode(&usage.user));
+        let labels = [("resource", &*kind), ("user", &usage.user), ("clientId", &usage.client)];
+        for (_, name, help, value_of) in GAUGES.iter().filter(|gauge| gauge.0.contains(&usage.kind))
+        {
+            let value = value_of(usage);
+            out.with_bean(&kind, &[("user", &user), ("client-id", &usage.client)], &|bean| {
+                bean.add(name, value);
+            });
+            if !value.is_nan() {
+                out.add_sample(
+                    QUOTA.named(name, help).tagged(&labels),
+                    "",
+                    MetricType::Gauge,
+                    value,
+                );
+            }
+        }
     }
 }

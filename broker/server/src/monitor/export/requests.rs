@@ -1,12 +1,11 @@
 //! Requests, their errors and where their time went (kafka.network:type=RequestMetrics).
 
 use broker_storage::metrics::requests::{PARTS, has_part};
-use proto_runtime::metrics::telemetry::Metric;
 
-use super::{Histogram, MetricsBuilder, to_f64};
+use super::{Group, MetricsBuilder};
 use crate::service::Broker;
 
-const PREFIX: &str = "kafka_network_requestmetrics";
+const REQUEST_METRICS: Group = Group("kafka.network", "RequestMetrics");
 
 /// Help text of each of [`PARTS`].
 const HELP: [&str; PARTS.len()] = [
@@ -22,39 +21,21 @@ const HELP: [&str; PARTS.len()] = [
     "Milliseconds that clients were told to wait, because of their quotas",
 ];
 
-pub(super) fn export_requests(broker: &Broker, out: &mut MetricsBuilder) {
-    let apis = broker.metrics.requests.api_metrics();
-    let mut counts = Vec::new();
-    for api in &apis {
+pub(super) fn export_requests(broker: &Broker, out: &mut MetricsBuilder<'_>) {
+    let requests = REQUEST_METRICS.named("RequestsPerSec", "Requests by API and version");
+    for api in broker.metrics.requests.api_metrics() {
+        let request = ("request", api.request);
         for (version, count) in &api.versions {
-            counts.push(
-                Metric::counter(to_f64(*count))
-                    .with_label("request", api.request)
-                    .with_label("version", &version.to_string()),
-            );
+            out.add_meter(requests.tagged(&[request, ("version", &version.to_string())]), *count);
+        }
+        for at in (0..PARTS.len()).filter(|at| has_part(api.request, *at)) {
+            let part = REQUEST_METRICS.named(PARTS[at], HELP[at]);
+            out.add_histogram(part.tagged(&[request]), api.count, &api.parts[at]);
         }
     }
-    let help = "Requests by API and version";
-    out.add_counters(&format!("{PREFIX}_requests_total"), help, counts);
-    for (at, (part, help)) in PARTS.iter().zip(HELP).enumerate() {
-        let histograms: Vec<Histogram> = apis
-            .iter()
-            .filter(|api| has_part(api.request, at))
-            .map(|api| Histogram {
-                labels: vec![("request", api.request.to_owned())],
-                count: to_f64(api.count),
-                sum: api.parts[at].sum,
-                quantiles: api.parts[at].quantiles,
-            })
-            .collect();
-        out.add_histogram(&format!("{PREFIX}_{part}"), help, &histograms);
+    let errors =
+        REQUEST_METRICS.named("ErrorsPerSec", "Error codes in answers, NONE included, by API");
+    for (request, code, count) in broker.metrics.requests.error_counts() {
+        out.add_meter(errors.tagged(&[("request", request), ("error", &code.to_string())]), count);
     }
-    let errors = broker.metrics.requests.error_counts();
-    let errors = errors.into_iter().map(|(request, code, count)| {
-        Metric::counter(to_f64(count))
-            .with_label("request", request)
-            .with_label("error", &code.to_string())
-    });
-    let help = "Error codes in answers, NONE included, by API";
-    out.add_counters(&format!("{PREFIX}_errors_total"), help, errors.collect());
 }

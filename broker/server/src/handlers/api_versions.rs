@@ -17,6 +17,13 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
         || (is_valid_name(&request.client_software_name)
             && is_valid_name(&request.client_software_version));
     if named && call.api_version >= 3 {
+        call.peer.software_count.get_or_init(|| {
+            call.broker.metrics.connections.count_software(Software {
+                listener: call.peer.listener.clone(),
+                name: request.client_software_name.to_string(),
+                version: request.client_software_version.to_string(),
+            })
+        });
         let (name, version) =
             (cut_name(&request.client_software_name), cut_name(&request.client_software_version));
         call.peer.software.get_or_init(|| cut_name(&format!("{name} {version}")).to_owned());
@@ -34,15 +41,6 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
             ..ApiVersionsResponse::default()
         }
     };
-    if named && call.api_version >= 3 {
-        call.peer.software_count.get_or_init(|| {
-            call.broker.metrics.connections.count_software(Software {
-                listener: call.peer.listener.clone(),
-                name: request.client_software_name.to_string(),
-                version: request.client_software_version.to_string(),
-            })
-        });
-    }
     if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
         let guard = || WatcherGuard(call.broker.lease.clone());
         call.peer.watcher.get_or_init(guard);

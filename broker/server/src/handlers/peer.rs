@@ -35,7 +35,7 @@ pub struct Peer {
     /// ends the share sessions of the connection
     pub(super) share_connection: OnceLock<ShareConnection>,
     /// name and version from ApiVersions
-    pub(crate) software: OnceLock<String>,
+    pub(super) software: Arc<OnceLock<String>>,
     /// only the requests of this connection take the lock
     senders: Mutex<Senders>,
 }
@@ -54,7 +54,7 @@ impl Peer {
             behind_unacknowledged: AtomicU8::new(0),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
-            software: OnceLock::new(),
+            software: Arc::default(),
             senders: Mutex::default(),
         }
     }
@@ -62,6 +62,7 @@ impl Peer {
     /// Returns this client without a name, for the requests of a login.
     pub(crate) fn to_stranger(&self) -> Self {
         let mut stranger = Self::new(self.address, self.listener.clone());
+        stranger.software = self.software.clone();
         stranger.software_count = self.software_count.clone();
         stranger
     }

@@ -111,9 +111,6 @@ impl Logins {
             Ok(granted) => {
                 let (kind, principal) = (login.auth_kind_name(), &granted.identity.principal);
                 debug!("{kind} of {}: {principal}", peer.address);
-                if let Some(software) = stranger.software.get() {
-                    peer.software.get_or_init(|| software.clone());
-                }
                 return Some(granted);
             }
             Err(End::Gone(error)) => {

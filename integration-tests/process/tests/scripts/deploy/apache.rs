@@ -28,19 +28,14 @@ systemctl daemon-reload
 systemd-run --quiet --unit login --uid pi --remain-after-exit -p Type=oneshot /opt/zookeeper/bin/zkServer.sh start
 "#;
 
-#[test]
-#[ignore = "six Java machines"]
-fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
-    let java = match java() {
-        Ok(java) => java,
-        Err(why) => return skipped(&why),
-    };
+fn boot_with_apache(count: usize) -> Option<Pis> {
+    let java = java().map_err(|why| skipped(&why)).ok()?;
     let dir = tempfile::tempdir().unwrap();
     java.install_zookeeper("3.9.5", &dir.path().join("zookeeper"));
     let jars = java.class_path("kafka-3.9.2");
-    let Some(pis) = Pis::boot() else { return };
+    let pis = Pis::boot_some(count)?;
     pis.pack();
-    for n in 0..3 {
+    for n in 0..count {
         let copy = format!("cp -rL zookeeper {}", pis.file(n, "/opt/").display());
         shell(&copy, dir.path());
         let folder = pis.file(n, "/srv/apache");
@@ -48,6 +43,45 @@ fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
         for jar in jars.split(':').map(Path::new).filter(|jar| jar.is_file()) {
             fs::copy(jar, folder.join(jar.file_name().unwrap())).unwrap();
         }
+    }
+    Some(pis)
+}
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn exporters_ports_outlast_the_replacement() {
+    let Some(pis) = boot_with_apache(1) else { return };
+    let jars = java().unwrap().class_path("jmx-exporter-1");
+    let jar = jars.split(':').find(|jar| jar.contains("javaagent")).unwrap();
+    fs::copy(jar, pis.file(0, "/srv/exporter.jar")).unwrap();
+    let rules = "includeObjectNames: ['*:name=LeaderCount,*', '*:name1=InMemoryDataTree,*']";
+    fs::write(pis.file(0, "/srv/rules.yml"), rules).unwrap();
+    // The paths are relative to the folder that a unit starts in.
+    let agent = |port| format!("-javaagent:srv/exporter.jar=127.0.0.1:{port}:srv/rules.yml");
+    let set_up = SET_UP
+        .replace(" server.", " \\#server.")
+        .replace(", pi-node14:2181, pi-node15:2181", "")
+        .replace("factor=3 min.insync.replicas=2", "factor=1")
+        .replace("-Xmx256m", &format!("-Xmx256m {}", agent(9404)))
+        .replace("--uid pi", &format!("--uid pi -E SERVER_JVMFLAGS={}", agent(9405)));
+    pis.on(0, &format!("id=1{set_up}systemctl enable --now kafka"));
+    let wait_for_metrics = || {
+        for (port, name) in [(9404, "LeaderCount"), (9405, "NodeCount")] {
+            let scrape = format!("curl -s http://127.0.0.1:{port}/metrics");
+            wait_until(name, || pis.try_on(0, &scrape).stdout.contains(name));
+        }
+    };
+    wait_for_metrics();
+    pis.deploy_line("pi-node13 --packages 1", 0);
+    pis.on(0, "! pgrep -x java");
+    wait_for_metrics();
+}
+
+#[test]
+#[ignore = "six Java machines"]
+fn apaches_servers_are_replaced_one_at_a_time_under_a_producer() {
+    let Some(pis) = boot_with_apache(3) else { return };
+    for n in 0..3 {
         pis.on(n, &format!("id={}{SET_UP}", n + 1));
     }
     let brokers = format!("kafka-broker-api-versions {}", connection("", None));

@@ -1,9 +1,12 @@
 //! Replies to the status page of any broker, this one included: the history, the curves and the clients of this broker.
 
+use std::sync::Arc;
+
 use proto_runtime::process::clock::now_ms;
 use proto_status::history::Question;
 use proto_status::page::Audience;
 use proto_status::page::chart::MAX_LINES;
+use proto_status::page::clients::Report;
 use proto_status::page::curves::{Measure, STEP_MS};
 use proto_status::page::inquiry::{Inquiry, Reply};
 
@@ -18,8 +21,23 @@ pub(crate) fn audience(broker: &Broker) -> Audience {
     Audience::parse(&broker.config().metrics_http_status).unwrap_or(Audience::Off)
 }
 
+/// Builds one report at a time, and not on a thread with sockets, because a full list takes tens of milliseconds.
+#[allow(clippy::disallowed_methods, reason = "a driver: hands slow work to another thread")]
+async fn report_clients(broker: Arc<Broker>) -> Option<Report> {
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let turn = TURN.lock().await;
+    let built = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        let mut report = broker.clients.report(broker.uptime_ms());
+        report.has_authorizer = broker.access.is_some();
+        report.fit_into_reply();
+        report
+    });
+    built.await.ok()
+}
+
 /// Returns `None` if the page is off, or the question is not understood.
-pub(crate) async fn reply(broker: &Broker, inquiry: &Inquiry) -> Option<Reply> {
+pub(crate) async fn reply(broker: &Arc<Broker>, inquiry: &Inquiry) -> Option<Reply> {
     if audience(broker) == Audience::Off {
         return None;
     }
@@ -39,12 +57,7 @@ pub(crate) async fn reply(broker: &Broker, inquiry: &Inquiry) -> Option<Reply> {
             let lags = curves.read_highest(step, Measure::Lag, MAX_LINES);
             reply.curves.extend(lags);
         }
-        Inquiry::Clients => {
-            let mut report = broker.clients.report(broker.uptime_ms());
-            report.has_authorizer = broker.access.is_some();
-            report.fit_into_reply();
-            reply.clients = Some(report);
-        }
+        Inquiry::Clients => reply.clients = report_clients(broker.clone()).await,
         Inquiry::TopicCurves(topic) => reply.curves = read(&TRAFFIC, topic),
         Inquiry::GroupCurves(group) => reply.curves = read(&[Measure::Lag], group),
     }

@@ -15,6 +15,7 @@ use proto::kafka::ApiKey;
 use proto_status::page::clients::{Client, Identity, RETENTION_MS, Report};
 
 const MAX_CLIENTS: usize = 5000;
+const EVICTED_PER_SCAN: usize = 100;
 /// Bytes of a client id, a user, or a software with its version.
 const MAX_NAME_BYTES: usize = 256;
 /// Topics that a client writes, and topics that it reads.
@@ -139,6 +140,8 @@ struct List {
     /// stands for all dropped clients, and expires with the last of them
     overflow: Arc<Entry>,
     dropped: usize,
+    /// for a new client, and for an old one
+    next_scan_ms: [u64; 2],
 }
 
 impl List {
@@ -151,24 +154,38 @@ impl List {
 
     /// Returns whether a new entry has room. Entries with connections stay, and old clients yield only to old clients.
     fn make_room(&mut self, is_old: bool, now_ms: u64) -> bool {
-        if self.entries.len() >= MAX_CLIENTS {
+        // A scan holds the lock for long, and a client may send a new id with each request.
+        let next_scan_ms = &mut self.next_scan_ms[usize::from(is_old)];
+        if self.entries.len() >= MAX_CLIENTS && now_ms >= *next_scan_ms {
+            *next_scan_ms = now_ms + TIME_STEP_MS;
             self.expire(now_ms);
+            self.evict(false, now_ms);
+            if is_old {
+                self.evict(true, now_ms);
+            }
         }
+        let has_room = self.entries.len() < MAX_CLIENTS;
+        self.dropped = self.dropped.saturating_add(usize::from(!has_room));
+        has_room
+    }
+
+    /// Drops the entries of one kind that have been idle longest, if the list is full.
+    fn evict(&mut self, is_old: bool, now_ms: u64) {
         if self.entries.len() < MAX_CLIENTS {
-            return true;
+            return;
         }
-        self.dropped = self.dropped.saturating_add(1);
         let idle = self
             .entries
             .iter()
-            .filter(|(key, entry)| !entry.is_connected() && (is_old || !key.is_old));
-        let oldest = idle.max_by_key(|(key, entry)| (!key.is_old, entry.idle_ms(now_ms)));
-        let oldest = oldest.map(|(key, _)| key.clone());
-        let Some(dropped) = oldest.and_then(|key| self.entries.remove(&key)) else {
-            return false;
-        };
-        self.overflow.last_request_ms.fetch_max(dropped.last_request_ms.load(Relaxed), Relaxed);
-        true
+            .filter(|(key, entry)| key.is_old == is_old && !entry.is_connected());
+        let mut idle = Vec::from_iter(idle.map(|(key, entry)| (entry.idle_ms(now_ms), key)));
+        idle.sort_unstable_by_key(|(idle_ms, _)| *idle_ms);
+        let longest = idle.into_iter().rev().take(EVICTED_PER_SCAN);
+        for (idle_ms, key) in Vec::from_iter(longest.map(|(idle_ms, key)| (idle_ms, key.clone()))) {
+            self.entries.remove(&key);
+            self.overflow.last_request_ms.fetch_max(now_ms - idle_ms, Relaxed);
+            self.dropped = self.dropped.saturating_add(1);
+        }
     }
 }
 

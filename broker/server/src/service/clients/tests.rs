@@ -85,3 +85,16 @@ fn each_removed_version_has_its_own_bit() {
         ["OffsetCommit v1".to_owned()].into()
     );
 }
+
+#[test]
+fn burst_of_new_ids_evicts_one_batch_a_second() {
+    let clients = Clients::default();
+    (0..MAX_CLIENTS).for_each(|id| drop(produce(&clients, &id.to_string(), 3, 0)));
+    for seconds in 1..3 {
+        for id in 0..1000 {
+            produce(&clients, &format!("new {seconds} {id}"), 3, seconds as u64 * TIME_STEP_MS);
+        }
+        let new = verdicts(&clients, 0).into_iter().filter(|line| line.starts_with("new"));
+        assert_eq!(new.count(), seconds * EVICTED_PER_SCAN);
+    }
+}

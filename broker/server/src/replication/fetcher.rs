@@ -71,7 +71,7 @@ pub(super) enum Order {
 }
 
 /// A fetcher's metrics.
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Report {
     /// requests a second, over the last minute or so
     pub(crate) rate: f64,

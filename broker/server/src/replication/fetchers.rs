@@ -29,7 +29,7 @@ pub(crate) struct Following {
     pub topic_id: Uuid,
 }
 
-/// All fetchers report within this time, or are left out.
+/// All fetchers report within this time, or count as stalled.
 const REPORT: Duration = Duration::from_millis(500);
 
 /// The thread of a fetcher, which may wait for the disk. Its blocking threads sync logs, look up names and log in.
@@ -53,6 +53,7 @@ struct State {
     followed: HashMap<TopicPartition, Following>,
     /// A fetcher takes its orders at once, so they do not pile up.
     fetchers: HashMap<Place, mpsc::UnboundedSender<Vec<Order>>>,
+    last_reports: HashMap<String, Report>,
     /// num.replica.fetchers
     count: usize,
     is_over: bool,
@@ -124,25 +125,31 @@ impl Fetchers {
     }
 
     /// The metrics of each fetcher, with the name that Java gives its thread. One that waits for a machine that does not
-    /// answer is left out.
+    /// answer, or for its disk, has its last values and the rate 0. Without it, the metrics would look healthy.
     pub(crate) async fn reports(&self) -> Vec<(String, Report)> {
         let asked: Vec<_> = {
             let state = self.lock();
             let fetchers = state.fetchers.iter();
             let ask = |((leader, fetcher), orders): (&Place, &mpsc::UnboundedSender<_>)| {
                 let (to, report) = oneshot::channel();
-                orders.send(vec![Order::Report(to)]).ok()?;
-                Some((format!("ReplicaFetcherThread-{fetcher}-{leader}"), report))
+                let _ = orders.send(vec![Order::Report(to)]);
+                (format!("ReplicaFetcherThread-{fetcher}-{leader}"), report)
             };
-            fetchers.filter_map(ask).collect()
+            fetchers.map(ask).collect()
         };
         let until = Instant::now() + REPORT;
         let mut reports = Vec::new();
         for (name, report) in asked {
-            if let Ok(Ok(report)) = timeout_at(until, report).await {
-                reports.push((name, report));
-            }
+            let report = match timeout_at(until, report).await {
+                Ok(Ok(report)) => report,
+                _ => Report {
+                    rate: 0.0,
+                    ..self.lock().last_reports.get(&name).cloned().unwrap_or_default()
+                },
+            };
+            reports.push((name, report));
         }
+        self.lock().last_reports = reports.iter().cloned().collect();
         reports
     }
 

@@ -20,6 +20,7 @@ use super::Server;
 use super::file::{FileError, Node};
 use crate::http::Https;
 
+const MAX_WAITING_CHECKS: usize = 8;
 const HANDSHAKE_SILENCE: Duration = Duration::from_secs(30);
 
 /// The user of HTTP's basic authentication.
@@ -71,6 +72,10 @@ impl Login {
         let fingerprint = digest::digest(&digest::SHA256, &credentials);
         if self.accepted.get().is_some_and(|known| is_equal(known.as_ref(), fingerprint.as_ref())) {
             return true;
+        }
+        // Each waiting check has a reference, and holds one of the port's connections.
+        if Arc::strong_count(&self.turn) > MAX_WAITING_CHECKS {
+            return false;
         }
         let turn = self.turn.clone().lock_owned().await;
         let check = tokio::task::spawn_blocking(move || {

@@ -44,6 +44,9 @@ const GAUGES: [Gauge; 5] = [
     ),
 ];
 
+/// Clients choose their ids, and the exporter's rules copy each one several times.
+const MAX_BEAN_ID_BYTES: usize = 256;
+
 pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     if !broker.quotas.are_set() {
         return;
@@ -57,7 +60,8 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         MetricType::Counter,
         to_f64(evicted),
     );
-    for usage in &all {
+    let max_bytes = if out.is_for_own_port() { usize::MAX } else { MAX_BEAN_ID_BYTES };
+    for usage in all.iter().filter(|usage| usage.client.len() <= max_bytes) {
         let (kind, user) = (format!("{:?}", usage.kind), encode(&usage.user));
         let labels = [("resource", &*kind), ("user", &usage.user), ("clientId", &usage.client)];
         for (_, name, help, value_of) in GAUGES.iter().filter(|gauge| gauge.0.contains(&usage.kind))

@@ -32,7 +32,8 @@ impl Agent {
         let option = option.replace(['"', '\''], "");
         let (jar, arguments) = option.strip_prefix("-javaagent:")?.split_once('=')?;
         let name = file_name(jar).to_lowercase();
-        if !name.contains("prometheus") && !name.contains("exporter") {
+        let has_rules = arguments.ends_with(".yml") || arguments.ends_with(".yaml");
+        if !has_rules && !name.contains("prometheus") && !name.contains("exporter") {
             return None;
         }
         let on_host = |(host, rest): (&str, &str)| {
@@ -103,6 +104,7 @@ mod tests {
             assert_eq!((&*agent.host, agent.port, &*agent.file), (host, 7071, file));
             assert_eq!(agent.read_version(), Some(AgentVersion::V1));
         }
+        assert!(Agent::parse("-javaagent:/opt/jmx.jar=7071:rules.yml").is_some());
         for other in ["jolokia.jar=7071:a", "exporter.jar=a.yml", "exporter.jar=70000:a.yml"] {
             assert_eq!(Agent::parse(&format!("-javaagent:{other}")), None);
         }

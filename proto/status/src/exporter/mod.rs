@@ -54,7 +54,9 @@ pub trait Server: Send + Sync {
 
 #[derive(Debug, thiserror::Error)]
 enum PortError {
-    #[error("{0} has the same port, and keeps it. Change one of the two")]
+    #[error(
+        "{0} has the same port, and answers there without this file's rules, password and TLS. Change one of the two"
+    )]
     Configured(&'static str),
     #[error(transparent)]
     File(#[from] FileError),

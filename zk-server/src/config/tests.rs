@@ -430,7 +430,7 @@ fn options_for_the_jvm_count_as_in_java() {
     assert!(config.notes[0].ends_with("-Xmx1g"), "{:?}", config.notes);
     let has_jmx_note = |config: &Config| config.notes.iter().any(|note| note.contains("JMX needs"));
     assert!(!has_jmx_note(&config));
-    for option in ["-Dcom.sun.management.jmxremote.port=9999", "-javaagent:jmx.jar=7000:a.yml"] {
+    for option in ["-Dcom.sun.management.jmxremote.port=9999", "-javaagent:jolokia.jar=port=7000"] {
         assert!(has_jmx_note(&config_of(BASE, option, None).unwrap()));
     }
 }

@@ -61,7 +61,7 @@ fn exporters_ports_outlast_the_replacement() {
     let set_up = SET_UP
         .replace(" server.", " \\#server.")
         .replace(", pi-node14:2181, pi-node15:2181", "")
-        .replace("factor=3 min.insync.replicas=2", "factor=1")
+        .replace("factor=3 min.insync.replicas=2", "factor=1 offsets.topic.replication.factor=1")
         .replace("-Xmx256m", &format!("-Xmx256m {}", agent(9404)))
         .replace("--uid pi", &format!("--uid pi -E SERVER_JVMFLAGS={}", agent(9405)));
     pis.on(0, &format!("id=1{set_up}systemctl enable --now kafka"));

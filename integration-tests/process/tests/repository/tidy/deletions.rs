@@ -52,6 +52,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/tools/src/container/mod.rs",
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing
+    "broker/tools/src/bin/deploy-planner/machine/peers.rs",
     "scripts/deploy/machine/health.sh",
     "scripts/deploy/machine/units.sh",
     "scripts/deploy/machine/facts.sh",
@@ -59,6 +60,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "scripts/deploy/steps.sh",
     "scripts/deploy/ssh.sh",
     "scripts/package/postinst",
+    "scripts/soak.sh",
     "zk-server/src/store/snapshot/output.rs",
     "zk-server/src/tools/backup/files/manifest.rs",
     // results of a build

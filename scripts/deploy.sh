@@ -12,7 +12,7 @@ Installs both services on these machines and starts them. In a running cluster i
 replaces Apache's servers. It keeps data and your lines in the configuration, and continues an interrupted run.
   HOST                  a machine with Debian or Raspberry Pi OS, by the name that the others and the clients use.
                         Always name all machines of the cluster
-  --dry-run             checks the machines and prints the plan
+  --dry-run             builds the package if it is missing, checks the machines and prints the plan
   --secure              turns TLS and ACLs on, or renews the certificates
   --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
   --new-authority       with --secure: lets the servers also trust a new authority, if the folder of the keys is lost
@@ -24,7 +24,7 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --uninstall           stops the cluster and removes the package. Data and configuration stay
   --new-cluster         founds a cluster on empty machines that were a part of another one
   --keys DIR            the folder of the certificates (default: keys of this checkout)
-  --packages DIR        takes zookeeper-kafka_ARCHITECTURE.deb from DIR, and builds nothing
+  --packages DIR        takes zookeeper-kafka_ARCHITECTURE.deb from DIR. Only an old package without deploy-planner needs a build
   --ssh-config FILE     ssh's configuration, in the place of ~/.ssh/config
   --wait SECONDS        the longest wait for servers and replicas after a restart (default: 900)
 exit code: 0 done, 1 refused or failed, 2 wrong arguments, 3 --secure would cut clients off

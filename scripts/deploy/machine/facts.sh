@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Describes a machine. Only the planner's temporary folder is written.
+# Describes a machine. Only the planner's temporary copy and its note in /run are written.
 
 installed_version() { # package
   { dpkg-query --show --showformat '${Status} ${Version}\n' "$1" 2> /dev/null || true; } | sed -n 's/.* ok installed //p'

@@ -569,6 +569,17 @@ pub(crate) fn read_if_exists(path: &Path) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
+/// Sets an extended attribute, without waiting for the disk.
+pub(super) fn set_attribute(path: &Path, name: &str, value: &[u8]) -> io::Result<()> {
+    Ok(rustix::fs::setxattr(path, name, value, rustix::fs::XattrFlags::empty())?)
+}
+
+/// Returns an extended attribute, if it can be read and has `N` bytes.
+pub(super) fn attribute<const N: usize>(path: &Path, name: &str) -> Option<[u8; N]> {
+    let mut value = [0; N];
+    (rustix::fs::getxattr(path, name, &mut value[..]) == Ok(N)).then_some(value)
+}
+
 /// Removes a file; true if there was one.
 pub(crate) fn remove_if_exists(path: &Path) -> io::Result<bool> {
     match fs::remove_file(path) {

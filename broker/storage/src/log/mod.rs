@@ -40,6 +40,7 @@
 mod append;
 pub(crate) mod checkpoint;
 mod cleaner;
+mod commit_note;
 mod config;
 mod decompression_cost;
 mod epoch;
@@ -69,6 +70,7 @@ pub use cleaner::{
     CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job,
     LogSummary, Stats, remove_unfinished,
 };
+pub(crate) use commit_note::CheckpointStamp;
 pub use config::LogConfig;
 pub use decompression_cost::{Search, is_slow_to_decompress};
 #[cfg(test)]

@@ -432,7 +432,9 @@ impl Log {
             Err(error) => return next.remove().and(Err(error)),
         };
         self.flush_asked = base;
+        let note = self.commit_note();
         self.segments.push_back(next);
+        self.renew_commit_note(note);
         self.producers.set_map_end_offset(base);
         let snapshot = self.producers.take_snapshot()?;
         let ticket = self.flush_ticket(base);

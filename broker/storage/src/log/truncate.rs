@@ -48,6 +48,7 @@ impl Log {
         tracing::info!("[{}] Truncating to offset {offset}", self.name);
         self.lineage.truncations += 1;
         self.dir_changed = true;
+        let note = self.commit_note();
         let mut removed = Vec::new();
         while self.segments.len() > 1 && self.segments[self.segments.len() - 1].base_offset > offset
         {
@@ -82,6 +83,7 @@ impl Log {
         self.rebuild_producers(self.log_start, offset, false, now_ms)?;
         // transactions that ended below it are over, and are known again by their records only
         self.set_high_watermark(self.high_watermark.min(offset));
+        self.renew_commit_note(note);
         self.finish_set_aside(aside)
     }
 

@@ -67,7 +67,7 @@ impl ClockNote {
     }
 }
 
-/// A broker writes one of these files within seconds of a commit, and when it stops.
+/// A broker writes one of these files within 10 minutes of a commit, and when it stops.
 fn last_write_ms(dir: &Path) -> Option<i64> {
     let modified = |name: &str| {
         let time = std::fs::metadata(dir.join(name)).ok()?.modified().ok()?;

@@ -11,6 +11,7 @@ use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::command::{Command, LogCheckpoint};
+use super::high_watermarks::StoredMarks;
 use super::manager::Dirs;
 use super::partition::Partition;
 use super::removal::{Removal, Removals};
@@ -75,7 +76,29 @@ fn send_to_all(shards: &Shards, command: impl Fn() -> Command) {
 }
 
 /// The content of the checkpoint files, so that the same need not be written again.
-pub(super) type Written = HashMap<(PathBuf, &'static str), Offsets>;
+#[derive(Default)]
+pub(super) struct Written<'a> {
+    files: HashMap<(PathBuf, &'static str), Offsets>,
+    marks: HashMap<PathBuf, StoredMarks>,
+    /// `None`: high watermarks go only into their file
+    takers_of_notes: Option<&'a Shards>,
+}
+
+impl Written<'_> {
+    /// Stores the high watermarks of a directory. Returns the bytes that were written to its file.
+    fn store_marks(&mut self, dir: &Path, marks: Offsets) -> std::io::Result<usize> {
+        let now = Instant::now();
+        // after a failure the next call writes the file
+        let mut known = self.marks.remove(dir);
+        let noted = known.take_if(|known| known.update(dir, &marks, self.takers_of_notes, now));
+        let (stored, bytes) = match noted {
+            Some(stored) => (stored, 0),
+            None => StoredMarks::write(dir, marks, now)?,
+        };
+        self.marks.insert(dir.to_owned(), stored);
+        Ok(bytes)
+    }
+}
 
 /// Gives the bytes that were written.
 pub(super) fn write_checkpoints(
@@ -97,13 +120,17 @@ pub(super) fn write_checkpoints(
         };
         let offsets: Offsets =
             here.clone().filter_map(|l| Some((l.partition.clone(), of(l)?))).collect();
+        if name == checkpoint::HIGH_WATERMARK {
+            bytes += written.store_marks(dir, offsets)?;
+            continue;
+        }
         let key = (dir.to_owned(), name);
         // the file is not created while no log has been the sole member of its ISR
         let has_none = name == checkpoint::ALONE && offsets.is_empty();
-        let is_needless = has_none && !written.contains_key(&key);
-        if !is_needless && written.get(&key) != Some(&offsets) {
+        let is_needless = has_none && !written.files.contains_key(&key);
+        if !is_needless && written.files.get(&key) != Some(&offsets) {
             bytes += checkpoint::write_offsets(dir, name, &offsets)?;
-            written.insert(key, offsets);
+            written.files.insert(key, offsets);
         }
     }
     Ok(bytes)
@@ -199,7 +226,8 @@ pub(super) fn run_control_loop(
     let mut clock = Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL);
     let set_aside = SetAsideWatch::new(settings.set_aside);
     let mut retained = None;
-    let mut written = Written::new();
+    let mut written =
+        Written { takers_of_notes: settings.notes_commits.then_some(shards), ..Written::default() };
     loop {
         let timers = [
             &retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim,
@@ -302,8 +330,12 @@ pub(super) fn run_control_loop(
                 names.extend(due);
             }
         }
+        let is_overdue =
+            |dir: &Path| written.marks.get(dir).is_some_and(|marks| marks.is_overdue(now));
         // an idle broker does not visit its partitions
-        if marks.is_due(now) && shards.context().take_has_commits() {
+        if marks.is_due(now)
+            && (shards.context().take_has_commits() || dirs.usable().any(is_overdue))
+        {
             names.extend([checkpoint::HIGH_WATERMARK, checkpoint::ALONE]);
         }
         if !names.is_empty() {

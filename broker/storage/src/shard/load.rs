@@ -23,7 +23,9 @@ use super::retirement::Fate;
 use super::settings::LogManagerSettings;
 use super::shards::Shards;
 use crate::log::checkpoint::{self, Offsets};
-use crate::log::{LoadOptions, Log, LogConfig, LogError, Observer, Offsets as LogOffsets, file};
+use crate::log::{
+    CheckpointStamp, LoadOptions, Log, LogConfig, LogError, Observer, Offsets as LogOffsets, file,
+};
 
 fn millis_since(start: Instant) -> u128 {
     start.elapsed().as_millis()
@@ -191,6 +193,7 @@ fn jobs_for_dir(
         checkpoint::HIGH_WATERMARK,
         "high watermarks start at the logs' start",
     )?;
+    let stamp = CheckpointStamp::read(dir).filter(|_| !clean);
     let cleaned = read_checkpoint(dir, checkpoint::CLEANED, "all logs are compacted again")?;
     let alone = read_checkpoint(
         dir,
@@ -207,7 +210,8 @@ fn jobs_for_dir(
             Some(DirKind::Partition(partition)) => {
                 let of = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
                 let (log_start, recovery_point) = (of(&starts), of(&recovery));
-                let high_watermark = of(&marks);
+                let noted = stamp.and_then(|stamp| stamp.noted_in(&folder));
+                let high_watermark = noted.unwrap_or_else(|| of(&marks));
                 let cleaned_to = cleaned.get(&partition).copied();
                 let sole_isr_epoch = alone.get(&partition).map(|epoch| LeaderEpoch(*epoch as i32));
                 let note = file::read_if_exists(&folder.join(REPLACED_BY))?;

@@ -362,7 +362,7 @@ impl LogManager {
                     checkpoint::CLEANED,
                     checkpoint::ALONE,
                 ],
-                &mut Written::new(),
+                &mut Written::default(),
             );
             let marked = written.and_then(|_| {
                 if sound { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }

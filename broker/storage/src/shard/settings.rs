@@ -28,6 +28,8 @@ pub struct LogManagerSettings {
     pub recovery_checkpoint_interval: Duration,
     pub start_offset_checkpoint_interval: Duration,
     pub high_watermark_checkpoint_interval: Duration,
+    /// high watermarks may go into notes instead of the checkpoint
+    pub notes_commits: bool,
     pub producer_expiration_check_interval: Duration,
     pub file_delete_delay: Duration,
     /// `replica.lag.time.max.ms`
@@ -59,6 +61,7 @@ impl Default for LogManagerSettings {
             recovery_checkpoint_interval: Duration::from_secs(60),
             start_offset_checkpoint_interval: Duration::from_secs(60),
             high_watermark_checkpoint_interval: Duration::from_secs(5),
+            notes_commits: true,
             producer_expiration_check_interval: Duration::from_secs(600),
             file_delete_delay: Duration::from_secs(60),
             replica_lag_max: Duration::from_secs(30),
@@ -94,6 +97,8 @@ impl LogManagerSettings {
             high_watermark_checkpoint_interval: ms(
                 config.replica_high_watermark_checkpoint_interval_ms
             ),
+            notes_commits: !config.log_flush_before_ack
+                && !config.settings.is_set("replica.high.watermark.checkpoint.interval.ms"),
             producer_expiration_check_interval: ms(config
                 .producer_id_expiration_check_interval_ms
                 .into()),

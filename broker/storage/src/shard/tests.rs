@@ -14,6 +14,7 @@ use super::*;
 use crate::log::{Isolation, LogConfig, LogError};
 use crate::partition::Assignment;
 
+mod commit_notes;
 mod folders;
 mod moves;
 mod recovery;

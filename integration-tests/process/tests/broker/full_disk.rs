@@ -102,7 +102,7 @@ fn is_root() -> bool {
     is_root
 }
 
-fn record(bytes: usize) -> Bytes {
+pub(crate) fn record(bytes: usize) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     let value = vec![b'x'; bytes];
     builder.append(1_700_000_000_000, None, Some(&value), std::iter::empty());
@@ -144,7 +144,7 @@ fn leader_client(addrs: &[SocketAddr], topic: &str) -> Option<RawKafka> {
 
 /// Sends a record to the current leader until it is acknowledged. Returns its offset.
 #[track_caller]
-fn write(addrs: &[SocketAddr], topic: &str, acks: i16, bytes: usize) -> i64 {
+pub(crate) fn write(addrs: &[SocketAddr], topic: &str, acks: i16, bytes: usize) -> i64 {
     let mut offset = -1;
     wait_until(&format!("{topic} to take a record"), || {
         leader_client(addrs, topic).is_some_and(|mut client| {
@@ -158,7 +158,7 @@ fn write(addrs: &[SocketAddr], topic: &str, acks: i16, bytes: usize) -> i64 {
 }
 
 /// Creates a topic of one partition with one record.
-fn create(addrs: &[SocketAddr], topic: &str, replicas: &[i32]) {
+pub(crate) fn create(addrs: &[SocketAddr], topic: &str, replicas: &[i32]) {
     let mut controller = RawKafka::connect(addrs[0]).unwrap();
     let request = create_on(topic, [replicas.to_vec()]);
     controller.call(5, &request).unwrap();

@@ -51,6 +51,7 @@ mod tokens;
 mod transactions;
 mod transcript;
 mod unknown_cluster;
+mod wear;
 mod zk;
 mod zk_away;
 mod zk_protected;

@@ -19,7 +19,7 @@ pub(super) const KEYS: &[Key] = &[
     key("replica.fetch.wait.max.ms", Int, Some("500"), Any, High, ReadOnly, Both, Effective,
         "Longest wait of a follower's fetch."),
     key("replica.high.watermark.checkpoint.interval.ms", Long, Some("5000"), Any, High, ReadOnly, Both, Effective,
-        "How often high watermarks are written."),
+        "How often high watermarks are written. Unset: mostly to attributes of the segments, and every 10 minutes to the checkpoint."),
     key("replica.lag.time.max.ms", Long, Some("30000"), Any, High, ReadOnly, Both, Effective,
         "Time without catching up after which a follower leaves the ISR."),
     key("replica.selector.class", Str, None, Any, Medium, ReadOnly, Both, Effective,

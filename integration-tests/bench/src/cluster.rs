@@ -46,17 +46,20 @@ impl<'a> Cluster<'a> {
             tls: None,
             lines,
         });
-        let files: Vec<_> = files.collect();
+        Self::start_on(files.collect())
+    }
+
+    /// Starts a broker on each of these installations.
+    pub(crate) fn start_on(files: Vec<Installation<'a>>) -> Result<Self> {
         let brokers = files.iter().map(Installation::start);
         let brokers = brokers.collect::<Result<_>>()?;
         let cluster = Self { files, brokers };
         // A topic that is created sooner may get fewer replicas.
         for broker in &cluster.brokers {
             let mut client = KafkaLoad::connect(broker.addr, "none", -1)?;
-            wait_for(
-                "all brokers",
-                || Ok(client.metadata("none")?.brokers.len() == SIZE as usize),
-            )?;
+            wait_for("all brokers", || {
+                Ok(client.metadata("none")?.brokers.len() == cluster.brokers.len())
+            })?;
         }
         Ok(cluster)
     }

@@ -31,6 +31,7 @@ mod summary;
 mod system_calls;
 mod warm_up;
 mod watch_fanout;
+mod wear;
 mod zk_load;
 mod zookeeper;
 
@@ -41,7 +42,7 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 17] = [
+const RUNS: [(&str, Run); 18] = [
     ("three brokers at a steady rate", steady::three),
     ("one zk-server", zookeeper::on_disk),
     ("one zk-server without a disk", zookeeper::in_memory),
@@ -59,6 +60,7 @@ const RUNS: [(&str, Run); 17] = [
     ("ACLs", security::acls),
     ("many ACLs", security::many_acls),
     ("bytes written", disk::run),
+    ("the wear of one sensor", wear::run),
 ];
 
 /// Runs the loads of a plan in a folder. One that fails leaves the rows of the others. Returns those that failed.

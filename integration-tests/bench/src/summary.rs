@@ -3,7 +3,7 @@
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, P999, RESIDENT};
-use crate::{groups, steady, zookeeper};
+use crate::{groups, steady, wear, zookeeper};
 
 pub(crate) struct Headline {
     pub(crate) load: &'static str,
@@ -22,7 +22,7 @@ const fn headline(
 }
 
 #[rustfmt::skip]
-pub(crate) const HEADLINES: [Headline; 13] = [
+pub(crate) const HEADLINES: [Headline; 14] = [
     headline(zookeeper::START, RESIDENT, "ZooKeeper, idle: memory", "MiB"),
     headline(zookeeper::GETS, CPU_PER_REQUEST, "ZooKeeper, reads, 64 in flight: CPU time of each", "us"),
     headline(zookeeper::SETS, CPU_PER_REQUEST, "ZooKeeper, writes, 64 in flight: CPU time of each", "us"),
@@ -36,6 +36,7 @@ pub(crate) const HEADLINES: [Headline; 13] = [
     headline(cleaning::LOAD, CPU_PER_GB, "compaction: CPU time of a GB", "s"),
     headline(steady::RATE, CPU_PER_REQUEST, "three brokers, 5,000 records/s: CPU time of a request", "us"),
     headline(steady::LONE, P50, "three brokers, one produce at a time: median", "ms"),
+    headline(wear::ON_ONE, wear::DAILY_WRITES, "one record a second: writes to the disk in a day", "MB"),
 ];
 
 /// An upper limit for a figure of ours.
@@ -59,7 +60,7 @@ const fn goal(
 const APACHE: Option<Program> = Some(Program::Apache);
 const BARE: Option<Program> = Some(Program::Bare);
 
-pub(crate) const GOALS: [Goal; 11] = [
+pub(crate) const GOALS: [Goal; 13] = [
     goal(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, APACHE, 0.15),
     goal(kafka::SMALL_PRODUCE, P999, Some(Program::Baseline), 1.0),
     goal(kafka::LARGE_PRODUCE, CPU_PER_GB, APACHE, 0.3),
@@ -71,6 +72,8 @@ pub(crate) const GOALS: [Goal; 11] = [
     goal(cleaning::LOAD, CPU_PER_GB, APACHE, 0.33),
     goal(transactions::LOAD, transactions::CPU, APACHE, 0.17),
     goal(steady::DELETED, steady::MEMORY_KEPT, None, 1.5),
+    goal(wear::ON_ONE, wear::DAILY_WRITES, None, 330.0),
+    goal(wear::ON_THREE, wear::DAILY_WRITES, None, 330.0),
 ];
 
 /// Load, metric and the bound on ours as a multiple of Kafka 4.4's. `--loads groups` measures them.

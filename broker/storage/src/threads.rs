@@ -158,6 +158,7 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
     let mut builder = Builder::new_current_thread();
     builder
         .enable_time()
+        .on_thread_park(proto_runtime::process::allocator::trim_heap_if_requested)
         .thread_name(format!("{}-disk", purpose.name))
         .max_blocking_threads(purpose.blocking);
     if purpose.sockets {

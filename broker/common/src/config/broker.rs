@@ -428,12 +428,13 @@ impl KafkaConfig {
     }
 
     /// Bytes of requests that may be in memory (queued.max.request.bytes, bounded even when it
-    /// is -1, where Java sets no bound at all).
-    pub fn request_memory(&self) -> usize {
+    /// is -1, where Java sets no bound at all), and the bytes of the largest one. The process may have `memory_limit` bytes.
+    pub fn request_memory(&self, memory_limit: usize) -> (usize, usize) {
         let max = usize::try_from(self.socket_request_max_bytes).unwrap_or(0);
         match usize::try_from(self.queued_max_request_bytes) {
-            Ok(bytes) if bytes > 0 => bytes.max(max),
-            _ => max.saturating_mul(4),
+            Ok(bytes) if bytes > 0 => (bytes.max(max), max),
+            // a request needs twice its size while its buffer grows, and each thread has a heap of its own
+            _ => (max.saturating_mul(4).min(memory_limit / 8), max.min(memory_limit / 4)),
         }
     }
 

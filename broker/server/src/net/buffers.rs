@@ -14,6 +14,11 @@ thread_local! {
     static SPARE: RefCell<Vec<ReadBuffer>> = const { RefCell::new(Vec::new()) };
 }
 
+/// Frees the buffers that this thread keeps.
+pub(super) fn drop_spare_buffers() {
+    SPARE.with_borrow_mut(Vec::clear);
+}
+
 /// Bytes that have come and are not yet requests of their own.
 #[derive(Default)]
 pub(super) struct ReadBuffer {
@@ -41,6 +46,15 @@ impl ReadBuffer {
     /// Leaves the memory to others, once the requests in it are done. Nothing unread may be in it.
     pub(super) fn release(&mut self) {
         std::mem::take(self).return_to_pool();
+    }
+
+    /// Moves the unread bytes out of a buffer that has more than `max_unused` other bytes.
+    pub(super) fn shrink(&mut self, max_unused: usize) {
+        let size = self.bytes.len();
+        if self.size.saturating_sub(size) > max_unused {
+            let exact = Self { bytes: BytesMut::from(&self.bytes[..]), size };
+            std::mem::replace(self, exact).return_to_pool();
+        }
     }
 
     fn with_room(size: usize) -> Self {

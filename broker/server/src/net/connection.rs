@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use broker_storage::metrics::{Account, RequestTimer, UnsentAnswers};
+use bytes::BufMut;
 use proto::kafka::{ApiKey, FrameOut};
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::TcpStream;
@@ -52,12 +53,18 @@ const READ_SIZE_RANGE: (usize, usize) = (4 * 1024, 256 * 1024);
 /// Reads in a row before other connections get their turn.
 const MAX_READS_IN_A_ROW: usize = 16;
 
+/// Returns the bytes that a connection may hold without a reservation, if the process has too little memory for the usual reads.
+pub(super) fn max_read_ahead(memory_limit: usize) -> Option<usize> {
+    Some((memory_limit / 4096).max(READ_SIZE_RANGE.0)).filter(|bytes| *bytes < READ_SIZE_RANGE.1)
+}
+
 /// Configuration that all connections of one listener share.
 pub(super) struct Rules {
     pub(super) max_request: usize,
     pub(super) max_in_progress: usize,
     pub(super) max_idle: Option<Duration>,
     pub(super) memory: Memory,
+    pub(super) max_read_ahead: Option<usize>,
     pub(super) readers: Readers,
 }
 
@@ -367,6 +374,10 @@ impl Connection {
             let window = self.window.as_mut().filter(|_| self.last_key == ApiKey::Produce as i16);
             self.last_span = window.map(|window| window.begin(size, self.read_at));
             let frame = frames::take_frame(&mut self.buf.bytes, size);
+            if let Some(max) = self.rules.max_read_ahead.filter(|max| size > *max) {
+                // the request's buffer must not outlive its reservation
+                self.buf.shrink(max);
+            }
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
@@ -439,7 +450,14 @@ impl Connection {
             return false;
         }
         self.reserved = self.rules.memory.try_reserve(size);
+        let is_no_produce = |key| key != ApiKey::Produce as i16;
+        if self.reserved.is_none()
+            && frames::peek_api_key(&self.buf.bytes).is_some_and(is_no_produce)
+        {
+            self.reserved = self.rules.memory.try_overtake(size);
+        }
         if self.reserved.is_none() {
+            self.buf.shrink(READ_SIZE_RANGE.0);
             self.reserving = Some(Box::pin(self.rules.memory.clone().reserve(size)));
         }
         self.reserved.is_some()
@@ -452,9 +470,11 @@ impl Connection {
             Next::Unknown => 0,
             Next::Request(size) => frames::bytes_to_reserve(here, size),
         };
-        let room = missing.max(self.reach.saturating_sub(here)).max(READ_SIZE_RANGE.0);
+        let max_ahead = self.rules.max_read_ahead.unwrap_or(usize::MAX);
+        let room =
+            missing.max(self.reach.min(max_ahead).saturating_sub(here)).max(READ_SIZE_RANGE.0);
         self.buf.make_room(room);
-        let spare = self.buf.spare_capacity();
+        let spare = self.buf.spare_capacity().min(room.max(max_ahead));
         match self.read_some(spare) {
             Ok(0) => {
                 self.read_closed = true;
@@ -490,7 +510,7 @@ impl Connection {
         }
         let mut got = 0;
         let read = stream.try_io(Interest::READABLE, || {
-            got = stream.try_read_buf(&mut buf.bytes)?;
+            got = stream.try_read_buf(&mut (&mut buf.bytes).limit(spare))?;
             match (1..spare).contains(&got) {
                 true => Err(io::ErrorKind::WouldBlock.into()),
                 false => Ok(()),

@@ -14,12 +14,13 @@ use broker_storage::threads::{Purpose, Threads};
 use proto_runtime::net::complaints::Complaints;
 use proto_runtime::net::listen;
 use proto_runtime::process::limits::Descriptors;
+use proto_runtime::process::memory::limit_bytes;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tracing::{debug, error, info, warn};
 
 use super::close_reason::CloseReason;
-use super::connection::{Connection, Rules};
+use super::connection::{Connection, Rules, max_read_ahead};
 use super::entrance::{Entrance, Entrances, load_entrances};
 use super::limits::{Limits, Quotas};
 use super::memory::Memory;
@@ -75,11 +76,18 @@ impl NetSettings {
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
         let buffer = |value: i32| usize::try_from(value).ok().filter(|bytes| *bytes > 0);
         let idle = u64::try_from(config.connections_max_idle_ms).ok().map(Duration::from_millis);
+        let (memory, max_request) = config.request_memory(limit_bytes());
+        if max_request < size(config.socket_request_max_bytes) {
+            info!(
+                "This process may have {} bytes of memory, so it lowers socket.request.max.bytes to {max_request}. Set queued.max.request.bytes to prevent that",
+                limit_bytes()
+            );
+        }
         Self {
-            max_request: size(config.socket_request_max_bytes),
+            max_request,
             max_in_progress: size(config.queued_max_requests).max(1),
             max_idle: idle,
-            memory: config.request_memory(),
+            memory,
             sockets: listen::Options {
                 backlog: config.socket_listen_backlog_size,
                 receive_buffer: buffer(config.socket_receive_buffer_bytes),
@@ -205,6 +213,7 @@ impl Net {
             threads: self.threads,
             refused: AtomicUsize::new(0),
         });
+        tokio::spawn(super::trim::trim_regularly(Arc::downgrade(&shared.threads)));
         let connections = Arc::downgrade(&shared);
         let is_short = move || {
             if let Some(shared) = connections.upgrade() {
@@ -219,6 +228,7 @@ impl Net {
             max_in_progress: s.max_in_progress,
             max_idle: s.max_idle,
             memory,
+            max_read_ahead: max_read_ahead(limit_bytes()),
             readers: Readers::default(),
         });
         for (point, listener) in self.bound {

@@ -22,6 +22,8 @@ pub(super) type ShortageCallback = Arc<dyn Fn() + Send + Sync>;
 #[derive(Clone)]
 pub(super) struct Memory {
     bytes: Arc<Semaphore>,
+    /// further bytes for requests other than Produce: producers keep theirs until the followers have fetched
+    reserve: Arc<Semaphore>,
     size: usize,
     is_short: ShortageCallback,
 }
@@ -32,7 +34,12 @@ pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 impl Memory {
     pub(super) fn new(bytes: usize, is_short: ShortageCallback) -> Self {
         let bytes = bytes.min(Semaphore::MAX_PERMITS);
-        Self { bytes: Arc::new(Semaphore::new(bytes)), size: bytes, is_short }
+        Self {
+            bytes: Arc::new(Semaphore::new(bytes)),
+            reserve: Arc::new(Semaphore::new(bytes / 4)),
+            size: bytes,
+            is_short,
+        }
     }
 
     /// Size of the pool in bytes, with its free part.
@@ -40,21 +47,28 @@ impl Memory {
         (self.size, self.bytes.clone())
     }
 
-    fn counted_bytes(size: usize) -> Option<u32> {
-        if size < UNCOUNTED_REQUEST_BYTES { None } else { u32::try_from(size).ok() }
+    /// A request that is larger than the pool takes all of it.
+    fn counted_bytes(&self, size: usize) -> Option<u32> {
+        if size < UNCOUNTED_REQUEST_BYTES { None } else { u32::try_from(size.min(self.size)).ok() }
     }
 
     /// Reserves at once, if there is room.
     pub(super) fn try_reserve(&self, size: usize) -> Option<Reservation> {
-        match Self::counted_bytes(size) {
+        match self.counted_bytes(size) {
             None => Some(None),
             Some(size) => self.bytes.clone().try_acquire_many_owned(size).ok().map(Some),
         }
     }
 
+    /// Reserves at once for a request that must not wait behind producers, if there is room.
+    pub(super) fn try_overtake(&self, size: usize) -> Option<Reservation> {
+        self.reserve.clone().try_acquire_many_owned(size.try_into().ok()?).ok().map(Some)
+    }
+
     /// Waits for room, in the order of asking.
     pub(super) async fn reserve(self, size: usize) -> Reservation {
-        let mut acquire = pin!(self.bytes.acquire_many_owned(Self::counted_bytes(size)?));
+        let size = self.counted_bytes(size)?;
+        let mut acquire = pin!(self.bytes.acquire_many_owned(size));
         loop {
             match timeout(REPORT_INTERVAL, acquire.as_mut()).await {
                 Ok(reserved) => return reserved.ok(),
@@ -67,6 +81,15 @@ impl Memory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn request_beyond_the_pool_runs_alone_and_followers_overtake_it() {
+        let memory = Memory::new(100_000, Arc::new(|| {}));
+        let _alone = memory.try_reserve(200_000).unwrap();
+        assert!(memory.try_reserve(20_000).is_none());
+        let _fetch = memory.try_overtake(20_000).unwrap();
+        assert!(memory.try_overtake(20_000).is_none());
+    }
 
     #[test]
     fn large_requests_share_the_bytes() {

@@ -4,7 +4,7 @@
 //! bytes, `memory` bounds what is being read, `buffers` has where to, `connection` is one client's task, `outbox`
 //! writes, `page_cache` has files read before they are sent. `entrance` has what comes before the first request: `secure`
 //! the certificates and handshakes of listeners with TLS, `login` those with SASL. `tls` is that side of a connection,
-//! `session` the end of its login.
+//! `session` the end of its login. `trim` returns unused memory.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of connections reads clocks and starts tasks"
@@ -26,6 +26,7 @@ mod secure;
 mod session;
 mod signals;
 mod tls;
+mod trim;
 
 pub use entrance::{Protection, check_protection};
 pub use listener::{BindError, Net, NetSettings};

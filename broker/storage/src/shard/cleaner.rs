@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use broker_common::config::KafkaConfig;
 use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::memory::limit_bytes;
 
 use super::command::Command;
 use super::shards::Shards;
@@ -62,7 +63,9 @@ impl CleanerSettings {
         Self {
             enabled: config.log_cleaner_enable,
             threads: usize::try_from(config.log_cleaner_threads).unwrap_or(1),
-            dedupe_buffer: usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(0),
+            dedupe_buffer: usize::try_from(config.log_cleaner_dedupe_buffer_size)
+                .unwrap_or(0)
+                .min(limit_bytes() / 4),
             load_factor: config.log_cleaner_io_buffer_load_factor,
             io_buffer: usize::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0),
             bytes_per_second: config.log_cleaner_io_max_bytes_per_second,

@@ -26,6 +26,7 @@ mod keys;
 mod kraft_exit;
 mod limits;
 mod live_swap;
+mod memory;
 mod metrics;
 mod mixed_clusters;
 mod ops;

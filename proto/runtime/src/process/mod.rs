@@ -8,6 +8,7 @@ pub mod folders;
 pub mod java_options;
 pub mod jps;
 pub mod limits;
+pub mod memory;
 pub mod pause;
 pub mod progress;
 pub mod runner;

@@ -75,7 +75,7 @@ pub(super) const KEYS: &[Key] = &[
     key("num.replica.alter.log.dirs.threads", Int, None, Any, High, ReadOnly, Both, Effective,
         "Threads that move replicas between log directories."),
     key("queued.max.request.bytes", Long, Some("-1"), Any, Medium, ReadOnly, Both, Effective,
-        "Most bytes of requests held in memory. -1: four times socket.request.max.bytes."),
+        "Most bytes of requests held in memory. -1: four times socket.request.max.bytes, or an eighth of the memory if that is less."),
     key("queued.max.requests", Int, Some("500"), AtLeast(1), High, ReadOnly, Both, Effective,
         "Most requests of one connection that may be in progress."),
     key("request.timeout.ms", Int, Some("30000"), Any, High, ReadOnly, Both, Effective,

@@ -68,6 +68,16 @@ impl Field for String {
     }
 }
 
+impl Field for Vec<String> {
+    fn from_value(value: Option<Value>) -> Option<Self> {
+        match value {
+            Some(Value::List(list)) => Some(list),
+            None => Some(Self::new()),
+            _ => None,
+        }
+    }
+}
+
 impl<T: Field> Field for Option<T> {
     fn from_value(value: Option<Value>) -> Option<Self> {
         match value {
@@ -158,6 +168,9 @@ fields! {
     log_cleaner_io_buffer_size: i32 = "log.cleaner.io.buffer.size",
     log_cleaner_io_max_bytes_per_second: f64 = "log.cleaner.io.max.bytes.per.second",
     log_cleaner_threads: i32 = "log.cleaner.threads",
+    log_dir_limit: String = "log.dir.limit",
+    log_dir_limit_exempt_topics: Vec<String> = "log.dir.limit.exempt.topics",
+    log_dir_limit_min_age_ms: i64 = "log.dir.limit.min.age.ms",
     log_dir_min_free_bytes: Option<u64> = "log.dir.min.free.bytes",
     log_flush_before_ack: bool = "log.flush.before.ack",
     log_flush_offset_checkpoint_interval_ms: i32 = "log.flush.offset.checkpoint.interval.ms",

@@ -6,6 +6,7 @@ use std::fmt;
 use proto::java::config_lint::{Unit, intended_number};
 use proto::java::text::{is_word, trim};
 
+use super::disk_limit::{LimitSize, is_topic_pattern};
 use super::group::ShareOffsetReset;
 
 /// The type of a value (ConfigDef.Type).
@@ -144,6 +145,8 @@ pub enum ValueRule {
     Version,
     ThrottledReplicas,
     ShareOffsetReset,
+    SizeOrShare,
+    TopicPatterns,
 }
 
 /// The variants above by their short names, for the tables in `keys/`.
@@ -332,6 +335,12 @@ impl Key {
                 "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
                     .into(),
             ),
+            (ValueRule::SizeOrShare, Value::Text(text)) if LimitSize::parse(text).is_none() => {
+                Err("Value must be a size of at least 1MB such as 20GB, a share of the disk such as 80%, or -1".into())
+            }
+            (ValueRule::TopicPatterns, Value::List(list)) if !list.iter().all(|text| is_topic_pattern(text)) => {
+                Err("Each entry must be a topic's name, or its beginning followed by *".into())
+            }
             _ => Ok(()),
         }
     }

@@ -6,12 +6,14 @@
 //! notes for operators who set Java's options, `providers` values from other files or from the environment, `stored`
 //! the keys of TLS and SASL in ZooKeeper, `restrictions` the Java options that end a start, `zookeeper_properties` those
 //! that stand in for keys, `security_error` the faults in the keys of TLS and SASL, `group` the settings of groups,
-//! `duration` lengths of time as Java writes them, `effect` the dynamic keys that do not act at once.
+//! `duration` lengths of time as Java writes them, `effect` the dynamic keys that do not act at once,
+//! `disk_limit` the limit for a log directory.
 
 mod authorizer;
 mod broker;
 pub mod def;
 pub mod describe;
+mod disk_limit;
 pub mod duration;
 pub mod effect;
 pub mod group;
@@ -31,6 +33,7 @@ pub mod zookeeper_properties;
 
 pub use authorizer::AccessRules;
 pub use broker::{KafkaConfig, REPLICATION_RATES};
+pub use disk_limit::{DiskLimit, LimitSize};
 pub use listeners::{EndPoint, SecurityProtocol, default_protocol_map, parse_end_point};
 pub use sasl::SaslSettings;
 pub use security_error::{SaslProblem, SecurityError, TlsKeyError};

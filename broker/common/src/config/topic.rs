@@ -85,8 +85,11 @@ pub(crate) fn broker_default(
 pub(crate) fn safe_retention_value(name: &str) -> Option<&'static str> {
     match name.strip_prefix("log.").unwrap_or(name) {
         "cleanup.policy" => Some(""),
+        "dir.limit" => Some("-1"),
+        "dir.limit.exempt.topics" => Some("*"),
         "retention.bytes" | "retention.ms" | "retention.minutes" | "retention.hours" => Some("-1"),
         "delete.retention.ms"
+        | "dir.limit.min.age.ms"
         | "cleaner.delete.retention.ms"
         | "min.compaction.lag.ms"
         | "cleaner.min.compaction.lag.ms" => Some("9223372036854775807"),

@@ -114,7 +114,7 @@ async fn delete(
             offset => offset,
         };
         hosted.log.advance_log_start(to)?;
-        Ok(Ok(hosted.log.log_start()))
+        Ok(Ok(hosted.log.shared_start()))
     });
     match work.await {
         Ok(Ok(done)) => done,

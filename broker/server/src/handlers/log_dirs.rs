@@ -17,6 +17,7 @@ use proto::kafka::messages::describe_log_dirs::{
 use proto::kafka::{ErrorCode, Str};
 use proto_runtime::logging::without_hidden;
 use proto_status::findings::certificates::clients_to_tags;
+use proto_status::findings::outlook::Outlook;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
@@ -43,6 +44,13 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
                 ..DescribeLogDirsResponse::default()
             });
         }
+        let mut outlooks = BTreeMap::new();
+        if Outlook::is_asked_in(&request) {
+            let shards = call.broker.shards().clone();
+            outlooks.extend(
+                tokio::task::spawn_blocking(move || shards.outlooks()).await.unwrap_or_default(),
+            );
+        }
         let wanted = request.topics.map(|topics| {
             let each = topics.iter().flat_map(|topic| {
                 let partitions = topic.partitions.iter();
@@ -55,7 +63,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
         let dirs = dirs
             .into_iter()
             .map(|dir| LogDir { shortage: dir.shortage.filter(|_| has_tags), ..dir });
-        let results = dirs.map(|dir| dir_result(dir, wanted.as_ref()));
+        let results = dirs.map(|dir| dir_result(outlooks.get(&dir.name), dir, wanted.as_ref()));
         let clients = has_tags.then(|| call.broker.metrics.listeners.client_days_left());
         call.answer(&DescribeLogDirsResponse {
             results: results.collect(),
@@ -65,7 +73,11 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     })
 }
 
-fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogDirsResult {
+fn dir_result(
+    outlook: Option<&Outlook>,
+    dir: LogDir,
+    wanted: Option<&HashSet<TopicPartition>>,
+) -> DescribeLogDirsResult {
     let log_dir = Str::from(&*without_hidden(&dir.name.to_string_lossy()));
     if dir.has_failed {
         return DescribeLogDirsResult {
@@ -102,6 +114,9 @@ fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> Describe
         usable_bytes: usable.map_or(-1, saturating_i64),
         ..DescribeLogDirsResult::default()
     };
+    if let Some(outlook) = outlook {
+        outlook.add_to(&mut result);
+    }
     if let Some(shortage) = dir.shortage {
         shortage.add_to(&mut result);
     }

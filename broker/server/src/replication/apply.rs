@@ -109,7 +109,7 @@ pub(super) fn apply(
                 Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
                 set_aside => _ = set_aside?,
             }
-            log.truncate_fully(offset, now_ms)?;
+            log.begin_at_leaders_start(offset, now_ms)?;
         }
         Work::CutByEpoch(leader) => {
             let own_end = leader.epoch.and_then(|epoch| log.end_offset_for_epoch(epoch));
@@ -126,7 +126,7 @@ pub(super) fn apply(
             match cut_to_bounds(start, end, log.log_end()) {
                 Range::Keep => {}
                 Range::Cut(offset) => truncate(log, offset, now_ms)?,
-                Range::BeginAt(offset) => log.truncate_fully(offset, now_ms)?,
+                Range::BeginAt(offset) => log.begin_at_leaders_start(offset, now_ms)?,
             }
         }
     }

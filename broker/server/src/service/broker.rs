@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use arc_swap::{ArcSwap, Guard};
 use broker_common::clock::Clock;
-use broker_common::config::{KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides};
+use broker_common::config::{
+    DiskLimit, KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides,
+};
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::security::ScramUsers;
@@ -118,6 +120,7 @@ impl Broker {
         let slots = config.max_incremental_fetch_session_cache_slots;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         set_replication_quotas(&shards, &config);
+        shards.set_disk_limit(DiskLimit::from_config(&config));
         Self {
             fetch_sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0), random),
             conversions: Conversions::default(),
@@ -213,6 +216,7 @@ impl Broker {
 
     pub(crate) fn set_config(&self, config: KafkaConfig) {
         set_replication_quotas(&self.shards, &config);
+        self.shards.set_disk_limit(DiskLimit::from_config(&config));
         let cleaner = CleanerSettings::from_config(&config);
         if cleaner != CleanerSettings::from_config(&self.config()) {
             if let Err(e) = self.shards.configure_cleaner(cleaner) {

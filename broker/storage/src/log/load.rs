@@ -17,6 +17,7 @@ use super::config::LogConfig;
 use super::epoch::{EpochFile, LeaderEpochs};
 use super::error::LogError;
 use super::file::{self, Disk};
+use super::limit::SharedStart;
 use super::partition_log::{Lineage, Log};
 use super::producer::ProducerState;
 use super::room::Room;
@@ -182,6 +183,7 @@ impl Log {
             lineage: Lineage::default(),
             cleaned_to: None,
             alone: Alone::default(),
+            shared: SharedStart::find(&names),
             flush_asked: 0,
             flush_jobs: Vec::new(),
             flush_times: None,

@@ -21,6 +21,7 @@ use super::epoch::{EpochFile, EpochWrite, LeaderEpochs};
 use super::error::LogError;
 use super::file::{self, WriteBack};
 use super::known_producers::KnownProducers;
+use super::limit::SharedStart;
 use super::producer::{Producer, ProducerState};
 use super::room::Room;
 use super::segment::{Segment, damaged_path, file_name};
@@ -86,6 +87,7 @@ pub struct Log {
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
     pub(super) alone: Alone,
+    pub(super) shared: SharedStart,
     /// a flush of everything below this offset was requested
     pub(super) flush_asked: i64,
     /// flushes that rolling and `flush.ms` asked for
@@ -606,6 +608,9 @@ impl Log {
         self.room.broker = other.room.broker;
         self.set_high_watermark(other.high_watermark);
         self.advance_log_start(other.log_start)?;
+        if !self.store_shared_start(other.shared.offset)? {
+            return Err(io::Error::from(io::ErrorKind::StorageFull).into());
+        }
         Ok(())
     }
 

@@ -41,7 +41,7 @@ pub(super) enum Kept {
 }
 
 impl Log {
-    /// Moves the log's start up (DeleteRecords, retention, a follower after its leader).
+    /// Moves the start of all replicas up (DeleteRecords, a follower after its leader).
     ///
     /// Premise: the records below `offset` are committed, so no replica still needs them from this log.
     pub fn advance_log_start(&mut self, offset: i64) -> Result<bool, LogError> {
@@ -54,14 +54,21 @@ impl Log {
                 end,
             });
         }
+        if self.shared.offset.is_some_and(|shared| shared < offset) {
+            self.store_shared_start((offset < self.log_start).then_some(offset))?;
+        }
+        Ok(self.raise_own_start(offset))
+    }
+
+    fn raise_own_start(&mut self, offset: i64) -> bool {
         if offset <= self.log_start {
-            return Ok(false);
+            return false;
         }
         self.log_start = offset;
         self.epochs.truncate_from_start(offset);
         self.producers.on_log_start_offset(offset);
         self.assert_offsets();
-        Ok(true)
+        true
     }
 
     /// Applies retention at a time that is known to be right; returns how many segments went.
@@ -136,7 +143,7 @@ impl Log {
         })
     }
 
-    fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
+    pub(super) fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
         let newest = self.segments[i].largest_timestamp(Disk::Wait);
         self.poison_on_error(newest)
     }
@@ -168,11 +175,16 @@ impl Log {
         self.high_watermark >= end
     }
 
-    fn is_last_and_empty(&self, i: usize) -> bool {
+    pub(super) fn is_last_and_empty(&self, i: usize) -> bool {
         i + 1 == self.segments.len() && self.segments[i].size() == 0
     }
 
-    fn delete_first(&mut self, count: usize, now_ms: i64, reason: &str) -> Result<usize, LogError> {
+    pub(super) fn delete_first(
+        &mut self,
+        count: usize,
+        now_ms: i64,
+        reason: &str,
+    ) -> Result<usize, LogError> {
         if count == 0 {
             return Ok(0);
         }
@@ -184,10 +196,7 @@ impl Log {
         let Some(next) = self.segments.get(count) else {
             return Ok(0);
         };
-        let new_start = next.base_offset;
-        if new_start > self.log_start {
-            self.advance_log_start(new_start.min(self.high_watermark))?;
-        }
+        self.raise_own_start(next.base_offset.min(self.high_watermark));
         let old: Vec<Segment> = self.segments.drain(..count).collect();
         for segment in old {
             let base = segment.base_offset;

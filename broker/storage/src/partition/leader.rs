@@ -292,6 +292,18 @@ impl Leader {
         starts.fold(log_start, i64::min)
     }
 
+    /// Returns a follower that is known to have records below this offset, with its start.
+    pub fn follower_starting_before(&self, offset: i64) -> Option<(BrokerId, i64)> {
+        let starts = self.followers.iter().map(|f| (f.id, f.log_start));
+        starts.filter(|(_, start)| (0..offset).contains(start)).min_by_key(|(_, start)| *start)
+    }
+
+    /// Returns the followers outside the ISR that are not known to have reached this offset.
+    pub fn followers_ending_before(&self, offset: i64) -> Vec<BrokerId> {
+        let is_behind = |f: &&Follower| f.log_end < offset && !self.isr.committed().contains(&f.id);
+        self.followers.iter().filter(is_behind).map(|f| f.id).collect()
+    }
+
     /// The replica of these that a consumer reads on from: in sync, and the furthest of them.
     pub fn preferred_read_replica(&self, near: &[BrokerId], offset: i64) -> Option<BrokerId> {
         let has_it = |f: &&Follower| {

@@ -300,6 +300,8 @@ pub(super) enum Command {
     LogSummary {
         reply: std::sync::mpsc::Sender<Vec<(TopicPartition, LogSummary)>>,
     },
+    /// Shows each partition to a function that changes no offset.
+    Survey(Box<dyn FnMut(&mut Partition) + Send>),
     Collect {
         reply: std::sync::mpsc::Sender<Vec<LogCheckpoint>>,
     },

@@ -13,6 +13,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::cleaner::Cleaner;
 use super::clock_watch::ClockWatch;
+use super::limit::Limiter;
 use super::recovery::Recovery;
 use super::space::FullDirs;
 use super::throttle::Throttles;
@@ -52,6 +53,7 @@ pub(super) struct ShardContext {
     pub(super) uncommitted: WaitMeter,
     pub(super) throttles: Throttles,
     pub(super) cleaner: Cleaner,
+    pub(super) limiter: Limiter,
     pub(super) recovery: Recovery,
     pub(super) full: Arc<FullDirs>,
     /// truncations set their records aside
@@ -83,6 +85,7 @@ impl ShardContext {
             uncommitted: WaitMeter::default(),
             throttles,
             cleaner: Cleaner::default(),
+            limiter: Limiter::default(),
             recovery: Recovery::default(),
             full: Arc::default(),
             keeps_cuts: AtomicBool::new(true),

@@ -40,6 +40,8 @@ pub(super) enum Event {
     DirFailed(PathBuf),
     /// one found no room there
     NoRoom(PathBuf),
+    /// a disk is close to full, so deleted files must not wait for their delay
+    RoomNeeded,
     /// end the thread
     Stop,
 }
@@ -278,6 +280,7 @@ pub(super) fn run_control_loop(
             }
             Ok(Event::DirFailed(dir)) => fail_dir(&dir, dirs, shards),
             Ok(Event::NoRoom(dir)) => space.mark_full(&dir, now),
+            Ok(Event::RoomNeeded) => removals.make_all_due(),
             Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => {
                 return check_clock(dirs, shards, true);
             }

@@ -46,6 +46,21 @@ impl Shards {
         Ok(all)
     }
 
+    /// Collects a description of each partition. For threads that may wait.
+    pub(super) fn survey<T: Send + 'static>(
+        &self,
+        describe: impl Fn(&mut Partition) -> T + Clone + Send + 'static,
+    ) -> Vec<T> {
+        let (reply, answers) = std::sync::mpsc::channel();
+        for sender in self.senders() {
+            let (reply, describe) = (reply.clone(), describe.clone());
+            let visit = move |hosted: &mut Partition| drop(reply.send(describe(hosted)));
+            let _ = sender.blocking_send(Command::Survey(Box::new(visit)));
+        }
+        drop(reply);
+        answers.into_iter().collect()
+    }
+
     /// Does `work` to each partition, on its shard's thread. The answers are in the order of the items.
     pub async fn run_on_each<I: Send + 'static, T: Send + 'static>(
         &self,

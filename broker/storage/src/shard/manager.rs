@@ -176,6 +176,7 @@ impl LogManager {
                 run_control_loop(&inbox, &dirs, &shards, &settings, (removals, space))
             })?
         };
+        shards.context().limiter.attach(&dirs, settings.min_free_bytes);
         spawn_follower_checks(&shards, settings.replica_lag_max)?;
         shards.configure_cleaner(settings.cleaner)?;
         for (partition, copy) in interrupted {
@@ -338,6 +339,7 @@ impl LogManager {
         self.shards.recovery().close();
         self.shards.cleaner().close();
         self.moves.close();
+        self.shards.context().limiter.close();
         let _ = self.events.send(Event::Stop);
         if let Some(control) = self.control.take() {
             let _ = control.join();

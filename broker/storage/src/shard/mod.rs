@@ -19,7 +19,8 @@
 //! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
 //! full, `room` a partition on one, `cleaner` compaction, `retention` which logs may delete records, `clock_watch` the time by
 //! which they do, `inventory` which logs each disk has had, `folders` what a folder contains, `retirement` folders that are
-//! deleted or set aside, `high_watermarks` where those are stored, `sim` a shard for simulators.
+//! deleted or set aside, `high_watermarks` where those are stored, `limit` the limit for a disk,
+//! `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"
@@ -40,6 +41,7 @@ mod flusher;
 mod folders;
 mod high_watermarks;
 mod inventory;
+mod limit;
 mod load;
 mod manager;
 mod moves;

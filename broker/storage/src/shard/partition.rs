@@ -122,6 +122,13 @@ impl Partition {
                 self.log.start_epoch(epoch)?;
                 self.room.on_new_epoch();
                 *role = Role::Leader(Leader::new(assigned, end, now_ms));
+                if self.log.is_shortened() && assigned.replicas.len() > 1 {
+                    tracing::info!(
+                        "[{}] log.dir.limit has shortened this replica. While it leads, consumers get no record before offset {}, even if other replicas have some",
+                        self.name,
+                        self.log.log_start()
+                    );
+                }
             }
         }
         if assigned.isr == [assigned.leader] && assigned.replicas.len() > 1 {
@@ -240,6 +247,7 @@ impl Partition {
         if needs_all {
             self.check_in_sync()?;
         }
+        self.context.limiter.count_append(item.records.len());
         match item.checked.take() {
             Some(checked) => {
                 let checked = checked.result?;
@@ -374,7 +382,8 @@ impl Partition {
             self.newly_committed = true;
         }
         // Premise: the leader of the current epoch has deleted these records, and they are committed here.
-        self.log.advance_log_start(log_start.min(self.log.high_watermark()))?;
+        self.log.follow_shared_start(log_start)?;
+        self.context.limiter.count_append(records.len());
         Ok(end)
     }
 
@@ -413,6 +422,15 @@ impl Partition {
     }
 
     pub(super) fn read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
+        let mut plan = self.plan_read(item, disk)?;
+        if item.follower.is_some() {
+            // a follower deletes all records below the start that it is sent
+            plan.offsets.log_start = self.log.shared_start();
+        }
+        Ok(plan)
+    }
+
+    fn plan_read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
         // a consumer without a leader epoch would wait for good at a follower that drops records
         let is_consumer = item.isolation != Isolation::LogEnd;
         let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());

@@ -74,6 +74,7 @@ impl Partition {
                 .log
                 .describe_kept(&format!("{why}, so nothing is deleted or compacted")));
         }
-        self.log.explain_kept(&self.context.clock_watch.read(wall_ms))
+        let kept = self.log.explain_kept(&self.context.clock_watch.read(wall_ms))?;
+        Ok(kept + &self.explain_limit())
     }
 }

@@ -184,6 +184,7 @@ impl Worker {
                 let surveys = compacted.map(|hosted| (hosted.name.clone(), hosted.log.summary()));
                 let _ = reply.send(surveys.collect());
             }
+            Command::Survey(visit) => self.partitions.values_mut().for_each(visit),
             Command::Collect { reply } => {
                 let _ = reply.send(self.collect_checkpoints());
             }

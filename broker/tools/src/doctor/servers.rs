@@ -6,7 +6,7 @@ use std::time::Duration;
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
-use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use proto::kafka::{ErrorCode, Str};
@@ -18,6 +18,7 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::certificates::clients_from_tags;
+use proto_status::findings::outlook::Outlook;
 
 use super::checks::{differences, settings};
 use crate::shared::options::AdminClient;
@@ -217,7 +218,7 @@ async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
         let Ok(broker) = cluster.connect_broker(*id).await else {
             continue;
         };
-        let Ok(answer) = broker.call(&DescribeLogDirsRequest::default()).await else {
+        let Ok(answer) = broker.call(&Outlook::request(&broker)).await else {
             continue;
         };
         // brokers before 3.2 refuse with an empty list and no error code
@@ -242,6 +243,7 @@ fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
         space: Some(space).filter(|(total, _)| *total > 0),
+        outlook: Outlook::reported_in(dir),
         shortage: Shortage::reported_in(dir),
         partitions: sizes.collect(),
     }

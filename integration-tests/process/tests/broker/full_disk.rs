@@ -37,15 +37,15 @@ const LINES: [&str; 4] = [
 ];
 
 /// A broker whose log directory is a disk of 64 MB.
-struct Small {
-    config: BrokerConfig,
-    process: Process,
+pub(crate) struct Small {
+    pub(crate) config: BrokerConfig,
+    pub(crate) process: Process,
     /// the disk, as this test sees it
-    disk: PathBuf,
+    pub(crate) disk: PathBuf,
 }
 
 impl Small {
-    fn start(dir: &Path, id: i32, zookeeper: &str, lines: &[&str]) -> Self {
+    pub(crate) fn start(dir: &Path, id: i32, zookeeper: &str, lines: &[&str]) -> Self {
         let dir = dir.join(id.to_string());
         let config = BrokerConfig::new(&dir, id, zookeeper, lines);
         let logs = config.log_dir();
@@ -66,7 +66,7 @@ impl Small {
     }
 
     /// Fills the disk with another program's file, until `left` bytes are free.
-    fn fill(&self, left: u64) {
+    pub(crate) fn fill(&self, left: u64) {
         let space = rustix::fs::statvfs(&self.disk).unwrap();
         let free = space.f_bavail * space.f_frsize;
         fs::write(self.disk.join("filler"), vec![1; (free - left) as usize]).unwrap();
@@ -78,7 +78,7 @@ impl Small {
     }
 
     /// Bytes in the segments of a topic's first partition.
-    fn log_size(&self, topic: &str) -> u64 {
+    pub(crate) fn log_size(&self, topic: &str) -> u64 {
         let files = fs::read_dir(self.disk.join(format!("{topic}-0")));
         let files = files.into_iter().flatten().flatten();
         let segments = files.filter(|file| file.file_name().to_string_lossy().contains(".log"));
@@ -89,12 +89,12 @@ impl Small {
         fs::remove_file(self.disk.join("filler")).unwrap();
     }
 
-    fn client(&self) -> RawKafka {
+    pub(crate) fn client(&self) -> RawKafka {
         RawKafka::connect(self.config.addr()).unwrap()
     }
 }
 
-fn is_root() -> bool {
+pub(crate) fn is_root() -> bool {
     let is_root = rustix::process::geteuid().is_root();
     if !is_root {
         skipped("only root can mount a small disk");
@@ -121,7 +121,7 @@ fn start_three(dir: &Path, zookeeper: &str, lines: &[&str]) -> ([Small; 3], [Soc
 }
 
 /// Leader, leader epoch and sorted ISR of a topic's first partition, as the first broker knows them.
-fn state(addrs: &[SocketAddr], topic: &str) -> (i32, i32, Vec<i32>) {
+pub(crate) fn state(addrs: &[SocketAddr], topic: &str) -> (i32, i32, Vec<i32>) {
     let mut client = RawKafka::connect(addrs[0]).unwrap();
     let known = client.call(7, &metadata(topic, false)).unwrap();
     let Some(first) = known.topics[0].partitions.first() else {
@@ -133,7 +133,7 @@ fn state(addrs: &[SocketAddr], topic: &str) -> (i32, i32, Vec<i32>) {
 }
 
 #[track_caller]
-fn wait_for_isr(addrs: &[SocketAddr], topic: &str, isr: &[i32]) {
+pub(crate) fn wait_for_isr(addrs: &[SocketAddr], topic: &str, isr: &[i32]) {
     wait_until(&format!("the ISR {isr:?} of {topic}"), || state(addrs, topic).2 == isr);
 }
 
@@ -165,7 +165,7 @@ pub(crate) fn create(addrs: &[SocketAddr], topic: &str, replicas: &[i32]) {
     write(addrs, topic, -1, 100);
 }
 
-fn delete_all_records(addrs: &[SocketAddr], topic: &str) -> ErrorCode {
+pub(crate) fn delete_all_records(addrs: &[SocketAddr], topic: &str) -> ErrorCode {
     let request = DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic {
             name: topic.into(),

@@ -15,6 +15,7 @@ mod dark;
 mod diagnostics;
 mod dirs;
 mod disk_errors;
+mod disk_limit;
 mod exporter;
 mod firewall;
 mod full_disk;

@@ -10,6 +10,7 @@ use proto_client::kafka_client::CallError;
 use serde::{Deserialize, Serialize};
 
 use crate::findings::certificates::ClientDays;
+use crate::findings::outlook::Outlook;
 pub use crate::tool::{ConfigFile, Kind};
 
 pub const HOUR_MS: i64 = 3_600_000;
@@ -279,6 +280,7 @@ pub struct LogDir {
     pub space: Option<(u64, u64)>,
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<String>,
+    pub outlook: Option<Outlook>,
     /// bytes of each replica, by topic and partition
     pub partitions: BTreeMap<(String, i32), u64>,
 }

@@ -3,6 +3,7 @@
 
 pub mod certificates;
 pub mod group_protocols;
+pub mod outlook;
 pub mod placement;
 pub mod rules;
 

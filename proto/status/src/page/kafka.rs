@@ -1,6 +1,7 @@
 //! A Kafka cluster on the page: its findings, and the tables of brokers, topics and partitions. A broker fills it in from
 //! its metadata, zk-server from znodes.
 
+mod outlook;
 mod tables;
 
 use std::cmp::Reverse;
@@ -15,6 +16,7 @@ use super::commands::Place;
 use super::ensemble::Server;
 use super::records::max_count_fact;
 use super::{Cell, Page, Query, Subject, Table};
+use crate::findings::outlook::Outlook;
 use crate::findings::rules::{Health, is_disk_low};
 use crate::findings::{Finding, Level, Rule};
 use crate::history::Question;
@@ -69,6 +71,7 @@ pub struct LogDir {
     pub has_failed: bool,
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<String>,
+    pub outlook: Option<Outlook>,
     /// free and total bytes of its disk
     pub space: Option<(u64, u64)>,
     pub bytes: u64,
@@ -330,6 +333,7 @@ impl Cluster {
         };
         let (name, columns) = (("log_dirs", "Log directories"), &["Path", "State", "Size", "Disk"]);
         page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
+        page.add(outlook::table(query, &broker.log_dirs));
         page.add(partition_table(query, ("partitions", "Partitions"), &rated, Some(id)));
         page
     }

@@ -14,6 +14,7 @@ use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, Describe
 use proto_client::kafka_client::Connection;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
+use proto_status::findings::outlook::Outlook;
 use proto_status::findings::rules::Health;
 use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
 use tokio::net::TcpStream;
@@ -202,7 +203,7 @@ async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, 
     if connection.version_of::<DescribeLogDirsRequest>().is_err() {
         return Ok(Vec::new());
     }
-    let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
+    let request = Outlook::request(&connection);
     Ok(connection.call(&request).await.map_err(|_| None)?.results)
 }
 
@@ -225,6 +226,7 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
     LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
+        outlook: Outlook::reported_in(dir),
         shortage: Shortage::reported_in(dir),
         space,
         bytes,

@@ -3,6 +3,7 @@
 mod access;
 mod brokers;
 pub(super) mod differences;
+mod outlook;
 mod restart;
 pub(super) mod settings;
 mod storage;
@@ -14,6 +15,7 @@ pub(super) const CHECKS: &[Check] = &[
     access::check_reachable_brokers,
     storage::check_remote_disks,
     storage::check_disk_forecast,
+    outlook::check_outlooks,
     storage::check_open_files,
     access::check_rights,
     access::check_client_certificates,

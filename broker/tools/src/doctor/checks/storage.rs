@@ -71,7 +71,11 @@ pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
     };
     let topics = kafka.topics.iter();
     let topics = topics.map(|topic| (topic.name.as_str(), topic)).collect();
-    let dirs = kafka.log_dirs.iter();
+    // `disk-outlook` judges a directory with a limit.
+    let dirs = kafka
+        .log_dirs
+        .iter()
+        .filter(|dir| dir.outlook.is_none_or(|outlook| outlook.limit_bytes.is_none()));
     dirs.filter_map(|dir| disk_forecast_finding(facts, &topics, dir)).collect()
 }
 

@@ -145,6 +145,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 has_failed: false,
                 space: Some((32 << 30, 2000 << 20)),
                 shortage: None,
+                outlook: None,
                 partitions: BTreeMap::new(),
             })
         },
@@ -311,6 +312,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "disk-plan",
         |f| test_topic(f).partitions[0].recent_share = 1.0,
         "needs 30 GiB more, most for test, and 20 GiB are free",
+    ),
+    (
+        "disk-outlook",
+        |f| {
+            let outlook = kafka(f).log_dirs[0].outlook.get_or_insert_default();
+            (outlook.reach_ms, outlook.full_in_ms) = (Some(259_200_000), Some(864_000_000));
+        },
+        "reach back 3 days, and at their rates the disk is full in 10 days",
     ),
     ("disk-plan", |f| settings(f).retention_ms = None, "needs 30 GiB more"),
     (

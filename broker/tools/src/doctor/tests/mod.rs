@@ -143,6 +143,7 @@ fn sound() -> Facts {
     let partitions = || (0..60).map(|index| (("test".to_owned(), index), 5 << 30));
     let log_dir = |broker| LogDir {
         shortage: None,
+        outlook: None,
         broker,
         path: "/opt/kafka_data".into(),
         has_failed: false,

@@ -1,0 +1,120 @@
+//! The keys of the limit for a log directory. All are keys of brokers: Apache's brokers refuse every change of a topic that has
+//! a key which they do not know, but accept unknown keys of brokers.
+
+use proto::java::text::trim;
+
+use super::broker::KafkaConfig;
+use crate::names::is_legal_in_topics;
+
+/// A smaller size is a mistake, such as `80` for `80%`.
+const MIN_LIMIT_BYTES: u64 = 1_000_000;
+const UNITS: [(&str, u64); 7] = [
+    ("", 1),
+    ("MB", 1_000_000),
+    ("GB", 1_000_000_000),
+    ("TB", 1_000_000_000_000),
+    ("MiB", 1 << 20),
+    ("GiB", 1 << 30),
+    ("TiB", 1 << 40),
+];
+
+/// The value of `log.dir.limit`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum LimitSize {
+    #[default]
+    Off,
+    Bytes(u64),
+    Percent(u64),
+}
+
+impl LimitSize {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        if text == "-1" {
+            return Some(Self::Off);
+        }
+        let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+        let (number, unit) = (number.parse::<u64>().ok()?, trim(unit));
+        if unit == "%" {
+            return (1..=100).contains(&number).then_some(Self::Percent(number));
+        }
+        let (_, factor) = UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
+        number.checked_mul(*factor).filter(|bytes| *bytes >= MIN_LIMIT_BYTES).map(Self::Bytes)
+    }
+
+    /// Returns the limit on a disk of this size. Some file systems report no size.
+    pub fn bytes_of(self, total_bytes: u64) -> Option<u64> {
+        match self {
+            _ if total_bytes == 0 => None,
+            Self::Off => None,
+            Self::Bytes(bytes) => Some(bytes.min(total_bytes)),
+            Self::Percent(percent) => Some(total_bytes / 100 * percent),
+        }
+    }
+}
+
+/// Whether this is a topic's name, or the beginning of one with `*`. Anything else would protect no topic.
+pub(super) fn is_topic_pattern(text: &str) -> bool {
+    text.strip_suffix('*').unwrap_or(text).bytes().all(is_legal_in_topics)
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DiskLimit {
+    pub size: LimitSize,
+    /// 0: no age is guaranteed
+    pub min_age_ms: i64,
+    pub exempt_topics: Vec<String>,
+}
+
+impl DiskLimit {
+    pub fn from_config(config: &KafkaConfig) -> Self {
+        Self {
+            size: LimitSize::parse(&config.log_dir_limit).unwrap_or_default(),
+            min_age_ms: config.log_dir_limit_min_age_ms,
+            exempt_topics: config.log_dir_limit_exempt_topics.clone(),
+        }
+    }
+
+    pub fn is_on(&self) -> bool {
+        self.size != LimitSize::Off
+    }
+
+    /// Whether the topic is internal or listed.
+    pub fn exempts(&self, topic: &str) -> bool {
+        let matches = |pattern: &String| match pattern.strip_suffix('*') {
+            Some(prefix) => topic.starts_with(prefix),
+            None => topic == pattern,
+        };
+        topic.starts_with("__") || self.exempt_topics.iter().any(matches)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_is_a_size_or_a_share() {
+        for (text, bytes) in [
+            ("-1", None),
+            ("80%", Some(8_000_000_000)),
+            ("5000000", Some(5_000_000)),
+            ("2 gb", Some(2_000_000_000)),
+            ("3MiB", Some(3 << 20)),
+            ("1TB", Some(10_000_000_000)),
+        ] {
+            assert_eq!(LimitSize::parse(text).unwrap().bytes_of(10_000_000_000), bytes, "{text}");
+        }
+        for text in ["", "0", "80", "0.8", "0%", "101%", "-2", "1.5GB", "GB", "99999999999TB"] {
+            assert_eq!(LimitSize::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn internal_and_listed_topics_are_exempt() {
+        let limit =
+            DiskLimit { exempt_topics: vec!["a".into(), "b-*".into()], ..Default::default() };
+        assert!(["a", "b-", "b-1", "__consumer_offsets"].iter().all(|topic| limit.exempts(topic)));
+        assert!(!["ab", "b", "_c"].iter().any(|topic| limit.exempts(topic)));
+        assert!(!["a b", "*a", "\"a\"", "a;b"].into_iter().any(is_topic_pattern));
+    }
+}

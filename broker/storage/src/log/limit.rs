@@ -1,0 +1,138 @@
+//! Deletions for the limit of a disk. They concern only this replica, so the log remembers the start that all replicas share,
+//! and reports that one to its followers.
+//!
+//! The shared start is in the name of an empty file, which needs no free block. Apache's broker ignores the file.
+
+use std::path::PathBuf;
+
+use super::error::LogError;
+use super::file;
+use super::partition_log::Log;
+use super::segment::file_name;
+
+const SHARED_START_PREFIX: &str = "shared-start-";
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SharedStart {
+    /// `None`: the log's own start
+    pub(super) offset: Option<i64>,
+    /// the log has begun at its leader's own start, and the next answer has the shared one
+    is_awaited: bool,
+}
+
+impl SharedStart {
+    /// Finds the shared start among the names of a log's files.
+    pub(super) fn find(names: &[String]) -> Self {
+        let offsets =
+            names.iter().filter_map(|name| name.strip_prefix(SHARED_START_PREFIX)?.parse().ok());
+        Self { offset: offsets.min(), is_awaited: false }
+    }
+}
+
+/// A segment whose records are all committed, and in no open transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct StableSegment {
+    pub(crate) end_offset: i64,
+    pub(crate) bytes: u64,
+    pub(crate) newest_ms: i64,
+}
+
+impl Log {
+    /// The offset below which all replicas have to delete their records.
+    pub fn shared_start(&self) -> i64 {
+        self.shared.offset.map_or(self.log_start, |offset| offset.min(self.log_start))
+    }
+
+    /// Whether the limit of a disk has made this log start later than other replicas may.
+    pub fn is_shortened(&self) -> bool {
+        self.shared_start() < self.log_start
+    }
+
+    /// Returns false if the disk has no room for the change.
+    pub(super) fn store_shared_start(&mut self, offset: Option<i64>) -> Result<bool, LogError> {
+        let path = |offset: i64| self.dir.join(format!("{SHARED_START_PREFIX}{offset}"));
+        let stored = match (self.shared.offset, offset) {
+            (None, Some(new)) => file::write_plain(&path(new), b""),
+            (Some(old), Some(new)) if old != new => {
+                file::rename_if_exists(&path(old), &path(new)).map(drop)
+            }
+            (Some(old), None) => file::remove_if_exists(&path(old)).map(drop),
+            _ => return Ok(true),
+        };
+        if self.is_out_of_room(&stored) {
+            return Ok(false);
+        }
+        self.poison_on_error(stored)?;
+        (self.shared.offset, self.dir_changed) = (offset, true);
+        Ok(true)
+    }
+
+    /// Removes everything, and continues at the first offset that the leader has.
+    pub fn begin_at_leaders_start(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
+        self.shared.is_awaited = true;
+        self.truncate_fully(offset, now_ms)
+    }
+
+    /// Takes the shared start from a leader's answer.
+    pub(crate) fn follow_shared_start(&mut self, offset: i64) -> Result<(), LogError> {
+        // As a leader, this log would otherwise pass the limit of that leader's disk on to all replicas.
+        if self.shared.is_awaited {
+            let is_lower = (0..self.shared_start()).contains(&offset);
+            self.shared.is_awaited = is_lower && !self.store_shared_start(Some(offset))?;
+        }
+        self.advance_log_start(offset.min(self.high_watermark)).map(drop)
+    }
+
+    /// Lists the segments below the last stable offset, oldest first.
+    pub(crate) fn stable_segments(&mut self, now_ms: i64) -> Result<Vec<StableSegment>, LogError> {
+        self.check_usable()?;
+        let (mut found, last_stable) = (Vec::new(), self.last_stable());
+        for i in 0..self.segments.len() {
+            let end_offset = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
+            if end_offset > last_stable || self.is_last_and_empty(i) {
+                break;
+            }
+            // a producer whose clock is ahead must not displace all other topics
+            let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= now_ms);
+            let newest_ms = stamped_ms.unwrap_or_else(|| self.segments[i].modified_ms());
+            found.push(StableSegment { end_offset, bytes: self.segments[i].size(), newest_ms });
+        }
+        Ok(found)
+    }
+
+    /// Deletes the first segments for the limit of the disk. Returns their number.
+    ///
+    /// Premise: they are stable, and the shared start is stored, so no other replica deletes their records.
+    pub(crate) fn delete_for_limit(
+        &mut self,
+        is_chosen: impl FnMut(&StableSegment) -> bool,
+        now_ms: i64,
+    ) -> Result<usize, LogError> {
+        let count = self.stable_segments(now_ms)?.into_iter().take_while(is_chosen).count();
+        if count == 0 || !self.store_shared_start(Some(self.shared_start()))? {
+            return Ok(0);
+        }
+        self.delete_first(count, now_ms, "log.dir.limit")
+    }
+
+    /// Begins a new segment, if the disk has room for it.
+    pub(crate) fn roll_for_limit(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.check_usable()?;
+        let rolled = self.roll(self.log_end, now_ms);
+        if self.is_out_of_room(&rolled) {
+            // the segment may have been rolled without its flush
+            self.flush_asked = self.flush_asked.min(self.recovery_point);
+            return Ok(());
+        }
+        self.poison_on_error(rolled)
+    }
+
+    pub(crate) fn active_bytes(&self) -> u64 {
+        self.segments.back().map_or(0, |active| active.size())
+    }
+
+    /// The data file of the first segment.
+    pub(crate) fn first_file(&self) -> PathBuf {
+        self.dir.join(file_name(self.first_segment(), ".log"))
+    }
+}

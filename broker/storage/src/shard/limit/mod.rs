@@ -1,0 +1,226 @@
+//! The limit for a log directory (`log.dir.limit`): a thread deletes the oldest segments before the disk is full. Java has no
+//! such limit. The thread starts when a limit is set. It syncs nothing, so it keeps up with producers on a slow disk.
+//!
+//! `plan` decides, `partition` carries that out, and `outlook` says how long a disk lasts.
+
+mod outlook;
+mod partition;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::thread::{JoinHandle, Thread};
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use broker_common::config::DiskLimit;
+use broker_common::names::TopicPartition;
+use proto_runtime::format::text::{format_count, format_first_names, format_size};
+use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::disk_space::Volume;
+use proto_status::history::{self, Kind, Partitions};
+
+use super::control::Event;
+use super::manager::Dirs;
+use super::shards::Shards;
+use plan::{Action, Budget};
+
+/// Interval of the passes that no append has caused.
+const PASS_INTERVAL: Duration = Duration::from_secs(5);
+/// Passes while producers write as much as the limit.
+const PASSES_PER_LIMIT: u64 = 64;
+/// Free space above `log.dir.min.free.bytes` for what arrives during a pass. A small disk keeps one part in `HEADROOM_PART`.
+const MAX_HEADROOM_BYTES: u64 = 256 << 20;
+const HEADROOM_PART: u64 = 8;
+/// Time in which a file system gives the blocks of a removed file back.
+const RELEASE_TIME: Duration = Duration::from_secs(5);
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The limit's state that all shards share.
+#[derive(Debug, Default)]
+pub(super) struct Limiter {
+    rules: ArcSwap<DiskLimit>,
+    /// the log directories, and `log.dir.min.free.bytes`
+    disks: OnceLock<(Weak<Dirs>, Option<u64>)>,
+    thread: OnceLock<Thread>,
+    /// the thread ends when this is taken
+    running: Mutex<Option<JoinHandle<()>>>,
+    /// bytes since the last pass
+    appended: AtomicU64,
+    /// bytes that cause the next pass
+    pass_bytes: AtomicU64,
+}
+
+impl Limiter {
+    pub(super) fn attach(&self, dirs: &Arc<Dirs>, min_free: Option<u64>) {
+        let _ = self.disks.set((Arc::downgrade(dirs), min_free));
+    }
+
+    fn disks(&self) -> Option<(Arc<Dirs>, Option<u64>)> {
+        let (dirs, min_free) = self.disks.get()?;
+        Some((dirs.upgrade()?, *min_free))
+    }
+
+    fn running(&self) -> std::sync::MutexGuard<'_, Option<JoinHandle<()>>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn count_append(&self, bytes: usize) {
+        let Some(thread) = self.thread.get() else { return };
+        let appended = self.appended.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
+        if appended >= self.pass_bytes.load(Ordering::Relaxed) {
+            thread.unpark();
+        }
+    }
+
+    /// Waits for the end of the thread.
+    pub(super) fn close(&self) {
+        let Some(running) = self.running().take() else { return };
+        running.thread().unpark();
+        let _ = running.join();
+    }
+}
+
+impl Shards {
+    /// Puts the keys of the limit in force.
+    pub fn set_disk_limit(&self, rules: DiskLimit) {
+        let (context, is_on) = (self.context(), rules.is_on());
+        let limiter = &context.limiter;
+        limiter.rules.store(Arc::new(rules));
+        let mut running = limiter.running();
+        if let Some(thread) = limiter.thread.get() {
+            thread.unpark();
+        } else if is_on {
+            let shards = self.clone();
+            match std::thread::Builder::new().name("log-limit".into()).spawn(move || run(&shards)) {
+                Ok(started) => _ = limiter.thread.set(running.insert(started).thread().clone()),
+                Err(e) => tracing::error!(
+                    "log.dir.limit has no effect, because its thread cannot start: {e}"
+                ),
+            }
+        }
+    }
+}
+
+fn run(shards: &Shards) {
+    let (context, mut watched) = (shards.context(), HashMap::new());
+    let limiter = &context.limiter;
+    while limiter.running().is_some() {
+        limiter.appended.store(0, Ordering::Relaxed);
+        let pass_bytes = run_pass(shards, limiter, &mut watched);
+        limiter.pass_bytes.store(pass_bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
+        std::thread::park_timeout(PASS_INTERVAL);
+    }
+}
+
+#[derive(Debug, Default)]
+struct WatchedDir {
+    /// the most bytes that logs and free space had together, in the previous period and in the current one
+    capacities: [u64; 2],
+    period_start: Option<Instant>,
+    warned_at: Option<Instant>,
+}
+
+impl WatchedDir {
+    /// Returns the highest recent capacity. A removed file keeps its blocks while it is sent or synced, and that must not cause
+    /// further deletions.
+    fn smooth_capacity(&mut self, measured: u64, now: Instant) -> u64 {
+        if self.period_start.is_none_or(|start| now - start >= RELEASE_TIME) {
+            (self.capacities, self.period_start) = ([self.capacities[1], 0], Some(now));
+        }
+        self.capacities[1] = self.capacities[1].max(measured);
+        self.capacities[0].max(self.capacities[1])
+    }
+}
+
+/// Applies the limit to each directory. Returns the appended bytes after which the next pass is due.
+fn run_pass(
+    shards: &Shards,
+    limiter: &Limiter,
+    watched: &mut HashMap<PathBuf, WatchedDir>,
+) -> Option<u64> {
+    let rules = limiter.rules.load_full();
+    let (dirs, min_free) = limiter.disks().filter(|_| rules.is_on())?;
+    let all = shards.survey(|hosted| {
+        (hosted.log.dir().to_owned(), (hosted.name.clone(), hosted.usage(now_ms())))
+    });
+    let limit_dir = |dir: &Path| {
+        let volume = Volume::read(dir).ok()?;
+        let limit = rules.size.bytes_of(volume.total_bytes)?;
+        let here = all.iter().filter(|(folder, _)| folder.parent() == Some(dir));
+        let (names, logs): (Vec<_>, Vec<_>) = here.map(|(_, log)| log.clone()).unzip();
+        let used: u64 = logs.iter().map(|log| log.bytes).sum();
+        let headroom = MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART);
+        let reserve = volume.min_free_bytes(min_free) + headroom;
+        if volume.free_bytes < reserve + headroom {
+            let _ = dirs.events.send(Event::RoomNeeded);
+        }
+        let (watched, now) = (watched.entry(dir.to_owned()).or_default(), Instant::now());
+        let capacity = watched.smooth_capacity(used.saturating_add(volume.free_bytes), now);
+        let allowed = limit.min(capacity.saturating_sub(reserve));
+        let (actions, left) =
+            plan::plan(Budget { limit, allowed, min_age_ms: rules.min_age_ms }, &logs);
+        let bound = if allowed < limit { "the disk has room for" } else { "log.dir.limit allows" };
+        let cause = format!(
+            "the logs in {} had {}, and {bound} {}",
+            dir.display(),
+            format_size(used),
+            format_size(allowed)
+        );
+        apply(shards, names.into_iter().zip(actions), &cause);
+        if left > allowed && watched.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL) {
+            watched.warned_at = Some(now);
+            let sentence = format!(
+                "log.dir.limit cannot free enough: {cause}. The rest is compacted, internal, exempt, uncommitted, without a leader, \
+                 younger than log.dir.limit.min.age.ms, or the newest 5 % of the limit. A full disk refuses producers."
+            );
+            tracing::warn!("{sentence}");
+            history::record(history::Event::new(Kind::Disk, &sentence));
+        }
+        Some((limit / PASSES_PER_LIMIT).min(headroom / 8))
+    };
+    dirs.usable().filter_map(limit_dir).min()
+}
+
+/// Carries the actions out, and records the deletions.
+fn apply(shards: &Shards, actions: impl Iterator<Item = (TopicPartition, Action)>, cause: &str) {
+    let (mut partitions, mut outrun) = (Partitions::default(), BTreeSet::new());
+    let (mut segments, mut bytes, mut log_start) = (0, 0, 0);
+    for (name, action) in actions.filter(|(_, action)| *action != Action::default()) {
+        // the log has left its shard, or has reported its failure
+        let Ok(deleted) =
+            shards.blocking_run_on(&name, move |hosted| hosted.apply_limit(action, now_ms()))
+        else {
+            continue;
+        };
+        deleted.files.iter().for_each(|file| file.remove());
+        if deleted.segments > 0 {
+            partitions.add(&name.topic, name.partition);
+            outrun.extend(deleted.outrun);
+            (segments, bytes, log_start) =
+                (segments + deleted.segments, bytes + deleted.bytes, deleted.log_start);
+        }
+    }
+    if segments == 0 {
+        return;
+    }
+    let mut sentence = format!(
+        "log.dir.limit deleted {} ({bytes} bytes) of {partitions} on this broker: {cause}.",
+        format_count(segments, "segment")
+    );
+    if partitions.len() == 1 {
+        sentence += &format!(" The log starts at offset {log_start}.");
+    }
+    if !outrun.is_empty() {
+        sentence += &format!(
+            " Replicas that are out of sync (broker {}) have not fetched these records, so they lose their older ones when they catch up.",
+            format_first_names(outrun.iter().map(ToString::to_string))
+        );
+        tracing::warn!("{sentence}");
+    }
+    history::record(history::Event::new(Kind::Retention, &sentence).with_partitions(partitions));
+}

@@ -1,0 +1,155 @@
+//! Decides which segments the limit of one log directory deletes, and which logs begin a new segment. Pure.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// A deletion frees one part in this many more than it must, so that the next one does not follow at once.
+const SLACK_PART: u64 = 32;
+/// The limited topics keep one part in this many of the limit, whatever else fills the disk. Otherwise the broker would
+/// acknowledge records, and delete them before any consumer reads them.
+const KEPT_PART: u64 = 20;
+/// A log has about this many segments at the limit, so a deletion takes only its oldest part.
+const SEGMENTS_PER_LOG: u64 = 8;
+const MIN_ROLLED_BYTES: u64 = 64 << 10;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Budget {
+    /// `log.dir.limit`
+    pub(super) limit: u64,
+    /// the limit, or less if the disk has no room for it
+    pub(super) allowed: u64,
+    pub(super) min_age_ms: i64,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Candidate {
+    pub(super) end_offset: i64,
+    pub(super) bytes: u64,
+    /// of its newest record
+    pub(super) age_ms: i64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct LogUsage {
+    pub(super) bytes: u64,
+    pub(super) active_bytes: u64,
+    /// its stable segments, oldest first. `None`: the limit does not apply to this log
+    pub(super) candidates: Option<Vec<Candidate>>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Action {
+    pub(super) delete_to: Option<i64>,
+    pub(super) should_roll: bool,
+}
+
+/// Without a guaranteed age the clock does not matter, even if it is behind the records.
+pub(super) fn is_old_enough(age_ms: i64, min_age_ms: i64) -> bool {
+    min_age_ms == 0 || age_ms > min_age_ms
+}
+
+/// Returns an action for each log, and the bytes that all logs have after them.
+pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
+    let mut used: u64 = logs.iter().map(|log| log.bytes).sum();
+    let limited: u64 =
+        logs.iter().filter(|log| log.candidates.is_some()).map(|log| log.bytes).sum();
+    let room = budget.allowed.saturating_sub(used - limited).max(limited);
+    let should_roll = |log: &LogUsage| {
+        let share = log.bytes as f64 / limited.max(1) as f64;
+        let segment_bytes = (share * room as f64) as u64 / SEGMENTS_PER_LOG;
+        log.candidates.is_some() && log.active_bytes >= segment_bytes.max(MIN_ROLLED_BYTES)
+    };
+    let mut actions = Vec::from_iter(
+        logs.iter().map(|log| Action { delete_to: None, should_roll: should_roll(log) }),
+    );
+    if used <= budget.allowed {
+        return (actions, used);
+    }
+    let candidates = |log: usize| logs[log].candidates.as_deref().unwrap_or_default();
+    let stable: u64 = (0..logs.len()).flat_map(candidates).map(|one| one.bytes).sum();
+    let target = (budget.allowed - budget.allowed / SLACK_PART)
+        .max(used - stable + budget.limit / KEPT_PART);
+    // of equally old segments, that of the largest log is first
+    let entry = |log: usize, at: usize, log_bytes: u64| {
+        let age_ms = candidates(log).get(at)?.age_ms;
+        is_old_enough(age_ms, budget.min_age_ms).then_some((age_ms, log_bytes, Reverse(log), at))
+    };
+    let mut oldest: BinaryHeap<_> =
+        (0..logs.len()).filter_map(|log| entry(log, 0, logs[log].bytes)).collect();
+    while used > target {
+        let Some((_, log_bytes, Reverse(log), at)) = oldest.pop() else { break };
+        let deleted = candidates(log)[at];
+        used -= deleted.bytes;
+        actions[log].delete_to = Some(deleted.end_offset);
+        oldest.extend(entry(log, at + 1, log_bytes - deleted.bytes));
+    }
+    (actions, used)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MB: u64 = 1_000_000;
+
+    /// Stable segments of 10 MB with these ages, and further megabytes that are not stable.
+    fn log(ages: &[i64], unstable: u64) -> LogUsage {
+        let candidates = (1..).zip(ages).map(|(end_offset, &age_ms)| Candidate {
+            end_offset,
+            bytes: 10 * MB,
+            age_ms,
+        });
+        LogUsage {
+            bytes: (ages.len() as u64 * 10 + unstable) * MB,
+            active_bytes: unstable * MB,
+            candidates: Some(candidates.collect()),
+        }
+    }
+
+    fn exempt(megabytes: u64) -> LogUsage {
+        LogUsage { candidates: None, ..log(&[], megabytes) }
+    }
+
+    #[test]
+    fn oldest_segments_go_until_the_logs_fit() {
+        #[rustfmt::skip]
+        let table = [
+            // name, limit, allowed, guaranteed age, logs, deleted segments, megabytes left
+            ("at the limit", 40, 40, 0, [log(&[9, 1], 0), log(&[8, 2], 0)], [0, 0], 40),
+            ("the oldest of all", 35, 35, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [0, 1], 30),
+            ("both logs", 15, 15, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 2], 10),
+            ("some slack", 30, 30, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 1], 20),
+            ("no gap in a log", 35, 35, 0, [log(&[1, 9], 0), log(&[3, 2], 0)], [0, 1], 30),
+            ("equal ages", 25, 25, 0, [log(&[5], 0), log(&[5, 5, 5], 0)], [0, 2], 20),
+            ("exempt bytes count", 45, 45, 0, [exempt(30), log(&[3, 2], 0)], [0, 1], 40),
+            ("a guaranteed age", 15, 15, 7, [log(&[7, 1], 0), log(&[8, 2], 0)], [0, 1], 30),
+            ("a clock that is behind", 15, 15, 0, [log(&[-5], 0), log(&[-4], 0)], [0, 1], 10),
+            ("the same with an age", 15, 15, 1, [log(&[-5], 0), log(&[-4], 0)], [0, 0], 20),
+            ("other files", 99, 25, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 1], 20),
+            ("other files take all", 400, 0, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 1], 20),
+            ("exempt logs take all", 200, 200, 0, [exempt(300), log(&[3, 2], 0)], [0, 1], 310),
+            ("a transaction takes all", 200, 200, 0, [log(&[], 300), log(&[3], 0)], [0, 0], 310),
+        ];
+        for (name, limit, allowed, min_age_ms, logs, deleted, left) in table {
+            let (actions, used) =
+                plan(Budget { limit: limit * MB, allowed: allowed * MB, min_age_ms }, &logs);
+            let found = [0, 1].map(|log| actions[log].delete_to.unwrap_or(0));
+            assert_eq!((found, used / MB), (deleted, left), "{name}");
+        }
+    }
+
+    #[test]
+    fn log_rolls_at_an_eighth_of_its_share() {
+        for (logs, expected) in [
+            ([log(&[], 9), log(&[], 0)], [false, false]),
+            ([log(&[], 10), log(&[], 0)], [true, false]),
+            ([log(&[], 5), log(&[], 5)], [true, true]),
+            ([log(&[1; 7], 2), log(&[], 2)], [false, true]),
+            ([exempt(64), log(&[], 2)], [false, true]),
+        ] {
+            let (actions, _) =
+                plan(Budget { limit: 80 * MB, allowed: 80 * MB, min_age_ms: 0 }, &logs);
+            assert_eq!([0, 1].map(|log| actions[log].should_roll), expected, "{logs:?}");
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The reach of a log directory's records, and the time until its disk is full. A broker adds them to DescribeLogDirs as JSON in
+//! a tagged field, if the request has that tag too. Apache's broker skips the field.
+
+use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::types::TaggedField;
+use proto_client::kafka_client::Connection;
+use serde::{Deserialize, Serialize};
+
+/// Apache's tags count from 0.
+const TAG: u32 = 10_020;
+const FIRST_VERSION_WITH_TAGS: i16 = 2;
+
+/// Compacted topics do not count.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Outlook {
+    /// `log.dir.limit`
+    pub limit_bytes: Option<u64>,
+    /// age of the oldest record
+    pub reach_ms: Option<u64>,
+    /// the shortest such age among the logs that the limit has shortened
+    pub limited_reach_ms: Option<u64>,
+    /// `None`: the disk does not fill at the present rates
+    pub full_in_ms: Option<u64>,
+    /// partitions that are led here, and whose followers have records that the limit has deleted here
+    pub shorter_leaders: usize,
+}
+
+impl Outlook {
+    /// Returns a request for all logs of a broker, and for the outlooks if its version allows that.
+    pub fn request(broker: &Connection) -> DescribeLogDirsRequest {
+        let mut request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+        if broker
+            .version_of::<DescribeLogDirsRequest>()
+            .is_ok_and(|version| version >= FIRST_VERSION_WITH_TAGS)
+        {
+            request.unknown_tags.insert(TaggedField { tag: TAG, data: Vec::new().into() });
+        }
+        request
+    }
+
+    pub fn is_asked_in(request: &DescribeLogDirsRequest) -> bool {
+        request.unknown_tags.as_slice().iter().any(|field| field.tag == TAG)
+    }
+
+    pub fn add_to(&self, dir: &mut DescribeLogDirsResult) {
+        let data = serde_json::to_vec(self).unwrap_or_default().into();
+        dir.unknown_tags.insert(TaggedField { tag: TAG, data });
+    }
+
+    pub fn reported_in(dir: &DescribeLogDirsResult) -> Option<Self> {
+        let field = dir.unknown_tags.as_slice().iter().find(|field| field.tag == TAG)?;
+        serde_json::from_slice(&field.data).ok()
+    }
+}

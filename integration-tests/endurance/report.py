@@ -21,7 +21,7 @@ class Outcome:
 
 
 def format_variables():
-    kept = ["TEST_PREFIX", "TEST_BIN_DIR", "ENDURANCE_SIDE"]
+    kept = ["TEST_PREFIX", "TEST_BIN_DIR", "ENDURANCE_SIDE", "ENDURANCE_LIMIT_MB"]
     return "".join(f"{name}={shlex.quote(os.environ[name])} " for name in kept if os.environ.get(name))
 
 

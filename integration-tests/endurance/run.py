@@ -152,7 +152,8 @@ def main():
         orders = {"ours": make_operators_order()}
     else:
         plans, packages, reporter = map(make_plan, names), programs.PYTHON_PACKAGES, report
-        orders = {side: make_order(side) for side in sides}
+        limit_mb = int(os.environ.get("ENDURANCE_LIMIT_MB") or 0)
+        orders = {side: make_order(side) | {"limit_mb": limit_mb} for side in sides}
     outcomes = run_plans(plans, programs.install_python(packages), orders, reporter)
     has_sum_passed = reporter.report_sum(outcomes, sides)
     failed = [outcome.plan for outcome in outcomes if not outcome.has_passed]

@@ -13,6 +13,7 @@ import time
 import traceback
 
 import cluster
+import disk_limit
 import failover
 import ledger
 from conditions import Round
@@ -55,7 +56,10 @@ def run_plan(folder, order):
     plan = make_plan(order["plan"])
     journal = Journal(folder / "events.jsonl")
     machines = Machines(folder, order["card"], plan.cores)
-    servers = cluster.start_servers(machines, order["servers"], plan.tick_ms, {}, journal)
+    limit_mb = order["limit_mb"]
+    settings = {"broker": disk_limit.broker_settings(limit_mb)} if limit_mb else {}
+    servers = cluster.start_servers(machines, order["servers"], plan.tick_ms, settings, journal)
+    filler = disk_limit.Filler(limit_mb) if limit_mb else None
     clients = Clients(folder, order["java_clients"], journal)
     for number, steps in enumerate(plan.rounds, 1):
         clients.renew_sessions(number)
@@ -70,6 +74,8 @@ def run_plan(folder, order):
     clients.finish_producers(RECOVERY_WAIT_S)
     stored = drain(journal)
     events = list(journal.events)
+    if filler:
+        filler.finish(must_delete=folder.name == "ours")
     # The end of the namespaces would kill them too, but the parent would not learn their processor time.
     clients.kill()
     for server in servers.values():

@@ -67,6 +67,6 @@ fn validate_item(item: &AppendItem, config: &LogConfig, scratch: &mut Vec<u8>) -
     let name = item.partition.to_string();
     // offset and epoch are the shard's to give
     let rules = config.validator(&name, Origin::Client, LeaderEpoch::NONE, now_ms());
-    let result = rules.validate(&item.records, 0, scratch);
+    let result = log::validate_within_memory(rules, &item.records, 0, scratch);
     Checked { result, took: begun.elapsed() }
 }

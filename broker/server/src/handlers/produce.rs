@@ -475,7 +475,9 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     // the reason is what a producer can tell its user, though Java's broker leaves them out
     let has_reason =
         matches!(error, LogError::NotEnoughReplicas { .. } | LogError::DiskFull { .. });
-    if records.is_empty() && !has_reason {
+    let is_own_limit =
+        matches!(error, LogError::Records(proto::records::RecordsError::TooLarge { .. }));
+    if records.is_empty() && !has_reason && !is_own_limit {
         return;
     }
     let message = match has_reason {

@@ -22,6 +22,7 @@ use tracing::{debug, error, info, warn};
 use super::close_reason::CloseReason;
 use super::connection::{Connection, Rules, max_read_ahead};
 use super::entrance::{Entrance, Entrances, load_entrances};
+use super::frames::FrameError;
 use super::limits::{Limits, Quotas};
 use super::memory::Memory;
 use super::open::OpenConnections;
@@ -64,6 +65,8 @@ fn network_thread_count(config: &KafkaConfig) -> usize {
 /// The configuration of connections.
 #[derive(Debug, Clone)]
 pub struct NetSettings {
+    /// the reason why `max_request` is below the configured value
+    lowered_note: Option<String>,
     max_request: usize,
     max_in_progress: usize,
     max_idle: Option<Duration>,
@@ -77,13 +80,14 @@ impl NetSettings {
         let buffer = |value: i32| usize::try_from(value).ok().filter(|bytes| *bytes > 0);
         let idle = u64::try_from(config.connections_max_idle_ms).ok().map(Duration::from_millis);
         let (memory, max_request) = config.request_memory(limit_bytes());
-        if max_request < size(config.socket_request_max_bytes) {
-            info!(
-                "This process may have {} bytes of memory, so it lowers socket.request.max.bytes to {max_request}. Set queued.max.request.bytes to prevent that",
+        let lowered_note = (max_request < size(config.socket_request_max_bytes)).then(|| {
+            format!(
+                "This process may have {} bytes of memory, so it lowers socket.request.max.bytes to {max_request}. For larger requests, give it more memory, or set queued.max.request.bytes",
                 limit_bytes()
-            );
-        }
+            )
+        });
         Self {
+            lowered_note,
             max_request,
             max_in_progress: size(config.queued_max_requests).max(1),
             max_idle: idle,
@@ -115,6 +119,7 @@ struct Shared {
     threads: Arc<Threads>,
     /// connections that are open only to be closed a moment later
     refused: AtomicUsize,
+    lowered_note: Option<String>,
 }
 
 /// Maximum number of refused connections that wait to be closed.
@@ -212,6 +217,7 @@ impl Net {
             descriptors: descriptor_limits(),
             threads: self.threads,
             refused: AtomicUsize::new(0),
+            lowered_note: s.lowered_note.clone().inspect(|note| info!("{note}")),
         });
         tokio::spawn(super::trim::trim_regularly(Arc::downgrade(&shared.threads)));
         let connections = Arc::downgrade(&shared);
@@ -458,7 +464,12 @@ impl Acceptor {
                 | CloseReason::Expired
                 | CloseReason::Evicted(_) => {
                     if shared.complaints.may_complain(ip, &end.to_string()) {
-                        warn!("connection of {address} closed: {end}");
+                        match (&end, &shared.lowered_note) {
+                            (CloseReason::Frame(FrameError::TooLarge { .. }), Some(note)) => {
+                                warn!("connection of {address} closed: {end}. {note}");
+                            }
+                            _ => warn!("connection of {address} closed: {end}"),
+                        }
                     }
                 }
             }

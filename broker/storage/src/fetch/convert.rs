@@ -18,6 +18,9 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use proto::records::{Batches, Compression, LOG_OVERHEAD, RecordsError, V2_OVERHEAD, down_convert};
+use proto_runtime::process::memory::limit_bytes;
+
+use crate::log::read_within_memory;
 
 /// Bytes that one batch may decompress to.
 const DECOMPRESSED_MAX: usize = 256 << 20;
@@ -44,7 +47,7 @@ pub struct Share {
 impl Default for Conversions {
     fn default() -> Self {
         Self {
-            room: Arc::new(Semaphore::new(MAX_CONVERTED_BYTES)),
+            room: Arc::new(Semaphore::new(MAX_CONVERTED_BYTES.min(limit_bytes() / 16))),
             turns: Arc::new(Semaphore::new(MAX_CONCURRENT_CONVERSIONS)),
         }
     }
@@ -134,8 +137,11 @@ impl Stored {
             0 => stored.len(),
             end => end,
         };
-        let convert =
-            |bytes: &[u8]| down_convert(bytes, magic, self.first_offset, DECOMPRESSED_MAX);
+        let convert = |bytes: &[u8]| {
+            read_within_memory(DECOMPRESSED_MAX, &mut Vec::new(), |limit, _| {
+                down_convert(bytes, magic, self.first_offset, limit)
+            })
+        };
         let mut converted = convert(&stored[..end])?;
         if converted.is_empty() && self.first_batch > stored.len() {
             stored.resize(self.first_batch, 0);

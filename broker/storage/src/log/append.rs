@@ -11,6 +11,7 @@ use proto::records::{
 };
 
 use super::AbortedTxn;
+use super::decompression_memory::validate_within_memory;
 use super::error::LogError;
 use super::partition_log::Log;
 use super::read::LastWrite;
@@ -90,7 +91,7 @@ impl Log {
     ) -> Result<AppendInfo, LogError> {
         self.check_usable()?;
         let rules = self.config.validator(&self.name, origin, leader_epoch, now_ms);
-        let checked = rules.validate(records, self.log_end, scratch)?;
+        let checked = validate_within_memory(rules, records, self.log_end, scratch)?;
         self.stage_validated(checked, origin, leader_epoch, now_ms)
     }
 

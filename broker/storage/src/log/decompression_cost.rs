@@ -8,6 +8,7 @@ use std::sync::Arc;
 use broker_common::ids::LeaderEpoch;
 use proto::records::{Batch, BatchHeader, Compression};
 
+use super::decompression_memory::read_within_memory;
 use super::error::LogError;
 use super::read::TimestampAndOffset;
 
@@ -60,15 +61,18 @@ pub(super) fn first_at(
     scratch: &mut Vec<u8>,
     limit: usize,
 ) -> Result<Option<TimestampAndOffset>, LogError> {
-    for record in batch.records(scratch, limit)? {
-        let record = record?;
-        if record.timestamp >= timestamp && record.offset >= from_offset {
-            return Ok(Some(TimestampAndOffset {
-                timestamp: record.timestamp,
-                offset: record.offset,
-                leader_epoch: LeaderEpoch(batch.header.leader_epoch).known(),
-            }));
+    let found = read_within_memory(limit, scratch, |limit, scratch| {
+        for record in batch.records(scratch, limit)? {
+            let record = record?;
+            if record.timestamp >= timestamp && record.offset >= from_offset {
+                return Ok(Some(TimestampAndOffset {
+                    timestamp: record.timestamp,
+                    offset: record.offset,
+                    leader_epoch: LeaderEpoch(batch.header.leader_epoch).known(),
+                }));
+            }
         }
-    }
-    Ok(None)
+        Ok(None)
+    });
+    Ok(found?)
 }

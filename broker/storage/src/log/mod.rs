@@ -43,6 +43,7 @@ mod cleaner;
 mod commit_note;
 mod config;
 mod decompression_cost;
+mod decompression_memory;
 mod epoch;
 mod error;
 pub mod file;
@@ -74,6 +75,8 @@ pub use cleaner::{
 pub(crate) use commit_note::CheckpointStamp;
 pub use config::LogConfig;
 pub use decompression_cost::{Search, is_slow_to_decompress};
+pub(crate) use decompression_memory::read_within_memory;
+pub use decompression_memory::validate_within_memory;
 #[cfg(test)]
 pub(crate) use epoch::LeaderEpochs;
 pub use error::LogError;

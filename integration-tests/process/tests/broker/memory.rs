@@ -12,6 +12,7 @@ use harness::proc::{Process, binary, skipped, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::produce::ProduceRequest;
+use proto::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::full_disk::{create, record};
 
@@ -87,7 +88,18 @@ fn producers_wait_within_the_limit_of_a_cgroup() {
             });
         }
     });
+    let sizes = [(15_000_000, ErrorCode::NONE), (100_000_000, ErrorCode::MESSAGE_TOO_LARGE)];
+    for (bytes, code) in sizes {
+        let options = BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() };
+        let mut batch = BatchBuilder::new(options);
+        batch.append(0, None, Some(&vec![0; bytes]), std::iter::empty());
+        let answer = RawKafka::connect(addr).unwrap().append("t", batch.build().unwrap());
+        assert_eq!(answer.error_code, code);
+    }
     let growth = status_mib(&broker, "VmHWM:") - before;
     assert!(growth < 70, "{growth} MiB");
-    assert!(broker.log().contains("lowers socket.request.max.bytes to 32000000"));
+    let mut large = TcpStream::connect(addr).unwrap();
+    large.write_all(&40_000_000_i32.to_be_bytes()).unwrap();
+    let refusal = "socket.request.max.bytes=32000000. This process may have 128000000 bytes";
+    wait_until("the refusal with its reason", || broker.log().contains(refusal));
 }

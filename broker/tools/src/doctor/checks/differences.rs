@@ -1,6 +1,7 @@
 //! Compares the brokers' defaults for topics. A partition follows those of its leader, and followers adopt its deletions.
+//! Also compares the records that their limits for the disks spare.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::config::{Settings, TopicConfig, TopicOverrides, keys};
 use proto::java::properties::Properties;
@@ -38,31 +39,61 @@ const COMPARED: [(&str, Effect, Read); 10] = [
     }),
 ];
 
+/// Brokers may differ in this key, as their disks do.
+const DISK_LIMIT: &str = "log.dir.limit";
+/// Keys that are compared among the brokers with a limit.
+const SPARING: [&str; 2] = ["log.dir.limit.exempt.topics", "log.dir.limit.min.age.ms"];
+
+struct Compared {
+    defaults: TopicConfig,
+    settings: Settings,
+}
+
+impl Compared {
+    fn read_text(&self, key: &str) -> Option<String> {
+        Some(self.settings.value(keys::broker_key(key)?).ok()??.to_string())
+    }
+
+    /// Returns the value of a key of [`SPARING`], with a list in order. `None`: the broker has no limit.
+    fn read_sparing(&self, key: &str) -> Option<String> {
+        self.read_text(DISK_LIMIT).filter(|limit| limit != "-1")?;
+        let text = self.read_text(key).filter(|text| !text.is_empty());
+        let entries = BTreeSet::from_iter(text.as_deref().unwrap_or("not set").split(','));
+        Some(Vec::from_iter(entries).join(","))
+    }
+}
+
 fn synonyms(key: &str) -> &'static [&'static str] {
     keys::topic_key(key).map_or(&[], |key| key.synonyms)
 }
 
-/// Returns the keys of a broker that give the compared defaults.
+/// Returns the keys of a broker that give the compared values.
 pub(in crate::doctor) fn broker_keys() -> impl Iterator<Item = &'static str> {
     let keys =
         COMPARED.into_iter().map(|(key, ..)| key).chain(["message.timestamp.difference.max.ms"]);
-    keys.flat_map(synonyms).copied()
+    keys.flat_map(synonyms).copied().chain([DISK_LIMIT]).chain(SPARING)
 }
 
 /// Resolves units and synonyms as the broker does. `None`: a value is invalid, or is the variable of a provider.
-fn read_defaults<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Option<TopicConfig> {
+fn read_defaults<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Option<Compared> {
     let mut file = Properties::new("");
     for (key, text) in broker_keys().filter_map(|key| Some((key, value(key)?))) {
         file.set(key.to_owned(), text.to_owned(), 0);
     }
-    TopicConfig::new(&Settings::new(file, &[]).ok()?, &TopicOverrides::new()).ok()
+    let settings = Settings::new(file, &[]).ok()?;
+    Some(Compared { defaults: TopicConfig::new(&settings, &TopicOverrides::new()).ok()?, settings })
 }
 
 /// Names each value with its places, if there are several values.
-fn describe_difference(all: &[(String, TopicConfig)], read: Read) -> Option<String> {
+fn describe_difference(
+    all: &[(String, Compared)],
+    read: &dyn Fn(&Compared) -> Option<String>,
+) -> Option<String> {
     let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (place, set) in all {
-        places.entry(read(set)).or_default().push(place.clone());
+        if let Some(value) = read(set) {
+            places.entry(value).or_default().push(place.clone());
+        }
     }
     let parts = places.iter().map(|(value, places)| {
         format!("{value} for {}", format_first_names(places.iter().cloned()))
@@ -82,7 +113,7 @@ fn shares_znodes(one: &ConfigFile, other: &ConfigFile) -> bool {
 }
 
 /// Returns for each file the defaults of all files of its cluster. A machine may have brokers of several clusters.
-fn group_files(facts: &Facts) -> Vec<Vec<(String, TopicConfig)>> {
+fn group_files(facts: &Facts) -> Vec<Vec<(String, Compared)>> {
     let groups = facts.files(Kind::Broker).map(|(_, own)| {
         let files = facts.files(Kind::Broker).filter(|(_, file)| shares_znodes(own, file));
         Vec::from_iter(files.filter_map(|(machine, file)| {
@@ -103,14 +134,21 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
         Some((format!("broker {id}"), read_defaults(|key| set.get(key).map(String::as_str))?))
     }));
     let clusters = group_files(facts);
+    let compare = |read: &dyn Fn(&Compared) -> Option<String>| {
+        std::iter::once(&running).chain(&clusters).find_map(|all| describe_difference(all, read))
+    };
+    let spared = SPARING.into_iter().filter_map(|key| {
+        let (values, (level, effect)) = (compare(&|set| set.read_sparing(key))?, DELETES);
+        let command = format!("give all brokers the same {key}");
+        Some(Rule::Differs.finding(level, format!("{key} is {values}: {effect}"), command))
+    });
     let found = COMPARED.into_iter().filter_map(|(key, (level, effect), read)| {
-        let values = describe_difference(&running, read)
-            .or_else(|| clusters.iter().find_map(|files| describe_difference(files, read)))?;
+        let values = compare(&|set| Some(read(&set.defaults)))?;
         let sentence = format!("the default of {key} is {values}: {effect}");
         let keys = synonyms(key).join(", ");
         let command =
             format!("give all brokers the same {keys}, and restart those that you change");
         Some(Rule::Differs.finding(level, sentence, command))
     });
-    found.collect()
+    found.chain(spared).collect()
 }

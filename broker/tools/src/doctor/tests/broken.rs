@@ -43,6 +43,15 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "retention.ms is -1 for server.properties of pi2; 604800000 for",
     ),
     ("differs", |f| line(f, Kind::Broker, "log.cleanup.policy", "compact"), "can delete"),
+    (
+        "differs",
+        |f| {
+            lines(f, Kind::Broker, "log.dir.limit", "80%");
+            line(f, Kind::Broker, "log.dir.limit", "20GB");
+            line(f, Kind::Broker, "log.dir.limit.exempt.topics", "b, a");
+        },
+        "log.dir.limit.exempt.topics is a,b for server.properties of pi2; not set for",
+    ),
     ("differs", |f| line(f, Kind::Broker, "message.max.bytes", "9"), "can refuse"),
     (
         "unreadable",

@@ -31,7 +31,9 @@ const ADDRESS_KEYS: [&str; 6] = [
 ];
 
 /// Keys that decide which records a broker deletes. Followers adopt the deletions of their leader.
-const DELETING_KEYS: [&str; 8] = [
+const DELETING_KEYS: [&str; 10] = [
+    "log.dir.limit.exempt.topics",
+    "log.dir.limit.min.age.ms",
     "log.retention.ms",
     "log.retention.minutes",
     "log.retention.hours",
@@ -41,6 +43,9 @@ const DELETING_KEYS: [&str; 8] = [
     "log.cleaner.min.compaction.lag.ms",
     "log.message.timestamp.type",
 ];
+
+/// Brokers may differ in this key, as their disks do.
+const DISK_LIMIT_KEY: &str = "log.dir.limit";
 
 fn is_own(key: &str) -> bool {
     OWN_KEYS.iter().any(|start| key.starts_with(start))
@@ -166,6 +171,17 @@ impl Layout<'_> {
                     "{key} would be {own} here, and is {theirs} on {}. One broker could delete records that another keeps. \
                      Give all brokers the same line",
                     self.name(other)
+                ));
+            }
+            let limit = own.get(DISK_LIMIT_KEY);
+            let has_other_limit = |m| self.settings(m, Kafka).get(DISK_LIMIT_KEY) != limit;
+            if self.is_new(n, Kafka)
+                && broker.settings.get(DISK_LIMIT_KEY).is_none()
+                && self.donors(Kafka).into_iter().any(has_other_limit)
+            {
+                self.refuse(n, format!(
+                    "the other brokers differ in {DISK_LIMIT_KEY}. Write that line into {} there, with -1 for no limit",
+                    broker.config
                 ));
             }
             if self.settings(donor, Kafka).get("broker.rack").is_some()

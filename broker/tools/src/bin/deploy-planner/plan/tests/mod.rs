@@ -41,6 +41,14 @@ const REFUSALS: &[(&str, Event)] = &[
         world.replace_card(1);
         world.write(1, Kafka, "log.retention.ms", "9");
     }),
+    ("exempt.topics would be not set here, and is orders on pi2", |world, _| {
+        world.replace_card(1);
+        world.write(2, Kafka, "log.dir.limit.exempt.topics", "orders");
+    }),
+    ("differ in log.dir.limit", |world, _| {
+        world.replace_card(1);
+        world.write(0, Kafka, "log.dir.limit", "20GB");
+    }),
     ("have a broker.rack", |world, _| {
         world.replace_card(1);
         world.write(0, Kafka, "broker.rack", "left");

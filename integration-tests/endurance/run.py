@@ -24,6 +24,7 @@ from report import SIDE_NAMES
 
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
 MAX_PLAN_S = 3600
+SHORT_PLAN_LIMIT_MB = 4
 
 
 class PlanRun:
@@ -152,7 +153,7 @@ def main():
         orders = {"ours": make_operators_order()}
     else:
         plans, packages, reporter = map(make_plan, names), programs.PYTHON_PACKAGES, report
-        limit_mb = int(os.environ.get("ENDURANCE_LIMIT_MB") or 0)
+        limit_mb = int(os.environ.get("ENDURANCE_LIMIT_MB") or (SHORT_PLAN_LIMIT_MB if is_short else 0))
         orders = {side: make_order(side) | {"limit_mb": limit_mb} for side in sides}
     outcomes = run_plans(plans, programs.install_python(packages), orders, reporter)
     has_sum_passed = reporter.report_sum(outcomes, sides)

@@ -5,9 +5,12 @@
 
 use std::path::PathBuf;
 
+use broker_common::ids::LeaderEpoch;
+
 use super::error::LogError;
 use super::file;
 use super::partition_log::Log;
+use super::read::EpochEnd;
 use super::segment::file_name;
 
 const SHARED_START_PREFIX: &str = "shared-start-";
@@ -46,6 +49,15 @@ impl Log {
     /// Whether the limit of a disk has made this log start later than other replicas may.
     pub fn is_shortened(&self) -> bool {
         self.shared_start() < self.log_start
+    }
+
+    /// Returns an end below this log's start, if a follower's last record is older than all epochs that this shortened log
+    /// knows. That follower would otherwise keep records that no leader has compared.
+    pub(crate) fn find_uncompared(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
+        let first = self.epochs.earliest().filter(|first| epoch < first.epoch)?;
+        let is_unknown =
+            self.shared_start() < first.start_offset && first.start_offset <= self.log_start;
+        is_unknown.then_some(EpochEnd { epoch, end_offset: first.start_offset - 1 })
     }
 
     /// Returns false if the disk has no room for the change.

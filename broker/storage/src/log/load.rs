@@ -216,7 +216,7 @@ impl Log {
             log.rebuild_epochs()?;
         }
         log.epochs.truncate_from_end(log_end);
-        log.epochs.truncate_from_start(log_start);
+        log.epochs.truncate_from_start(log_start.min(log.shared_start()));
         if epochs_damaged.is_some() {
             log.epoch_file.write(&log.epochs)?;
         } else {

@@ -237,7 +237,7 @@ impl Log {
     }
 
     pub fn earliest_offset(&self) -> TimestampAndOffset {
-        let first = self.epochs.earliest().filter(|e| e.start_offset <= self.log_start);
+        let first = self.epochs.entries().iter().rfind(|e| e.start_offset <= self.log_start);
         let leader_epoch = first.map(|e| e.epoch);
         TimestampAndOffset { timestamp: NO_TIMESTAMP, offset: self.log_start, leader_epoch }
     }

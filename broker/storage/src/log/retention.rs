@@ -56,6 +56,7 @@ impl Log {
         }
         if self.shared.offset.is_some_and(|shared| shared < offset) {
             self.store_shared_start((offset < self.log_start).then_some(offset))?;
+            self.epochs.truncate_from_start(self.shared_start());
         }
         Ok(self.raise_own_start(offset))
     }
@@ -65,7 +66,7 @@ impl Log {
             return false;
         }
         self.log_start = offset;
-        self.epochs.truncate_from_start(offset);
+        self.epochs.truncate_from_start(self.shared_start());
         self.producers.on_log_start_offset(offset);
         self.assert_offsets();
         true

@@ -447,6 +447,7 @@ impl Partition {
         let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
         if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
             let diverging = self.log.find_divergence(epoch, item.offset)?;
+            let diverging = self.find_uncompared(item, epoch).or(diverging);
             if diverging.is_some() {
                 // this follower has other records than this log: its position is of no use
                 return Ok(ReadPlan { diverging, ..self.log.empty_plan(item.isolation) });

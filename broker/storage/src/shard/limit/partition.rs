@@ -1,10 +1,10 @@
 //! One partition under the limit of its disk.
 
-use broker_common::ids::BrokerId;
+use broker_common::ids::{BrokerId, LeaderEpoch};
 
 use super::plan::{Action, Candidate, LogUsage, is_old_enough};
-use crate::log::{FileToDelete, LogError, StableSegment};
-use crate::shard::Partition;
+use crate::log::{EpochEnd, FileToDelete, LogError, StableSegment};
+use crate::shard::{Partition, ReadItem};
 
 /// The result of an [`Action`].
 #[derive(Debug)]
@@ -72,6 +72,16 @@ impl Partition {
                 .unwrap_or_default(),
             files: self.log.take_files_to_delete(),
         })
+    }
+
+    /// Returns the cut for a follower whose records this leader cannot compare. A member of the ISR has the committed ones.
+    pub(in crate::shard) fn find_uncompared(
+        &self,
+        item: &ReadItem,
+        epoch: LeaderEpoch,
+    ) -> Option<EpochEnd> {
+        let end = self.log.find_uncompared(epoch)?;
+        (!self.leader().ok()?.isr().committed().contains(&item.follower?.broker)).then_some(end)
     }
 
     /// Returns a follower that has records which the limit has deleted on this leader, with its start.

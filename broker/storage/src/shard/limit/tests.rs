@@ -31,8 +31,8 @@ fn append(log: &mut Log, options: BatchOptions, timestamp: i64) {
     let mut batch = BatchBuilder::new(options);
     batch.append(timestamp, None, Some(b"x"), std::iter::empty());
     let batch = batch.build().unwrap().into();
-    log.append_as_leader(&batch, Origin::Client, LeaderEpoch(0), WRITTEN_MS, &mut Vec::new())
-        .unwrap();
+    let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(0));
+    log.append_as_leader(&batch, Origin::Client, epoch, WRITTEN_MS, &mut Vec::new()).unwrap();
     log.set_high_watermark(log.log_end());
 }
 
@@ -159,4 +159,23 @@ fn blocks_that_return_late_do_not_lower_the_capacity() {
             expected
         );
     }
+}
+
+#[test]
+fn shortened_leader_finds_a_divergence_below_its_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut hosted = follower(dir.path());
+    hosted.log.start_epoch(LeaderEpoch(1)).unwrap();
+    (0..2).for_each(|_| append(&mut hosted.log, BatchOptions::default(), WRITTEN_MS));
+    assert_eq!(delete_to(&mut hosted, 6), 6);
+    let log = &mut hosted.log;
+    assert_eq!(log.find_divergence(LeaderEpoch(0), 6).unwrap().unwrap().end_offset, 4);
+    assert!(log.find_uncompared(LeaderEpoch(0)).is_none());
+
+    log.begin_at_leaders_start(100, WRITTEN_MS).unwrap();
+    log.start_epoch(LeaderEpoch(3)).unwrap();
+    assert_eq!(log.find_uncompared(LeaderEpoch(2)).unwrap().end_offset, 99);
+    assert!(log.find_uncompared(LeaderEpoch(3)).is_none());
+    log.advance_log_start(100).unwrap();
+    assert!(log.find_uncompared(LeaderEpoch(2)).is_none());
 }

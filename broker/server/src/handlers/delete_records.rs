@@ -114,6 +114,10 @@ async fn delete(
             offset => offset,
         };
         hosted.log.advance_log_start(to)?;
+        if hosted.log.shared_start() < to {
+            // the disk has no room to store the start, so the followers would keep the records
+            return Ok(Err(ErrorCode::KAFKA_STORAGE_ERROR));
+        }
         Ok(Ok(hosted.log.shared_start()))
     });
     match work.await {

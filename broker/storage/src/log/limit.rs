@@ -6,6 +6,8 @@
 use std::path::PathBuf;
 
 use broker_common::ids::LeaderEpoch;
+use broker_common::set_aside::partition_of;
+use proto_status::history::{self, Event, Kind, Partitions};
 
 use super::error::LogError;
 use super::file;
@@ -19,8 +21,8 @@ const SHARED_START_PREFIX: &str = "shared-start-";
 pub(super) struct SharedStart {
     /// `None`: the log's own start
     pub(super) offset: Option<i64>,
-    /// the log has begun at its leader's own start, and the next answer has the shared one
-    is_awaited: bool,
+    /// the offsets that the log had before it began at its leader's start, until the next answer
+    dropped: Option<(i64, i64)>,
 }
 
 impl SharedStart {
@@ -28,7 +30,7 @@ impl SharedStart {
     pub(super) fn find(names: &[String]) -> Self {
         let offsets =
             names.iter().filter_map(|name| name.strip_prefix(SHARED_START_PREFIX)?.parse().ok());
-        Self { offset: offsets.min(), is_awaited: false }
+        Self { offset: offsets.min(), dropped: None }
     }
 }
 
@@ -64,7 +66,9 @@ impl Log {
     pub(super) fn store_shared_start(&mut self, offset: Option<i64>) -> Result<bool, LogError> {
         let path = |offset: i64| self.dir.join(format!("{SHARED_START_PREFIX}{offset}"));
         let stored = match (self.shared.offset, offset) {
-            (None, Some(new)) => file::write_plain(&path(new), b""),
+            (None, Some(new)) => {
+                file::write_plain(&path(new), b"").and_then(|()| file::sync_dir(&self.dir))
+            }
             (Some(old), Some(new)) if old != new => {
                 file::rename_if_exists(&path(old), &path(new)).map(drop)
             }
@@ -81,18 +85,42 @@ impl Log {
 
     /// Removes everything, and continues at the first offset that the leader has.
     pub fn begin_at_leaders_start(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
-        self.shared.is_awaited = true;
-        self.truncate_fully(offset, now_ms)
+        self.check_usable()?;
+        // That offset may be due to the limit of the leader's disk, which this log must never pass on. The next answer corrects
+        // the shared start. A full disk may have room for it only after the cut.
+        let shared = Some(self.shared_start()).filter(|shared| *shared < offset);
+        let dropped = (self.log_start, self.log_end.min(offset));
+        self.store_shared_start(shared)?;
+        self.truncate_fully(offset, now_ms)?;
+        self.shared.dropped = self.shared.dropped.or(Some(dropped));
+        self.store_shared_start(shared).map(drop)
     }
 
-    /// Takes the shared start from a leader's answer.
+    /// Takes the shared start from a leader's answer. An old leader sends none, and has no limit.
     pub(crate) fn follow_shared_start(&mut self, offset: i64) -> Result<(), LogError> {
-        // As a leader, this log would otherwise pass the limit of that leader's disk on to all replicas.
-        if self.shared.is_awaited {
-            let is_lower = (0..self.shared_start()).contains(&offset);
-            self.shared.is_awaited = is_lower && !self.store_shared_start(Some(offset))?;
-        }
+        let offset = match self.shared.dropped.take() {
+            Some(_) if offset < 0 => self.log_start,
+            Some((first, end)) if first.max(offset) < end => {
+                self.report_dropped(first.max(offset), end - 1);
+                offset
+            }
+            _ => offset,
+        };
         self.advance_log_start(offset.min(self.high_watermark)).map(drop)
+    }
+
+    fn report_dropped(&self, first: i64, last: i64) {
+        let sentence = format!(
+            "This replica of {} has dropped the offsets {first} to {last}, because log.dir.limit has deleted the following records \
+             on its leader. The log starts at offset {}.",
+            self.name, self.log_start
+        );
+        tracing::warn!("{sentence}");
+        let mut partitions = Partitions::default();
+        if let Some(one) = partition_of(&self.name) {
+            partitions.add(&one.topic, one.partition);
+        }
+        history::record(Event::new(Kind::Retention, &sentence).with_partitions(partitions));
     }
 
     /// Lists the segments below the last stable offset, oldest first.

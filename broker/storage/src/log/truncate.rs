@@ -95,7 +95,7 @@ impl Log {
     /// Removes everything; the log continues at `offset`. Records from there on are set aside.
     pub fn truncate_fully(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
-        // Premise: the partition has deleted the records below `offset`. All others are kept.
+        // Premise: the leader has deleted the records below `offset`. All others are kept.
         let aside = self.prepare_set_aside(offset, true, now_ms)?;
         tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
         self.lineage.truncations += 1;

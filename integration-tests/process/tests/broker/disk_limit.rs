@@ -149,10 +149,12 @@ fn small_replica_never_shortens_a_larger_one() {
     assert_eq!(delete_all_records(&addrs, "t"), ErrorCode::NONE);
     assert!(!has_first_record(addrs[1]));
 
+    write(&addrs, "t", -1, 100);
     large.stop();
     write_much(&addrs);
     wait_until("the warning", || small.log().contains("out of sync (broker 1) have not fetched"));
-    let _large = configs[1].start();
+    let large = configs[1].start();
+    wait_until("its own warning", || large.log().contains("t-0 has dropped the offsets"));
     wait_for_isr(&addrs, "t", &[0, 1]);
 }
 

@@ -135,6 +135,7 @@ fn replica_that_begins_at_a_small_leader_keeps_the_shared_start() {
         let dir = tempfile::tempdir().unwrap();
         let mut hosted = follower(dir.path());
         hosted.log.begin_at_leaders_start(100, WRITTEN_MS).unwrap();
+        assert_eq!(load(dir.path()).shared_start(), 0, "a restart before the first answer");
         hosted.append_as_follower(&Bytes::new(), LeaderEpoch(0), 100, sent, WRITTEN_MS).unwrap();
         assert_eq!(load(dir.path()).shared_start(), shared);
     }

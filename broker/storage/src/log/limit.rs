@@ -40,6 +40,8 @@ pub(crate) struct StableSegment {
     pub(crate) end_offset: i64,
     pub(crate) bytes: u64,
     pub(crate) newest_ms: i64,
+    /// the time of the last append, or `newest_ms` if that is later
+    pub(crate) written_ms: i64,
 }
 
 impl Log {
@@ -134,8 +136,14 @@ impl Log {
             }
             // a producer whose clock is ahead must not displace all other topics
             let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= now_ms);
-            let newest_ms = stamped_ms.unwrap_or_else(|| self.segments[i].modified_ms());
-            found.push(StableSegment { end_offset, bytes: self.segments[i].size(), newest_ms });
+            let modified_ms = self.segments[i].modified_ms();
+            let newest_ms = stamped_ms.unwrap_or(modified_ms);
+            found.push(StableSegment {
+                end_offset,
+                bytes: self.segments[i].size(),
+                newest_ms,
+                written_ms: newest_ms.max(modified_ms),
+            });
         }
         Ok(found)
     }

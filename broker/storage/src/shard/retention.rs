@@ -36,6 +36,10 @@ impl Partition {
         without_role.or(unknown.map(Paused::UnknownSettings))
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        self.why_paused().is_some()
+    }
+
     /// Stops all deletions until the next role: the controller has assigned a topic of this name with another id.
     pub fn mark_of_former_topic(&mut self) {
         self.is_of_former_topic = true;

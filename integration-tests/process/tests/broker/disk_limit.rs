@@ -113,6 +113,7 @@ fn guaranteed_age_outranks_the_limit_and_both_change_while_the_broker_runs() {
     wait_until("the warning", || broker.log().contains("log.dir.limit cannot free enough"));
     assert!(has_first_record(addr));
     set("log.dir.limit.min.age.ms=1000");
+    write(&[addr], "t", -1, 100_000);
     wait_until("the deletion", || !has_first_record(addr));
 }
 

@@ -161,10 +161,11 @@ fn run_pass(
         }
         let (watched, now) = (watched.entry(dir.to_owned()).or_default(), Instant::now());
         let capacity = watched.smooth_capacity(used.saturating_add(volume.free_bytes), now);
-        let allowed = limit.min(capacity.saturating_sub(reserve));
-        let (actions, left) =
-            plan::plan(Budget { limit, allowed, min_age_ms: rules.min_age_ms }, &logs);
-        let bound = if allowed < limit { "the disk has room for" } else { "log.dir.limit allows" };
+        let budget =
+            Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
+        let (allowed, (actions, left)) = (budget.allowed(&logs), plan::plan(budget, &logs));
+        let bound =
+            if allowed == budget.room { "the disk has room for" } else { "log.dir.limit allows" };
         let cause = format!(
             "the logs in {} had {}, and {bound} {}",
             dir.display(),
@@ -176,7 +177,7 @@ fn run_pass(
             watched.warned_at = Some(now);
             let sentence = format!(
                 "log.dir.limit cannot free enough: {cause}. The rest is compacted, internal, exempt, uncommitted, without a leader, \
-                 younger than log.dir.limit.min.age.ms, or the newest 5 % of the limit. A full disk refuses producers."
+                 younger than log.dir.limit.min.age.ms, or in a segment with the newest 5 % of the limit. A full disk refuses producers."
             );
             tracing::warn!("{sentence}");
             history::record(history::Event::new(Kind::Disk, &sentence));

@@ -33,9 +33,11 @@ impl Partition {
             end_offset: one.end_offset,
             bytes: one.bytes,
             age_ms: clock.age_ms(one.newest_ms),
+            stored_ms: clock.age_ms(one.written_ms),
         };
         LogUsage {
             bytes: self.log.size(),
+            is_paused: self.is_paused(),
             active_bytes: self.log.active_bytes(),
             candidates: stable.map(|all| all.iter().map(candidate).collect()),
         }
@@ -54,7 +56,7 @@ impl Partition {
             let min_age_ms = self.context.limiter.rules.load().min_age_ms;
             let is_chosen = |one: &StableSegment| {
                 Some(one.end_offset) <= action.delete_to
-                    && is_old_enough(clock.age_ms(one.newest_ms), min_age_ms)
+                    && is_old_enough(clock.age_ms(one.written_ms), min_age_ms)
             };
             segments = self.log.delete_for_limit(is_chosen, wall_ms)?;
             if action.should_roll {

@@ -11,14 +11,25 @@ const KEPT_PART: u64 = 20;
 /// A log has about this many segments at the limit, so a deletion takes only its oldest part.
 const SEGMENTS_PER_LOG: u64 = 8;
 const MIN_ROLLED_BYTES: u64 = 64 << 10;
+/// Segments that were written within this time go last, whatever their timestamps are.
+const FRESH_MS: i64 = 60_000;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Budget {
     /// `log.dir.limit`
     pub(super) limit: u64,
-    /// the limit, or less if the disk has no room for it
-    pub(super) allowed: u64,
+    /// the bytes of logs that the disk has room for
+    pub(super) room: u64,
     pub(super) min_age_ms: i64,
+}
+
+impl Budget {
+    /// Returns the bytes that all logs may have. A paused log may have the oldest records, so the others make room for it only
+    /// if the disk is short.
+    pub(super) fn allowed(self, logs: &[LogUsage]) -> u64 {
+        let paused = logs.iter().filter(|log| log.is_paused).map(|log| log.bytes).sum();
+        self.limit.saturating_add(paused).min(self.room)
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -27,12 +38,16 @@ pub(super) struct Candidate {
     pub(super) bytes: u64,
     /// of its newest record
     pub(super) age_ms: i64,
+    /// the time since its last append, or `age_ms` if that is less
+    pub(super) stored_ms: i64,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct LogUsage {
     pub(super) bytes: u64,
     pub(super) active_bytes: u64,
+    /// the log has no role, or unknown settings
+    pub(super) is_paused: bool,
     /// its stable segments, oldest first. `None`: the limit does not apply to this log
     pub(super) candidates: Option<Vec<Candidate>>,
 }
@@ -53,7 +68,8 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
     let mut used: u64 = logs.iter().map(|log| log.bytes).sum();
     let limited: u64 =
         logs.iter().filter(|log| log.candidates.is_some()).map(|log| log.bytes).sum();
-    let room = budget.allowed.saturating_sub(used - limited).max(limited);
+    let allowed = budget.allowed(logs);
+    let room = allowed.saturating_sub(used - limited).max(limited);
     let should_roll = |log: &LogUsage| {
         let share = log.bytes as f64 / limited.max(1) as f64;
         let segment_bytes = (share * room as f64) as u64 / SEGMENTS_PER_LOG;
@@ -62,23 +78,28 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
     let mut actions = Vec::from_iter(
         logs.iter().map(|log| Action { delete_to: None, should_roll: should_roll(log) }),
     );
-    if used <= budget.allowed {
+    if used <= allowed {
         return (actions, used);
     }
     let candidates = |log: usize| logs[log].candidates.as_deref().unwrap_or_default();
     let stable: u64 = (0..logs.len()).flat_map(candidates).map(|one| one.bytes).sum();
-    let target = (budget.allowed - budget.allowed / SLACK_PART)
-        .max(used - stable + budget.limit / KEPT_PART);
+    let floor = used - stable + budget.limit / KEPT_PART;
+    let target = (allowed - allowed / SLACK_PART).max(floor);
     // of equally old segments, that of the largest log is first
     let entry = |log: usize, at: usize, log_bytes: u64| {
-        let age_ms = candidates(log).get(at)?.age_ms;
-        is_old_enough(age_ms, budget.min_age_ms).then_some((age_ms, log_bytes, Reverse(log), at))
+        let Candidate { age_ms, stored_ms, .. } = *candidates(log).get(at)?;
+        let rank = (stored_ms >= FRESH_MS, age_ms);
+        is_old_enough(stored_ms, budget.min_age_ms).then_some((rank, log_bytes, Reverse(log), at))
     };
     let mut oldest: BinaryHeap<_> =
         (0..logs.len()).filter_map(|log| entry(log, 0, logs[log].bytes)).collect();
     while used > target {
         let Some((_, log_bytes, Reverse(log), at)) = oldest.pop() else { break };
         let deleted = candidates(log)[at];
+        // a large segment from before the limit waits for enough newer records, while the disk has room
+        if used - deleted.bytes < floor && used <= budget.room {
+            break;
+        }
         used -= deleted.bytes;
         actions[log].delete_to = Some(deleted.end_offset);
         oldest.extend(entry(log, at + 1, log_bytes - deleted.bytes));
@@ -98,10 +119,12 @@ mod tests {
             end_offset,
             bytes: 10 * MB,
             age_ms,
+            stored_ms: age_ms,
         });
         LogUsage {
             bytes: (ages.len() as u64 * 10 + unstable) * MB,
             active_bytes: unstable * MB,
+            is_paused: false,
             candidates: Some(candidates.collect()),
         }
     }
@@ -110,11 +133,22 @@ mod tests {
         LogUsage { candidates: None, ..log(&[], megabytes) }
     }
 
+    /// A log whose segments were all written this long ago.
+    fn written(stored_ms: i64, ages: &[i64]) -> LogUsage {
+        let mut log = log(ages, 0);
+        log.candidates.iter_mut().flatten().for_each(|one| one.stored_ms = stored_ms);
+        log
+    }
+
+    fn paused(megabytes: u64) -> LogUsage {
+        LogUsage { is_paused: true, ..exempt(megabytes) }
+    }
+
     #[test]
     fn oldest_segments_go_until_the_logs_fit() {
         #[rustfmt::skip]
         let table = [
-            // name, limit, allowed, guaranteed age, logs, deleted segments, megabytes left
+            // name, limit, room, guaranteed age, logs, deleted segments, megabytes left
             ("at the limit", 40, 40, 0, [log(&[9, 1], 0), log(&[8, 2], 0)], [0, 0], 40),
             ("the oldest of all", 35, 35, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [0, 1], 30),
             ("both logs", 15, 15, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 2], 10),
@@ -128,11 +162,17 @@ mod tests {
             ("other files", 99, 25, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 1], 20),
             ("other files take all", 400, 0, 0, [log(&[7, 1], 0), log(&[8, 2], 0)], [1, 1], 20),
             ("exempt logs take all", 200, 200, 0, [exempt(300), log(&[3, 2], 0)], [0, 1], 310),
+            ("the only segment", 5, 99, 0, [log(&[3], 0), log(&[], 0)], [0, 0], 10),
+            ("the same on a full disk", 5, 9, 0, [log(&[3], 0), log(&[], 0)], [1, 0], 0),
+            ("a sensor without a clock", 15, 15, 0, [written(1, &[999_999]), log(&[70_000], 0)], [0, 1], 10),
+            ("its guaranteed age", 15, 15, 7, [written(1, &[99, 99]), log(&[], 0)], [0, 0], 20),
+            ("a paused log", 25, 99, 0, [paused(30), log(&[3, 2], 0)], [0, 0], 50),
+            ("it needs room", 25, 45, 0, [paused(30), log(&[3, 2], 0)], [0, 1], 40),
             ("a transaction takes all", 200, 200, 0, [log(&[], 300), log(&[3], 0)], [0, 0], 310),
         ];
-        for (name, limit, allowed, min_age_ms, logs, deleted, left) in table {
+        for (name, limit, room, min_age_ms, logs, deleted, left) in table {
             let (actions, used) =
-                plan(Budget { limit: limit * MB, allowed: allowed * MB, min_age_ms }, &logs);
+                plan(Budget { limit: limit * MB, room: room * MB, min_age_ms }, &logs);
             let found = [0, 1].map(|log| actions[log].delete_to.unwrap_or(0));
             assert_eq!((found, used / MB), (deleted, left), "{name}");
         }
@@ -147,8 +187,7 @@ mod tests {
             ([log(&[1; 7], 2), log(&[], 2)], [false, true]),
             ([exempt(64), log(&[], 2)], [false, true]),
         ] {
-            let (actions, _) =
-                plan(Budget { limit: 80 * MB, allowed: 80 * MB, min_age_ms: 0 }, &logs);
+            let (actions, _) = plan(Budget { limit: 80 * MB, room: 80 * MB, min_age_ms: 0 }, &logs);
             assert_eq!([0, 1].map(|log| actions[log].should_roll), expected, "{logs:?}");
         }
     }

@@ -53,6 +53,10 @@ fn follower(dir: &Path) -> Partition {
         ..Assignment::default()
     });
     (0..4).for_each(|n| append(&mut hosted.log, BatchOptions::default(), WRITTEN_MS + n * 1000));
+    for file in std::fs::read_dir(dir).unwrap() {
+        let written = std::time::UNIX_EPOCH + Duration::from_millis(WRITTEN_MS as u64);
+        std::fs::File::open(file.unwrap().path()).unwrap().set_modified(written).unwrap();
+    }
     set_rules(&hosted, 0, "other");
     hosted
 }
@@ -179,4 +183,14 @@ fn shortened_leader_finds_a_divergence_below_its_start() {
     assert!(log.find_uncompared(LeaderEpoch(3)).is_none());
     log.advance_log_start(100).unwrap();
     assert!(log.find_uncompared(LeaderEpoch(2)).is_none());
+}
+
+#[test]
+fn guaranteed_age_counts_from_the_append_of_an_old_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut hosted = follower(dir.path());
+    append(&mut hosted.log, BatchOptions::default(), 1);
+    set_rules(&hosted, 3_600_000, "other");
+    let action = Action { delete_to: Some(9), should_roll: false };
+    assert_eq!(hosted.apply_limit(action, now_ms()).unwrap().log_start, 4);
 }

@@ -41,7 +41,7 @@ pub(super) enum Event {
     /// one found no room there
     NoRoom(PathBuf),
     /// a disk is close to full, so deleted files must not wait for their delay
-    RoomNeeded,
+    RoomNeeded(PathBuf),
     /// end the thread
     Stop,
 }
@@ -280,7 +280,7 @@ pub(super) fn run_control_loop(
             }
             Ok(Event::DirFailed(dir)) => fail_dir(&dir, dirs, shards),
             Ok(Event::NoRoom(dir)) => space.mark_full(&dir, now),
-            Ok(Event::RoomNeeded) => removals.make_all_due(),
+            Ok(Event::RoomNeeded(dir)) => removals.make_due_in(&dir),
             Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => {
                 return check_clock(dirs, shards, true);
             }

@@ -80,11 +80,41 @@ impl Removals {
         }
     }
 
+    /// Makes the planned removals of one log directory due now.
+    pub(super) fn make_due_in(&mut self, dir: &Path) {
+        for (key, removal) in std::mem::take(&mut self.planned) {
+            let path = match &removal {
+                Removal::Dir(folder) => folder.as_path(),
+                Removal::File(file) => file.path(),
+            };
+            match path.starts_with(dir) {
+                true => _ = self.due.send(removal),
+                false => _ = self.planned.insert(key, removal),
+            }
+        }
+    }
+
     pub(super) fn begin_due(&mut self, now: Instant) {
         while self.next_deadline().is_some_and(|at| at <= now) {
             if let Some((_, removal)) = self.planned.pop_first() {
                 let _ = self.due.send(removal);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_disk_ends_only_its_own_delays() {
+        let (due, begun) = mpsc::channel();
+        let mut removals = Removals { planned: BTreeMap::new(), next_id: 0, due };
+        for folder in ["a/t-0", "ab/t-1", "b/t-2"] {
+            removals.schedule(Instant::now(), Removal::Dir(folder.into()));
+        }
+        removals.make_due_in(Path::new("a"));
+        assert_eq!((begun.try_iter().count(), removals.planned.len()), (1, 2));
     }
 }

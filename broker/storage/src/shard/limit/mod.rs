@@ -150,16 +150,24 @@ fn run_pass(
     });
     let limit_dir = |dir: &Path| {
         let volume = Volume::read(dir).ok()?;
-        let limit = rules.size.bytes_of(volume.total_bytes)?;
+        let (watched, now) = (watched.entry(dir.to_owned()).or_default(), Instant::now());
+        let Some(limit) = rules.size.bytes_of(volume.total_bytes) else {
+            if watched.warned_at.replace(now).is_none() {
+                tracing::warn!(
+                    "log.dir.limit has no effect in {}, because its file system reports no size",
+                    dir.display()
+                );
+            }
+            return None;
+        };
         let here = all.iter().filter(|(folder, _)| folder.parent() == Some(dir));
         let (names, logs): (Vec<_>, Vec<_>) = here.map(|(_, log)| log.clone()).unzip();
         let used: u64 = logs.iter().map(|log| log.bytes).sum();
         let headroom = MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART);
         let reserve = volume.min_free_bytes(min_free) + headroom;
         if volume.free_bytes < reserve + headroom {
-            let _ = dirs.events.send(Event::RoomNeeded);
+            let _ = dirs.events.send(Event::RoomNeeded(dir.to_owned()));
         }
-        let (watched, now) = (watched.entry(dir.to_owned()).or_default(), Instant::now());
         let capacity = watched.smooth_capacity(used.saturating_add(volume.free_bytes), now);
         let budget =
             Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };

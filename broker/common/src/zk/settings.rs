@@ -69,9 +69,16 @@ pub fn remedy(entity: &str, why: Unknown) -> Option<String> {
         name => format!("--entity-name {name}"),
     };
     let key = retention_key(entity);
+    let limit = match kind {
+        "topics" => {
+            "Without cleanup.policy=compact, a broker's log.dir.limit may still delete records"
+        }
+        _ => "log.dir.limit.exempt.topics becomes * unless you name it",
+    };
     match why {
         Unknown::Malformed | Unknown::Missing => Some(format!(
-            "Set all of its settings again in one command, which must include {key} (-1 keeps all records) and any cleanup policy: \
+            "Set all of its settings again in one command, which must include {key} (-1 keeps all records) and any cleanup policy. \
+             {limit}: \
              kafka-configs.sh --bootstrap-server HOST:PORT --alter --entity-type {kind} {target} --add-config {key}=-1"
         )),
         Unknown::Refused => {
@@ -109,7 +116,7 @@ pub(super) async fn check_replacement<'a>(
             &[("cleanup.policy", "delete"), ("retention.bytes", "-1")]
         }
         Some(_) => &[("retention.bytes", "-1")],
-        None => &[("log.retention.bytes", "-1")],
+        None => &[("log.retention.bytes", "-1"), ("log.dir.limit.exempt.topics", "*")],
     };
     let mut config = config.clone();
     for (key, value) in safe {

@@ -194,3 +194,20 @@ fn apaches_follower_keeps_what_a_small_leader_deletes_and_apache_opens_its_folde
     );
     wait_for_isr(&[swapped.addr()], "t", &[0, 1]);
 }
+
+#[test]
+fn repair_of_unreadable_settings_exempts_all_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let config = BrokerConfig::new(dir.path(), 0, &zookeeper.connect_string(), &[]);
+    let _broker = config.start();
+    let call = |arguments: &[&str]| {
+        let mut command = Command::new(binary("zk-cli"));
+        command.args(["-server", &zookeeper.connect_string()]).args(arguments);
+        run(command, b"").success()
+    };
+    call(&["create", "/config/brokers/0", "damaged"]);
+    tool("kafka-configs", config.addr(), &format!("--alter --broker 0 --add-config {KEEP_ALL}"));
+    let stored = call(&["get", "/config/brokers/0"]);
+    assert!(stored.contains(r#""log.dir.limit.exempt.topics":"*""#), "{stored}");
+}

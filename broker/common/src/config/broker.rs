@@ -440,6 +440,12 @@ impl KafkaConfig {
         self.zookeeper_connection_timeout_ms.unwrap_or(self.zookeeper_session_timeout_ms)
     }
 
+    /// Bytes that a follower asks for in one fetch, if the process may have `memory_limit` bytes.
+    pub fn replica_fetch_bytes(&self, memory_limit: usize) -> i32 {
+        self.replica_fetch_response_max_bytes
+            .min((memory_limit / 32).try_into().unwrap_or(i32::MAX))
+    }
+
     /// Bytes of requests that may be in memory (queued.max.request.bytes, bounded even when it
     /// is -1, where Java sets no bound at all), and the bytes of the largest one. The process may have `memory_limit` bytes.
     pub fn request_memory(&self, memory_limit: usize) -> (usize, usize) {

@@ -450,15 +450,11 @@ impl Connection {
             return false;
         }
         self.reserved = self.rules.memory.try_reserve(size);
-        let is_no_produce = |key| key != ApiKey::Produce as i16;
-        if self.reserved.is_none()
-            && frames::peek_api_key(&self.buf.bytes).is_some_and(is_no_produce)
-        {
-            self.reserved = self.rules.memory.try_overtake(size);
-        }
-        if self.reserved.is_none() {
+        // the API key decides where the request waits
+        if let (None, Some(key)) = (&self.reserved, frames::peek_api_key(&self.buf.bytes)) {
             self.buf.shrink(READ_SIZE_RANGE.0);
-            self.reserving = Some(Box::pin(self.rules.memory.clone().reserve(size)));
+            let may_overtake = key != ApiKey::Produce as i16;
+            self.reserving = Some(Box::pin(self.rules.memory.clone().reserve(size, may_overtake)));
         }
         self.reserved.is_some()
     }

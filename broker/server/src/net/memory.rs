@@ -12,6 +12,9 @@ use tokio::time::timeout;
 /// Requests below this size are not counted: they are bounded by the number of connections.
 const UNCOUNTED_REQUEST_BYTES: usize = 16 * 1024;
 
+/// The reserve adds one part in this many to the pool.
+const RESERVE_PART: usize = 4;
+
 /// Interval at which a waiting request reports that it waits.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -36,7 +39,7 @@ impl Memory {
         let bytes = bytes.min(Semaphore::MAX_PERMITS);
         Self {
             bytes: Arc::new(Semaphore::new(bytes)),
-            reserve: Arc::new(Semaphore::new(bytes / 4)),
+            reserve: Arc::new(Semaphore::new(bytes / RESERVE_PART)),
             size: bytes,
             is_short,
         }
@@ -60,15 +63,17 @@ impl Memory {
         }
     }
 
-    /// Reserves at once for a request that must not wait behind producers, if there is room.
-    pub(super) fn try_overtake(&self, size: usize) -> Option<Reservation> {
-        self.reserve.clone().try_acquire_many_owned(size.try_into().ok()?).ok().map(Some)
-    }
-
-    /// Waits for room, in the order of asking.
-    pub(super) async fn reserve(self, size: usize) -> Reservation {
+    /// Waits for room, in the order of asking. `may_overtake`: the request must not wait behind producers.
+    pub(super) async fn reserve(self, size: usize, may_overtake: bool) -> Reservation {
         let size = self.counted_bytes(size)?;
-        let mut acquire = pin!(self.bytes.acquire_many_owned(size));
+        let fits_reserve = may_overtake && size as usize <= self.size / RESERVE_PART;
+        let mut acquire = pin!(async {
+            tokio::select! {
+                biased;
+                taken = self.reserve.clone().acquire_many_owned(size), if fits_reserve => taken,
+                taken = self.bytes.clone().acquire_many_owned(size) => taken,
+            }
+        });
         loop {
             match timeout(REPORT_INTERVAL, acquire.as_mut()).await {
                 Ok(reserved) => return reserved.ok(),
@@ -82,13 +87,16 @@ impl Memory {
 mod tests {
     use super::*;
 
-    #[test]
-    fn request_beyond_the_pool_runs_alone_and_followers_overtake_it() {
+    #[tokio::test]
+    async fn request_beyond_the_pool_runs_alone_and_followers_overtake_it() {
         let memory = Memory::new(100_000, Arc::new(|| {}));
         let _alone = memory.try_reserve(200_000).unwrap();
         assert!(memory.try_reserve(20_000).is_none());
-        let _fetch = memory.try_overtake(20_000).unwrap();
-        assert!(memory.try_overtake(20_000).is_none());
+        let first = memory.clone().reserve(20_000, true).await;
+        let mut second = pin!(memory.clone().reserve(20_000, true));
+        assert!(timeout(Duration::ZERO, second.as_mut()).await.is_err());
+        drop(first);
+        assert!(second.await.is_some());
     }
 
     #[test]

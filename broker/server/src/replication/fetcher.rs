@@ -403,7 +403,7 @@ impl Fetcher {
         let mut request = FetchRequest {
             max_wait_ms: config.replica_fetch_wait_max_ms,
             min_bytes: config.replica_fetch_min_bytes,
-            max_bytes: config.replica_fetch_response_max_bytes,
+            max_bytes: config.replica_fetch_bytes(proto_runtime::process::memory::limit_bytes()),
             ..FetchRequest::default()
         };
         if version >= WITH_BROKER_EPOCH {

@@ -146,13 +146,11 @@ impl<M: Machine> Coordinator<M> {
     /// Carries out what the machine asked for.
     fn apply_effects(self: &Arc<Self>, mut state: MutexGuard<'_, State<M>>) {
         let effects = state.machine.effects();
+        let mut replies = Vec::new();
         for effect in effects {
             match effect {
                 Effect::Reply { token, reply } => {
-                    if let Some(waiting) = state.waiting.remove(&token) {
-                        // The connection may be gone.
-                        let _ = waiting.send(reply);
-                    }
+                    replies.extend(state.waiting.remove(&token).map(|waiting| (waiting, reply)));
                 }
                 Effect::Append { id, partition, content } => {
                     // none where it was given up in the same moment: the log refuses it
@@ -167,6 +165,11 @@ impl<M: Machine> Coordinator<M> {
         let begins = !state.appends.is_empty() && !state.is_appending;
         state.is_appending |= begins;
         drop(state);
+        // This thread may write the answer to its socket, and other requests must not wait for that.
+        for (waiting, reply) in replies {
+            // The connection may be gone.
+            let _ = waiting.send(reply);
+        }
         if earlier {
             self.changed.notify_one();
         }

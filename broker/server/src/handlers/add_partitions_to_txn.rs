@@ -95,6 +95,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
         }
         call.answer(&response)
     })
+    .into_direct()
 }
 
 fn count(topics: &[AddPartitionsToTxnTopic]) -> usize {
@@ -178,5 +179,5 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, offsets);
     });
-    answer_when_ready(call, TRANSACTIONS_TOPIC, reply, add_offsets_response)
+    answer_when_ready(call, TRANSACTIONS_TOPIC, reply, add_offsets_response).into_direct()
 }

@@ -37,5 +37,5 @@ pub(super) fn handle(call: Call, request: EndTxnRequest) -> Handled {
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.end_transaction(now, token, &id, producer, request.committed)
     });
-    answer_when_ready(call, TRANSACTIONS_TOPIC, reply, response)
+    answer_when_ready(call, TRANSACTIONS_TOPIC, reply, response).into_direct()
 }

@@ -119,6 +119,14 @@ impl Handled {
         Self::Pending(Box::pin(answer))
     }
 
+    /// Lets the thread that completes a pending answer write it, as [`Self::Direct`] describes.
+    fn into_direct(self) -> Self {
+        match self {
+            Self::Pending(answer) => Self::Direct(answer),
+            other => other,
+        }
+    }
+
     /// A request that has to wait before it keeps its place.
     pub fn barrier(handled: impl Future<Output = Handled> + Send + 'static) -> Self {
         Self::Barrier(Box::pin(handled))

@@ -83,11 +83,11 @@ pub(super) async fn verify(
         let header = BatchHeader::parse(&item.records).ok().flatten();
         (item.partition.clone(), header)
     });
-    let statuses = broker.shards().run_on_each(wanted.collect(), move |hosted, header| {
-        Ok(match header.filter(|header| header.producer_id == producer.id) {
+    let statuses = broker.shards().run_in_memory(wanted.collect(), move |hosted, header| {
+        match header.filter(|header| header.producer_id == producer.id) {
             Some(header) => hosted.log.begin_verification(&header),
             None => hosted.log.txn_status(producer.id),
-        })
+        }
     });
     let statuses = statuses.await.unwrap_or_default();
     let is_outside = |at: usize| {

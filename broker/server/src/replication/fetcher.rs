@@ -17,7 +17,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::LeaderFeatures;
-use broker_storage::shard::{RunBy, ShardGone, Shards};
+use broker_storage::shard::{Partition, ShardGone, Shards};
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
@@ -46,6 +46,17 @@ const FIRST_EPOCH_CHECK_VERSION: i16 = 12;
 const IGNORES_DIVERGING_OFFSET: i16 = 13;
 /// From this version of Fetch on a follower names its broker's registration.
 const WITH_BROKER_EPOCH: i16 = 15;
+
+/// More partitions than this are left to the shards' threads, which work at the same time.
+const MAX_INLINE_PARTITIONS: usize = 8;
+
+/// The threads that may do the work on a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RunBy {
+    Shard,
+    /// The caller's too, while the shard is idle. Only for a caller that may wait for the disk.
+    ShardOrCaller,
+}
 
 /// Questions of a fetcher to its broker.
 pub(crate) trait Peers: Send + Sync {
@@ -499,20 +510,33 @@ impl Fetcher {
             return Ok(());
         }
         let now_ms = now_ms();
-        let mut items = Vec::with_capacity(works.len());
-        let mut steps = Vec::with_capacity(works.len());
+        let run = move |hosted: &mut Partition, (epoch, work)| apply(hosted, epoch, work, now_ms);
+        let syncs_first = self.shards.syncs_first();
+        let is_inline = self.run_by == RunBy::ShardOrCaller
+            && works.len() <= MAX_INLINE_PARTITIONS
+            && !syncs_first;
+        let (mut items, mut steps) = (Vec::new(), Vec::new());
         for (partition, work) in works {
-            if let Some(leader_epoch) = self.followers.leader_epoch(&partition) {
-                steps.push((partition.clone(), Step::from_work(&work)));
-                items.push((partition, (leader_epoch, work)));
+            let Some(epoch) = self.followers.leader_epoch(&partition) else { continue };
+            let (step, item) = (Step::from_work(&work), (epoch, work));
+            // Nothing overtakes work that is left to a shard.
+            let tried = match is_inline && items.is_empty() {
+                true => self.shards.try_run_on(&partition, item, run),
+                false => Err(item),
+            };
+            match tried {
+                Ok(done) => self.followers.on_step_done(partition, step, done, Instant::now()),
+                Err(item) => {
+                    steps.push((partition.clone(), step));
+                    items.push((partition, item));
+                }
             }
         }
-        let shards = self.shards.clone();
-        let done = shards.run_on_each_by(self.run_by, items, move |partition, (epoch, work)| {
-            apply(partition, epoch, work, now_ms)
-        });
-        let mut done = done.await?;
-        if self.shards.syncs_first() {
+        if items.is_empty() {
+            return Ok(());
+        }
+        let mut done = self.shards.run_on_each(items, run).await?;
+        if syncs_first {
             // the next fetch tells the leader what is safe here
             let names = steps.iter().map(|(partition, _)| partition.clone());
             let synced = self.shards.sync(names.collect()).await?;

@@ -6,21 +6,11 @@ use tokio::sync::oneshot;
 use super::command::Command;
 use super::partition::Partition;
 use super::shards::{ShardGone, Shards};
+use super::worker::not_here_error;
 use crate::log::LogError;
-
-/// More partitions than this are left to the shards' threads, which work at the same time.
-const MAX_INLINE_PARTITIONS: usize = 8;
 
 /// Partitions that a shard looks at before it serves other commands again.
 const MAX_INSPECTED_PARTITIONS: usize = 128;
-
-/// The threads that may do the work on a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RunBy {
-    Shard,
-    /// The caller's too, while the shard is idle. Only for a caller that may wait for the disk.
-    ShardOrCaller,
-}
 
 impl Shards {
     /// Looks at each partition. The answers are in their order, with `None` for one that has no log here.
@@ -67,17 +57,6 @@ impl Shards {
         items: Vec<(TopicPartition, I)>,
         work: impl Fn(&mut Partition, I) -> Result<T, LogError> + Clone + Send + 'static,
     ) -> Result<Vec<Result<T, LogError>>, ShardGone> {
-        self.run_on_each_by(RunBy::Shard, items, work).await
-    }
-
-    /// As [`Self::run_on_each`], on the threads that `by` allows.
-    pub async fn run_on_each_by<I: Send + 'static, T: Send + 'static>(
-        &self,
-        by: RunBy,
-        items: Vec<(TopicPartition, I)>,
-        work: impl Fn(&mut Partition, I) -> Result<T, LogError> + Clone + Send + 'static,
-    ) -> Result<Vec<Result<T, LogError>>, ShardGone> {
-        let is_inline = by == RunBy::ShardOrCaller && items.len() <= MAX_INLINE_PARTITIONS;
         let mut answers = Vec::with_capacity(items.len());
         for (partition, item) in items {
             let (reply, answer) = oneshot::channel();
@@ -89,15 +68,52 @@ impl Shards {
                     let _ = reply.send(hosted.and_then(|hosted| work(hosted, item)));
                 }),
             };
-            match is_inline {
-                true => self.run_or_send(shard, run, |_, _| true).await?,
-                false => self.send(shard, run).await?,
-            }
+            self.send(shard, run).await?;
             answers.push(answer);
         }
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
             results.push(answer.await.map_err(|_| ShardGone)?);
+        }
+        Ok(results)
+    }
+
+    /// Does `work` to a partition on the caller's thread, which may have to wait for the disk. Returns `item` if the shard is busy.
+    pub fn try_run_on<I, T>(
+        &self,
+        partition: &TopicPartition,
+        item: I,
+        work: impl FnOnce(&mut Partition, I) -> Result<T, LogError>,
+    ) -> Result<Result<T, LogError>, I> {
+        self.try_run(self.shard_index(partition), item, |worker, item| {
+            let result = worker.run_work(partition, |hosted| work(hosted?, item));
+            worker.wake_waiters();
+            Ok(result)
+        })
+    }
+
+    /// As [`Self::run_on_each`], for `work` that uses no file and changes nothing that a fetch sees. The caller's thread does
+    /// the work until it finds a busy shard.
+    pub async fn run_in_memory<I: Send + 'static, T: Send + 'static>(
+        &self,
+        items: Vec<(TopicPartition, I)>,
+        work: impl Fn(&mut Partition, I) -> T + Copy + Send + 'static,
+    ) -> Result<Vec<Result<T, LogError>>, ShardGone> {
+        let mut results = Vec::with_capacity(items.len());
+        let mut items = items.into_iter();
+        while let Some((partition, item)) = items.next() {
+            let tried = self.try_run(self.shard_index(&partition), item, |worker, item| {
+                let hosted = worker.partitions.get_mut(&partition);
+                Ok(hosted.map(|hosted| work(hosted, item)))
+            });
+            match tried {
+                Ok(result) => results.push(result.ok_or_else(|| not_here_error(&partition))),
+                Err(item) => {
+                    let rest = [(partition, item)].into_iter().chain(&mut items).collect();
+                    let work = move |hosted: &mut Partition, item| Ok(work(hosted, item));
+                    results.extend(self.run_on_each(rest, work).await?);
+                }
+            }
         }
         Ok(results)
     }

@@ -93,11 +93,8 @@ impl Partition {
 }
 
 impl Worker {
-    /// Whether a command subscribes to a few partitions at their ends, and so reads no file.
-    pub(super) fn reads_only_ends(&self, command: &Command) -> bool {
-        let Command::Subscribe { reads, .. } = command else {
-            return false;
-        };
+    /// Whether these are reads of a few partitions at their ends, and so need no file.
+    pub(super) fn reads_only_ends(&self, reads: &[StandingRead]) -> bool {
         let mut count = 0;
         reads.iter().all(|StandingRead { item, .. }| {
             let Some(partition) = self.partitions.get(&item.partition) else {

@@ -75,7 +75,6 @@ pub use command::{
 };
 pub use context::{IsrEvent, RequestedIsrChange};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
-pub use each_partition::RunBy;
 pub use folders::StoredLog;
 pub use inventory::{DirFacts, Holding, Inventory, Mark, Survey};
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};

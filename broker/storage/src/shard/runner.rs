@@ -28,28 +28,23 @@ type SharedWorker = Mutex<Option<Worker>>;
 pub(super) struct InlineAccess(Weak<SharedWorker>);
 
 impl InlineAccess {
-    /// Runs a command on this thread if the shard is idle and `is_allowed` agrees. Returns the command otherwise. `queue` is
-    /// that of the same shard.
-    pub(super) fn try_run(
+    /// Calls `run` on this thread if the shard is idle. Returns `input` otherwise, which `run` may do too. `queue` is that of
+    /// the same shard.
+    pub(super) fn try_run<I, T>(
         &self,
         queue: &mpsc::Sender<Command>,
-        command: Command,
-        is_allowed: impl FnOnce(&Worker, &Command) -> bool,
-    ) -> Option<Command> {
+        input: I,
+        run: impl FnOnce(&mut Worker, I) -> Result<T, I>,
+    ) -> Result<T, I> {
         let Some(shared) = self.0.upgrade() else {
-            return Some(command);
+            return Err(input);
         };
         let mut guard = shared.try_lock();
         let Ok(Some(worker)) = guard.as_deref_mut() else {
-            return Some(command);
+            return Err(input);
         };
         let is_idle = queue.capacity() == queue.max_capacity() && worker.unwritten.is_empty();
-        if !is_idle || !is_allowed(worker, &command) {
-            return Some(command);
-        }
-        worker.handle(command);
-        worker.wake_waiters();
-        None
+        if is_idle { run(worker, input) } else { Err(input) }
     }
 }
 

@@ -25,7 +25,7 @@ use super::partition::Partition;
 use super::recovery::Recovery;
 use super::routes::Routes;
 use super::runner::InlineAccess;
-use super::subscription::{Found, Round, Slot};
+use super::subscription::{Found, Round, Slot, StandingRead};
 use super::throttle::Throttles;
 use super::worker::{Worker, not_here_error};
 use crate::log::{KnownProducers, LogError, Offsets};
@@ -314,17 +314,14 @@ impl Shards {
         self.senders[shard].send(command).await.map_err(|_| ShardGone)
     }
 
-    /// As [`Self::send`], but the caller's thread runs the command if the shard is idle and `is_allowed` agrees.
-    pub(super) async fn run_or_send(
+    /// Calls `run` on the caller's thread if the shard is idle. Returns `input` otherwise, which `run` may do too.
+    pub(super) fn try_run<I, T>(
         &self,
         shard: usize,
-        command: Command,
-        is_allowed: fn(&Worker, &Command) -> bool,
-    ) -> Result<(), ShardGone> {
-        match self.inline[shard].try_run(&self.senders[shard], command, is_allowed) {
-            Some(command) => self.send(shard, command).await,
-            None => Ok(()),
-        }
+        input: I,
+        run: impl FnOnce(&mut Worker, I) -> Result<T, I>,
+    ) -> Result<T, I> {
+        self.inline[shard].try_run(&self.senders[shard], input, run)
     }
 
     /// Items by shard, each with its place in the request.
@@ -418,17 +415,37 @@ impl Shards {
     ) -> Result<Vec<(Slot, Found)>, ShardGone> {
         let min_bytes = if wait.max_wait.is_zero() { 0 } else { wait.min_bytes };
         let reads = round.issue_reads(items, min_bytes, self.context.now_ms());
-        for (shard, _, reads) in self.split_by_shard(reads, |read| &read.item.partition) {
-            if !reads.is_empty() {
-                let subscribe = Command::Subscribe {
-                    reads,
-                    pending: Some(round.pending_shard()),
-                    tries: Tries::default(),
-                };
-                self.run_or_send(shard, subscribe, Worker::reads_only_ends).await?;
+        match &reads[..] {
+            [] => {}
+            [only] => self.subscribe(self.shard_index(&only.item.partition), round, reads).await?,
+            _ => {
+                for (shard, _, reads) in self.split_by_shard(reads, |read| &read.item.partition) {
+                    self.subscribe(shard, round, reads).await?;
+                }
             }
         }
         round.wait((min_bytes > 0).then_some(wait.max_wait)).await
+    }
+
+    /// Gives a shard its part of a round. The caller's thread does the reads if the shard is idle and they need no file.
+    async fn subscribe(
+        &self,
+        shard: usize,
+        round: &Round,
+        reads: Vec<StandingRead>,
+    ) -> Result<(), ShardGone> {
+        let tries = Tries::default();
+        let left = self.try_run(shard, reads, |worker, mut reads| {
+            if !worker.reads_only_ends(&reads) {
+                return Err(reads);
+            }
+            worker.read_standing(&mut reads, Some(round.pending_shard()), tries);
+            worker.wake_waiters();
+            Ok(())
+        });
+        let Err(reads) = left else { return Ok(()) };
+        let pending = Some(round.pending_shard());
+        self.send(shard, Command::Subscribe { reads, pending, tries }).await
     }
 
     /// Offsets by time; the epoch is the reader's, checked if given.

@@ -296,14 +296,18 @@ impl Worker {
         });
     }
 
-    fn run_work(&mut self, partition: &TopicPartition, work: super::command::Work) {
+    pub(super) fn run_work<T>(
+        &mut self,
+        partition: &TopicPartition,
+        work: impl FnOnce(Result<&mut Partition, LogError>) -> T,
+    ) -> T {
         let Some(hosted) = self.partitions.get_mut(partition) else {
             return work(Err(not_here_error(partition)));
         };
         let before = hosted.log.offsets().recovery_point;
         // `work` answers its caller, whose next fetch has to see the change
         hosted.announce_change();
-        work(Ok(hosted));
+        let result = work(Ok(hosted));
         if hosted.log.offsets().recovery_point < before {
             // Truncated: recovery must not trust what the checkpoint still has.
             let _ = self.events.send(Event::CheckpointRecoveryPoints);
@@ -311,6 +315,7 @@ impl Worker {
         hosted.mark_changed();
         send_files_to_delete(&mut hosted.log, &self.events);
         finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
+        result
     }
 
     pub(super) fn add_partition(

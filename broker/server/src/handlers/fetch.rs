@@ -17,7 +17,9 @@ use broker_storage::fetch::session::{
 use broker_storage::log::file::{self, MAX_COPIED_BYTES};
 use broker_storage::log::{Isolation, LogError, ReadPlan};
 use broker_storage::metadata::{ClusterImage, Node};
-use broker_storage::shard::{FollowerFetch, Found, ReadItem, ReadWait, Round, ShardGone, Slot};
+use broker_storage::shard::{
+    FollowerFetch, Found, ReadItem, ReadItems, ReadWait, Round, ShardGone, Slot,
+};
 use proto::kafka::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
     LeaderIdAndEpoch, NodeEndpoint, PartitionData,
@@ -73,20 +75,17 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         has_converted: false,
         copied_bytes: 0,
     };
-    let mut reading = Vec::with_capacity(wanted.len());
-    let mut refused = Vec::new();
-    for one in wanted {
+    let (mut reading, mut refused) = (wanted, Vec::new());
+    reading.retain(|one| {
         let error = match is_foreign {
             true => Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-            false => fetch.precheck_error(&one, &denied),
+            false => fetch.precheck_error(one, &denied),
         };
-        match error {
-            Some(error) => {
-                refused.push(Answered { wanted: one, data: error_partition(error), is_idle: false })
-            }
-            None => reading.push(one),
+        if let Some(data) = error.map(error_partition) {
+            refused.push(Answered { wanted: one.clone(), data, is_idle: false });
         }
-    }
+        error.is_none()
+    });
     if follower.is_none() {
         let by_topic = reading.chunk_by(|a, b| a.topic == b.topic);
         for topic in by_topic.filter_map(|partitions| partitions[0].topic.as_ref()) {
@@ -210,7 +209,7 @@ impl Fetch {
         let hard = self.call.api_version <= 2;
         let mut budget = Budget::new(self.limits.max_bytes, hard);
         let item = |one: &Wanted| ReadItem {
-            partition: records::partition(one.topic.as_deref().unwrap_or_default(), one.partition),
+            partition: self.image.key_of(one.topic.as_deref().unwrap_or_default(), one.partition),
             offset: one.fetch_offset,
             max_bytes: size(one.max_bytes),
             isolation: self.limits.isolation,
@@ -285,7 +284,7 @@ impl Fetch {
     async fn read(
         &self,
         round: &Round,
-        items: Vec<(Slot, ReadItem)>,
+        items: ReadItems,
         idle: usize,
     ) -> Result<Vec<(Slot, Found)>, ShardGone> {
         let shards = self.call.broker.shards();

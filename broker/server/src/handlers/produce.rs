@@ -20,11 +20,12 @@ use proto::kafka::messages::produce::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{Batches, Compression, Origin};
+use smallvec::SmallVec;
 use tracing::{debug, info};
 
 use super::access::DeniedNames;
 use super::offload;
-use super::records::{check_allowed, leader_of, partition};
+use super::records::{check_allowed, leader_of};
 use super::{Answer, Call, Handled, transactions};
 use crate::service::clients::Direction;
 
@@ -66,7 +67,7 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
     let ProduceRequest { acks, timeout_ms, .. } = request;
     let limit = Duration::from_millis(timeout_ms.max(0) as u64);
     let mut produce =
-        Produce { call, acks, limit, response: ProduceResponse::default(), at: Vec::new() };
+        Produce { call, acks, limit, response: ProduceResponse::default(), at: SmallVec::new() };
     let transactional_id = request.transactional_id.clone();
     if !may_write_transactions(&produce.call, &request) {
         return produce.refuse_all(&request).into();
@@ -157,7 +158,7 @@ struct Produce {
     /// complete but for the results of the logs
     response: ProduceResponse,
     /// for each append
-    at: Vec<Place>,
+    at: SmallVec<[Place; 1]>,
 }
 
 impl Produce {
@@ -200,7 +201,7 @@ impl Produce {
                             bytes: records.len(),
                         });
                         items.push(AppendItem {
-                            partition: partition(&topic.name, data.index),
+                            partition: image.key_of(&topic.name, data.index),
                             records,
                             checked: None,
                             provided: AppendCondition::Nothing,

@@ -2,7 +2,7 @@
 //! requested of the leader for each in this session. No I/O; time is an argument. Mirrors the partition states of
 //! kafka.server.AbstractFetcherThread.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use broker_storage::log::{LogError, valid_batch_prefix};
 use broker_storage::partition::NO_ROOM_MAX_BYTES;
 use broker_storage::partition::follower::{EpochEnd, Follower, LeaderFeatures, Next};
 use broker_storage::shard::Throttle;
+use hashbrown::HashMap;
 use proto::kafka::messages::fetch::{FetchPartition, PartitionData};
 use proto::kafka::{ErrorCode, Uuid};
 use proto::records::BatchHeader;
@@ -208,6 +209,8 @@ impl Followers {
     pub(super) fn refresh_topic_ids(&mut self) {
         let names_were_ids = self.all_have_topic_ids();
         self.partitions.shrink_to(self.partitions.len() * 2);
+        self.due.shrink_to_fit();
+        self.ready.shrink_to_fit();
         let all = self.partitions.iter();
         self.topics = all.map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
         if self.all_have_topic_ids() != names_were_ids {
@@ -326,7 +329,7 @@ impl Followers {
         // a partition may be due for several reasons
         self.due.sort_unstable();
         self.due.dedup();
-        for partition in std::mem::take(&mut self.due) {
+        for partition in self.due.drain(..) {
             let Some(followed) = self.partitions.get(&partition).filter(|f| !f.paused) else {
                 continue;
             };
@@ -368,7 +371,8 @@ impl Followers {
         now: Instant,
     ) -> Option<Changes> {
         let mut changes = Changes::default();
-        for partition in std::mem::take(&mut self.ready) {
+        let mut ready = std::mem::take(&mut self.ready);
+        for partition in ready.drain(..) {
             let concerned = throttle.applies_to(&partition.topic, partition.partition);
             if concerned && throttle.is_exceeded() && !self.has_all(&partition) {
                 self.delay_until(&partition, now + HELD_BACK);
@@ -376,6 +380,7 @@ impl Followers {
                 self.add_to_fetch(&partition, leader, max_bytes, &mut changes);
             }
         }
+        self.ready = ready;
         debug_assert!(self.in_session <= self.partitions.len());
         if self.in_session == 0 {
             return None;

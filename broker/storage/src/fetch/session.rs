@@ -212,13 +212,14 @@ impl Session {
         Some(slot)
     }
 
-    /// Begins the round of a request, and returns it with the partitions that are to be read.
+    /// Begins the round of a request, and adds the partitions that are to be read to `to_read`.
     fn begin_round(
         &mut self,
         conditions: ReadConditions,
         forgotten: Vec<Slot>,
         image: &ClusterImage,
-    ) -> (Round, Vec<Wanted>) {
+        to_read: &mut Vec<Wanted>,
+    ) -> Round {
         if self.is_unanswered || self.conditions != conditions {
             self.active = self.slots.iter().map(|(slot, _)| slot).collect();
         }
@@ -234,7 +235,8 @@ impl Session {
             }
             wanted.clone()
         });
-        (round, wanted.collect())
+        to_read.extend(wanted);
+        round
     }
 
     /// Remembers an answer; whether it belongs into the response.
@@ -386,7 +388,7 @@ impl FetchSessions {
         image: &ClusterImage,
     ) -> BegunFetch {
         let by_id = conditions.by_id();
-        let wanted = requested_partitions(request, by_id, image);
+        let mut wanted = requested_partitions(request, by_id, image);
         let (id, epoch) = (request.session_id, request.session_epoch);
         let may_stay = !wanted.iter().any(Wanted::is_impossible);
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
@@ -417,7 +419,7 @@ impl FetchSessions {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         let sessionless = (!request.forgotten_topics_data.is_empty()).then(|| wanted.clone());
-        for wanted in wanted {
+        for wanted in wanted.drain(..) {
             state.add_partition(wanted);
         }
         let forgotten =
@@ -430,7 +432,7 @@ impl FetchSessions {
         }
         state.epoch = next_epoch(epoch);
         let (size, epoch) = (state.slots.len(), state.epoch);
-        let (round, wanted) = state.begin_round(conditions, forgotten, image);
+        let round = state.begin_round(conditions, forgotten, image, &mut wanted);
         drop(state);
         if !lock(&self.cache).touch(id, size, now_ms) {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);

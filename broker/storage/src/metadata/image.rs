@@ -1,10 +1,12 @@
 //! The cluster as one value, which UpdateMetadata turns into the next one. Pure. Mirrors
 //! kafka.server.metadata.ZkMetadataCache and its MetadataSnapshot.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_common::ids::PartitionEpoch;
+use broker_common::names::TopicPartition;
+use hashbrown::HashMap;
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
 };
@@ -53,6 +55,8 @@ pub struct PartitionImage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicImage {
     pub name: Str,
+    /// the same text, for the keys of partitions
+    shared_name: Arc<str>,
     /// zero where a controller without topic ids wrote
     pub id: Uuid,
     pub partitions: BTreeMap<i32, Arc<PartitionImage>>,
@@ -77,6 +81,12 @@ impl ClusterImage {
 
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&Arc<PartitionImage>> {
         self.topic(topic)?.partitions.get(&partition)
+    }
+
+    /// Returns the key of a partition. It takes no allocation if the topic is known.
+    pub fn key_of(&self, topic: &str, partition: i32) -> TopicPartition {
+        let known = self.topic(topic).map(|known| known.shared_name.clone());
+        TopicPartition { topic: known.unwrap_or_else(|| topic.into()), partition }
     }
 
     pub fn topic_name(&self, id: &Uuid) -> Option<&Str> {
@@ -128,7 +138,12 @@ impl ClusterImage {
         let mut topic = match self.topics.get(name) {
             Some(topic) => TopicImage::clone(topic),
             // detached: the image outlives the request's frame by far
-            None => TopicImage { name: name.detach(), id: Uuid::ZERO, partitions: BTreeMap::new() },
+            None => TopicImage {
+                name: name.detach(),
+                shared_name: name.as_str().into(),
+                id: Uuid::ZERO,
+                partitions: BTreeMap::new(),
+            },
         };
         if let Some(id) = id {
             if id != topic.id {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use proto::records::Origin;
 use proto_runtime::process::clock::now_ms;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::command::{AppendItem, AppendReply, Appended};
@@ -33,7 +34,7 @@ impl StagedAppends {
 struct Taken {
     items: Vec<AppendItem>,
     /// for each the result of its log, and how long that took
-    results: Vec<(Result<AppendInfo, LogError>, Duration)>,
+    results: SmallVec<[(Result<AppendInfo, LogError>, Duration); 1]>,
     commit_within: Option<Duration>,
     reply: AppendReply,
 }
@@ -48,7 +49,7 @@ impl Worker {
         reply: AppendReply,
     ) {
         let now = now_ms();
-        let mut results = Vec::with_capacity(items.len());
+        let mut results = SmallVec::with_capacity(items.len());
         for item in &mut items {
             let Some(partition) = self.partitions.get_mut(&item.partition) else {
                 results.push((Err(not_here_error(&item.partition)), Duration::ZERO));

@@ -1,6 +1,5 @@
 //! Commands to a shard, and their results.
 
-use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
+use hashbrown::HashMap;
 use proto::kafka::ErrorCode;
 use proto::records::{Origin, RecordsError, Validated};
 use tokio::sync::oneshot;

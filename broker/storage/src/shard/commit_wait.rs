@@ -1,12 +1,12 @@
 //! Appends with acks=all between written and answered. Each waits until the high watermark has passed it, until its time is
 //! over, or until the leadership that took it ends. Part of the shard's thread. Mirrors kafka.server.DelayedProduce.
 
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::ids::LeaderEpoch;
+use hashbrown::hash_map::{Entry, HashMap};
 use proto::kafka::ErrorCode;
 use tokio::time::Instant;
 

@@ -84,5 +84,5 @@ pub use set_aside::SetAsideLimits;
 pub use settings::LogManagerSettings;
 pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
 pub use sim::SimShard;
-pub use subscription::{Found, Round, Slot, Subscription};
+pub use subscription::{Found, ReadItems, Round, Slot, Subscription};
 pub use throttle::{Throttle, Throttles, Window};

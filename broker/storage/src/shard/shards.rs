@@ -25,7 +25,7 @@ use super::partition::Partition;
 use super::recovery::Recovery;
 use super::routes::Routes;
 use super::runner::InlineAccess;
-use super::subscription::{Found, Round, Slot, StandingRead};
+use super::subscription::{Found, ReadItems, Round, Slot, StandingRead};
 use super::throttle::Throttles;
 use super::worker::{Worker, not_here_error};
 use crate::log::{KnownProducers, LogError, Offsets};
@@ -410,7 +410,7 @@ impl Shards {
     pub async fn fetch(
         &self,
         round: &Round,
-        items: Vec<(Slot, ReadItem)>,
+        items: ReadItems,
         wait: ReadWait,
     ) -> Result<Vec<(Slot, Found)>, ShardGone> {
         let min_bytes = if wait.max_wait.is_zero() { 0 } else { wait.min_bytes };

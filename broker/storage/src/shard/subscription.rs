@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use smallvec::SmallVec;
 use tokio::time::{Sleep, sleep};
 
 use super::command::ReadItem;
@@ -17,6 +18,9 @@ use crate::log::{LogError, ReadPlan};
 
 /// Number of a partition within its subscription.
 pub type Slot = usize;
+
+/// The reads of one round. A session mostly has one partition with news.
+pub type ReadItems = SmallVec<[(Slot, ReadItem); 1]>;
 
 /// The result of reading one partition.
 #[derive(Debug)]
@@ -167,7 +171,7 @@ impl Round {
     /// Records the arrival of the request, and returns the standing reads that are to be sent to the shards.
     pub(super) fn issue_reads(
         &self,
-        items: Vec<(Slot, ReadItem)>,
+        items: impl IntoIterator<Item = (Slot, ReadItem)>,
         min_bytes: usize,
         now_ms: i64,
     ) -> Vec<StandingRead> {

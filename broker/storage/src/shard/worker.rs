@@ -1,13 +1,13 @@
 //! The state of a shard: its partitions, the requests that wait for them, and what each command does.
 //! A read never waits for the disk here: what is not in memory is read elsewhere first.
 
-use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::task::Waker;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use hashbrown::HashMap;
 use proto_runtime::metrics::Latency;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};

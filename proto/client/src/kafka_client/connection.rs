@@ -15,7 +15,9 @@ use proto::kafka::encode::EncodeError;
 use proto::kafka::frame;
 use proto::kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
-use proto::kafka::{ApiKey, ErrorCode, Request, Segment, Str, ThrottleTime, VersionRange};
+use proto::kafka::{
+    ApiKey, ErrorCode, FrameOut, Request, Segment, Str, ThrottleTime, VersionRange,
+};
 use proto_runtime::net::resolver;
 use proto_runtime::net::silence::SilenceWatch;
 use proto_security::SharedError;
@@ -135,7 +137,7 @@ impl CallError {
 struct Encoded {
     api: ApiKey,
     correlation_id: i32,
-    frame: Vec<Segment>,
+    frame: FrameOut,
 }
 
 struct Call {
@@ -433,7 +435,7 @@ impl Connection {
         let client_id = Some(self.options.client_id.clone());
         let frame = frame::encode_request(version, id, client_id, request)
             .map_err(|error| CallError::Encode { api: R::KEY, error })?;
-        Ok(Encoded { api: R::KEY, correlation_id: id, frame: frame.into_segments() })
+        Ok(Encoded { api: R::KEY, correlation_id: id, frame })
     }
 
     /// The error of a connection that ended after its TLS handshake. With TLS 1.3 a server looks at the client's
@@ -536,7 +538,7 @@ async fn write_calls(
         if let Some(answer) = call.answer {
             lock(waiting).push_back((call.request.correlation_id, answer));
         }
-        for segment in call.request.frame {
+        for segment in call.request.frame.into_segments() {
             // What we send never lies in a file.
             let Segment::Bytes(bytes) = segment else {
                 return Ok(());

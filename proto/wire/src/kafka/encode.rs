@@ -3,6 +3,8 @@
 //! Small values go to one buffer; record data, file regions and long byte fields become segments
 //! of their own and are never copied. Java: the generated `write` methods and `SendBuilder`.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 
 use super::decode::MAX_STR;
@@ -32,6 +34,25 @@ pub enum EncodeError {
 /// in a vectored write.
 const SHARE_FROM: usize = 4096;
 
+/// Size of the buffer that a thread keeps between two messages.
+const SPARE_BYTES: usize = 2 * SHARE_FROM;
+
+thread_local! {
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+/// Returns the contents of an encoder's buffer. A short message is copied, so it takes one allocation of its exact size.
+fn freeze(mut buf: Vec<u8>) -> Bytes {
+    if buf.capacity() > SPARE_BYTES {
+        return buf.into();
+    }
+    let bytes = Bytes::copy_from_slice(&buf);
+    buf.clear();
+    // A thread that is ending has no spare buffer.
+    let _ = SPARE.try_with(|spare| spare.set(buf));
+    bytes
+}
+
 /// The error codes that went into a message (Java: `AbstractResponse.errorCounts`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ErrorTally {
@@ -57,11 +78,9 @@ pub struct Encoder {
 
 impl Encoder {
     pub fn new() -> Self {
-        Self::with_capacity(256)
-    }
-
-    pub fn with_capacity(capacity: usize) -> Self {
-        Self { buf: Vec::with_capacity(capacity), ..Self::default() }
+        let mut buf = SPARE.try_with(Cell::take).unwrap_or_default();
+        buf.reserve_exact(SPARE_BYTES);
+        Self { buf, ..Self::default() }
     }
 
     /// Bytes written so far, shared ones included.
@@ -73,11 +92,15 @@ impl Encoder {
         self.len() == 0
     }
 
+    #[inline]
     pub fn put(&mut self, bytes: &[u8]) {
         self.buf.extend_from_slice(bytes);
     }
 
     pub fn put_uvarint(&mut self, value: u32) {
+        if value < 0x80 {
+            return self.buf.push(value as u8);
+        }
         let (bytes, n) = uvarint_bytes(value);
         self.put(&bytes[..n]);
     }
@@ -234,10 +257,10 @@ impl Encoder {
 
     /// The pieces as they are.
     pub fn finish(self) -> FrameOut {
+        let buf = freeze(self.buf);
         if self.shared.is_empty() {
-            return FrameOut::from(Bytes::from(self.buf));
+            return FrameOut::from(buf);
         }
-        let buf = Bytes::from(self.buf);
         let mut segments = Vec::with_capacity(self.shared.len() * 2 + 1);
         let mut from = 0;
         for (at, segment) in self.shared {

@@ -4,6 +4,7 @@
 //! pieces in order (vectored writes, sendfile). Java: `SendBuilder`, `MultiRecordsSend`.
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::types::Region;
 
@@ -30,22 +31,22 @@ impl Segment {
 /// A complete frame or body, ready to be written.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct FrameOut {
-    segments: Vec<Segment>,
+    segments: SmallVec<[Segment; 1]>,
     len: usize,
 }
 
 impl FrameOut {
     pub(super) fn new(segments: Vec<Segment>) -> Self {
         let len = segments.iter().map(Segment::len).sum();
-        Self { segments, len }
+        Self { segments: segments.into(), len }
     }
 
     pub fn segments(&self) -> &[Segment] {
         &self.segments
     }
 
-    pub fn into_segments(self) -> Vec<Segment> {
-        self.segments
+    pub fn into_segments(self) -> impl Iterator<Item = Segment> {
+        self.segments.into_iter()
     }
 
     /// Bytes on the wire, file regions included.
@@ -79,6 +80,6 @@ impl FrameOut {
 
 impl From<Bytes> for FrameOut {
     fn from(bytes: Bytes) -> Self {
-        Self::new(vec![Segment::Bytes(bytes)])
+        Self { len: bytes.len(), segments: [Segment::Bytes(bytes)].into() }
     }
 }

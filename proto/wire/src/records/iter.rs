@@ -1,5 +1,7 @@
 //! Records inside a batch, whatever its format. Borrows from the batch or from the buffer it was
 //! decompressed into; copies nothing. Mirrors Java's `DefaultRecord` and `LegacyRecord`.
+//!
+//! The steps of decoding are inlined: returning their results through memory costs more than their work.
 
 use super::batch::BatchHeader;
 use super::legacy::InnerMessages;
@@ -65,6 +67,7 @@ pub struct Record<'a> {
 }
 
 /// A nullable field: varint length, bytes.
+#[inline(always)]
 fn read_nullable<'a>(bytes: &'a [u8], at: &mut usize) -> Result<Option<&'a [u8]>, RecordsError> {
     let len = varint::read_i32(bytes, at)?;
     if len < 0 {
@@ -94,6 +97,7 @@ pub(super) struct RawRecord<'a> {
 }
 
 /// Reads the record body in `body` (without its length).
+#[inline(always)]
 pub(super) fn read_body(body: &[u8]) -> Result<RawRecord<'_>, RecordsError> {
     let mut at = 1; // attributes: unused by every version so far
     let timestamp_delta = varint::read_i64(body, &mut at)?;
@@ -129,6 +133,7 @@ pub(super) fn read_body(body: &[u8]) -> Result<RawRecord<'_>, RecordsError> {
 }
 
 /// The body of the record at `*at`, moving `*at` past it.
+#[inline(always)]
 pub(super) fn next_body<'a>(bytes: &'a [u8], at: &mut usize) -> Result<&'a [u8], RecordsError> {
     let len = varint::read_i32(bytes, at)?;
     let body =
@@ -161,6 +166,7 @@ impl<'a> RecordIter<'a> {
         Self(Inner::Legacy(messages))
     }
 
+    #[inline(always)]
     fn next_record(&mut self) -> Result<Option<Record<'a>>, RecordsError> {
         match &mut self.0 {
             Inner::Done => Ok(None),
@@ -188,6 +194,7 @@ impl<'a> RecordIter<'a> {
 }
 
 /// A record with what it has from its batch.
+#[inline]
 pub(super) fn record<'a>(base: &BatchHeader, raw: RawRecord<'a>) -> Record<'a> {
     let timestamp = match base.timestamp_type() {
         TimestampType::LogAppendTime => base.max_timestamp,
@@ -212,6 +219,7 @@ pub(super) fn record<'a>(base: &BatchHeader, raw: RawRecord<'a>) -> Record<'a> {
 impl<'a> Iterator for RecordIter<'a> {
     type Item = Result<Record<'a>, RecordsError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let step = self.next_record();
         if !matches!(step, Ok(Some(_))) {

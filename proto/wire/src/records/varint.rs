@@ -10,43 +10,43 @@ fn truncated() -> RecordsError {
     RecordsError::invalid("record ends inside a varint")
 }
 
-fn read_unsigned(bytes: &[u8], at: &mut usize, max: usize) -> Result<u64, RecordsError> {
+/// Returns the value and the size of the first varint, which has up to `max` bytes.
+#[cold]
+fn read_long(bytes: &[u8], max: usize) -> Result<(u64, usize), RecordsError> {
     let mut value = 0u64;
     for i in 0..max {
-        let byte = *bytes.get(*at).ok_or_else(truncated)?;
-        *at += 1;
+        let byte = *bytes.get(i).ok_or_else(truncated)?;
         value |= u64::from(byte & 0x7f) << (7 * i);
         if byte < 0x80 {
-            return Ok(value);
+            return Ok((value, i + 1));
         }
     }
     Err(overlong())
 }
 
-/// Reads a 32-bit varint at `*at` and moves `*at` past it.
-#[inline]
-pub(super) fn read_i32(bytes: &[u8], at: &mut usize) -> Result<i32, RecordsError> {
-    // Most lengths and deltas of small records are one byte.
-    let raw = match bytes.get(*at) {
-        Some(&b) if b < 0x80 => {
-            *at += 1;
-            u32::from(b)
-        }
-        _ => read_unsigned(bytes, at, 5)? as u32,
+/// Reads a varint of one or two bytes without a call. Most lengths and deltas are that short.
+#[inline(always)]
+fn read_unsigned(bytes: &[u8], at: &mut usize, max: usize) -> Result<u64, RecordsError> {
+    let (value, size) = match *bytes.get(*at..).unwrap_or_default() {
+        [low @ ..0x80, ..] => (u64::from(low), 1),
+        [low, high @ ..0x80, ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, 2),
+        ref rest => read_long(rest, max)?,
     };
+    *at += size;
+    Ok(value)
+}
+
+/// Reads a 32-bit varint at `*at` and moves `*at` past it.
+#[inline(always)]
+pub(super) fn read_i32(bytes: &[u8], at: &mut usize) -> Result<i32, RecordsError> {
+    let raw = read_unsigned(bytes, at, 5)? as u32;
     Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
 }
 
 /// Reads a 64-bit varint at `*at` and moves `*at` past it.
-#[inline]
+#[inline(always)]
 pub(super) fn read_i64(bytes: &[u8], at: &mut usize) -> Result<i64, RecordsError> {
-    let raw = match bytes.get(*at) {
-        Some(&b) if b < 0x80 => {
-            *at += 1;
-            u64::from(b)
-        }
-        _ => read_unsigned(bytes, at, 10)?,
-    };
+    let raw = read_unsigned(bytes, at, 10)?;
     Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
 }
 
@@ -93,6 +93,14 @@ mod tests {
             prop_assert_eq!(read_i64(&out, &mut at).unwrap(), b);
             prop_assert_eq!(at, out.len());
         }
+    }
+
+    #[test]
+    fn values_of_up_to_three_bytes_are_read_back() {
+        let (mut out, mut at) = (Vec::new(), 0);
+        (-9000..9000).for_each(|value| write_i32(&mut out, value));
+        assert!((-9000..9000).all(|value| read_i32(&out, &mut at).unwrap() == value));
+        assert!(read_i32(&out, &mut at).is_err());
     }
 
     #[test]

@@ -147,6 +147,7 @@ impl Job {
             scratch: Vec::new(),
             stats: Stats::default(),
             legacy_horizon: self.legacy_horizon()?,
+            must_decode_all: false,
         };
         let aborted = round.aborted_txns()?;
         let (map, end) = round.map_keys(&aborted)?;
@@ -215,6 +216,22 @@ impl NewestRecords {
         self.part.contains(&batch.last_offset())
     }
 
+    /// Whether the offsets in the header of a data batch show that none of its records stays.
+    fn has_none_in(&mut self, batch: &BatchHeader) -> bool {
+        // The header of an old format does not have the first offset.
+        let (first, last) = (batch.offset, batch.last_offset());
+        if batch.magic < 2 || !self.part.contains(&first) || !self.part.contains(&last) {
+            return false;
+        }
+        self.of.forget_keys();
+        match &mut self.of {
+            NewestIndex::Keys(_) => false,
+            NewestIndex::Offsets(offsets) => {
+                offsets.first_from(first).is_none_or(|next| next > last)
+            }
+        }
+    }
+
     fn should_keep(&mut self, record: &Record<'_>, keeps_tombstones: bool) -> bool {
         if record.offset >= self.part.end {
             return true;
@@ -244,6 +261,8 @@ struct Round<'a, A> {
     scratch: Vec<u8>,
     stats: Stats,
     legacy_horizon: i64,
+    /// a mapped record has no key, which is reported, or lies outside the offsets of its batch
+    must_decode_all: bool,
 }
 
 impl<A: CleanerHost> Round<'_, A> {
@@ -315,8 +334,11 @@ impl<A: CleanerHost> Round<'_, A> {
         if transactions.on_data(&batch.header) {
             return Ok(true);
         }
+        let offsets = batch.header.offset..=batch.header.last_offset();
         for record in batch.records(&mut self.scratch, DECOMPRESSED_LIMIT)? {
             let record = record?;
+            let is_outside = batch.header.magic >= 2 && !offsets.contains(&record.offset);
+            self.must_decode_all |= is_outside || record.key.is_none();
             if let Some(key) = record.key.filter(|_| record.offset >= first) {
                 map.stage(key, record.offset);
             }
@@ -417,7 +439,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 }
             }
         } else {
-            transactions.on_data(header)
+            transactions.on_data(header) || (!self.must_decode_all && newest.has_none_in(header))
         };
         // The last batch tells where the segment ended: a start after a crash has to know what it replaces, and a reader
         // of the log's end would wait for ever in front of a gap.
@@ -549,7 +571,11 @@ impl Output {
             file::sync(&*self.segment.handle()?)?;
             self.unsynced = 0;
         }
-        Ok(bytes.len())
+        let written = bytes.len();
+        // The segment no longer refers to the buffer, so this takes it back without a copy.
+        self.bytes = bytes.into();
+        self.bytes.clear();
+        Ok(written)
     }
 
     /// Everything is on stable storage. The file is as old as what it replaces: retention may go by that.

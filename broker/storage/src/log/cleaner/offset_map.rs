@@ -3,7 +3,7 @@
 //! Keys are kept as 128 bits of a hash with secret numbers, so that two of them are never the same by chance or
 //! by design.
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// The two halves of a key's hash.
 type Hash = [u64; 2];
@@ -13,7 +13,7 @@ type Slot = [u64; 3];
 
 pub(super) struct OffsetMap {
     slots: Vec<Slot>,
-    hashers: [RandomState; 2],
+    secret: RandomState,
     count: usize,
     most: usize,
     /// keys that wait for their places
@@ -30,21 +30,30 @@ impl OffsetMap {
         let slots = slots.min(needed.saturating_add(2)).max(2);
         Self {
             slots: vec![[0; 3]; slots],
-            hashers: [RandomState::new(), RandomState::new()],
+            secret: RandomState::new(),
             count: 0,
             most: ((slots as f64 * share) as usize).clamp(1, slots - 1),
             put: Vec::new(),
         }
     }
 
+    /// Hashes the key, and the key with one more byte. SipHash has 256 bits of state, so the two results are independent.
     fn hash(&self, key: &[u8]) -> Hash {
-        [0, 1].map(|n| self.hashers[n].hash_one(key))
+        let mut hasher = self.secret.build_hasher();
+        hasher.write(key);
+        let first = hasher.finish();
+        hasher.write_u8(0xff);
+        [first, hasher.finish()]
+    }
+
+    /// The place where the search for a key begins.
+    fn first_place(&self, hash: Hash) -> usize {
+        ((u128::from(hash[0]) * self.slots.len() as u128) >> 64) as usize
     }
 
     /// The place of a key, or the free one where it belongs.
     fn find(&self, hash: Hash) -> usize {
-        let scaled = u128::from(hash[0]) * self.slots.len() as u128;
-        let mut at = (scaled >> 64) as usize;
+        let mut at = self.first_place(hash);
         loop {
             let [one, two, offset] = self.slots[at];
             if offset == 0 || [one, two] == hash {
@@ -64,6 +73,9 @@ impl OffsetMap {
     /// together. False where there is no room for all of them.
     pub(super) fn insert_staged(&mut self) -> bool {
         let mut put = std::mem::take(&mut self.put);
+        // No branch depends on these loads, so the processor fetches many places into its cache at the same time.
+        let places = put.iter().map(|(hash, _)| &self.slots[self.first_place(*hash)]);
+        std::hint::black_box(places.fold(0, |sum, slot| sum ^ slot[0] ^ slot[2]));
         let have_room = put.drain(..).all(|([one, two], offset)| {
             let at = self.find([one, two]);
             if self.slots[at][2] == 0 {
@@ -115,13 +127,18 @@ pub(super) struct Offsets {
 
 impl Offsets {
     pub(super) fn contains(&mut self, offset: i64) -> bool {
+        self.first_from(offset) == Some(offset)
+    }
+
+    /// Returns the smallest offset that is not below `offset`.
+    pub(super) fn first_from(&mut self, offset: i64) -> Option<i64> {
         let offset = offset as u64;
         let offsets = &self.slots.as_flattened()[..self.count];
         let is_behind = self.next > 0 && offsets[self.next - 1] >= offset;
         let from = if is_behind { 0 } else { self.next };
         let below = offsets[from..].iter().take_while(|o| **o < offset);
         self.next = from + below.count();
-        offsets.get(self.next) == Some(&offset)
+        offsets.get(self.next).map(|&found| found as i64)
     }
 }
 
@@ -152,6 +169,13 @@ mod tests {
     }
 
     #[test]
+    fn key_differs_from_its_prefixes() {
+        let mut map = OffsetMap::new(1 << 20, 0.9, 20);
+        assert!((0..20).all(|n| put(&mut map, &[0xff; 20][..n], n as i64)));
+        assert!((0..20).all(|n| map.get(&[0xff; 20][..n]) == Some(n as i64)));
+    }
+
+    #[test]
     fn few_offsets_take_little_memory() {
         let mut map = OffsetMap::new(1 << 30, 0.9, 10);
         assert!(map.slots.len() < 20);
@@ -169,6 +193,7 @@ mod tests {
         let mut offsets = map.take_offsets();
         let newest = |offset: i64| offset % 3 == 0 && (2100..3000).contains(&offset);
         assert!((0..3100).all(|o| offsets.contains(o) == newest(o)));
+        assert_eq!([0, 2101, 2998].map(|o| offsets.first_from(o)), [Some(2100), Some(2103), None]);
         // lookups in descending order work too
         assert!((0..3100).rev().all(|o| offsets.contains(o) == newest(o)));
     }

@@ -9,6 +9,8 @@ use proto::records::{EndTxnMarker, MessageSetBuilder, control_batch, set_base_of
 use super::*;
 use crate::log::file::crash;
 
+mod second_pass;
+
 const RETENTION: i64 = 10_000;
 
 fn compacted() -> LogConfig {

@@ -1,0 +1,64 @@
+//! Batches that the second pass of a compaction drops by their headers, and those that it has to decode.
+
+use proto::records::{BatchHeader, V2_OVERHEAD};
+
+use super::*;
+
+/// Appends records with these keys, in a batch whose header claims `offsets` offsets.
+fn append_keys(log: &mut Log, keys: &[Option<&str>], offsets: i32) {
+    let options =
+        BatchOptions { base_offset: log.log_end(), leader_epoch: 0, ..Default::default() };
+    let mut batch = BatchBuilder::new(options);
+    for key in keys {
+        batch.append(NOW, key.map(str::as_bytes), Some(b"value"), std::iter::empty());
+    }
+    let mut bytes = batch.build().unwrap();
+    let header = BatchHeader::parse(&bytes).unwrap().unwrap();
+    let head =
+        BatchHeader { last_offset_delta: offsets - 1, ..header }.encode_v2(&bytes[V2_OVERHEAD..]);
+    bytes[..V2_OVERHEAD].copy_from_slice(&head);
+    log.append_as_follower(&bytes.into(), NOW).unwrap();
+}
+
+/// Appends records of one further key until all previous records may be compacted.
+fn seal(log: &mut Log) {
+    let end = log.log_end();
+    while log.summary().active <= end {
+        put(log, 200, Some(&[0; 100]), NOW);
+    }
+}
+
+fn offsets_below(log: &mut Log, end: i64) -> Vec<i64> {
+    committed(log).iter().map(|row| row.0).filter(|&offset| offset < end).collect()
+}
+
+#[test]
+fn single_survivor_stays_at_each_place_of_a_batch() {
+    let (_dir, mut log) = fresh(compacted());
+    for keys in
+        [["a", "x", "x"], ["x", "x", "x"], ["x", "b", "x"], ["x", "x", "c"], ["x", "x", "x"]]
+    {
+        append_keys(&mut log, &keys.map(Some), 3);
+    }
+    seal(&mut log);
+    let stats = compact(&mut log, means(100), NOW).unwrap();
+    assert_eq!(offsets_below(&mut log, 15), [0, 7, 11, 14]);
+    assert_eq!((stats.records.read as i64, stats.records.kept), (log.first_dirty(), 5));
+}
+
+#[test]
+fn records_without_keys_are_counted_in_a_batch_without_survivors() {
+    let (_dir, mut log) = fresh(compacted());
+    append_keys(&mut log, &[None, None], 2);
+    seal(&mut log);
+    assert_eq!(compact(&mut log, means(100), NOW).unwrap().without_key, 2);
+}
+
+#[test]
+fn record_outside_the_offsets_of_its_batch_stays() {
+    let (_dir, mut log) = fresh(compacted());
+    append_keys(&mut log, &[Some("a"), Some("a")], 1);
+    seal(&mut log);
+    compact(&mut log, means(100), NOW).unwrap();
+    assert!(committed(&mut log).iter().any(|row| row.1 == Some(b"a".to_vec())));
+}

@@ -211,11 +211,6 @@ impl NewestIndex {
 }
 
 impl NewestRecords {
-    /// Whether its records were mapped. Then its checksum was right a moment ago.
-    fn has_mapped(&self, batch: &BatchHeader) -> bool {
-        self.part.contains(&batch.last_offset())
-    }
-
     /// Whether the offsets in the header of a data batch show that none of its records stays.
     fn has_none_in(&mut self, batch: &BatchHeader) -> bool {
         // The header of an old format does not have the first offset.
@@ -369,14 +364,10 @@ impl<A: CleanerHost> Round<'_, A> {
             loop {
                 let position = batches.position();
                 let found = batches.next_batch();
-                let Some(batch) = whole_batch(sealed, position, found)? else {
+                // The disk may return other bytes than in the first pass, and a rewritten batch gets a valid checksum.
+                let Some(batch) = verified_batch(sealed, position, found)? else {
                     break;
                 };
-                // Rewriting a damaged batch would give it a valid checksum.
-                if !newest.has_mapped(&batch.header) {
-                    let crc = batch.check_crc();
-                    crc.map_err(|why| damage_error(sealed, position, why))?;
-                }
                 let size = batch.header.size;
                 self.around.pace(size)?;
                 self.stats.read += size as u64;
@@ -499,20 +490,11 @@ fn verified_batch<'a>(
     position: u64,
     found: Result<Option<(u64, Batch<'a>)>, ScanError>,
 ) -> Result<Option<Batch<'a>>, CleanError> {
-    let batch = whole_batch(sealed, position, found)?;
-    let crc = batch.as_ref().map_or(Ok(()), Batch::check_crc);
-    crc.map_err(|why| damage_error(sealed, position, why))?;
-    Ok(batch)
-}
-
-/// Reads a whole batch without a check of its checksum.
-fn whole_batch<'a>(
-    sealed: &SealedSegment,
-    position: u64,
-    found: Result<Option<(u64, Batch<'a>)>, ScanError>,
-) -> Result<Option<Batch<'a>>, CleanError> {
     match found {
-        Ok(Some((_, batch))) => Ok(Some(batch)),
+        Ok(Some((_, batch))) => {
+            batch.check_crc().map_err(|why| damage_error(sealed, position, why))?;
+            Ok(Some(batch))
+        }
         Ok(None) if position == sealed.size => Ok(None),
         Ok(None) => Err(damage_error(sealed, position, "the rest is not a whole batch")),
         Err(ScanError::Io(e)) => Err(e.into()),

@@ -62,3 +62,32 @@ fn record_outside_the_offsets_of_its_batch_stays() {
     compact(&mut log, means(100), NOW).unwrap();
     assert!(committed(&mut log).iter().any(|row| row.1 == Some(b"a".to_vec())));
 }
+
+/// Damages the first batch of a file after the first pass has read it.
+struct Decay(Option<std::path::PathBuf>);
+
+impl CleanerHost for Decay {
+    fn pace(&mut self, batch_size: usize) -> Result<(), CleanError> {
+        if let Some(path) = self.0.take() {
+            let mut bytes = std::fs::read(&path)?;
+            // the last byte of the last value
+            bytes[batch_size - 2] ^= 1;
+            std::fs::write(&path, bytes)?;
+        }
+        Ok(())
+    }
+
+    fn hand_over(&mut self, _: CleanedSegment) -> Result<(), CleanError> {
+        Err(CleanError::GivenUp)
+    }
+}
+
+#[test]
+fn damage_between_the_passes_gets_no_new_checksum() {
+    let (dir, mut log) = fresh(compacted());
+    append_keys(&mut log, &[Some("a"), Some("a")], 2);
+    seal(&mut log);
+    let path = dir.path().join(segment::file_name(0, ".log"));
+    let error = job(&log, NOW).run(means(100), &mut Decay(Some(path))).unwrap_err();
+    assert!(matches!(error, CleanError::Damaged { segment: 0, position: 0, .. }), "{error}");
+}

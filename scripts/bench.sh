@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 21 minutes, and
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 15 minutes, and
 # writes docs/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. Nothing else
 # should run on the machine.
 #
 #   scripts/bench.sh [OPTION]...
 #
 #   --rounds N       rounds of each load (5); the pages need at least 5
-#   --seconds S      seconds of a round (2)
+#   --seconds S      seconds of a round (1.5)
 #   --baseline DIR   measures another build of ours too
 #   --dir FOLDER     a folder on the disk to be measured (the system's folder for temporary files)
 #
@@ -18,7 +18,8 @@
 #   --ours-only      without Apache's servers and without a JVM
 #   --binaries DIR   measures the programs of another build in place of this one
 #
-# Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use.
+# Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. Only root can measure the wear of
+# a disk. If a load fails, the pages get the results of the others, and the exit status is 1.
 set -euo pipefail
 case ${1:-} in
   -h | --help)

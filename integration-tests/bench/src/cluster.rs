@@ -45,6 +45,7 @@ impl<'a> Cluster<'a> {
             coordinators: coordinators.to_vec(),
             tls: None,
             lines,
+            variables: &[],
         });
         Self::start_on(files.collect())
     }

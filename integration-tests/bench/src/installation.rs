@@ -111,6 +111,8 @@ pub(crate) struct Installation<'a> {
     pub(crate) tls: Option<SocketAddr>,
     /// of `server.properties`
     pub(crate) lines: &'a str,
+    /// of the broker's environment
+    pub(crate) variables: &'a [(&'a str, &'a Path)],
 }
 
 impl<'a> Installation<'a> {
@@ -130,6 +132,7 @@ impl<'a> Installation<'a> {
             coordinators: vec![coordinator.addr],
             tls: None,
             lines,
+            variables: &[],
         };
         Ok((broker, coordinator))
     }
@@ -158,7 +161,8 @@ impl<'a> Installation<'a> {
             tls.unwrap_or_default(),
             self.lines
         );
-        let command = command(self.plan, self.program, &self.dir, id, &lines)?;
+        let mut command = command(self.plan, self.program, &self.dir, id, &lines)?;
+        command.envs(self.variables.iter().copied());
         Side::start(command, &self.dir, addr, ready)
     }
 }

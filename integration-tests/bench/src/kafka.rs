@@ -10,12 +10,13 @@ use anyhow::Result;
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::{Round, Until};
 
+use crate::bare_broker;
 use crate::installation::{BROKERS, Single};
 use crate::measure::{Kind, Measured, compare};
 use crate::plan::{Group, Plan};
-use crate::program::Each;
+use crate::program::{Each, Program};
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, Report};
-use crate::side::add_starts;
+use crate::side::{Side, add_starts};
 
 pub(crate) const START: &str = "broker, start";
 pub(crate) const SMALL_PRODUCE: &str = "produce 1 KB, 16 in flight";
@@ -24,6 +25,8 @@ pub(crate) const LARGE_PRODUCE: &str = "produce 64 KB, 4 in flight";
 pub(crate) const FETCH: &str = "fetch 1 MB, 2 in flight";
 
 const TOPIC: &str = "load";
+/// A topic with one segment: a fetch near the end of a segment would not be a full one.
+const FETCHED_TOPIC: &str = "fetched";
 /// Batches of 64 KB that make each fetch a full one.
 const FILL_BATCHES: u64 = 1_000;
 
@@ -44,26 +47,33 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         })?;
         add_starts(report, START, &rounds);
     }
-    let mut sides = brokers.try_map(|_, Single { broker, .. }| {
-        let mut load = KafkaLoad::prepare(broker.addr, TOPIC)?;
-        load.await_append()?;
-        Ok(Measured::new([broker], load))
-    })?;
-    let per_request: (_, fn(&Round) -> f64) = (CPU_PER_REQUEST, Round::cpu_us_per_operation);
-    for (name, size, window, (metric, cpu)) in [
-        (SMALL_PRODUCE, 1_000, 16, per_request),
-        (LONE, 1_000, 1, per_request),
-        (LARGE_PRODUCE, 64_000, 4, (CPU_PER_GB, Round::cpu_s_per_gb)),
-    ] {
+    let connect = |topic| {
+        brokers.try_map(|_, Single { broker, .. }| {
+            let mut load = KafkaLoad::prepare(broker.addr, topic)?;
+            load.await_append()?;
+            Ok(Measured::new([broker], load))
+        })
+    };
+    let mut sides = connect(TOPIC)?;
+    for (name, window) in [(SMALL_PRODUCE, 16), (LONE, 1)] {
         if wants(name) {
-            let produce = |load: &mut KafkaLoad, until| load.produce(size, window, until);
+            let produce = |load: &mut KafkaLoad, until| load.produce(1_000, window, until);
             let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
-            report.add(name, metric, &rounds, cpu);
+            report.add(name, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
             report.add_latencies(name, &rounds);
         }
     }
+    let produce = |load: &mut KafkaLoad, until| load.produce(64_000, 4, until);
+    if wants(LARGE_PRODUCE) {
+        let _bare = add_bare(&mut sides, dir, TOPIC)?;
+        let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
+        report.add(LARGE_PRODUCE, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
+        report.add_latencies(LARGE_PRODUCE, &rounds);
+    }
     if wants(FETCH) {
-        sides.try_map_mut(|_, side| side.load.produce(64_000, 4, Until::Count(FILL_BATCHES)))?;
+        let mut sides = connect(FETCHED_TOPIC)?;
+        let _bare = add_bare(&mut sides, dir, FETCHED_TOPIC)?;
+        sides.try_map_mut(|_, side| produce(&mut side.load, Until::Count(FILL_BATCHES)))?;
         let rounds = compare(plan, &mut sides, Kind::Timed, &|load, until| load.fetch(2, until))?;
         report.add(FETCH, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
         report.add_latencies(FETCH, &rounds);
@@ -75,4 +85,11 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         cleaning::run(plan, &brokers, report)?;
     }
     Ok(())
+}
+
+/// Starts a bare program, which takes the last turn of each round. It ends with the result.
+fn add_bare(sides: &mut Each<Measured<KafkaLoad>>, dir: &Path, topic: &str) -> Result<Side> {
+    let bare = bare_broker::single::start(&dir.join(format!("bare-{topic}")))?;
+    sides.push(Program::Bare, Measured::new([&bare], KafkaLoad::connect(bare.addr, topic, 1)?));
+    Ok(bare)
 }

@@ -4,6 +4,7 @@
 //! [`pages`] writes the manual's figures from it.
 
 use std::path::Path;
+use std::time::Instant;
 
 use anyhow::Result;
 
@@ -42,8 +43,9 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 18] = [
+const RUNS: [(&str, Run); 19] = [
     ("three brokers at a steady rate", steady::three),
+    ("allocations", steady::allocations),
     ("one zk-server", zookeeper::on_disk),
     ("one zk-server without a disk", zookeeper::in_memory),
     ("an ensemble", ensemble::under_load),
@@ -64,15 +66,18 @@ const RUNS: [(&str, Run); 18] = [
 ];
 
 /// Runs the loads of a plan in a folder. One that fails leaves the rows of the others. Returns those that failed.
-#[allow(clippy::disallowed_methods, reason = "removes the servers' folder")]
+#[allow(clippy::disallowed_methods, reason = "reads the clock, removes the servers' folder")]
 #[allow(clippy::print_stderr, reason = "the benchmark's output")]
 pub fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Vec<&'static str> {
     let mut failed = Vec::new();
     for (name, run) in RUNS {
         let dir = dir.join("servers");
+        let (begun, rows) = (Instant::now(), report.rows.len());
         if let Err(error) = run(plan, &dir, report) {
             eprintln!("{name}: {error:#}");
             failed.push(name);
+        } else if report.rows.len() > rows {
+            eprintln!("{name}: done after {} s", begun.elapsed().as_secs());
         }
         // The next one needs the room. The folder is missing if no server has started.
         let _ = std::fs::remove_dir_all(dir);

@@ -15,7 +15,7 @@ use proto_runtime::process::clock::now_ms;
 use crate::chart;
 use crate::plan::Plan;
 use crate::program::Program;
-use crate::report::{Report, rounded};
+use crate::report::Report;
 use crate::summary::{Bound, GOALS, GROUP_GOALS, HEADLINES};
 
 /// Paths in the repository.
@@ -23,6 +23,9 @@ pub const CSV: &str = "docs/performance.csv";
 const CHART: &str = "docs/performance.svg";
 const MANUAL: &str = "docs/performance.md";
 const METHOD: &str = "integration-tests/benchmarks.md";
+
+const GOALS_HEADER: &str =
+    "| load | metric | as a multiple of | goal | ours | |\n| --- | --- | --- | --- | --- | --- |\n";
 
 /// Returns the path and the content of each file that follows from a report.
 pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4]> {
@@ -35,45 +38,27 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
 }
 
 pub fn write(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let write = |path: &str, text: String| {
-        fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))
-    };
     for (path, text) in render(root, report)? {
-        write(path, text)?;
+        fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))?;
     }
-    write(MANUAL, with_section(root, MANUAL, "run", &provenance(plan))?)
+    write_section(root, MANUAL, "run", &describe_run(plan))?;
+    write_section(root, METHOD, "build", &describe_build(plan))
 }
 
-/// Writes the manual's section on Kafka 4's groups.
+/// Writes the sections on Kafka 4's groups: the values into the manual, and the goals next to the method.
 pub fn write_groups(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let content = format!("{}\n{}", group_goals(report), provenance(plan));
-    let text = with_section(root, MANUAL, "groups", &content)?;
-    fs::write(root.join(MANUAL), text).with_context(|| format!("cannot write {MANUAL}"))
-}
-
-fn group_goals(report: &Report) -> String {
     let other = Program::Kraft.title();
-    let mut table =
-        format!("| load | metric | ours | {other} | ratio | goal |\n|{}\n", " --- |".repeat(6));
+    let mut values = format!("| load | metric | ours | {other} |\n|{}\n", " --- |".repeat(4));
+    let mut goals = GOALS_HEADER.to_owned();
     for (load, metric, bound) in GROUP_GOALS {
-        let Some(row) = report.row(load, metric) else {
-            continue;
-        };
-        let medians = row.median(Program::Ours).zip(row.median(Program::Kraft));
-        let ratio = medians.map_or(f64::NAN, |(ours, other)| ours / other);
-        let (goal, is_met) = match bound {
-            Bound::AtMost(limit) => (format!("at most {limit}"), ratio <= limit),
-            Bound::AtLeast(limit) => (format!("at least {limit}"), ratio >= limit),
-        };
-        let verdict = if is_met { "met" } else { "missed" };
-        let [ours, other] = [Program::Ours, Program::Kraft].map(|program| row.cell(program, ""));
-        let _ = writeln!(
-            table,
-            "| {load} | {metric} | {ours} | {other} | {} | {goal}: {verdict} |",
-            rounded(ratio)
-        );
+        if let Some(row) = report.row(load, metric) {
+            let cells = [Program::Ours, Program::Kraft].map(|program| row.cell(program, ""));
+            let _ = writeln!(values, "| {load} | {metric} | {} |", cells.join(" | "));
+        }
+        goals += &goal_line(report, load, metric, Some(Program::Kraft), bound);
     }
-    table
+    write_section(root, MANUAL, "groups", &format!("{values}\n{}", describe_run(plan)))?;
+    write_section(root, METHOD, "groups", &format!("{goals}\n{}", describe_build(plan)))
 }
 
 fn headlines(report: &Report) -> String {
@@ -89,26 +74,38 @@ fn headlines(report: &Report) -> String {
     table
 }
 
-/// The goals whose loads have run.
+/// The table of all goals of a run without options.
 pub fn goals(report: &Report) -> String {
-    let mut table =
-        "| load | metric | as a multiple of | goal | ours | |\n| --- | --- | --- | --- | --- | --- |\n"
-            .to_owned();
-    for goal in &GOALS {
-        let Some(row) = report.row(goal.load, goal.metric) else {
-            continue;
-        };
-        let other = goal.next_to.map_or(Some(1.0), |other| row.median(other));
-        let (value, verdict) = match row.median(Program::Ours).zip(other) {
-            Some((ours, other)) if ours / other <= goal.limit => (rounded(ours / other), "met"),
-            Some((ours, other)) => (rounded(ours / other), "missed"),
-            None => ("-".to_owned(), "not measured"),
-        };
-        let (load, metric, limit) = (goal.load, goal.metric, goal.limit);
-        let other = goal.next_to.map_or("-", Program::title);
-        let _ = writeln!(table, "| {load} | {metric} | {other} | {limit} | {value} | {verdict} |");
-    }
-    table
+    let lines = GOALS.map(|goal| {
+        goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit))
+    });
+    format!("{GOALS_HEADER}{}", lines.concat())
+}
+
+fn goal_line(
+    report: &Report,
+    load: &str,
+    metric: &str,
+    next_to: Option<Program>,
+    bound: Bound,
+) -> String {
+    let median = |program| report.row(load, metric)?.median(program);
+    let medians = median(Program::Ours).zip(next_to.map_or(Some(1.0), median));
+    let (goal, allowed) = match bound {
+        Bound::AtMost(limit) => (format!("at most {limit}"), 0.0..=limit),
+        Bound::AtLeast(limit) => (format!("at least {limit}"), limit..=f64::INFINITY),
+    };
+    let result = match medians.map(|(ours, other)| ours / other) {
+        Some(value) if allowed.contains(&value) => format!("{value:.2} | met"),
+        Some(value) => format!("{value:.2} | missed"),
+        None => "- | not measured".to_owned(),
+    };
+    format!("| {load} | {metric} | {} | {goal} | {result} |\n", next_to.map_or("-", Program::title))
+}
+
+fn write_section(root: &Path, path: &str, name: &str, content: &str) -> Result<()> {
+    let text = with_section(root, path, name, content)?;
+    fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))
 }
 
 fn with_section(root: &Path, path: &str, name: &str, content: &str) -> Result<String> {
@@ -124,8 +121,16 @@ fn replaced(text: &str, name: &str, content: &str) -> Option<String> {
     Some(format!("{}{content}{}", &text[..from], &text[to..]))
 }
 
-/// Describes when, where and with which build the figures were measured.
-fn provenance(plan: &Plan) -> String {
+fn describe_build(plan: &Plan) -> String {
+    let version = Command::new(plan.binaries.join("broker")).arg("--version").output();
+    let version = version.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
+    let version = String::from_utf8_lossy(&version);
+    let version = version.lines().find(|line| line.contains("commit")).unwrap_or("unknown");
+    format!("The measured build is `{version}`.\n")
+}
+
+/// Describes when and where the figures were measured.
+fn describe_run(plan: &Plan) -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cpu = read("/proc/cpuinfo");
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name"));
@@ -134,24 +139,30 @@ fn provenance(plan: &Plan) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let kernel = read("/proc/sys/kernel/osrelease");
     let kernel = kernel.trim().split('-').next().unwrap_or_default();
-    let version = Command::new(plan.binaries.join("broker")).arg("--version").output();
-    let version = version.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
-    let version = String::from_utf8_lossy(&version);
     let now = LocalTime::from_millis(now_ms());
     format!(
-        "Measured on {}-{:02}-{:02}, in {} rounds of {:?}: `{}`.\nServers and load share {cores} cores of {model}, with Linux {kernel}.\n",
-        now.year,
-        now.month,
-        now.day,
-        plan.rounds,
-        plan.time,
-        version.lines().find(|line| line.contains("commit")).unwrap_or_default(),
+        "Measured on {}-{:02}-{:02}, in {} rounds of {:?}.\nServers and load share {cores} cores of {model}, with Linux {kernel}.\n",
+        now.year, now.month, now.day, plan.rounds, plan.time,
     )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pages_have_the_sections_that_a_run_writes() {
+        for (path, name) in
+            [(MANUAL, "run"), (MANUAL, "groups"), (METHOD, "build"), (METHOD, "groups")]
+        {
+            with_section(harness::proc::repo_root(), path, name, "").unwrap();
+        }
+    }
+
+    #[test]
+    fn goal_without_a_row_is_listed_as_not_measured() {
+        assert_eq!(goals(&Report::default()).matches("not measured").count(), GOALS.len());
+    }
 
     #[test]
     fn section_is_replaced_and_the_rest_stays() {

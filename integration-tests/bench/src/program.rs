@@ -67,6 +67,10 @@ impl<T> Each<T> {
         self.0.iter().map(|(program, value)| (*program, value))
     }
 
+    pub fn push(&mut self, program: Program, value: T) {
+        self.0.push((program, value));
+    }
+
     pub fn retain(&mut self, keep: impl Fn(Program) -> bool) {
         self.0.retain(|(program, _)| keep(*program));
     }

@@ -1,5 +1,6 @@
 //! Loads that leave the brokers time to spare, as most clusters have: few requests share a system call or a switch of threads.
 
+mod allocations;
 mod deletion;
 mod large;
 
@@ -18,7 +19,8 @@ use crate::program::{Each, Program};
 use crate::report::{CPU_PER_REQUEST, Report};
 use crate::side::Side;
 use crate::{bare_broker, many, system_calls};
-pub(crate) use deletion::{DELETED, MEMORY_KEPT, run as deletion};
+pub(crate) use allocations::{ALLOCATIONS, REPLICATED, run as allocations};
+pub(crate) use deletion::run as deletion;
 pub(crate) use large::run as large;
 
 pub(crate) const RATE: &str = "5000 records/s to three, 1 partition";
@@ -29,7 +31,7 @@ const CROWDED: [(&str, i32); 2] = [
     ("lone produce to three, 1000 partitions", 1_000),
     ("lone produce to three, 10000 partitions", 10_000),
 ];
-pub(crate) const SYSTEM_CALLS: &str = "system calls/request";
+const SYSTEM_CALLS: &str = "system calls/request";
 
 const TOPIC: &str = "load";
 const RECORDS_PER_REQUEST: usize = 25;

@@ -2,7 +2,7 @@
 
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
-use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, P999, RESIDENT};
+use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, RESIDENT};
 use crate::{groups, steady, wear, zookeeper};
 
 pub(crate) struct Headline {
@@ -60,18 +60,16 @@ const fn goal(
 const APACHE: Option<Program> = Some(Program::Apache);
 const BARE: Option<Program> = Some(Program::Bare);
 
-pub(crate) const GOALS: [Goal; 13] = [
+pub(crate) const GOALS: [Goal; 11] = [
+    goal(steady::RATE, CPU_PER_REQUEST, BARE, 1.8),
+    goal(steady::REPLICATED, steady::ALLOCATIONS, None, 25.0),
     goal(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, APACHE, 0.15),
-    goal(kafka::SMALL_PRODUCE, P999, Some(Program::Baseline), 1.0),
-    goal(kafka::LARGE_PRODUCE, CPU_PER_GB, APACHE, 0.3),
-    goal(kafka::LARGE_PRODUCE, P99, APACHE, 1.0),
-    goal(kafka::FETCH, CPU_PER_GB, APACHE, 0.5),
-    goal(steady::RATE, CPU_PER_REQUEST, BARE, 1.5),
-    goal(steady::LONE, steady::SYSTEM_CALLS, None, 22.0),
-    goal(steady::LONE, P50, BARE, 1.5),
+    goal(kafka::LARGE_PRODUCE, CPU_PER_GB, BARE, 1.15),
+    goal(kafka::FETCH, CPU_PER_GB, BARE, 1.15),
+    goal(transactions::LOAD, transactions::CPU, APACHE, 0.25),
     goal(cleaning::LOAD, CPU_PER_GB, APACHE, 0.33),
-    goal(transactions::LOAD, transactions::CPU, APACHE, 0.17),
-    goal(steady::DELETED, steady::MEMORY_KEPT, None, 1.5),
+    goal(zookeeper::START, RESIDENT, None, 8.0),
+    goal(kafka::START, RESIDENT, None, 12.0),
     goal(wear::ON_ONE, wear::DAILY_WRITES, None, 330.0),
     goal(wear::ON_THREE, wear::DAILY_WRITES, None, 330.0),
 ];

@@ -31,9 +31,11 @@ pub(crate) const ON_ONE: &str = "one sensor, one broker";
 pub(crate) const ON_THREE: &str = "one sensor, three brokers";
 pub(crate) const DAILY_WRITES: &str = "MB a day to the busiest disk";
 
-/// Name, brokers, and their settings.
-const LOADS: [(&str, i16, &str); 2] =
-    [(ON_ONE, 1, ""), (ON_THREE, 3, "offsets.topic.replication.factor=3")];
+/// Name, brokers, and their settings. These restore the default interval of retention, which the other loads shorten.
+const LOADS: [(&str, i16, &str); 2] = [
+    (ON_ONE, 1, "log.retention.check.interval.ms=300000"),
+    (ON_THREE, 3, "log.retention.check.interval.ms=300000\noffsets.topic.replication.factor=3"),
+];
 const TOPIC: &str = "sensor";
 const GROUP: &str = "reader";
 /// A broker writes its first checkpoints after 30 s.
@@ -102,6 +104,7 @@ impl<'a> Site<'a> {
             coordinators: vec![zookeeper.addr],
             tls: None,
             lines,
+            variables: &[],
         });
         let cluster = Cluster::start_on(files.collect())?;
         let mut controller = cluster.controller(TOPIC)?;
@@ -110,8 +113,13 @@ impl<'a> Site<'a> {
         let mut producer = connect(controller.await_in_sync(cards.len())?.leader)?;
         producer.await_append()?;
         let find = FindCoordinatorRequest { key: GROUP.into(), ..Default::default() };
-        wait_for("a coordinator", || Ok(controller.call(3, &find)?.error_code == ErrorCode::NONE))?;
-        let mut committer = connect(controller.call(3, &find)?.node_id)?;
+        let mut coordinator = -1;
+        wait_for("a coordinator", || {
+            let answer = controller.call(3, &find)?;
+            coordinator = answer.node_id;
+            Ok(answer.error_code == ErrorCode::NONE)
+        })?;
+        let mut committer = connect(coordinator)?;
         wait_for("a commit", || commit(&mut committer, 0))?;
         Ok(Self { producer, committer, _servers: (cluster, zookeeper), cards })
     }
@@ -131,17 +139,19 @@ fn commit(client: &mut KafkaLoad, committed_offset: i64) -> Result<bool> {
         .any(|one| one.error_code == ErrorCode::NONE))
 }
 
-/// Loads all programs at the same time.
-fn run_sensors(sites: &mut Each<Site>, seconds: u32) -> Result<()> {
+/// Loads all sites at the same time.
+fn run_sensors(loads: &mut [(&str, Each<Site>)], seconds: u32) -> Result<()> {
     let start = Instant::now();
     for second in 1..=seconds {
-        sites.try_map_mut(|_, site| {
-            site.producer.produce(100, 1, Until::Count(1))?;
-            if second % COMMIT_INTERVAL_SECONDS == 0 {
-                ensure!(commit(&mut site.committer, second.into())?, "a commit has failed");
-            }
-            Ok(())
-        })?;
+        for (_, sites) in &mut *loads {
+            sites.try_map_mut(|_, site| {
+                site.producer.produce(100, 1, Until::Count(1))?;
+                if second % COMMIT_INTERVAL_SECONDS == 0 {
+                    wait_for("a commit", || commit(&mut site.committer, second.into()))?;
+                }
+                Ok(())
+            })?;
+        }
         std::thread::sleep(Duration::from_secs(second.into()).saturating_sub(start.elapsed()));
     }
     Ok(())
@@ -149,6 +159,7 @@ fn run_sensors(sites: &mut Each<Site>, seconds: u32) -> Result<()> {
 
 #[allow(clippy::print_stderr, reason = "the benchmark's output")]
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    let mut loads = Vec::new();
     for (load, size, lines) in LOADS.into_iter().filter(|load| plan.wants(Group::Disk, load.0)) {
         if !nix::unistd::geteuid().is_root() {
             eprintln!("{load}: left out, because only root can mount a loop device");
@@ -156,16 +167,23 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         }
         let dir = dir.join(size.to_string());
         let start = |program| Site::start(plan, program, &dir, size, lines);
-        let mut sites = Each::try_new(&plan.programs(&ON_ZOOKEEPER), start)?;
-        run_sensors(&mut sites, WARM_UP_SECONDS)?;
-        nix::unistd::sync();
-        let count =
-            |site: &Site| site.cards.iter().map(Card::written_bytes).collect::<Result<Vec<_>>>();
-        let before = sites.try_map(|_, site| count(site))?;
-        run_sensors(&mut sites, MEASURED_SECONDS)?;
+        loads.push((load, Each::try_new(&plan.programs(&ON_ZOOKEEPER), start)?));
+    }
+    if loads.is_empty() {
+        return Ok(());
+    }
+    run_sensors(&mut loads, WARM_UP_SECONDS)?;
+    nix::unistd::sync();
+    let count =
+        |site: &Site| site.cards.iter().map(Card::written_bytes).collect::<Result<Vec<_>>>();
+    let before = loads.iter().map(|(_, sites)| sites.try_map(|_, site| count(site)));
+    let before = before.collect::<Result<Vec<_>>>()?;
+    run_sensors(&mut loads, MEASURED_SECONDS)?;
+    for ((load, sites), before) in loads.iter().zip(before) {
         let written = sites.try_map(|program, site| {
             let pairs = count(site)?.into_iter().zip(before.get(program).into_iter().flatten());
-            pairs.map(|(after, before)| after - before).max().context("no disk")
+            let bytes = pairs.map(|(after, before)| after - before).max();
+            bytes.filter(|&bytes| bytes > 0).context("the devices count no writes")
         })?;
         let days = f64::from(MEASURED_SECONDS) / 86_400.0;
         report.add_values(load, DAILY_WRITES, &[written], |&bytes| bytes as f64 / 1e6 / days);

@@ -28,6 +28,12 @@ enum Args {
         /// the listeners of the followers
         followers: Vec<SocketAddr>,
     },
+    /// A broker without followers that also serves fetches
+    Single {
+        listener: SocketAddr,
+        /// the folder of the segments
+        dir: PathBuf,
+    },
 }
 
 fn main() -> Result<()> {
@@ -36,5 +42,6 @@ fn main() -> Result<()> {
             relay::serve(number, clients, quorum, &file)
         }
         Args::Broker { listener, dir, followers } => bare_broker::serve(listener, &dir, &followers),
+        Args::Single { listener, dir } => bare_broker::single::serve(listener, &dir),
     }
 }

@@ -26,7 +26,7 @@ struct Args {
     baseline: Option<PathBuf>,
     #[arg(long, default_value_t = MIN_RECORDED_ROUNDS)]
     rounds: usize,
-    #[arg(long, default_value = "2", value_parser = seconds)]
+    #[arg(long, default_value = "1.5", value_parser = seconds)]
     seconds: Duration,
     #[arg(long, value_delimiter = ',')]
     loads: Vec<Group>,
@@ -66,12 +66,14 @@ fn main() -> Result<()> {
     let mut report = Report::default();
     let failed = bench::run(&plan, dir.path(), &mut report);
     println!("\n{}", pages::goals(&report));
+    let is_whole = plan.only.is_empty() && !plan.ours_only && plan.rounds >= MIN_RECORDED_ROUNDS;
+    // A load that has failed does not cost the results of the others.
+    match (args.record.filter(|_| is_whole && !report.rows.is_empty()), &plan.groups[..]) {
+        (Some(root), []) => pages::write(&root, &plan, &report)?,
+        (Some(root), [Group::Groups]) => pages::write_groups(&root, &plan, &report)?,
+        _ => {}
+    }
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     ensure!(!report.rows.is_empty(), "no load has such a name");
-    let is_whole = plan.only.is_empty() && !plan.ours_only && plan.rounds >= MIN_RECORDED_ROUNDS;
-    match (args.record.filter(|_| is_whole), &plan.groups[..]) {
-        (Some(root), []) => pages::write(&root, &plan, &report),
-        (Some(root), [Group::Groups]) => pages::write_groups(&root, &plan, &report),
-        _ => Ok(()),
-    }
+    Ok(())
 }

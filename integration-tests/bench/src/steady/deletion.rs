@@ -19,8 +19,8 @@ use crate::plan::{Group, Plan};
 use crate::program::{Each, Program};
 use crate::report::Report;
 
-pub(crate) const DELETED: &str = "10000 partitions deleted";
-pub(crate) const MEMORY_KEPT: &str = "memory as a multiple of that before";
+const DELETED: &str = "10000 partitions deleted";
+const MEMORY_KEPT: &str = "memory as a multiple of that before";
 
 const TOPICS: i32 = 10;
 /// Partitions that are there before, and stay.

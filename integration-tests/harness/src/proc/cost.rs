@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -32,9 +33,18 @@ impl CostMeter {
     /// Everything of it lies in `dir`.
     #[track_caller]
     pub fn new(dir: &Path) -> Self {
+        Self::try_new(dir).expect("a counter of allocations")
+    }
+
+    /// Fails where `rustc` or its linker is missing.
+    pub fn try_new(dir: &Path) -> Result<Self> {
         let counter = dir.join("allocations");
-        std::fs::write(&counter, [0; 8]).expect("a file for the counter");
-        Self { library: shim("allocations", dir), counter }
+        std::fs::create_dir_all(dir)?;
+        std::fs::write(&counter, [0; 8])?;
+        let (mut compiler, library) = shim::compiler("allocations", dir);
+        let output = compiler.output().context("cannot start rustc")?;
+        ensure!(output.status.success(), "rustc: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(Self { library, counter })
     }
 
     /// The variables of a server whose allocations count.
@@ -46,18 +56,14 @@ impl CostMeter {
     #[track_caller]
     #[allow(clippy::print_stdout, reason = "the test's log has the counts")]
     pub fn check(&self, what: &str, pids: &[u32], budget: Budget, mut request: impl FnMut()) {
-        let mut batch = || (0..REQUESTS).for_each(|_| request());
-        let per_request = |count: u64| count as f64 / f64::from(REQUESTS);
-        let allocations = (0..BATCHES).map(|_| {
-            let before = self.allocations();
-            batch();
-            self.allocations() - before
+        let allocations = self.count_allocations(|| {
+            request();
+            Ok(())
         });
-        let allocations = allocations.min().unwrap_or_default();
-        assert!(self.allocations() > 0, "nothing is counted");
-        let allocations = per_request(allocations);
+        let allocations = allocations.expect("a count of allocations");
         println!("{what}: {allocations} allocations");
         assert!(allocations <= budget.allocations, "{what}: above {budget:?}");
+        let mut batch = || (0..REQUESTS).for_each(|_| request());
         let calls = (0..BATCHES).filter_map(|_| count_system_calls(pids, &mut batch));
         let Some(calls) = calls.min().map(per_request) else {
             return skipped("no strace here (apt-get install strace), or it may not attach");
@@ -67,10 +73,25 @@ impl CostMeter {
         assert!(calls <= budget.system_calls, "{what}: above {budget:?}");
     }
 
-    fn allocations(&self) -> u64 {
-        let bytes = std::fs::read(&self.counter).expect("the counter");
-        u64::from_ne_bytes(bytes.try_into().expect("8 bytes"))
+    /// Returns the allocations that `request`, sent one at a time, costs all servers together.
+    pub fn count_allocations(&self, mut request: impl FnMut() -> Result<()>) -> Result<f64> {
+        let mut fewest = u64::MAX;
+        for _ in 0..BATCHES {
+            let before = self.allocations()?;
+            (0..REQUESTS).try_for_each(|_| request())?;
+            fewest = fewest.min(self.allocations()? - before);
+        }
+        ensure!(self.allocations()? > 0, "nothing is counted");
+        Ok(per_request(fewest))
     }
+
+    fn allocations(&self) -> Result<u64> {
+        Ok(u64::from_ne_bytes(std::fs::read(&self.counter)?[..].try_into()?))
+    }
+}
+
+fn per_request(count: u64) -> f64 {
+    count as f64 / f64::from(REQUESTS)
 }
 
 /// Returns `None` where `strace` is missing or cannot attach.

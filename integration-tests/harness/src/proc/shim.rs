@@ -10,13 +10,19 @@ use super::{repo_root, run};
 /// Compiles `shims/NAME.rs` into a folder.
 #[track_caller]
 pub fn shim(name: &str, dir: &Path) -> PathBuf {
+    let (command, library) = compiler(name, dir);
+    run(command, b"").success();
+    library
+}
+
+/// Returns the command that compiles a shim, and the library that it writes.
+pub(super) fn compiler(name: &str, dir: &Path) -> (Command, PathBuf) {
     let library = dir.join(format!("lib{name}.so"));
     let source = repo_root().join(format!("integration-tests/shims/{name}.rs"));
     let mut command = Command::new("rustc");
     command.args(["--edition", "2024", "--crate-type", "cdylib", "-O", "-o"]);
     command.arg(&library).arg(source);
-    run(command, b"").success();
-    library
+    (command, library)
 }
 
 /// A disk that fails by rules (`shims/bad_disk.rs`).

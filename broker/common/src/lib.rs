@@ -14,5 +14,5 @@ pub mod names;
 pub mod quota;
 pub mod security;
 pub mod set_aside;
-pub mod share_state;
+pub mod share_format;
 pub mod zk;

@@ -11,7 +11,7 @@
 //! | `classic/` | members of the classic protocol |
 //! | `modern/` | members of Kafka 4's consumer groups and share groups |
 //! | `offsets`, `commit` | committed offsets; commits, answers and expiry |
-//! | `share_state` | the states of share groups, as committed offsets |
+//! | `share_store` | the states of share groups, as committed offsets |
 //! | `ended_txns` | the last transactions that ended |
 //! | `context` | what a group needs of its coordinator |
 //! | `admin` | what administrators see and delete |
@@ -36,7 +36,7 @@ pub mod modern;
 mod offsets;
 pub(crate) mod progress;
 mod records;
-pub mod share_state;
+pub mod share_store;
 mod state;
 mod timers;
 

@@ -54,12 +54,7 @@ mod reassignments;
 mod records;
 mod refusals;
 mod sasl;
-mod share_acknowledge;
-mod share_acquire;
-mod share_fetch;
-mod share_offsets;
-mod share_session;
-mod share_state;
+mod share;
 mod sync_group;
 mod throttle;
 mod topics;
@@ -307,13 +302,13 @@ static APIS: &[Api] = &[
     api!(ConsumerGroupDescribe, group_describe::handle_consumer, Resources),
     api!(ShareGroupHeartbeat, group_heartbeat::handle_share, Resources),
     api!(ShareGroupDescribe, group_describe::handle_share, Resources),
-    api!(ShareFetch, share_fetch::handle, Resources),
-    api!(ShareAcknowledge, share_acknowledge::handle, Resources),
-    api!(ReadShareGroupState, share_state::read, ClusterAction),
-    api!(WriteShareGroupState, share_state::write, ClusterAction),
-    api!(DescribeShareGroupOffsets, share_offsets::describe, Resources),
-    api!(AlterShareGroupOffsets, share_offsets::alter, Resources),
-    api!(DeleteShareGroupOffsets, share_offsets::delete, Resources),
+    api!(ShareFetch, share::fetch::handle, Resources),
+    api!(ShareAcknowledge, share::acknowledge::handle, Resources),
+    api!(ReadShareGroupState, share::state::read, ClusterAction),
+    api!(WriteShareGroupState, share::state::write, ClusterAction),
+    api!(DescribeShareGroupOffsets, share::offsets::describe, Resources),
+    api!(AlterShareGroupOffsets, share::offsets::alter, Resources),
+    api!(DeleteShareGroupOffsets, share::offsets::delete, Resources),
 ];
 
 /// Calls the handler if the client has one of the operations on the cluster.

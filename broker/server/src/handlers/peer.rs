@@ -10,8 +10,8 @@ use broker_common::security::{PeerAccess, Principal};
 use broker_storage::metrics::SoftwareCount;
 
 use crate::service::clients::Senders;
+use crate::service::share::ShareConnection;
 use crate::service::shared_lease::WatcherGuard;
-use crate::service::shares::ShareConnection;
 
 #[derive(Debug)]
 pub struct Peer {

@@ -15,7 +15,7 @@
 //! | `local_logs` | the logs here, for the elections by logs |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
-//! | `shares`, `share_states` | the driver of share groups, and its calls to their coordinators |
+//! | `share/` | the driver of share groups, and its calls to their coordinators |
 //! | `end_offsets` | the ends of logs, from their leaders |
 //! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
 //! | `clients` | the clients of the last day |
@@ -38,9 +38,8 @@ mod isr_report;
 pub(crate) mod isr_sender;
 pub(crate) mod local_logs;
 mod metadata_report;
-pub(crate) mod share_states;
+pub(crate) mod share;
 pub(crate) mod shared_lease;
-pub(crate) mod shares;
 pub(crate) mod stored_settings;
 mod token_store;
 mod txn_markers;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::share_state::ShareState;
+use broker_common::share_format::ShareState;
 use proto::kafka::{ErrorCode, Uuid};
 
 /// A partition as requests of share groups name it.

@@ -2,7 +2,7 @@
 //! `SharePartition`.
 //!
 //! [`ShareLeader`] is a pure machine. Requests, batches of the log, answers of coordinators and time go in. Reads and writes
-//! of states, and confirmations, come out as [`Effect`]s. `service/shares.rs` is its driver.
+//! of states, and confirmations, come out as [`Effect`]s. `service/share/mod.rs` is its driver.
 //!
 //! **A client is sent records, or the success of an acknowledgement, only after a state write that began later is
 //! committed.** The coordinator accepts writes only from the last reader of a state. So a leader that was replaced, or whose
@@ -24,6 +24,16 @@
 //! | `session` | the partitions and the epoch of one member |
 //! | `leader` | all groups, and the entry of each input |
 //! | `scan` | the headers of the batches that a read has found |
+//!
+//! The other parts of share groups belong to other layers:
+//!
+//! | place | what |
+//! | --- | --- |
+//! | `handlers/share/` | the requests |
+//! | `service/share/` | the driver of this machine, and its calls to coordinators |
+//! | `group/share_store.rs` | the stored states, in the machine of the group coordinator |
+//! | `group/modern/` | the members and their partitions, as in consumer groups |
+//! | [`broker_common::share_format`] | the text of a stored state, which the tools also read |
 
 mod effect;
 mod leader;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::share_state::ShareState;
+use broker_common::share_format::ShareState;
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
 

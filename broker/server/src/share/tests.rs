@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::share_state::{ShareState, StoredShareState};
+use broker_common::share_format::{ShareState, StoredShareState};
 use proto::kafka::{ErrorCode, Uuid};
 
 use super::leader::MAX_SESSION_PARTITIONS;

@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use broker_common::share_state::{MAX_DELIVERY_COUNT, ShareState, StateRun};
+use broker_common::share_format::{MAX_DELIVERY_COUNT, ShareState, StateRun};
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
 

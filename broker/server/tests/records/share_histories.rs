@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use broker::coordinator::{self, AppendId, Content, Machine, Now, Stored, Token};
 use broker::group::coordinator::GroupCoordinator;
 use broker::group::effect::{Config, Record, Reply};
-use broker::group::share_state::LedBy;
+use broker::group::share_store::LedBy;
 use broker::share::{
     AckBatch, AcquireLimit, Acquired, Effect, LogBatch, LogSlice, OpenedState, PartitionKey,
     Position, SessionId, SessionRequest, ShareLeader, ShareSettings, StateCall, Ticket,
 };
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_common::share_state::ShareState;
+use broker_common::share_format::ShareState;
 use proto::kafka::{ErrorCode, Uuid};
 
 const KEY: PartitionKey = PartitionKey { topic_id: Uuid([1; 16]), partition: 0 };

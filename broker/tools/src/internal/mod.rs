@@ -7,7 +7,7 @@ mod scala;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use broker_common::share_state::StoredShareState;
+use broker_common::share_format::StoredShareState;
 use bytes::Bytes;
 use proto::java::text::hash_code;
 use proto::kafka::Str;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::names::TopicPartition;
-use broker_common::share_state::ShareState;
+use broker_common::share_format::ShareState;
 
 /// Something that has just happened in one of the two groups.
 #[derive(Debug, Clone)]

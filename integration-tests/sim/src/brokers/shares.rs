@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use broker::group::effect::Reply;
-use broker::group::share_state::LedBy;
+use broker::group::share_store::LedBy;
 use broker::share::scan::{ScanLimit, scan};
 use broker::share::{
     AckBatch, AcquireLimit, Effect, OpenedState, PartitionKey, Position, SessionId, SessionRequest,
@@ -136,7 +136,7 @@ impl Process {
         });
     }
 
-    /// As one round of `handlers::share_acquire`, with `share.auto.offset.reset=earliest`.
+    /// As one round of `handlers::share::acquire`, with `share.auto.offset.reset=earliest`.
     fn acquire(
         &mut self,
         now_ms: u64,

@@ -237,7 +237,7 @@ const BROKER_COMMON_LAYERS: [&str; 15] = [
     "arguments",
     "log_files",
     "set_aside",
-    "share_state",
+    "share_format",
     "security",
     "quota",
     "config",

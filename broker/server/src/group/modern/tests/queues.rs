@@ -1,7 +1,7 @@
 //! The start offsets of a share group in partitions that are new to it.
 
 use super::*;
-use crate::group::share_state::LedBy;
+use crate::group::share_store::LedBy;
 
 /// The start offset of a partition whose leader applies `share.auto.offset.reset`.
 const UNCHOSEN: i64 = -1;

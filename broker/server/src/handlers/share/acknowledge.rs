@@ -6,11 +6,11 @@ use proto::kafka::messages::share_acknowledge::{
     ShareAcknowledgeResponse, TopicResponse,
 };
 
-use super::share_session::{Acks, LeaderHints, PendingAcks, ShareMember, to_wire_error};
-use super::{Call, Handled};
+use super::session::{Acks, LeaderHints, PendingAcks, ShareMember, to_wire_error};
+use crate::handlers::{Call, Handled};
 use crate::share::{AckBatch, CLOSING_EPOCH, OPENING_EPOCH, PartitionKey, Refusal};
 
-pub(super) fn handle(call: Call, request: ShareAcknowledgeRequest) -> Handled {
+pub(in crate::handlers) fn handle(call: Call, request: ShareAcknowledgeRequest) -> Handled {
     match begin(&call, request) {
         Ok((acks, lock_duration_ms)) => Handled::pending(async move {
             let outcomes = acks.outcomes().await;

@@ -7,7 +7,7 @@ use broker_common::config::group::GroupProtocol;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::security::{Operation, ResourceType};
-use broker_common::share_state::ShareState;
+use broker_common::share_format::ShareState;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto::kafka::messages::alter_share_group_offsets::{
     self as alter, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
@@ -20,10 +20,10 @@ use proto::kafka::messages::describe_share_group_offsets::{
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
 
-use super::groups::{answer_when_ready, await_reply, group_coordinator};
-use super::records::check_allowed;
-use super::{Call, Handled, unique_by};
 use crate::group::effect::Reply;
+use crate::handlers::groups::{answer_when_ready, await_reply, group_coordinator};
+use crate::handlers::records::check_allowed;
+use crate::handlers::{Call, Handled, unique_by};
 use crate::service::end_offsets::fetch_end_offsets;
 
 /// Bytes of one append: half of the default of `max.message.bytes`.
@@ -48,7 +48,10 @@ fn reply_code(reply: Option<Reply>) -> ErrorCode {
     }
 }
 
-pub(super) fn describe(call: Call, request: DescribeShareGroupOffsetsRequest) -> Handled {
+pub(in crate::handlers) fn describe(
+    call: Call,
+    request: DescribeShareGroupOffsetsRequest,
+) -> Handled {
     let image = call.broker.metadata.load_full();
     let describe_one = |asked: &describe::RequestGroup| {
         let (topics, error_code) = match describe_group(&call, &image, asked) {
@@ -163,7 +166,7 @@ fn visible_id(image: &ClusterImage, topic: &str, is_denied: bool) -> Uuid {
     }
 }
 
-pub(super) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) -> Handled {
+pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) -> Handled {
     let refusal = |error_code, error_message| AlterShareGroupOffsetsResponse {
         error_code,
         error_message,
@@ -234,7 +237,7 @@ pub(super) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) -> Handl
     })
 }
 
-pub(super) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) -> Handled {
+pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) -> Handled {
     let group = request.group_id;
     let refusal = |error_code, group: &str| DeleteShareGroupOffsetsResponse {
         error_code,

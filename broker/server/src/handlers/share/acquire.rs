@@ -23,10 +23,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
-use super::access::DeniedNames;
-use super::share_session::{PendingAcks, check_led, denied_topics};
-use super::{Call, group_configs, offload};
-use crate::service::shares::Confirmation;
+use super::session::{PendingAcks, check_led, denied_topics};
+use crate::handlers::access::DeniedNames;
+use crate::handlers::{Call, group_configs, offload};
+use crate::service::share::Confirmation;
 use crate::share::scan::{ScanLimit, Scanned, scan};
 use crate::share::{
     AcquireLimit, Acquired, PartitionKey, Position, Refusal, SessionId, ShareLeader,

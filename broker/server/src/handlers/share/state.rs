@@ -10,12 +10,12 @@ use proto::kafka::messages::write_share_group_state::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::refusals::Refusable;
-use super::{Call, Handled};
-use crate::service::share_states::{from_wire_runs, read_local, to_wire_runs, write_local};
+use crate::handlers::refusals::Refusable;
+use crate::handlers::{Call, Handled};
+use crate::service::share::calls::{from_wire_runs, read_local, to_wire_runs, write_local};
 use crate::share::{OpenedState, PartitionKey};
 
-pub(super) fn read(call: Call, request: ReadShareGroupStateRequest) -> Handled {
+pub(in crate::handlers) fn read(call: Call, request: ReadShareGroupStateRequest) -> Handled {
     let partitions = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|one| {
             let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition };
@@ -67,7 +67,7 @@ fn read_response(
     }
 }
 
-pub(super) fn write(call: Call, request: WriteShareGroupStateRequest) -> Handled {
+pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateRequest) -> Handled {
     let mut states = Vec::new();
     for topic in &request.topics {
         for one in &topic.partitions {

@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_common::share_state::{ShareState, StateRun};
+use broker_common::share_format::{ShareState, StateRun};
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::messages::{read_share_group_state as read, write_share_group_state as write};
 use proto::kafka::{ErrorCode, Request, Uuid};
 use tokio::runtime::Handle;
 
-use super::Broker;
 use crate::coordinator::{Now, Token, partition_for};
 use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::Reply;
-use crate::group::share_state::LedBy;
+use crate::group::share_store::LedBy;
+use crate::service::Broker;
 use crate::share::{OpenedState, PartitionKey, StateCall};
 
 /// `DeliveryState` in Kafka's messages.

@@ -5,6 +5,8 @@
     reason = "starts the timer's task, and the calls to coordinators"
 )]
 
+pub(crate) mod calls;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -17,7 +19,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
 use tracing::warn;
 
-use super::{Broker, Connections, share_states};
+use super::{Broker, Connections};
 use crate::share::{Effect, OpenedState, PartitionKey, Refusal, ShareLeader, StateCall, Ticket};
 
 /// Failures of calls to coordinators get one log line in this time.
@@ -161,17 +163,17 @@ impl Shares {
             return;
         };
         for (group, calls) in reads {
-            for calls in calls.chunks(share_states::max_states_in_append(&group)) {
-                let (runtime, results) = share_states::read(&broker, &group, calls);
+            for calls in calls.chunks(calls::max_states_in_append(&group)) {
+                let (runtime, results) = calls::read(&broker, &group, calls);
                 self.report(&runtime, calls.to_vec(), results, ShareLeader::on_read);
             }
         }
         for (group, mut rest) in writes {
             while !rest.is_empty() {
-                let count = share_states::max_states_in_append(&group);
+                let count = calls::max_states_in_append(&group);
                 let writes = rest.split_off(rest.len().saturating_sub(count));
                 let calls = writes.iter().map(|(call, _)| call.clone()).collect();
-                let (runtime, results) = share_states::write(&broker, &group, writes);
+                let (runtime, results) = calls::write(&broker, &group, writes);
                 self.report(&runtime, calls, results, ShareLeader::on_written);
             }
         }
@@ -182,7 +184,7 @@ impl Shares {
         self: &Arc<Self>,
         runtime: &Handle,
         calls: Vec<StateCall>,
-        results: share_states::Results<T>,
+        results: calls::Results<T>,
         input: Input<T>,
     ) {
         let mut report = Report { shares: self.clone(), calls, results: Vec::new(), input };

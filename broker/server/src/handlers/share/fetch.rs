@@ -1,5 +1,5 @@
 //! ShareFetch: its session and its acknowledgements, and its answer (Java: `KafkaApis.handleShareFetchRequest`).
-//! `share_acquire` finds its records.
+//! `acquire` finds its records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use proto::kafka::messages::share_fetch::{
 };
 use proto::kafka::{ErrorCode, Records};
 
-use super::share_acquire::{Acquisition, FetchLimits};
-use super::share_session::{
+use super::acquire::{Acquisition, FetchLimits};
+use super::session::{
     Acks, LeaderHints, PendingAcks, ShareMember, await_confirmation, to_wire_error,
 };
-use super::{Answer, Call, Handled};
+use crate::handlers::{Answer, Call, Handled};
 use crate::share::{
     AckBatch, Acquired, CLOSING_EPOCH, OPENING_EPOCH, PartitionKey, Refusal, SessionRequest,
 };
@@ -23,7 +23,7 @@ use crate::share::{
 /// `ShareAcquireMode.RECORD_LIMIT` (KIP-1206)
 const RECORD_LIMIT_MODE: i8 = 1;
 
-pub(super) fn handle(call: Call, request: ShareFetchRequest) -> Handled {
+pub(in crate::handlers) fn handle(call: Call, request: ShareFetchRequest) -> Handled {
     let limits = limits(&call, &request);
     let refusal = match begin(&call, request, limits) {
         Ok((acquisition, named)) => return Handled::pending(answer(call, acquisition, named)),

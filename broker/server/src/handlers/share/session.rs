@@ -9,11 +9,11 @@ use broker_common::security::{Operation, ResourceType};
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::{ErrorCode, Str};
 
-use super::Call;
-use super::access::DeniedNames;
-use super::records::leader_of;
+use crate::handlers::Call;
+use crate::handlers::access::DeniedNames;
+use crate::handlers::records::leader_of;
 use crate::service::clients::Direction;
-use crate::service::shares::{Confirmation, ShareRuntime};
+use crate::service::share::{Confirmation, ShareRuntime};
 use crate::share::{
     AckBatch, PartitionKey, Refusal, SessionId, SessionRequest, ShareSettings, Ticket,
 };

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_common::share_state::{ShareState, StoredShareState};
+use broker_common::share_format::{ShareState, StoredShareState};
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::{ErrorCode, Uuid};
 

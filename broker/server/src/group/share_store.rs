@@ -36,6 +36,14 @@ pub struct LedBy {
     pub leader_epoch: LeaderEpoch,
 }
 
+/// Result of the search for a partition's state.
+#[derive(PartialEq, Eq)]
+enum Lookup {
+    Stored(StoredShareState),
+    /// The partition has no state. It starts at its committed offset, if there is one.
+    Missing(ShareState),
+}
+
 /// Returns the epoch of a new or reset state. It is random, so that it differs from those of deleted states.
 fn first_state_epoch(ctx: &mut GroupContext) -> i32 {
     let random = ctx.new_member_id(&ctx.now.wall_ms.to_string());
@@ -43,21 +51,20 @@ fn first_state_epoch(ctx: &mut GroupContext) -> i32 {
 }
 
 impl Group {
-    /// Returns `Err` with the start of a partition that has no state: its committed offset, if there is one.
-    fn share_state(&self, at: &TopicPartition, id: Uuid) -> Result<StoredShareState, ShareState> {
+    fn share_state(&self, at: &TopicPartition, id: Uuid) -> Lookup {
         let Some(Entry { value, .. }) = self.offsets.committed.get(at) else {
-            return Err(ShareState::WITHOUT_START);
+            return Lookup::Missing(ShareState::WITHOUT_START);
         };
         match StoredShareState::parse(value.offset, &value.metadata) {
-            Some(stored) if stored.topic_id == id => Ok(stored),
-            Some(_) => Err(ShareState::WITHOUT_START),
-            None => Err(ShareState::starting_at(value.offset.max(-1))),
+            Some(stored) if stored.topic_id == id => Lookup::Stored(stored),
+            Some(_) => Lookup::Missing(ShareState::WITHOUT_START),
+            None => Lookup::Missing(ShareState::starting_at(value.offset.max(-1))),
         }
     }
 
     /// Whether the partition has a state of the topic with this id, or an offset that a consumer has committed.
     fn has_share_state(&self, at: &TopicPartition, id: Uuid) -> bool {
-        self.share_state(at, id) != Err(ShareState::WITHOUT_START)
+        self.share_state(at, id) != Lookup::Missing(ShareState::WITHOUT_START)
     }
 
     /// The partitions of a topic that have no state, and whether others have one.
@@ -245,11 +252,13 @@ impl GroupCoordinator {
             let read = |led: &LedBy| {
                 records.extend(group.begin_topic_of(&led.at, led.topic_id, ctx));
                 let (state_epoch, state) = match group.share_state(&led.at, led.topic_id) {
-                    Ok(last) if last.leader_epoch > led.leader_epoch => {
+                    Lookup::Stored(last) if last.leader_epoch > led.leader_epoch => {
                         return Err(ErrorCode::FENCED_LEADER_EPOCH);
                     }
-                    Ok(last) => (last.state_epoch.wrapping_add(1) & i32::MAX, last.state),
-                    Err(start) => (first_state_epoch(ctx), start),
+                    Lookup::Stored(last) => {
+                        (last.state_epoch.wrapping_add(1) & i32::MAX, last.state)
+                    }
+                    Lookup::Missing(start) => (first_state_epoch(ctx), start),
                 };
                 let stored = StoredShareState {
                     topic_id: led.topic_id,
@@ -277,8 +286,9 @@ impl GroupCoordinator {
         let checked = self.check_share_group(group_id).map(drop);
         self.change_share_group(token, group_id, checked, |group, _, records| {
             let write = |(led, new): (LedBy, OpenedState)| {
-                let last = group.share_state(&led.at, led.topic_id);
-                let last = last.map_err(|_| ErrorCode::FENCED_STATE_EPOCH)?;
+                let Lookup::Stored(last) = group.share_state(&led.at, led.topic_id) else {
+                    return Err(ErrorCode::FENCED_STATE_EPOCH);
+                };
                 if last.leader_epoch > led.leader_epoch {
                     return Err(ErrorCode::FENCED_LEADER_EPOCH);
                 }
@@ -358,8 +368,8 @@ impl GroupCoordinator {
             other => other?,
         };
         let describe = |at: &TopicPartition| match group.share_state(at, topic_id(&at.topic)) {
-            Ok(stored) => (at.clone(), stored.leader_epoch, stored.state),
-            Err(start) => (at.clone(), LeaderEpoch::NONE, start),
+            Lookup::Stored(stored) => (at.clone(), stored.leader_epoch, stored.state),
+            Lookup::Missing(start) => (at.clone(), LeaderEpoch::NONE, start),
         };
         Ok(group.offsets.committed.keys().map(describe).collect())
     }

@@ -71,6 +71,15 @@ pub(super) enum Step {
     Complete,
 }
 
+/// Decision on partitions that a producer adds to its transaction.
+enum Adding<'a> {
+    /// The open transaction has all of them, so the coordinator writes nothing.
+    AlreadyAdded,
+    /// The request waits until the previous transaction has ended.
+    AfterEnd,
+    To(&'a State),
+}
+
 /// Every transactional id of the partitions of `__transaction_state` that this broker leads.
 pub struct TransactionCoordinator {
     pub(super) now: Now,
@@ -221,8 +230,9 @@ impl TransactionCoordinator {
         self.now = now;
         let added = Added { token, producer, partitions };
         let code = match self.check_adding(transactional_id, &added) {
-            Ok(None) => return self.wait_for_end(transactional_id, added),
-            Ok(Some(state)) => {
+            Ok(Adding::AlreadyAdded) => ErrorCode::NONE,
+            Ok(Adding::AfterEnd) => return self.wait_for_end(transactional_id, added),
+            Ok(Adding::To(state)) => {
                 let next = state.with_partitions(added.partitions, now.wall_ms);
                 return self.write(transactional_id, next, Step::Add(token));
             }
@@ -231,21 +241,20 @@ impl TransactionCoordinator {
         self.out.reply(token, Reply::Done(code));
     }
 
-    /// The state that the partitions are added to; `None` where the transaction before is about to end.
-    fn check_adding(&self, id: &str, added: &Added) -> Result<Option<&State>, ErrorCode> {
+    fn check_adding(&self, id: &str, added: &Added) -> Result<Adding<'_>, ErrorCode> {
         let transaction = self.find_for_producer(id, added.producer)?;
         let state = &transaction.state;
         if state.status.pending_decision().is_some() && transaction.added.is_none() {
-            return Ok(None);
+            return Ok(Adding::AfterEnd);
         }
         if transaction.is_busy() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         let is_there = |at| state.partitions.contains(at);
         if state.status == Status::Ongoing && added.partitions.iter().all(is_there) {
-            return Err(ErrorCode::NONE);
+            return Ok(Adding::AlreadyAdded);
         }
-        Ok(Some(state))
+        Ok(Adding::To(state))
     }
 
     /// Whether each of these partitions is in the producer's transaction (KIP-890).

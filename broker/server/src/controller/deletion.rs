@@ -39,6 +39,10 @@ impl Deletions {
         self.topics.contains_key(topic)
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.topics.keys()
+    }
+
     pub(super) fn forget(&mut self, topic: &str) {
         self.topics.remove(topic);
     }

@@ -171,6 +171,9 @@ impl Controller {
         if !writes(out) {
             self.flush(out);
         }
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
     }
 
     /// Names of the topics with these ids.
@@ -314,6 +317,9 @@ impl Controller {
         write: Option<Write>,
         out: &mut Vec<Effect>,
     ) {
+        if cfg!(debug_assertions) {
+            self.check_decision(tp, write.as_ref());
+        }
         if let Some(Write::SetState(_, state, _)) = &write {
             self.note_proposed(tp, state);
         }

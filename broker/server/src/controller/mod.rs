@@ -11,6 +11,7 @@
 //! - Each write of a state or a topic first checks the version of /controller_epoch. So a replaced controller changes neither.
 //! - A partition's state is written only if its znode has the version that the decision was based on. Otherwise the controller
 //!   reads the znode and decides again. It starts no decision on a partition while a write of its state is pending.
+//!   A leader's change of the ISR does not wait: the znode's version lets only one of two such writes succeed.
 //! - Brokers are sent a leader and an ISR only after ZooKeeper has them. So a successor can continue from the znodes alone.
 //! - Each change of the leader raises the leader epoch. A change of the ISR that the leader asks for keeps it.
 //! - The controller elects from the ISR, unless the topic or an operator allows an unclean election.
@@ -27,6 +28,7 @@
 //! | `context`, `event`, `request` | the state, the events and effects, and requests to the controller |
 //! | `machine`, `brokers`, `isr`, `elections`, `deletion`, `reassignment` | the handling of events |
 //! | `election`, `batch`, `changes` | the choice of a leader, the requests of one event, the causes for the history |
+//! | `invariants` | the checks of debug builds |
 //! | `driver`, `znodes`, `writes`, `writer` | effects, and reads and writes in ZooKeeper |
 //! | `transport`, `channel`, `remote` | requests to all brokers, to one, and to one on another machine |
 //! | `log_election`, `full_disk`, `own_writes` | a broker changes states itself because of its logs, under any controller |
@@ -53,6 +55,7 @@ mod election;
 mod elections;
 mod event;
 pub mod full_disk;
+mod invariants;
 mod isr;
 pub mod log_election;
 mod machine;

@@ -26,3 +26,7 @@ pub(crate) use outbox::Outbox;
 pub(crate) use partitions::Partitions;
 pub use partitions::partition_for;
 pub(crate) use timers::{Entry, Timers};
+
+/// Items of one collection that a machine visits when it checks its invariants. Tests of large states run with these checks,
+/// so the cost of an input must not grow with the state.
+pub(crate) const MAX_CHECKED_ITEMS: usize = 16;

@@ -44,6 +44,11 @@ impl<M: Machine, Then> Outbox<M, Then> {
         id
     }
 
+    /// Returns the continuations of the appends in flight.
+    pub(crate) fn continuations(&self) -> impl Iterator<Item = &Then> {
+        self.appends.values().map(|(_, then)| then)
+    }
+
     /// Returns the continuation of a finished append.
     pub(crate) fn finish_append(&mut self, id: AppendId) -> Option<Then> {
         self.appends.remove(&id).map(|(_, then)| then)

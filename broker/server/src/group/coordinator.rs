@@ -26,7 +26,7 @@ use super::load::Loading;
 use super::records;
 use super::state::{Group, Membership};
 use super::timers::Timer;
-use crate::coordinator::{KeyValue, Machine, Partitions, Stored};
+use crate::coordinator::{KeyValue, MAX_CHECKED_ITEMS, Machine, Partitions, Stored};
 
 /// Bytes that all members together may bring along.
 pub(super) const MEMBERS_MAX: usize = 256 << 20;
@@ -326,6 +326,23 @@ impl GroupCoordinator {
         self.ctx.timers.len()
     }
 
+    /// Checks the groups of a coordinator that has few of them.
+    fn check_invariants(&self) {
+        if self.groups.len() > MAX_CHECKED_ITEMS {
+            return;
+        }
+        for (id, group) in &self.groups {
+            debug_assert!(
+                self.partitions.check(group.partition).is_ok(),
+                "this broker coordinates {id}"
+            );
+            match &group.membership {
+                Membership::Classic(group) => group.check_invariants(),
+                Membership::Modern(group) => group.check_invariants(),
+            }
+        }
+    }
+
     fn run_due(&mut self) {
         while let Some(timer) = self.ctx.timers.pop_due(self.ctx.now.mono_ms) {
             let ctx = &mut self.ctx;
@@ -419,6 +436,9 @@ impl Machine for GroupCoordinator {
     }
 
     fn effects(&mut self) -> Vec<Effect> {
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
         self.ctx.out.take_effects()
     }
 

@@ -15,6 +15,7 @@ use super::effect::{
 use super::partition::{Context, SharePartition, state_replaced};
 use super::session::{OPENING_EPOCH, Session};
 use super::window::not_acquired;
+use crate::coordinator::MAX_CHECKED_ITEMS;
 
 /// Partitions in all sessions together.
 pub(super) const MAX_SESSION_PARTITIONS: usize = 200_000;
@@ -74,9 +75,35 @@ impl ShareLeader {
             if let Some(partition) = group.and_then(|group| group.partitions.get_mut(&key)) {
                 partition.flush(&mut self.ctx);
                 partition.settle(&mut self.ctx);
+                if cfg!(debug_assertions) {
+                    partition.check_invariants();
+                }
             }
         }
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
         std::mem::take(&mut self.ctx.effects)
+    }
+
+    /// Checks the counters that limit the memory.
+    fn check_invariants(&self) {
+        debug_assert!(self.session_count <= self.max_sessions);
+        debug_assert!(self.session_partition_count <= MAX_SESSION_PARTITIONS);
+        debug_assert!(self.state_count <= MAX_STATES);
+        if self.groups.len().max(self.session_count) > MAX_CHECKED_ITEMS {
+            return;
+        }
+        let (mut sessions, mut partitions, mut states) = (0, 0, 0);
+        for group in self.groups.values() {
+            debug_assert!(!group.sessions.is_empty() || !group.partitions.is_empty());
+            sessions += group.sessions.len();
+            partitions += group.sessions.values().map(|one| one.partitions.len()).sum::<usize>();
+            states += group.partitions.len();
+        }
+        debug_assert_eq!(sessions, self.session_count);
+        debug_assert_eq!(partitions, self.session_partition_count);
+        debug_assert_eq!(states, self.state_count);
     }
 
     /// Returns the time at which [`Self::tick`] is due. Valid after [`Self::effects`].

@@ -257,6 +257,7 @@ impl SharePartition {
                 return true;
             }
             let number = waiter.ticket;
+            debug_assert!(result.is_err() || number < self.confirmed, "a later write is committed");
             if let Some(window) = window.as_mut().filter(|_| result.is_err()) {
                 window.cancel(number);
             }
@@ -431,6 +432,27 @@ impl SharePartition {
         }
         self.flush(ctx);
         self.idle_at_ms().is_none_or(|at_ms| at_ms > now_ms)
+    }
+
+    /// Checks that each waiting request has a write ahead of it. Valid after [`Self::flush`].
+    pub(super) fn check_invariants(&self) {
+        debug_assert!(!self.is_open() || self.stored.is_some(), "a read precedes each write");
+        match self.link {
+            Link::Closed => debug_assert!(self.waiters.is_empty(), "a request starts a read"),
+            Link::Open => debug_assert!(
+                self.window.is_none() || self.wanted <= self.confirmed,
+                "a change starts a write"
+            ),
+            Link::Writing(id) => debug_assert!(self.attempted.is_some() && id.0 > self.confirmed),
+            Link::Reading(_) | Link::Pausing { .. } => {}
+        }
+        for Waiter { ticket, .. } in &self.waiters {
+            debug_assert!(*ticket > self.confirmed, "a stored ticket is answered");
+            debug_assert!(*ticket <= self.wanted, "a write is due for each ticket");
+        }
+        if let Some(window) = &self.window {
+            window.check_invariants(|ticket| self.waiters.iter().any(|one| one.ticket == ticket));
+        }
     }
 
     /// Wakes the fetches that a change concerns, and sets the timer. Follows each input.

@@ -153,6 +153,25 @@ impl Window {
         }
     }
 
+    /// Checks the form of the runs. `is_awaited` says whether a ticket still waits for its write.
+    pub(super) fn check_invariants(&self, is_awaited: impl Fn(u64) -> bool) {
+        debug_assert!(self.runs.first().is_none_or(|run| run.state != State::Ended));
+        debug_assert!(self.runs.last().is_none_or(|run| run.state != State::Available(0)));
+        debug_assert!(self.runs.windows(2).all(|two| two[0].state != two[1].state));
+        for (offsets, state) in self.ranges() {
+            debug_assert!(!offsets.is_empty(), "each run has offsets");
+            match state {
+                State::Reserved { ticket, .. } => {
+                    debug_assert!(is_awaited(*ticket), "a request waits for reserved records")
+                }
+                State::Locked { count, .. } => {
+                    debug_assert!(*count > 0, "a locked record was delivered")
+                }
+                State::Available(_) | State::Ended => {}
+            }
+        }
+    }
+
     /// Replaces each state for which `change` has another. Returns whether there was one.
     fn change_all(&mut self, change: impl Fn(&State) -> Option<State>) -> bool {
         let mut is_changed = false;

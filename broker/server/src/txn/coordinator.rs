@@ -315,6 +315,9 @@ impl TransactionCoordinator {
         let Some(transaction) = self.transactions.get_mut(id) else {
             return;
         };
+        if cfg!(debug_assertions) {
+            transaction.check_transition(&next);
+        }
         transaction.is_writing = true;
         let record = Record { transactional_id: id.clone(), state: Some(next.clone()) };
         let then = Then::Written { transactional_id: id.clone(), next, step };
@@ -439,6 +442,9 @@ impl Machine for TransactionCoordinator {
     }
 
     fn effects(&mut self) -> Vec<Effect> {
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
         self.out.take_effects()
     }
 

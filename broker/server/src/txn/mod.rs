@@ -2,6 +2,13 @@
 //!
 //! [`coordinator::TransactionCoordinator`] is a pure machine, driven as that of groups is.
 //!
+//! Invariants:
+//!
+//! - The coordinator has only the transactional ids of partitions that it leads and has loaded.
+//! - A transactional id has one write in flight. Its status changes when that write is committed.
+//! - An open transaction loses no partition, and a decision to commit or abort never changes.
+//! - A transaction is complete only when none of its partitions waits for a marker.
+//!
 //! | file | what |
 //! | --- | --- |
 //! | `effect` | what goes in and comes out |
@@ -9,6 +16,7 @@
 //! | `coordinator` | ownership of partitions, the door of each request, the log |
 //! | `ending` | markers, and the end of a transaction |
 //! | `expiration` | timeouts, and unused transactional ids |
+//! | `invariants` | the checks of debug builds |
 //! | `admin` | what administrators see |
 //! | `records` | the bytes of `__transaction_state` |
 //! | `driver` | the machine with its clock and log, from a broker's configuration |
@@ -21,6 +29,7 @@ pub mod driver;
 pub mod effect;
 mod ending;
 mod expiration;
+mod invariants;
 pub(crate) mod markers;
 pub(crate) mod producer_id_blocks;
 mod producer_ids;

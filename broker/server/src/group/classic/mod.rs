@@ -1,5 +1,11 @@
 //! Groups of the classic protocol: all members join each rebalance, and one of them assigns the partitions.
 //!
+//! Invariants:
+//!
+//! - A group has a deadline for joins exactly while it prepares a rebalance.
+//! - A JoinGroup waits only for that rebalance, or for the record of a static member that has restarted.
+//! - A SyncGroup waits only while the group completes a rebalance.
+//!
 //! | file | what |
 //! | --- | --- |
 //! | `member`, `state` | one member; one group's members, protocols and state |

@@ -7,7 +7,7 @@ use indexmap::IndexMap;
 use proto::kafka::error::ErrorCode;
 
 use super::member::{Member, Protocols};
-use crate::coordinator::Entry;
+use crate::coordinator::{Entry, MAX_CHECKED_ITEMS};
 use crate::group::context::{Appended, GroupContext};
 use crate::group::effect::{
     AppendId, GroupDescription, JoinReply, JoinedMember, Record, Reply, StoredGroup, StoredMember,
@@ -119,6 +119,24 @@ impl ClassicGroup {
             subscribed_topics: None,
             appends: HashMap::new(),
             warned_generation: None,
+        }
+    }
+
+    /// Checks the invariants in the header of [`super`]. The leader is not checked, because a loaded record may name any.
+    pub(crate) fn check_invariants(&self) {
+        let is_preparing = self.state == GroupState::PreparingRebalance;
+        let is_completing = self.state == GroupState::CompletingRebalance;
+        debug_assert_ne!(self.state, GroupState::Dead, "the coordinator removes a dead group");
+        debug_assert!(self.state != GroupState::Empty || self.members.is_empty());
+        debug_assert_eq!(self.join_wait.is_some(), is_preparing);
+        for member in self.members.values().take(MAX_CHECKED_ITEMS) {
+            debug_assert!(
+                member.awaiting_join.is_none() || is_preparing || !self.appends.is_empty()
+            );
+            debug_assert!(member.awaiting_sync.is_none() || is_completing);
+        }
+        for id in self.pending_sync.iter().take(MAX_CHECKED_ITEMS) {
+            debug_assert!(self.members.contains_key(id), "the group waits only for its members");
         }
     }
 

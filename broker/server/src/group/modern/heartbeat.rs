@@ -108,6 +108,7 @@ impl ModernGroup {
         ctx: &mut GroupContext,
     ) -> bool {
         self.update_targets(ctx);
+        debug_assert_eq!(self.target_epoch, self.epoch, "a member moves to a current target");
         let has_moved = self.members.get_mut(id).is_some_and(|member| match self.kind {
             GroupKind::Share => member.take_target(self.epoch),
             _ => member.reconcile(self.epoch, owned, &mut self.owners),

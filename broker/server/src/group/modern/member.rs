@@ -77,8 +77,12 @@ impl Owners {
         }
     }
 
+    pub(super) fn contains(&self, partition: &Partition) -> bool {
+        self.0.contains_key(partition)
+    }
+
     fn is_free(&self, partition: &Partition) -> bool {
-        !self.0.contains_key(partition) || mutants::is_active(Mutant::AssignBeforeRevoked)
+        !self.contains(partition) || mutants::is_active(Mutant::AssignBeforeRevoked)
     }
 }
 

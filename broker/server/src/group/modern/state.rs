@@ -17,6 +17,7 @@ use super::member::{Member, Owners, TOPIC_BYTES};
 use super::requests::{Partition, Partitions, Refusal};
 use super::topics::TopicSets;
 use super::writes::Writes;
+use crate::coordinator::MAX_CHECKED_ITEMS;
 use crate::group::context::GroupContext;
 use crate::group::effect::{CommitRequest, GroupKind};
 
@@ -63,6 +64,25 @@ impl ModernGroup {
             topics: None,
             stable_epoch: epoch,
             writes: Writes::default(),
+        }
+    }
+
+    /// Checks the tables on which the invariants in the header of [`super`] depend.
+    pub(crate) fn check_invariants(&self) {
+        debug_assert!(self.target_epoch <= self.epoch);
+        self.writes.check_invariants();
+        for member in self.members.values().take(MAX_CHECKED_ITEMS) {
+            debug_assert!(member.session.last_change <= self.writes.last_change);
+        }
+        for (instance_id, id) in self.static_members.iter().take(MAX_CHECKED_ITEMS) {
+            let found = self.members.get(id).and_then(|one| one.instance_id.as_ref());
+            debug_assert_eq!(found, Some(instance_id));
+        }
+        if self.kind == GroupKind::Consumer {
+            let held = self.members.values().take(MAX_CHECKED_ITEMS).flat_map(Member::held);
+            for partition in held.take(MAX_CHECKED_ITEMS) {
+                debug_assert!(self.owners.contains(&partition), "a held partition is not free");
+            }
         }
     }
 
@@ -253,6 +273,10 @@ impl ModernGroup {
             let Some(member) = self.members.get_mut(&id) else {
                 continue;
             };
+            debug_assert!(
+                self.target_epoch < self.epoch || self.epoch == i32::MAX,
+                "targets do not change within an epoch"
+            );
             member.target = target;
             if member.is_away() {
                 // It reads nothing, so others need not wait for its return.

@@ -15,7 +15,7 @@ use super::limits::MAX_RECORD_BYTES;
 use super::requests::Refusal;
 use super::state::ModernGroup;
 use super::stored::record_bytes;
-use crate::coordinator::Entry;
+use crate::coordinator::{Entry, MAX_CHECKED_ITEMS};
 use crate::group::commit::commit_error;
 use crate::group::context::{Appended, GroupContext};
 use crate::group::effect::{AppendId, JoinReply, Record, Reply, SyncReply, Token};
@@ -72,6 +72,17 @@ struct Waiting {
 }
 
 impl Writes {
+    /// Checks that a reply waits only for a change that is not committed, and that a write follows.
+    pub(super) fn check_invariants(&self) {
+        debug_assert!(self.committed_change <= self.last_change);
+        let uncommitted = self.committed_change + 1..=self.last_change;
+        debug_assert!(self.in_flight.is_none_or(|(_, change)| uncommitted.contains(&change)));
+        for waiting in self.waiting.iter().take(MAX_CHECKED_ITEMS) {
+            debug_assert!(uncommitted.contains(&waiting.change));
+            debug_assert!(self.in_flight.is_some() || self.pause.is_some());
+        }
+    }
+
     /// Returns the number of the change.
     pub(super) fn note_change(&mut self) -> u64 {
         self.last_change += 1;

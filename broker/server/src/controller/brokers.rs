@@ -246,6 +246,7 @@ impl Controller {
                 continue;
             };
             let follows = partition.leadership.as_ref().is_some_and(|l| l.state.leader != id);
+            // The follower stops fetching, or its leader would propose it for the ISR again.
             if follows && partition.assignment.replicas.len() > 1 {
                 self.batch.add_stop_replica(id, &tp, false);
             }

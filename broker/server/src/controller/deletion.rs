@@ -78,6 +78,7 @@ impl Controller {
                     let all = self.partitions_of(&key);
                     self.batch.add_update_metadata(self.context.brokers.keys().copied(), all);
                 }
+                // The topic does not exist, or deletion is disabled. The request must not delete a topic later.
                 known => {
                     if known.is_some() {
                         self.changes.record_deletion_step(&name, DeletionStep::Disabled);

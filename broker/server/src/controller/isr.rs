@@ -109,12 +109,14 @@ impl Controller {
         };
         let holds = (leader, &state.isr, state.recovery)
             == (now.state.leader, &now.state.isr, now.state.recovery);
+        // A retry after a lost answer has the former version, so this check precedes that of the version.
         if holds {
             return Ok(Verdict::Holds(now));
         }
         if proposal.version < now.version {
             return Err(ErrorCode::INVALID_UPDATE_VERSION);
         }
+        // Only an unclean election begins a recovery, and the leader is alone in the ISR until it ends.
         let recovers = state.recovery == RECOVERING;
         let replicas = &partition.assignment.replicas;
         // the last two are the checks of the controller that came after ZooKeeper (ReplicationControlManager)

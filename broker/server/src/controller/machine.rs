@@ -233,6 +233,7 @@ impl Controller {
         version: i32,
         out: &mut Vec<Effect>,
     ) {
+        // A change of the znode must not start replicas that the deletion has to stop.
         if self.deletions.contains(name) {
             return;
         }
@@ -240,6 +241,7 @@ impl Controller {
         let made_anew = known.is_some_and(|topic| {
             assignment.id.is_some() && topic.id.is_some() && assignment.id != topic.id
         });
+        // Another id means that the topic was deleted and created again between two reads.
         if made_anew {
             self.context.topics.remove(name);
         }
@@ -338,6 +340,7 @@ impl Controller {
     ) -> Option<Write> {
         let partition = self.context.partition(tp)?;
         let now = partition.leadership.as_ref()?;
+        // Brokers learn of other replicas only with a new leader epoch, even if leader and ISR stay.
         if (leader, &isr) == (now.state.leader, &now.state.isr) && !partition.unsent {
             return None;
         }
@@ -399,6 +402,7 @@ impl Controller {
             });
         }
         let leaves = !replicas.contains(&state.leader);
+        // The leader is reachable, but shuts down or has lost its replica in a reassignment.
         if !live(state.leader) && (leaves || replicas.len() > 1) {
             let moved = election::elect_for_shutdown(replicas, state, live);
             // one that has no replica any more leads on until another one is in sync
@@ -406,6 +410,7 @@ impl Controller {
                 return moved;
             }
         }
+        // A leader without a successor stays in the ISR while it shuts down.
         let isr = state.isr.iter().copied().filter(|id| live(*id) || *id == state.leader).collect();
         Some((state.leader, isr))
     }

@@ -180,6 +180,7 @@ impl Controller {
         let Some((key, topic)) = self.context.topics.get_key_value(name) else {
             return;
         };
+        // The topic was created again, and the reassignment was meant for the former one.
         if topic.id != wanted.id {
             return;
         }

@@ -149,6 +149,7 @@ impl GroupCoordinator {
     /// Counts further bytes of members. `false`: they exceed the limit of all groups.
     pub(super) fn reserve(&mut self, size: usize, is_member: bool) -> bool {
         let limit = MEMBERS_MAX + if is_member { MEMBERS_GROWTH_BYTES } else { 0 };
+        // The sum still includes members that have left. An exact count visits all groups, so it is rare.
         if self.held + size > limit {
             self.held = self.groups.values().map(Group::held_bytes).sum();
         }
@@ -186,6 +187,7 @@ impl GroupCoordinator {
             }
             Ok(partition) => {
                 let id: Arc<str> = request.group_id.as_str().into();
+                // A client without a generation only stores offsets, so no join has created its group.
                 let is_new = request.generation < 0 && !self.groups.contains_key(&id);
                 if is_new {
                     let group = Group::new(id.clone(), partition, now.wall_ms);

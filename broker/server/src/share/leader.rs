@@ -242,6 +242,7 @@ impl ShareLeader {
                 partition.release_member(&id.member, ctx);
                 partition.has_window()
             });
+            // A partition without a window has nothing to store, and no member is left to wait for it.
             if is_last && has_window == Some(false) {
                 self.remove_partition(&id.group, key);
             }

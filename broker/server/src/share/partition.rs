@@ -228,7 +228,9 @@ impl SharePartition {
 
     pub(super) fn confirm(&mut self, ticket: Ticket, ctx: &mut Context) {
         let result = match ticket.number {
+            // The acknowledgements were applied to a window that no longer exists.
             number if number < self.loaded => Err(state_replaced()),
+            // The write of another request has stored them meanwhile.
             number if number <= self.confirmed => Ok(()),
             number if mutants::is_active(Mutant::ConfirmBeforeStored) => {
                 self.wanted = self.wanted.max(number);
@@ -331,6 +333,7 @@ impl SharePartition {
         result: Result<OpenedState, ErrorCode>,
         ctx: &mut Context,
     ) {
+        // The answer may belong to a state that has left the memory since.
         if self.link != Link::Reading(id) {
             return;
         }
@@ -344,6 +347,7 @@ impl SharePartition {
                 self.set_stored(found, ctx);
             }
             Err(code) => {
+                // Another broker leads, or the group is deleted. After other errors the window may still be valid.
                 let is_final =
                     matches!(code, ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::GROUP_ID_NOT_FOUND);
                 self.refusal = is_final.then_some(code);
@@ -359,6 +363,7 @@ impl SharePartition {
         if self.link != Link::Writing(id) {
             return;
         }
+        // The write may still be committed. The read after the pause shows whether it was.
         if !is_stored {
             return self.pause(ctx);
         }

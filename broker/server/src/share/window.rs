@@ -194,6 +194,7 @@ impl Window {
         let Some((last, _)) = edits.last() else {
             return Ok(false);
         };
+        // Offsets after the last run were never delivered, and an edit may reach them.
         let after = Run { end: last.end, state: State::Available(0) };
         let mut runs = Vec::with_capacity(self.runs.len() + 2);
         let (mut at, mut is_changed) = (self.start, false);
@@ -306,16 +307,20 @@ impl Window {
                     return acquired;
                 };
                 let first = run.start.max(at);
+                // The rest of this batch has no available record.
                 if first >= batch.offsets.end {
                     break;
                 }
                 let is_new = count == 0;
+                // The lock limit does not hold back a further delivery: the start offset waits for that record.
                 let is_over = left <= 0 || is_new && first >= lock_limit;
+                // A batch is sent whole in any case. So the limits apply between batches, unless the member asks otherwise.
                 if is_over && (limit.is_exact || !is_begun) {
                     return acquired;
                 }
                 let suspects = isolated_len(run.end - first, count, settings);
                 if let Some(len) = suspects.filter(|_| !is_isolating) {
+                    // Records that have failed often get their own fetch, so that the earlier ones do not fail with them.
                     if !acquired.is_empty() {
                         return acquired;
                     }
@@ -323,13 +328,16 @@ impl Window {
                 }
                 at = run.end.min(batch.offsets.end).min(stop);
                 if limit.is_exact {
+                    // The member has asked for an exact limit, so its records may end inside a batch.
                     at = at.min(first.saturating_add(left));
                     at = if is_new { at.min(lock_limit) } else { at };
                 }
+                // The fetch has reached the end of the isolated records, or of all that may be in flight.
                 if at <= first {
                     return acquired;
                 }
                 let delivery_count = count.saturating_add(1);
+                // One range of the answer may span several batches.
                 match acquired.last_mut() {
                     Some(last)
                         if last.offsets.end == first && last.delivery_count == delivery_count =>

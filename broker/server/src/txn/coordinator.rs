@@ -198,6 +198,7 @@ impl TransactionCoordinator {
         if let Some(own) = request.goes_on {
             transaction.check_resuming_producer(own)?;
         }
+        // The previous producer has left a transaction open. The new one retries until that is aborted.
         if transaction.state.status == Status::Ongoing {
             self.fence_and_abort(id, Asker::Init(token));
             return Ok(());
@@ -244,6 +245,7 @@ impl TransactionCoordinator {
     fn check_adding(&self, id: &str, added: &Added) -> Result<Adding<'_>, ErrorCode> {
         let transaction = self.find_for_producer(id, added.producer)?;
         let state = &transaction.state;
+        // Only one request waits for the end. A further one is refused below, and its client retries.
         if state.status.pending_decision().is_some() && transaction.added.is_none() {
             return Ok(Adding::AfterEnd);
         }
@@ -268,6 +270,7 @@ impl TransactionCoordinator {
             return Ok(vec![ErrorCode::NONE; partitions.len()]);
         }
         let transaction = self.find_for_producer(transactional_id, producer)?;
+        // The markers are on their way. A record after its marker would open a transaction that never ends.
         if transaction.state.status.pending_decision().is_some() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
@@ -349,6 +352,7 @@ impl TransactionCoordinator {
                      partition {TRANSACTIONS_TOPIC}-{partition}"
                 )));
             }
+            // No client has received this producer id, so the retry may begin with another one.
             (Step::Init { .. }, Err(_)) if producer.epoch == NO_EPOCH => {
                 self.transactions.remove(id);
             }
@@ -361,6 +365,7 @@ impl TransactionCoordinator {
                 }
                 self.request_markers(id);
             }
+            // The retry uses the same epoch. Otherwise repeated failures would use up all epochs.
             (Step::Decide { fences: true, .. }, Err(_)) => transaction.has_unused_epoch = true,
             (Step::Complete, Ok(())) => {
                 if let Some(added) = transaction.added.take() {
@@ -368,6 +373,7 @@ impl TransactionCoordinator {
                     self.add_partitions(self.now, token, id, producer, partitions);
                 }
             }
+            // The producer already has its answer, so no client would repeat this step.
             (Step::Complete, Err(_)) => self.retry_completion(id),
             _ => {}
         }
@@ -505,6 +511,7 @@ impl Machine for TransactionCoordinator {
             let is_decided = state.status.pending_decision().is_some();
             let transaction = Transaction::new(partition, state);
             self.transactions.insert(id.clone(), transaction);
+            // The log does not say which markers the previous coordinator has written, so all are sent again.
             if is_decided && !mutants::is_active(Mutant::ForgetDecided) {
                 self.request_markers(&id);
             }

@@ -94,6 +94,7 @@ impl TransactionCoordinator {
         results: Vec<(TopicPartition, MarkerResult)>,
     ) {
         self.now = now;
+        // The answer is late: the transaction has ended, or its partition was loaded again.
         if !self.needs_markers(markers) {
             return;
         }

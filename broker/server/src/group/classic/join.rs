@@ -46,6 +46,7 @@ impl ClassicGroup {
         let member = self.members.get(member_id);
         match self.state {
             GroupState::Empty | GroupState::Dead => true,
+            // Only members that have joined again count. So a group shrinks after its limit was lowered.
             GroupState::PreparingRebalance => {
                 member.is_some_and(|m| m.awaiting_join.is_some())
                     || self.awaiting_join_count() < max_size
@@ -63,6 +64,7 @@ impl ClassicGroup {
         if let Some(old) = instance.and_then(|i| self.static_members.get(i)).cloned() {
             self.replace_static_member(token, &old, id, request, ctx);
         } else if instance.is_none() && request.require_known_member_id {
+            // The client learns its id first. Otherwise each retry of a join that timed out would add a member.
             self.pending.insert(id.clone());
             let timeout = u64::try_from(request.session_timeout_ms).unwrap_or(0);
             let timer = Timer::Pending { group: self.id.clone(), member: id.clone() };
@@ -91,6 +93,7 @@ impl ClassicGroup {
                 // Its JoinGroup response was lost: the generation still holds.
                 ctx.reply(token, Reply::Join(self.join_reply(&id)));
             }
+            // A leader joins with the same metadata when its topics have changed. Other members need no rebalance.
             GroupState::Stable if same && !self.is_leader(&id) => {
                 ctx.reply(token, Reply::Join(self.join_reply(&id)));
             }
@@ -121,6 +124,7 @@ impl ClassicGroup {
         ctx: &mut GroupContext,
     ) {
         if self.state == GroupState::PreparingRebalance && self.generation == 0 {
+            // Members of a new group still arrive, so the first rebalance waits for another delay.
             self.new_member_added = true;
         }
         if self.members.is_empty() {
@@ -185,6 +189,7 @@ impl ClassicGroup {
         let reason = request.reason.clone();
         self.update(&new, Some(token), request, ctx);
         match self.state {
+            // The assignment stays valid. The next coordinator must know the new id, or it would fence the member.
             GroupState::Stable if self.select_protocol() == self.protocol => {
                 let value = Some(self.to_stored(|m| m.assignment.clone()));
                 let record = Record::Group { group: self.id.clone(), value };
@@ -205,6 +210,7 @@ impl ClassicGroup {
                 );
                 self.maybe_prepare_rebalance(&why, ctx);
             }
+            // The leader may be assigning partitions to the former id, and the new id would get none.
             GroupState::CompletingRebalance => {
                 let why =
                     self.rebalance_reason(&new, "restarted during a rebalance", reason.as_deref());
@@ -241,6 +247,7 @@ impl ClassicGroup {
         ctx: &mut GroupContext,
     ) {
         let (old, new, old_leader, skip_assignment) = then;
+        // The log may still have the former id, so the member gets that id back.
         if let Err(error) = result {
             let mut reply = self.join_reply(&Arc::from(""));
             reply.error = error;
@@ -336,6 +343,7 @@ impl ClassicGroup {
 
     fn complete_join(&mut self, ctx: &mut GroupContext) {
         self.join_wait = None;
+        // A static member may be restarting, so it stays until its session ends.
         let gone: Vec<Arc<str>> = self
             .members
             .values()
@@ -356,6 +364,7 @@ impl ClassicGroup {
         for id in &gone {
             self.remove(id);
         }
+        // Only absent static members are left, and none of them can assign partitions.
         if !self.members.is_empty() && !self.elect_joined_leader() {
             ctx.log(&self.id, "no member joined: the rebalance waits once more".to_owned());
             let deadline_ms = ctx.now.mono_ms + self.rebalance_timeout_ms();

@@ -63,6 +63,7 @@ impl ClassicGroup {
         ctx: &mut GroupContext,
     ) -> ErrorCode {
         let instance = who.group_instance_id.as_deref();
+        // Administrators remove a static member by its instance id alone.
         let id: Arc<str> = if who.member_id.is_empty() {
             match instance.and_then(|i| self.static_members.get(i)) {
                 Some(id) => id.clone(),
@@ -93,9 +94,11 @@ impl ClassicGroup {
             // a producer answers for its consumer, whose generation is checked
             _ if request.producer.is_some() => {}
             GroupState::Empty => {}
+            // A member keeps its partitions until it joins again, and learns of the rebalance from a heartbeat.
             GroupState::Stable | GroupState::PreparingRebalance => {
                 self.renew_session(&request.member.member_id, ctx)
             }
+            // The member knows the new generation, but does not have its partitions yet.
             GroupState::CompletingRebalance => return Err(ErrorCode::REBALANCE_IN_PROGRESS),
             GroupState::Dead => return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         }
@@ -107,6 +110,7 @@ impl ClassicGroup {
         if self.state == GroupState::Dead {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
+        // Tools, and consumers that choose their own partitions, commit without a generation.
         if request.generation < 0 && self.state == GroupState::Empty {
             return Ok(());
         }

@@ -35,6 +35,7 @@ impl ClassicGroup {
                     self.store_assignment(request, ctx);
                 }
             }
+            // The leader's assignment was stored before this member asked for it.
             GroupState::Stable => {
                 self.pending_sync.remove(id);
                 let reply = self.assignment_reply(id);
@@ -76,6 +77,7 @@ impl ClassicGroup {
     /// The assignment counts once it is in the log. Members that the leader left out get none.
     fn store_assignment(&mut self, request: SyncRequest, ctx: &mut GroupContext) {
         let waiting = |a: &GroupAppend| matches!(a, GroupAppend::Assignment { generation, .. } if *generation == self.generation);
+        // The leader has repeated its request. A generation has only one assignment.
         if self.appends.values().any(waiting) {
             return;
         }
@@ -95,6 +97,7 @@ impl ClassicGroup {
         result: Result<(), ErrorCode>,
         ctx: &mut GroupContext,
     ) {
+        // Another rebalance has begun during the append, and has answered the waiting members.
         if self.state != GroupState::CompletingRebalance || self.generation != generation {
             return;
         }
@@ -173,6 +176,7 @@ impl ClassicGroup {
                 self.renew_session(member_id, ctx);
                 ErrorCode::REBALANCE_IN_PROGRESS
             }
+            // A client may send heartbeats between its JoinGroup and its SyncGroup.
             GroupState::CompletingRebalance | GroupState::Stable => {
                 self.renew_session(member_id, ctx);
                 ErrorCode::NONE
@@ -190,6 +194,7 @@ impl ClassicGroup {
             return;
         }
         member.timer_at_ms = None;
+        // The reply to its waiting request starts the timer again.
         if member.is_excused_from_heartbeats() {
             return;
         }

@@ -42,6 +42,7 @@ impl ModernGroup {
         let id = request.member_id.as_str();
         self.sender(id, request.instance_id.as_deref())?;
         match self.members.get_mut(id) {
+            // A static member that restarts keeps its target, so the others do not rebalance.
             Some(member) if request.epoch == AWAY_EPOCH => {
                 member.epoch = AWAY_EPOCH;
                 member.revoke_surplus();
@@ -61,17 +62,20 @@ impl ModernGroup {
         ctx: &mut GroupContext,
     ) -> Result<HeartbeatReply, Refusal> {
         let (id, instance_id) = (request.member_id.as_str(), request.instance_id.as_deref());
+        // A fenced member joins again with its former id, so a join has no epoch to compare.
         if request.epoch == JOIN_EPOCH {
             self.check_instance_is_free(id, instance_id)?;
             self.check_size(id, instance_id, ctx)?;
         } else {
             check_epoch(self.sender(id, instance_id)?, request)?;
         }
+        // The last check precedes the first change: a refused heartbeat leaves the members as they were.
         self.reserve_record(request, 0, &ctx.topics)?;
         let is_new = request.epoch == JOIN_EPOCH && self.admit(id, instance_id, ctx);
         let unknown = || Refusal::from(ErrorCode::UNKNOWN_MEMBER_ID);
         let member = self.members.get_mut(id).ok_or_else(unknown)?;
         let (is_changed, reason) = member.update(request, &mut self.topic_sets, ctx);
+        // Only changes that the assignor sees need new targets.
         if let Some(what) = if is_new { Some("joined") } else { reason } {
             let why = format!("{} {what}", member.label());
             self.raise_epoch(&why, ctx);
@@ -81,17 +85,21 @@ impl ModernGroup {
             self.note_change_of(id);
         }
         let member = self.members.get_mut(id).ok_or_else(unknown)?;
+        // If this reply is lost, the member retries with the epoch of this request.
         if has_moved && member.epoch != request.epoch {
             member.previous_epoch = request.epoch;
         }
+        // Each revocation gets the whole rebalance timeout.
         if has_moved || member.revoking.is_empty() {
             member.session.rebalance_deadline_ms = None;
         }
+        // Other members wait for these partitions, so heartbeats alone must not keep this one in the group.
         if !member.revoking.is_empty() {
             member.await_step(ctx);
         }
         member.renew_session(&self.id, ctx);
         let is_unsent = std::mem::take(&mut member.session.needs_assignment);
+        // A client sends a full request after an error, and a former epoch after a lost reply.
         let is_sent = has_moved || is_unsent || request.is_full || member.epoch != request.epoch;
         Ok(HeartbeatReply {
             epoch: member.epoch,

@@ -147,6 +147,7 @@ impl Member {
         }
         let mut is_changed = self.release_revoked(owners);
         self.revoke_surplus();
+        // The member keeps its epoch, and gets no further partition, until it has given these up.
         if owns_any(&self.revoking) {
             return true;
         }

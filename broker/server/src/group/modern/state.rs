@@ -213,6 +213,7 @@ impl ModernGroup {
             true => format!("is empty in epoch {}: {why}", self.epoch),
             false => format!("began a rebalance: {why}"),
         };
+        // An empty group gets no heartbeat that would compute its targets.
         if self.members.is_empty() {
             self.target_epoch = self.epoch;
             self.topics = None;
@@ -257,6 +258,7 @@ impl ModernGroup {
             };
             let is_changed = !targets.iter().eq(current);
             let ids: Vec<Arc<str>> = members.iter().map(|one| one.id.clone()).collect();
+            // Members may have reached this epoch, so other targets need the next one.
             if is_changed && !is_due {
                 self.raise_epoch("its topics have changed", ctx);
             }
@@ -352,6 +354,7 @@ impl ModernGroup {
         if epoch == member.epoch && !member.is_away() {
             Ok(())
         } else if ctx.topics.generation == 0 {
+            // The coordinator needs the ids of the topics to find the partitions that the member has held.
             Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
         } else if epoch < member.epoch && request.offsets.iter().all(has_held) {
             Ok(())

@@ -222,6 +222,7 @@ impl ModernGroup {
                 }
             }
             Err(error) => {
+                // The log may have the failed write or not, so further changes would have no known base.
                 writes.journal = None;
                 writes.paused_until_ms = writes.paused_until_ms.max(ctx.now.mono_ms + RETRY_MS);
                 if !std::mem::replace(&mut writes.has_failed, true) {

@@ -129,14 +129,18 @@ impl Acquisition {
             let found = tokio::select! {
                 biased;
                 found = self.read(call, round.readable, until) => found?,
+                // Records may have become available before the offsets of this read, so the next round asks again.
                 _ = round.changed.changed(), if !is_quick => Vec::new(),
             };
             let scanned = self.scan_all(call, found, deadline).await?;
             self.acquire(call, scanned);
+            // The locks of acquired records begin with their write, so the answer waits for no further ones.
             if self.is_urgent || !self.outcome.deliveries.is_empty() {
                 break;
             }
+            // A partition that has just got its start offset is read once, even after the deadline.
             if Instant::now() >= deadline && !has_chosen {
+                // Only now is a missing group an error: a heartbeat could have created it during the wait.
                 let why = "The group is not a share group with members or offsets.";
                 let refusal = Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, why);
                 let keys = round.without_group.into_iter();
@@ -144,6 +148,7 @@ impl Acquisition {
                 break;
             }
         }
+        // A request without any round has not started the write of its acknowledgements yet.
         call.broker.shares().with(|state, now_ms| {
             self.outcome.acks.store(state, now_ms, &self.session);
         });
@@ -301,6 +306,7 @@ impl Acquisition {
         deadline: Instant,
     ) -> Result<Vec<(Found, Scanned)>, ShardGone> {
         let bytes: usize = found.iter().map(|one| one.plan.len).sum();
+        // A read ends with its segment, so a wait would add no bytes to one that has further segments.
         let is_enough = bytes == 0
             || bytes >= self.limits.min_bytes
             || found.iter().any(|one| one.plan.more_segments);
@@ -320,6 +326,7 @@ impl Acquisition {
             let Some(Position::At(next_offset)) = position else {
                 continue;
             };
+            // Other members have released earlier records since the read, or have acquired all of it.
             if !(one.read_offset..one.plan.offsets.high_watermark).contains(&next_offset) {
                 continue;
             }

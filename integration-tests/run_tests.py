@@ -26,8 +26,6 @@ POLL_S = 0.05
 SAMPLE_S = 0.4
 # These tests share the images that their process builds.
 ONE_PROCESS = "containers::"
-# These mutants wait for a scenario that finds them, so their tests fail.
-NEVER_RUN = "broker_mutants::unreached::"
 
 
 @dataclasses.dataclass
@@ -78,7 +76,7 @@ def find_jobs(options):
         left_out = [] if options.all else list_tests(program, "--ignored")
         groups = {}
         for test in tests:
-            if test not in left_out and not test.startswith(NEVER_RUN):
+            if test not in left_out:
                 groups.setdefault(ONE_PROCESS if test.startswith(ONE_PROCESS) else test, []).append(test)
         for group, members in groups.items():
             command = [program, "--test-threads=1", "--include-ignored", "--exact", *members]

@@ -1,5 +1,5 @@
 //! Known bugs, Kafka's and this broker's, put in one at a time: the simulator of brokers is to find each within a few seeds, by
-//! the property that it breaks first. A release build has none of them.
+//! the property that it breaks first. The module `directed` has the exceptions. A release build has none of them.
 #![cfg(debug_assertions)]
 #![allow(clippy::print_stdout, reason = "tells what found each bug")]
 
@@ -389,54 +389,123 @@ fn unreadable_settings_mean_default_retention() {
     is_found(Mutant::UnreadableMeansDefault, "unreadable-settings", &["ExpiresWhenDue"]);
 }
 
-/// Bugs that no scenario reaches. `run_tests.py` leaves them out.
-mod unreached {
-    use super::*;
-
-    #[test]
-    #[ignore = "a start raises the epoch of an older ZooKeeper before the follower gets a role"]
-    fn follower_cuts_later_epochs() {
-        is_found(Mutant::CutLaterEpochs, "older-zookeeper", &["InSyncHasAll", "SurvivorsStay"]);
-    }
-
-    #[test]
-    #[ignore = "no random run gets into this situation yet"]
-    fn an_epoch_that_only_the_leader_has() {
-        is_found(
-            Mutant::TrustOtherEpoch,
-            "KAFKA-6361",
-            &["InSyncHasAll", "OneHistory", "LeaderHasAll", "SameEpochSameRecord", "Heals"],
-        );
-    }
-
-    #[test]
-    #[ignore = "no random run gets into this situation yet"]
-    fn a_follower_in_sync_that_is_missing_records_of_the_last_leader() {
-        is_found(
-            Mutant::JoinBeforeEpochStart,
-            "KIP-101",
-            &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
-        );
-    }
-
-    #[test]
-    #[ignore = "no random run gets into this situation yet"]
-    fn a_leader_that_was_away_and_knows_where_its_followers_were() {
-        is_found(
-            Mutant::TrustFormerPositions,
-            "KIP-101",
-            &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
-        );
-    }
-
-    #[test]
-    #[ignore = "no random run gets into this situation yet"]
-    fn a_record_that_comes_after_its_transaction() {
-        is_found(Mutant::TakeLateRecords, "KIP-890", &["StableMovesOn", "TransactionsAreWhole"]);
-    }
-}
-
 #[test]
 fn late_renewal_refuses_requests() {
     is_found(Mutant::RefuseWhileInDoubt, "slow-machines", &["LeaseOutlastsLoad"]);
+}
+
+/// Bugs that no scenario of the simulator reaches. Each test leads one machine into the situation.
+mod directed {
+    use broker::coordinator::Machine;
+    use broker::txn::coordinator::TransactionCoordinator;
+    use broker::txn::effect::{Config, Effect, InitRequest, Now, Producer, Token};
+    use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
+    use broker_common::names::TopicPartition;
+    use broker_storage::mutants::{self, Mutant};
+    use broker_storage::partition::Assignment;
+    use broker_storage::partition::follower::{EpochEnd, cut_by_epoch, later_epoch};
+    use broker_storage::partition::leader::{LagInputs, Leader, Position};
+    use proto::kafka::ErrorCode;
+
+    const LEADER: BrokerId = BrokerId(1);
+    const FOLLOWER: BrokerId = BrokerId(2);
+    const INPUTS: LagInputs<'static> =
+        LagInputs { now_ms: 0, max_lag_ms: 100, live: &[LEADER, FOLLOWER] };
+
+    /// Checks that `is_safe` holds without the bug, and fails with it.
+    fn is_found_by(mutant: Mutant, is_safe: impl Fn() -> bool) {
+        assert!(is_safe(), "the broker has the bug {mutant:?}");
+        mutants::set(Some(mutant));
+        let is_missed = is_safe();
+        mutants::set(None);
+        assert!(!is_missed, "{mutant:?} was not found");
+    }
+
+    fn assignment(epoch: i32, isr: &[BrokerId]) -> Assignment {
+        Assignment {
+            leader: LEADER,
+            leader_epoch: LeaderEpoch(epoch),
+            replicas: vec![LEADER, FOLLOWER],
+            isr: isr.to_vec(),
+            ..Assignment::default()
+        }
+    }
+
+    fn follower_at(offset: i64) -> Position {
+        Position {
+            replica: FOLLOWER,
+            broker_epoch: BrokerEpoch(7),
+            offset,
+            log_start: 0,
+            has_room: true,
+        }
+    }
+
+    fn commit_appends(coordinator: &mut TransactionCoordinator) {
+        for effect in coordinator.effects() {
+            if let Effect::Append { id, .. } = effect {
+                coordinator.appended(Now::default(), id, Ok(0));
+            }
+        }
+    }
+
+    #[test]
+    fn follower_cuts_later_epochs() {
+        is_found_by(Mutant::CutLaterEpochs, || {
+            // The log ends in epoch 7, and an older ZooKeeper gives it a role in epoch 6.
+            later_epoch(Some(LeaderEpoch(7)), LeaderEpoch(6)).is_some()
+        });
+    }
+
+    #[test]
+    fn follower_trusts_epoch_that_only_the_leader_has() {
+        is_found_by(Mutant::TrustOtherEpoch, || {
+            // The follower has no epoch 4, and the leader may not have all of the follower's epoch 3.
+            !cut_by_epoch(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(3), 60)), 100, 40).compared
+        });
+    }
+
+    #[test]
+    fn follower_joins_isr_without_records_of_previous_leader() {
+        is_found_by(Mutant::JoinBeforeEpochStart, || {
+            // The previous leader may have committed 20 records. This one knows only the high watermark 10.
+            let mut leader = Leader::new(&assignment(1, &[LEADER]), 20, 0);
+            leader.record_fetch(&follower_at(15), 20, 0).unwrap();
+            leader.propose_expand(FOLLOWER, 10, &INPUTS).is_none()
+        });
+    }
+
+    #[test]
+    fn leader_trusts_positions_from_before_a_missed_epoch() {
+        is_found_by(Mutant::TrustFormerPositions, || {
+            let mut leader = Leader::new(&assignment(1, &[LEADER, FOLLOWER]), 0, 0);
+            leader.record_fetch(&follower_at(20), 20, 0).unwrap();
+            // The follower may have cut its log in epoch 2.
+            leader.update_assignment(&assignment(3, &[LEADER, FOLLOWER]), 20, 0);
+            leader.high_watermark(20, &INPUTS) < 20
+        });
+    }
+
+    #[test]
+    fn record_is_accepted_after_its_transaction() {
+        is_found_by(Mutant::TakeLateRecords, || {
+            let (now, producer) = (Now::default(), Producer { id: 7, epoch: 0 });
+            let mut coordinator = TransactionCoordinator::new(Config::default(), now);
+            coordinator.set_partition_count(1);
+            coordinator.begin_load(0, LeaderEpoch(0));
+            coordinator.finish_load(now, 0, LeaderEpoch(0));
+            let init =
+                InitRequest { transactional_id: "a".into(), timeout_ms: 1000, goes_on: None };
+            let (id, partitions) = (&init.transactional_id, [TopicPartition::new("t", 0)]);
+            let accepted = Ok(vec![ErrorCode::NONE]);
+            coordinator.init_producer(now, Token(1), &init, Some(producer.id));
+            commit_appends(&mut coordinator);
+            coordinator.add_partitions(now, Token(2), id, producer, partitions.to_vec());
+            commit_appends(&mut coordinator);
+            assert_eq!(coordinator.verify_partitions(id, producer, &partitions), accepted);
+            coordinator.end_transaction(now, Token(3), id, producer, false);
+            commit_appends(&mut coordinator);
+            coordinator.verify_partitions(id, producer, &partitions) != accepted
+        });
+    }
 }

@@ -1,7 +1,6 @@
 //! Committed offsets go to the offsets topic and come back from it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use broker::coordinator::storage::{Loader, follow_partition_count};
 use broker::group::Groups;
@@ -73,10 +72,7 @@ fn loader(server: &Server, groups: &Arc<Groups>) -> Loader<GroupCoordinator> {
 /// Leads the partition of the group until its records are read.
 async fn lead(server: &Server, groups: &Arc<Groups>, epoch: i32) {
     loader(server, groups).leads(OFFSETS_TOPIC, 0, LeaderEpoch(epoch));
-    let is_loading = || groups.with_machine(|c, _| c.list(&[]).0) != ErrorCode::NONE;
-    while is_loading() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    wait_until(async || groups.with_machine(|c, _| c.list(&[]).0) == ErrorCode::NONE).await;
 }
 
 /// The coordinator of a server, which leads no partition of the offsets topic yet. `sole`: that has no
@@ -90,9 +86,7 @@ async fn coordinator(server: &Server, sole: bool) -> Arc<Groups> {
     let broker = server.broker.clone();
     let following = groups.clone();
     tokio::spawn(async move { follow_partition_count(following, &broker.metadata).await });
-    while groups.with_machine(|c, _| c.partition_for("g")) != Some(0) {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    wait_until(async || groups.with_machine(|c, _| c.partition_for("g")) == Some(0)).await;
     groups
 }
 

@@ -41,11 +41,16 @@ pub(crate) fn minutes_ago(minutes: i64) -> i64 {
 /// Time limit of every wait in these tests; they pass at once.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Pauses in a loop that polls or retries.
+pub(crate) async fn pause_before_retry() {
+    tokio::time::sleep(Duration::from_millis(5)).await;
+}
+
 /// Waits for a condition.
 pub(crate) async fn wait_until(holds: impl AsyncFn() -> bool) {
     let waits = async {
         while !holds().await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            pause_before_retry().await;
         }
     };
     tokio::time::timeout(TEST_TIMEOUT, waits).await.unwrap();

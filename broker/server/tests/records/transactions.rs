@@ -1,7 +1,5 @@
 //! Transactions: one broker coordinates them, and leads what they write to.
 
-use std::time::Duration;
-
 use broker::coordinator::storage::Loader;
 use broker::group::coordinator::GroupCoordinator;
 use broker::replication::replica_manager::LeadershipListener;
@@ -37,7 +35,9 @@ use proto::kafka::messages::write_txn_markers::{
 use proto::records::BatchOptions;
 
 use super::fetch::{fetch, texts};
-use super::support::{Client, Server, TEST_TIMEOUT, batch, produce, start_with, wait_until};
+use super::support::{
+    Client, Server, TEST_TIMEOUT, batch, pause_before_retry, produce, start_with, wait_until,
+};
 
 /// A broker with a topic `t`, that coordinates groups and transactions.
 async fn coordinating(lines: &str) -> (Server, Coordinators) {
@@ -97,7 +97,7 @@ impl Producer {
                 return Self { client, id, epoch, sequence: 0 };
             }
             assert_eq!(code, ErrorCode::CONCURRENT_TRANSACTIONS);
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            pause_before_retry().await;
         }
     }
 

@@ -24,7 +24,7 @@ use proto::kafka::{ErrorCode, Request};
 use super::client::TIMEOUT;
 use super::{Client, RawKafka, create_on, metadata};
 use crate::peers::{Java, broker_command};
-use crate::proc::{Port, Process, TEST_TIMEOUT, binary, wait_until};
+use crate::proc::{Port, Process, TEST_TIMEOUT, binary, pause_before_retry, wait_until};
 use crate::zk::{Ensemble, Kind};
 
 const COUNT: usize = 3;
@@ -291,7 +291,7 @@ impl Cluster {
             }
             let took = begun.elapsed();
             assert!(took < TEST_TIMEOUT, "after {took:?} still waiting for {what}: {known:#?}");
-            std::thread::sleep(Duration::from_millis(50));
+            pause_before_retry(Duration::from_millis(50));
         }
     }
 

@@ -11,6 +11,7 @@ use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchReques
 
 use super::client::{Client, TIMEOUT};
 use super::writer::PAUSE;
+use crate::proc::pace_load;
 use crate::progress::Progress;
 
 /// The committed offsets of some partitions are asked for.
@@ -70,7 +71,7 @@ impl Committer {
                 Some(()) => progress.acknowledged(),
                 None => self.coordinator = None,
             }
-            std::thread::sleep(PAUSE);
+            pace_load(PAUSE);
         }
     }
 

@@ -22,6 +22,7 @@ use super::client::{Client, TIMEOUT};
 use super::committer::{commit, committed_of};
 use super::writer::{PAUSE, number};
 use super::{fetch, texts};
+use crate::proc::{pace_load, pause_before_retry};
 use crate::progress::Progress;
 
 const GROUP: &str = "readers";
@@ -130,7 +131,7 @@ impl Member {
                 Err(Failed::Rejoin) => self.positions = None,
                 Err(Failed::Again) => {
                     self.coordinator = None;
-                    std::thread::sleep(PAUSE);
+                    pause_before_retry(PAUSE);
                 }
             }
         }
@@ -244,7 +245,7 @@ impl Member {
                 None => drop(self.leaders.remove(partition)),
             }
         }
-        std::thread::sleep(PAUSE);
+        pace_load(PAUSE);
         if positions == before {
             return Ok(false);
         }

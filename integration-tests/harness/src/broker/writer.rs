@@ -12,7 +12,7 @@ use proto::records::{BatchBuilder, BatchOptions};
 
 use super::client::{Client, TIMEOUT};
 use super::produce;
-use crate::proc::TEST_TIMEOUT;
+use crate::proc::{TEST_TIMEOUT, pace_load, pause_before_retry};
 use crate::progress::Progress;
 
 /// Pause between two batches, and between two turns of a reader: the brokers share the machine with all other tests.
@@ -80,7 +80,7 @@ impl Writer {
             self.written.count = numbers.end;
             self.written.acknowledged.extend((offset..).zip(numbers));
             progress.acknowledged();
-            std::thread::sleep(PAUSE);
+            pace_load(PAUSE);
         }
         self.written
     }
@@ -99,7 +99,7 @@ impl Writer {
                         "{topic}-{partition} takes nothing for {took:?}: {why}"
                     );
                     self.leader = None;
-                    std::thread::sleep(Duration::from_millis(20));
+                    pause_before_retry(Duration::from_millis(20));
                 }
             }
         }

@@ -25,6 +25,7 @@ use proto::records::{BatchBuilder, BatchOptions};
 
 use super::round::{Inbox, Round, Until, paced, pipelined};
 use super::wire::Wire;
+use crate::proc::pause_before_retry;
 
 pub const PRODUCE: i16 = 9;
 const FETCH: i16 = 12;
@@ -93,7 +94,7 @@ impl KafkaLoad {
                 }
                 other => bail!("the topic could not be created: {other:?}"),
             }
-            std::thread::sleep(Duration::from_millis(50));
+            pause_before_retry(Duration::from_millis(50));
         }
         bail!("the topic could not be created in 30 s: {last:?}")
     }
@@ -105,7 +106,7 @@ impl KafkaLoad {
             last = self.state()?;
             match last {
                 Some(state) if state.leader >= 0 && state.in_sync >= replicas => return Ok(state),
-                _ => std::thread::sleep(Duration::from_millis(50)),
+                _ => pause_before_retry(Duration::from_millis(50)),
             }
         }
         bail!("{} has not {replicas} in sync after 2 min: {last:?}", self.topic)
@@ -142,7 +143,7 @@ impl KafkaLoad {
             if id >= 0 {
                 return Ok(id);
             }
-            std::thread::sleep(Duration::from_millis(50));
+            pause_before_retry(Duration::from_millis(50));
         }
         bail!("no broker is the controller after 30 s")
     }
@@ -207,7 +208,7 @@ impl KafkaLoad {
             if self.produce(1_000, 1, Until::Count(1)).is_ok() {
                 return Ok(());
             }
-            std::thread::sleep(Duration::from_millis(50));
+            pause_before_retry(Duration::from_millis(50));
         }
         self.produce(1_000, 1, Until::Count(1)).map(drop)
     }

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 
+use crate::proc::pace_load;
+
 /// Measurements of one round.
 #[derive(Debug, Default, Clone)]
 pub struct Round {
@@ -160,7 +162,7 @@ fn send_when_due(
     due: impl Iterator<Item = Instant>,
 ) -> Result<()> {
     for time in due {
-        std::thread::sleep(time.saturating_duration_since(Instant::now()));
+        pace_load(time.saturating_duration_since(Instant::now()));
         stream.write_all(frame)?;
     }
     Ok(())

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use super::pause_before_retry;
 use super::wait::{TEST_TIMEOUT, wait_until};
 use crate::peers::KEEP_CLASSES;
 
@@ -137,7 +138,7 @@ impl Drop for Process {
             let asked = Instant::now();
             // One that is stopped, or waits for others that are gone, is killed after all.
             while asked.elapsed() < STOP_TIMEOUT && self.exited().is_none() {
-                std::thread::sleep(Duration::from_millis(10));
+                pause_before_retry(Duration::from_millis(10));
             }
         }
         self.kill();
@@ -218,7 +219,7 @@ fn spawn(command: &mut Command) -> io::Result<Child> {
             Err(e)
                 if e.kind() == ErrorKind::ExecutableFileBusy && start.elapsed() < TEST_TIMEOUT =>
             {
-                std::thread::sleep(Duration::from_millis(5));
+                pause_before_retry(Duration::from_millis(5));
             }
             done => return done,
         }
@@ -258,7 +259,7 @@ pub fn run(mut command: Command, stdin: &[u8]) -> Finished {
                 read(&err)
             );
         }
-        std::thread::sleep(Duration::from_millis(5));
+        pause_before_retry(Duration::from_millis(5));
     };
     let _ = writer.join();
     Finished { status, stdout: read(&out), stderr: read(&err) }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::Port;
+use super::{Port, pause_before_retry};
 
 /// Rejects at the beginning, and when it is dropped.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Firewall {
                 match listener.accept() {
                     Ok((stream, _)) => drop(of_thread.forward(stream, to)),
                     Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                        std::thread::sleep(Duration::from_millis(5));
+                        pause_before_retry(Duration::from_millis(5));
                     }
                     Err(e) => panic!("the firewall's port: {e}"),
                 }

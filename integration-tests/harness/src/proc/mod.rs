@@ -22,4 +22,4 @@ pub use shim::{BadDisk, shim};
 pub use skip::skipped;
 pub use sockets::Socket;
 pub use unreachable::Dark;
-pub use wait::{TEST_TIMEOUT, wait_until};
+pub use wait::{TEST_TIMEOUT, let_time_pass, pace_load, pause_before_retry, wait_until};

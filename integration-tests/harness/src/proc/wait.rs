@@ -1,4 +1,4 @@
-//! Waiting for conditions instead of for times.
+//! Waiting for conditions instead of for times, and the three reasons for which a test may sleep.
 #![allow(clippy::disallowed_methods, reason = "drives real processes")]
 
 use std::time::{Duration, Instant};
@@ -16,6 +16,21 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < TEST_TIMEOUT, "after {TEST_TIMEOUT:?} still waiting for: {what}");
-        std::thread::sleep((start.elapsed() / 20).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
+        pause_before_retry((start.elapsed() / 20).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
     }
+}
+
+/// Pauses in a loop that polls or retries, and that [`wait_until`] does not fit. The loop's condition ends the wait.
+pub fn pause_before_retry(pause: Duration) {
+    std::thread::sleep(pause);
+}
+
+/// Pauses between the requests of a load, to limit its rate.
+pub fn pace_load(pause: Duration) {
+    std::thread::sleep(pause);
+}
+
+/// Sleeps where time is the subject: the moment or the length of a fault, or a period in which something must not happen.
+pub fn let_time_pass(time: Duration) {
+    std::thread::sleep(time);
 }

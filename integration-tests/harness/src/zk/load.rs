@@ -19,7 +19,7 @@ use super::locker::{LOCK, Lockers};
 use super::oracle::{Acls, Request};
 use super::watcher::Watcher;
 use super::{Gone, Ticket, ZkClient};
-use crate::proc::wait_until;
+use crate::proc::{pace_load, pause_before_retry, wait_until};
 use crate::progress::{AllProgress, Progress};
 
 /// Time that a client waits for an answer before it tries the next server.
@@ -176,7 +176,7 @@ impl Writer {
                 Some(mut client) => {
                     let done = self.write(&mut client);
                     self.ticket = client.ticket();
-                    std::thread::sleep(PAUSE);
+                    pace_load(PAUSE);
                     done.map(|()| client)
                 }
             };
@@ -184,7 +184,7 @@ impl Writer {
                 Ok(client) => self.client = Some(client),
                 Err(Gone) => {
                     self.addrs.rotate_left(1);
-                    std::thread::sleep(Duration::from_millis(20));
+                    pause_before_retry(Duration::from_millis(20));
                 }
             }
         }

@@ -16,7 +16,7 @@ use proto::zk::response::GetChildrenResponse;
 
 use super::load::PAUSE;
 use super::{Gone, Ticket, ZkClient};
-use crate::proc::wait_until;
+use crate::proc::{pace_load, pause_before_retry, wait_until};
 
 /// Parent of the znodes of the clients that want the lock.
 pub(super) const LOCK: &str = "/load/lock";
@@ -99,7 +99,7 @@ impl Locker {
         while !self.stopped() {
             if self.connected().is_err() {
                 self.addrs.rotate_left(1);
-                std::thread::sleep(Duration::from_millis(20));
+                pause_before_retry(Duration::from_millis(20));
             }
         }
         self.ticket.close_session(&self.addrs);
@@ -160,7 +160,7 @@ impl Locker {
         let path = &format!("{LOCK}/{name}");
         let delete = DeleteRequest { path, version: -1 };
         let deleted = client.call(OpCode::Delete, &delete.to_vec())?.0;
-        std::thread::sleep(PAUSE);
+        pace_load(PAUSE);
         match deleted {
             0 => Ok(()),
             _ => Err(Gone),

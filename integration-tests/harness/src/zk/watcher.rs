@@ -14,7 +14,7 @@ use proto::zk::request::{PathWatchRequest, SetWatches};
 use proto::zk::response::GetDataResponse;
 
 use super::{Gone, Ticket, ZkClient};
-use crate::proc::wait_until;
+use crate::proc::{pause_before_retry, wait_until};
 
 /// Silence after which a watcher pings, so that its session lives.
 const PING_AFTER: Duration = Duration::from_secs(2);
@@ -45,7 +45,7 @@ impl Watcher {
             while !stopped.load(Ordering::Relaxed) {
                 if state.watch(&stopped).is_err() {
                     state.addrs.rotate_left(1);
-                    std::thread::sleep(Duration::from_millis(20));
+                    pause_before_retry(Duration::from_millis(20));
                 }
             }
             state.expired

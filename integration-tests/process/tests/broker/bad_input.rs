@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use harness::broker::{BrokerConfig, RawKafka, fetch, produce};
 use harness::peers::broker_count;
-use harness::proc::{Process, Strangers, TEST_TIMEOUT, exchange, wait_until};
+use harness::proc::{Process, Strangers, TEST_TIMEOUT, exchange, let_time_pass, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::{ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
@@ -455,7 +455,7 @@ fn old_clients_that_do_not_read_hold_little_memory() {
     }
     for _ in 0..40 {
         most = most.max(broker.resident_kb());
-        std::thread::sleep(Duration::from_millis(50));
+        let_time_pass(Duration::from_millis(50));
     }
     let grown = most.saturating_sub(before) >> 10;
     println!("{grown} MB for answers that nobody reads");

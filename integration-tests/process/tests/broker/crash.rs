@@ -10,7 +10,7 @@ use bytes::Bytes;
 use harness::broker::{BrokerConfig, RawKafka, produce};
 use harness::java_or_skip;
 use harness::peers::{JavaBroker, is_full_run};
-use harness::proc::wait_until;
+use harness::proc::{let_time_pass, wait_until};
 use harness::rng::Rng;
 use harness::zk::{ZkClient, ZkConfig};
 use proto::jute::Jute;
@@ -117,7 +117,7 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
         }
         let until = Instant::now() + Duration::from_millis(200 + rng.below(600) as u64);
         let killer = std::thread::spawn(move || {
-            std::thread::sleep(until.saturating_duration_since(Instant::now()));
+            let_time_pass(until.saturating_duration_since(Instant::now()));
             process.kill();
         });
         acknowledged.extend(write_until_killed(&mut client, &mut rng, &mut sent));

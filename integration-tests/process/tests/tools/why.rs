@@ -8,7 +8,9 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use harness::broker::{BrokerConfig, Cluster, RawKafka, create_on, produce};
-use harness::proc::{BadDisk, Finished, Port, TEST_TIMEOUT, binary, repo_root, run, wait_until};
+use harness::proc::{
+    BadDisk, Finished, Port, TEST_TIMEOUT, binary, pause_before_retry, repo_root, run, wait_until,
+};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig};
 use proto::jute::Jute;
 use proto::kafka::ErrorCode;
@@ -54,7 +56,7 @@ fn expect(config: &Path, question: &[&str], pattern: &str) -> String {
             begun.elapsed() < TEST_TIMEOUT,
             "{question:?}: no\n{pattern}\nin\n{stdout}{stderr}"
         );
-        std::thread::sleep(Duration::from_millis(200));
+        pause_before_retry(Duration::from_millis(200));
     }
 }
 

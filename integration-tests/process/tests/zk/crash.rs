@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use harness::java_or_skip;
 use harness::peers::{first_or_all, is_full_run, leading_or_all};
-use harness::proc::{BadDisk, run, wait_until};
+use harness::proc::{BadDisk, let_time_pass, run, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::oracle::{Acls, Request, SUPER_DIGEST};
 use harness::zk::{ZkClient, ZkConfig, ZkServer, change};
@@ -140,7 +140,7 @@ fn killed_while_written(server: &mut ZkServer, done: &[u64], rng: &mut Rng) -> V
     let write = |(writer, &from)| std::thread::spawn(move || write_on(addr, writer, from));
     let writers: Vec<_> = done.iter().enumerate().map(write).collect();
     wait_until("a change to be acknowledged", || zxid() > busy);
-    std::thread::sleep(Duration::from_millis(rng.below(200) as u64));
+    let_time_pass(Duration::from_millis(rng.below(200) as u64));
     server.process.kill();
     writers.into_iter().map(|w| w.join().unwrap()).collect()
 }
@@ -218,7 +218,7 @@ fn a_server_that_stood_still_expires_no_session() {
     let mine = Request::create(OpCode::Create, "/mine", None, Acls::Open, 1);
     assert_eq!(client.call(OpCode::Create, &mine.body).unwrap().0, 0);
     server.process.signal(Signal::SIGSTOP);
-    std::thread::sleep(timeout * 2);
+    let_time_pass(timeout * 2);
     // What a living client has sent meanwhile waits in the socket.
     let there = Request::read(OpCode::Exists, "/mine", false);
     client.send(OpCode::Exists, &there.body);

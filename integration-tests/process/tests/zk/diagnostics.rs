@@ -10,7 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use harness::proc::{Finished, Port, Process, binary, repo_root, run, shim, skipped, wait_until};
+use harness::proc::{
+    Finished, Port, Process, binary, let_time_pass, pause_before_retry, repo_root, run, shim,
+    skipped, wait_until,
+};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, reconfig};
 use harness::{java_or_skip, netns};
 use proto::jute::Jute;
@@ -93,7 +96,7 @@ fn a_quorum_that_is_missing_lost_or_back_is_logged_and_zkserver_sh_prints_the_mo
     assert!(output.contains("Error contacting service. It is probably not running."));
     assert!(why.contains("not currently serving requests"), "{why}");
     for _ in 0..4 {
-        std::thread::sleep(Duration::from_millis(500));
+        let_time_pass(Duration::from_millis(500));
         assert_eq!(count(&ensemble, 1, "No quorum for "), 1, "not each second");
         assert_eq!(tries(), 1);
     }
@@ -194,7 +197,7 @@ impl Stranger {
             let mut kept = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
                 kept.extend(listener.accept().ok().filter(|_| silent));
-                std::thread::sleep(Duration::from_millis(5));
+                pause_before_retry(Duration::from_millis(5));
             }
         });
         Self { stop, thread: Some(thread) }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use harness::java_or_skip;
 use harness::peers::first_or_all;
-use harness::proc::{BadDisk, Process, TEST_TIMEOUT, binary, wait_until};
+use harness::proc::{BadDisk, Process, TEST_TIMEOUT, binary, pace_load, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind};
 use proto::quorum::{Notification, PacketType, PeerState, QuorumPacket};
@@ -120,7 +120,7 @@ fn votes_that_cannot_be_hold_an_election_up_only_while_they_come() {
         for to in [1, 3] {
             false_two.net.notify(ServerId(to), &forged);
         }
-        std::thread::sleep(Duration::from_millis(5));
+        pace_load(Duration::from_millis(5));
     }
     false_two.stop();
     ensemble.wait_serving();

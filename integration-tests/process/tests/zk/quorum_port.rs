@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use harness::proc::{TEST_TIMEOUT, wait_until};
+use harness::proc::{TEST_TIMEOUT, let_time_pass, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind, ZkClient};
 use proto::quorum::{LearnerInfo, PROTOCOL_VERSION, PacketType, QuorumPacket};
@@ -196,7 +196,7 @@ fn acks_of_non_members_make_no_quorum() {
     });
     for _ in 0..10 {
         crowd.iter_mut().take(150).for_each(acknowledge);
-        std::thread::sleep(Duration::from_millis(50));
+        let_time_pass(Duration::from_millis(50));
         assert!(!writing.is_finished(), "one of three has it");
     }
     ensemble.unpause(other);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness::java_or_skip;
 use harness::peers::{Java, is_full_run, recorded};
-use harness::proc::{shim, wait_until};
+use harness::proc::{let_time_pass, shim, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
 use proto::jute::Jute;
 use proto::zk::acl::Acl;
@@ -164,7 +164,7 @@ fn requests_that_waited_too_long_are_answered_so() {
             cons.lines().filter(has_request).count() == clients.len()
         });
         // The queued requests wait at least this long.
-        std::thread::sleep(Duration::from_millis(400));
+        let_time_pass(Duration::from_millis(400));
         tested.set_disk_stopped(false);
         clients.map(|mut client| client.receive().unwrap().0)
     });

@@ -2,6 +2,8 @@
 
 use super::*;
 
+use harness::proc::let_time_pass;
+
 /// Members with AdminServers of their own.
 fn members(dir: &Path) -> (Ensemble, Vec<Port>) {
     let admins: Vec<Port> = (0..3).map(|_| Port::reserve()).collect();
@@ -142,7 +144,7 @@ fn a_leader_that_dies_while_it_restores_takes_nothing_with_it() {
         if round == 0 {
             wait_until("the answer", || asking.is_finished());
         } else {
-            std::thread::sleep(Duration::from_millis(rng.below(150) as u64));
+            let_time_pass(Duration::from_millis(rng.below(150) as u64));
         }
         ensemble.kill(leader);
         let status = asking.join().unwrap();

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use harness::java_or_skip;
 use harness::peers::{Java, is_full_run, with_apache};
-use harness::proc::{Port, wait_until};
+use harness::proc::{Port, let_time_pass, wait_until};
 use harness::rng::{self, Rng};
 use harness::zk::{Ensemble, HttpAnswer, Kind, ZkClient, ZkConfig, ZkServer, http_get, http_post};
 use proto::jute::Jute;
@@ -475,7 +475,7 @@ fn a_kill_in_the_middle_of_a_restore_leaves_old_or_new() {
         assert_eq!(side.restore(&[ADMIN], if before == "old" { &old } else { &new }).status, 200);
         let admin: SocketAddr = side.admin.addr();
         let asking = std::thread::spawn(move || http_post(admin, RESTORE, &[ADMIN], &body).status);
-        std::thread::sleep(Duration::from_millis(rng.below(250) as u64));
+        let_time_pass(Duration::from_millis(rng.below(250) as u64));
         side.server.take().unwrap().process.kill();
         let status = asking.join().unwrap();
         side.server = Some(side.config.start_ours());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use harness::proc::pace_load;
 use harness::rng::Rng;
 use proto::jute::Jute;
 use proto::zk::acl::Acl;
@@ -71,7 +72,7 @@ impl<'a> Client<'a> {
     /// Pauses, and returns whether the round continues.
     fn next_turn(&mut self) -> bool {
         let pause = self.rng.below(2 * PAUSE_MS);
-        std::thread::sleep(Duration::from_millis(pause as u64));
+        pace_load(Duration::from_millis(pause as u64));
         self.stage.is_running()
     }
 

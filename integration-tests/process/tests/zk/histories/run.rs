@@ -8,7 +8,7 @@ use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
 use harness::peers::Java;
-use harness::proc::wait_until;
+use harness::proc::{let_time_pass, wait_until};
 use harness::rng::Rng;
 use harness::zk::Ensemble;
 
@@ -225,7 +225,7 @@ impl<'a> Run<'a> {
             let leader = self.find_leader(&servers);
             self.log(&format!("locks taken over, leader {leader}"));
         }
-        std::thread::sleep(fault.duration.unwrap_or(OVERLAP));
+        let_time_pass(fault.duration.unwrap_or(OVERLAP));
         faults::end(&mut self.ensemble, trouble, &victims, self.plan);
         clients.stage.victims.lock().unwrap().clear();
         self.log("fault ended");

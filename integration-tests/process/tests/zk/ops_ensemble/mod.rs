@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use harness::peers::{Apache, Java, with_apache};
-use harness::proc::{Port, name_port, wait_until};
+use harness::proc::{Port, name_port, pause_before_retry, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, http_get, logged, masked, shape};
 use proto::zk::OpCode;
 use serde::de::DeserializeOwned;
@@ -502,7 +502,7 @@ fn lasting(mut look: impl FnMut() -> Vec<String>) -> Vec<String> {
     let began = Instant::now();
     let mut found = look();
     while !found.is_empty() && began.elapsed() < LASTS {
-        std::thread::sleep(Duration::from_millis(100));
+        pause_before_retry(Duration::from_millis(100));
         found = look();
     }
     found

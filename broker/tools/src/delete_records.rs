@@ -8,12 +8,12 @@ use std::time::Duration;
 use broker_common::flags::{options, takes_value};
 use broker_common::names::TopicPartition;
 use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::admin::retry::follow_leaders;
 use proto_client::kafka_client::offsets::delete_records;
 
 use super::errors;
 use crate::errors::Failure;
 use crate::shared::json_file;
-use crate::shared::moves::follow_leaders;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str =

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use broker_common::arguments::print_version;
 use bytes::Bytes;
 use clap::{Arg, Command, ValueHint};
-use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::Str;
+use proto::kafka::messages::create_topics::CreatableTopic;
+use proto_client::kafka_client::admin::retry::list_offsets;
 use proto_client::kafka_client::cluster::parse_addresses;
 use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher};
 use proto_client::kafka_client::offsets::LATEST;
@@ -19,7 +20,6 @@ use proto_runtime::process::clock::now_ms;
 use tokio::time::timeout;
 
 use crate::errors::Failure;
-use crate::shared::moves::list_offsets;
 use crate::shared::options::on_standard_error;
 use crate::shared::producing::{connect, producer_options};
 use crate::shared::settings::Settings;
@@ -134,22 +134,14 @@ async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure
     println!(
         "Topic \"{topic}\" does not exist. Will create topic with 1 partition(s) and replication factor = 1"
     );
-    let request = CreateTopicsRequest {
-        topics: vec![CreatableTopic {
-            name: topic.into(),
-            num_partitions: 1,
-            replication_factor: 1,
-            ..CreatableTopic::default()
-        }],
-        timeout_ms: 30_000,
-        ..CreateTopicsRequest::default()
+    let wanted = CreatableTopic {
+        name: topic.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..CreatableTopic::default()
     };
-    let made = cluster.call_controller(&request, |made| {
-        made.topics.iter().any(|topic| topic.error_code == ErrorCode::NOT_CONTROLLER)
-    });
-    let made = made.await?;
-    let refused = made.topics.iter().find(|topic| topic.error_code.is_some());
-    if let Some(topic) = refused {
+    let made = cluster.create_topic(wanted, 30_000, false).await?;
+    if let Some(topic) = made.filter(|topic| topic.error_code.is_some()) {
         println!("Creation of topic {} failed", topic.name);
         return Err(Failure::from_code(topic.error_code, topic.error_message.as_ref()));
     }

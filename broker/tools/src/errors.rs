@@ -4,8 +4,9 @@ use std::fmt;
 use std::io;
 
 use broker_common::java_errors::java_exception_of;
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto_client::kafka_client::CallError;
+use proto_client::kafka_client::admin::AdminError;
 use proto_client::kafka_client::cluster::AddressError;
 
 /// Error that ends a tool early: a message for the user, and exit code 1.
@@ -35,6 +36,22 @@ impl Failure {
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         Self(error.to_string())
+    }
+}
+
+/// Names Java's exception. A tool that prints only the broker's message uses [`Failure::from_code`].
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self(exception_with_reason(refusal.code, refusal.message.as_ref()))
+    }
+}
+
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Call(error) => error.into(),
+            AdminError::Refused(refusal) => refusal.into(),
+        }
     }
 }
 

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use broker_common::flags::{flag, options, takes_value};
+use proto_client::kafka_client::admin::retry::list_offsets;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
 
 use super::errors;
 use crate::errors::Failure;
 use crate::shared::listing::fetch_all_topics;
-use crate::shared::moves::list_offsets;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
     split_list,

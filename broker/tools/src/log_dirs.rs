@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker_common::flags::{flag, options, takes_value};
-use proto::kafka::messages::describe_log_dirs::{
-    DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,
-};
-use proto_client::kafka_client::Cluster;
+use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsResult, DescribeLogDirsTopic};
 use serde_json::{Value, json};
 
 use super::errors;
@@ -51,7 +48,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let topics: BTreeSet<&str> = split_list(topics).collect();
     let mut brokers = Vec::with_capacity(asked.len());
     for id in &asked {
-        let dirs = describe(&mut cluster, *id).await?;
+        let dirs = cluster.describe_log_dirs(*id).await?;
         let dirs: Vec<Value> = dirs.iter().map(|dir| dir_json(dir, &topics)).collect();
         brokers.push(json!({ "broker": id, "logDirs": dirs }));
     }
@@ -71,19 +68,6 @@ fn parse_broker_ids(list: &str) -> Result<BTreeSet<i32>, Failure> {
 fn join_ids<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
     let ids: Vec<String> = ids.into_iter().map(i32::to_string).collect();
     ids.join(",")
-}
-
-/// The log directories of one broker.
-pub(super) async fn describe(
-    cluster: &mut Cluster,
-    broker: i32,
-) -> Result<Vec<DescribeLogDirsResult>, Failure> {
-    let request = DescribeLogDirsRequest::default();
-    let response = cluster.connect_broker(broker).await?.call(&request).await?;
-    if response.error_code.is_some() {
-        return Err(Failure(errors::format_exception(response.error_code)));
-    }
-    Ok(response.results)
 }
 
 /// With the keys in the order that Java's have.

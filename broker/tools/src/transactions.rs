@@ -21,13 +21,13 @@ use proto::kafka::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::admin::retry::Patience;
 use proto_client::kafka_client::{CallError, Cluster};
 use proto_runtime::process::clock::now_ms;
 
 use super::errors;
 use crate::errors::Failure;
 use crate::shared::listing::list_coordinators;
-use crate::shared::moves::Patience;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
@@ -210,9 +210,8 @@ async fn fetch_state(
     let mut patience = Patience(COORDINATOR_TIMEOUT);
     let (coordinator, state) = loop {
         let coordinator = cluster.find_txn_coordinator(id, COORDINATOR_TIMEOUT).await?;
-        let coordinator = coordinator.map_err(|(error, why)| {
-            Failure(if why.is_empty() { errors::message(error, None) } else { why })
-        })?;
+        let coordinator =
+            coordinator.map_err(|why| Failure(errors::message(why.code, why.reason())))?;
         let request = DescribeTransactionsRequest {
             transactional_ids: vec![id.into()],
             ..DescribeTransactionsRequest::default()
@@ -224,12 +223,8 @@ async fn fetch_state(
             break (coordinator, state);
         }
     };
-    let is_there = |broker: &&proto::kafka::messages::metadata::MetadataResponseBroker| {
-        format!("{}:{}", broker.host, broker.port) == coordinator.address()
-    };
-    let broker = cluster.brokers().iter().find(is_there);
     match state.error_code {
-        ErrorCode::NONE => Ok(Some((broker.map_or(-1, |broker| broker.node_id), state))),
+        ErrorCode::NONE => Ok(Some((cluster.broker_id_of(&coordinator), state))),
         ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => Ok(None),
         error => Err(Failure(errors::message(error, None))),
     }

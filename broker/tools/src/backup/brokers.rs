@@ -6,28 +6,25 @@ use std::time::Duration;
 use broker_common::clock::Clock;
 use broker_common::names::OFFSETS_TOPIC;
 use bytes::Bytes;
-use proto::kafka::messages::alter_share_group_offsets as alter;
-use proto::kafka::messages::create_topics::{
-    CreatableTopic, CreatableTopicResult, CreateTopicsRequest,
-};
+use proto::kafka::messages::create_topics::{CreatableTopic, CreatableTopicResult};
 use proto::kafka::messages::describe_configs::DescribeConfigsResourceResult;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
-use proto::kafka::messages::list_groups::ListGroupsRequest;
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use proto::kafka::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use proto::kafka::{ErrorCode, Records, Str, Uuid};
-use proto_client::kafka_client::offsets::{Committer, TopicPartition, commit, fetch_committed};
+use proto::kafka::{ErrorCode, Records, Refusal, Str, Uuid};
+use proto_client::kafka_client::admin::retry::RETRY_INTERVAL;
+use proto_client::kafka_client::admin::{AdminError, Resource};
+use proto_client::kafka_client::offsets::TopicPartition;
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 
 use super::error::BackupError;
-use crate::configs::resource::{self, Resource};
+use crate::shared::configs::{alter_config, describe_config};
 use crate::shared::listing;
 
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Time to retry after one request has used the whole timeout: a dead broker leads many partitions.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a broker may take to replicate records or to create a topic.
@@ -42,35 +39,24 @@ pub(super) fn is_set_for_topic(config: &DescribeConfigsResourceResult) -> bool {
     config.config_source == TOPIC_CONFIG || config.config_source < 0 && !config.is_default
 }
 
-/// Error of one attempt.
-struct Setback {
-    error: BackupError,
-    is_retriable: bool,
-}
-
-impl From<CallError> for Setback {
-    fn from(error: CallError) -> Self {
-        Self {
-            is_retriable: !error.is_final() && !matches!(error, CallError::Unsupported { .. }),
-            error: error.into(),
+impl From<AdminError> for BackupError {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Call(error) => Self::Call(error),
+            // The report has Java's text for the code.
+            AdminError::Refused(refusal) => refusal.code.into(),
         }
     }
 }
 
-impl From<ErrorCode> for Setback {
+impl From<ErrorCode> for BackupError {
     fn from(code: ErrorCode) -> Self {
-        Self {
-            error: BackupError::Refused { code, message: None },
-            is_retriable: code.is_retriable(),
-        }
+        Self::Refused(code.into())
     }
 }
 
-fn check(code: ErrorCode) -> Result<(), Setback> {
-    match code {
-        ErrorCode::NONE => Ok(()),
-        code => Err(code.into()),
-    }
+fn check(code: ErrorCode) -> Result<(), BackupError> {
+    code.check(None).map_err(BackupError::Refused)
 }
 
 fn ids_of(topics: &[MetadataResponseTopic]) -> HashMap<Str, Uuid> {
@@ -92,7 +78,8 @@ pub(super) struct Brokers {
 impl Brokers {
     pub(super) fn new(cluster: Cluster, timeout: Duration) -> Self {
         Self {
-            cluster,
+            // `retry` repeats whole attempts, also after a lost connection.
+            cluster: cluster.with_retry_timeout(Duration::ZERO),
             timeout,
             leaders: HashMap::new(),
             expected_ids: HashMap::new(),
@@ -117,27 +104,29 @@ impl Brokers {
 
     async fn retry<T>(
         &mut self,
-        attempt: impl AsyncFn(&mut Self) -> Result<T, Setback>,
+        attempt: impl AsyncFn(&mut Self) -> Result<T, BackupError>,
     ) -> Result<T, BackupError> {
         let clock = Clock::start();
         loop {
-            let setback = match attempt(self).await {
-                Ok(answer) => return Ok(answer),
-                Err(setback) => setback,
-            };
-            if !setback.is_retriable {
-                return Err(setback.error);
+            let result = attempt(self).await;
+            match &result {
+                Err(BackupError::Call(error)) if error.is_retriable() => {}
+                Err(BackupError::Refused(refusal)) if refusal.code.is_retriable() => {}
+                _ => return result,
             }
             self.leaders.clear();
             if Duration::from_millis(clock.uptime_ms()) >= self.timeout {
                 self.timeout = self.timeout.min(SHORT_TIMEOUT);
-                return Err(setback.error);
+                return result;
             }
-            tokio::time::sleep(RETRY_BACKOFF).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn connect_leader(&mut self, partition: &TopicPartition) -> Result<Connection, Setback> {
+    async fn connect_leader(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Result<Connection, BackupError> {
         if !self.leaders.contains_key(partition) {
             let name = &partition.0;
             for topic in self.cluster.fetch_metadata(Some(&[name.as_str()])).await?.topics {
@@ -147,7 +136,7 @@ impl Brokers {
                 };
                 if self.expected_ids.get(name).is_some_and(is_gone) {
                     self.has_missed_topic = true;
-                    return Err(Setback { error: BackupError::TopicDeleted, is_retriable: false });
+                    return Err(BackupError::TopicDeleted);
                 }
                 check(topic.error_code)?;
                 let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
@@ -163,11 +152,6 @@ impl Brokers {
     /// Returns the leader that has answered the last request for a partition.
     pub(super) fn last_leader(&self, partition: &TopicPartition) -> Option<i32> {
         self.leaders.get(partition).copied()
-    }
-
-    async fn connect_coordinator(&mut self, group: &str) -> Result<Connection, Setback> {
-        let found = self.cluster.find_coordinator(group, Duration::ZERO).await?;
-        found.map_err(|(code, _)| code.into())
     }
 
     /// Returns the metadata of one topic, or of all.
@@ -196,7 +180,7 @@ impl Brokers {
         &mut self,
         topics: &BTreeSet<Str>,
     ) -> Result<BTreeSet<Str>, BackupError> {
-        self.retry(async |this| Ok(listing::find_hidden(&mut this.cluster, topics).await?)).await
+        self.retry(async |this| Ok(this.cluster.find_hidden(topics).await?)).await
     }
 
     /// Waits until each group has a coordinator. No broker lists the others.
@@ -215,7 +199,7 @@ impl Brokers {
         &mut self,
         topic: &str,
     ) -> Result<Vec<DescribeConfigsResourceResult>, BackupError> {
-        Ok(resource::describe(&mut self.cluster, Resource::Topic, topic).await?)
+        Ok(describe_config(&mut self.cluster, Resource::Topic, topic).await?)
     }
 
     /// Sets keys of a topic, and deletes those without a value.
@@ -227,7 +211,7 @@ impl Brokers {
         if changes.is_empty() {
             return Ok(());
         }
-        resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await?;
+        alter_config(&mut self.cluster, Resource::Topic, topic, changes).await?;
         Ok(())
     }
 
@@ -307,9 +291,7 @@ impl Brokers {
             let mut groups = BTreeMap::new();
             for broker in this.cluster.fetch_metadata(Some(&[])).await?.brokers {
                 let broker = this.cluster.connect_broker(broker.node_id).await?;
-                let response = broker.call(&ListGroupsRequest::default()).await?;
-                check(response.error_code)?;
-                let listed = response.groups.into_iter();
+                let listed = this.cluster.list_groups(&broker, &[], &[]).await?.into_iter();
                 groups.extend(listed.map(|group| (group.group_id, group.group_type == "share")));
             }
             Ok(groups)
@@ -321,11 +303,7 @@ impl Brokers {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, BackupError> {
-        self.retry(async |this| {
-            let coordinator = this.connect_coordinator(group).await?;
-            Ok(fetch_committed(&coordinator, group, None, false).await??)
-        })
-        .await
+        self.retry(async |this| Ok(this.cluster.committed_offsets(group).await?)).await
     }
 
     pub(super) async fn commit(
@@ -333,14 +311,11 @@ impl Brokers {
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), BackupError> {
-        self.retry(async |this| {
-            let coordinator = this.connect_coordinator(group).await?;
-            let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
-            match refused.first().map(|(_, code)| *code) {
-                None => Ok(()),
-                Some(ErrorCode::UNKNOWN_MEMBER_ID) => Err(ErrorCode::NON_EMPTY_GROUP.into()),
-                Some(code) => Err(code.into()),
+        self.retry(async |this| match this.cluster.commit_offsets(group, offsets).await {
+            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UNKNOWN_MEMBER_ID => {
+                Err(ErrorCode::NON_EMPTY_GROUP.into())
             }
+            result => Ok(result?),
         })
         .await
     }
@@ -351,31 +326,7 @@ impl Brokers {
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), BackupError> {
-        let mut topics: BTreeMap<&Str, Vec<alter::RequestPartition>> = BTreeMap::new();
-        for ((topic, index), offset) in offsets {
-            topics.entry(topic).or_default().push(alter::RequestPartition {
-                partition_index: *index,
-                start_offset: *offset,
-                ..Default::default()
-            });
-        }
-        let topic = |(name, partitions): (&Str, _)| alter::RequestTopic {
-            topic_name: name.clone(),
-            partitions,
-            ..Default::default()
-        };
-        let request = alter::AlterShareGroupOffsetsRequest {
-            group_id: group.into(),
-            topics: topics.into_iter().map(topic).collect(),
-            ..Default::default()
-        };
-        self.retry(async |this| {
-            let response = this.connect_coordinator(group).await?.call(&request).await?;
-            check(response.error_code)?;
-            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-            partitions.try_for_each(|partition| check(partition.error_code))
-        })
-        .await
+        self.retry(async |this| Ok(this.cluster.set_start_offsets(group, offsets).await?)).await
     }
 
     /// Creates a topic, or only validates it. It is not retried: a second attempt could take another client's topic
@@ -385,17 +336,7 @@ impl Brokers {
         topic: CreatableTopic,
         validate_only: bool,
     ) -> Result<CreatableTopicResult, BackupError> {
-        let request = CreateTopicsRequest {
-            topics: vec![topic],
-            timeout_ms: BROKER_TIMEOUT_MS,
-            validate_only,
-            ..Default::default()
-        };
-        let answered = self.cluster.call_controller(&request, |response| {
-            let mut codes = response.topics.iter().map(|topic| topic.error_code);
-            codes.any(|code| code == ErrorCode::NOT_CONTROLLER)
-        });
-        let result = answered.await?.topics.pop();
+        let result = self.cluster.create_topic(topic, BROKER_TIMEOUT_MS, validate_only).await?;
         result.ok_or(BackupError::Code(NO_ANSWER))
     }
 
@@ -439,10 +380,10 @@ impl Brokers {
             match answer.error_code {
                 ErrorCode::NONE => Ok(Some(answer.base_offset)),
                 ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
-                code => Err(Setback {
-                    error: BackupError::Refused { code, message: answer.error_message.clone() },
-                    ..code.into()
-                }),
+                code => {
+                    let message = answer.error_message.clone();
+                    Err(BackupError::Refused(Refusal { code, message }))
+                }
             }
         })
         .await

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::records::RecordsError;
 use proto_client::kafka_client::CallError;
 use proto_runtime::process::folders::FolderError;
@@ -31,8 +31,8 @@ pub(super) enum BackupError {
     Tool(Failure),
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("{}", errors::message(*.code, .message.as_ref()))]
-    Refused { code: ErrorCode, message: Option<Str> },
+    #[error("{}", errors::message(.0.code, .0.message.as_ref()))]
+    Refused(Refusal),
     #[error("{}", Failure::from_code(*.0, None))]
     Code(ErrorCode),
     #[error("the leader sent no whole batch")]

@@ -8,8 +8,8 @@ use std::path::Path;
 use broker_common::names::{TopicPartition, is_internal};
 use broker_common::set_aside::{self, Cut, DAMAGED, FOLDER, NOTE_FILE};
 use proto::escape;
+use proto::kafka::Str;
 use proto::kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
-use proto::kafka::{ErrorCode, Str};
 use proto::records::{BatchBuilder, BatchOptions, ControlType, Record};
 use proto_runtime::format::text::{format_size, format_time};
 use proto_runtime::process::progress;
@@ -231,10 +231,7 @@ async fn create_topic(
         ..Default::default()
     };
     let result = brokers.create(topic, false).await?;
-    match result.error_code {
-        ErrorCode::NONE => Ok(()),
-        code => Err(BackupError::Refused { code, message: result.error_message }),
-    }
+    result.error_code.check(result.error_message).map_err(BackupError::Refused)
 }
 
 /// Appends the records to the partition of `topic` that has the number of their own, and creates the topic if necessary.

@@ -5,7 +5,6 @@
 mod credentials;
 pub(super) mod options;
 mod quotas;
-pub(crate) mod resource;
 mod zk_quotas;
 mod zookeeper;
 
@@ -17,14 +16,14 @@ use proto::java::text::trim;
 use proto::kafka::Str;
 use proto::kafka::messages::describe_configs::DescribeConfigsResourceResult;
 use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::admin::Resource;
 use proto_security::secrets::{is_secret, mentions_secret, shown_arguments};
 
 pub(super) use self::options::Options;
 use self::options::{Entities, Kind};
-use self::resource::Resource;
 use crate::errors::Failure;
-use crate::groups::admin::Admin;
-use crate::shared::listing::fetch_all_topics;
+use crate::shared::configs::{alter_config, describe_config};
+use crate::shared::listing::{fetch_all_topics, list_all_groups};
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse, split_list};
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
@@ -122,7 +121,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
             "" => println!("Default configs for {whose} in the cluster are:"),
             name => println!("{which} configs for {} {name} are:", whose.trim_end_matches('s')),
         }
-        let configs = resource::describe(&mut cluster, resource, &name).await?;
+        let configs = describe_config(&mut cluster, resource, &name).await?;
         for config in configs.iter().filter(|c| options.all || is_own(c, resource, &name)) {
             println!("  {}", format_config(config));
         }
@@ -148,8 +147,7 @@ async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>,
         return Ok(names);
     }
     if kind == Kind::Group {
-        let mut admin = Admin::new(cluster.clone(), API_TIMEOUT);
-        let groups = admin.list_all(&[], &[]).await?.into_iter();
+        let groups = list_all_groups(cluster, &[], &[]).await?.into_iter();
         return Ok(groups.map(|group| group.group_id.to_string()).collect());
     }
     let ids = cluster.brokers().iter().map(|broker| broker.node_id.to_string());
@@ -209,7 +207,7 @@ async fn alter(
     changes: Changes,
 ) -> Result<(), End> {
     let Changes { added, deleted } = changes;
-    let known = resource::describe(cluster, resource, name).await?;
+    let known = describe_config(cluster, resource, name).await?;
     let known = known.iter().filter(|config| is_own(config, resource, name));
     let known: Vec<&str> = known.map(|config| &*config.name).collect();
     let is_unknown = |key: &&str| !known.contains(key);
@@ -226,7 +224,7 @@ async fn alter(
     }
     let added = added.into_iter().map(|(key, value)| (key, Some(value)));
     let deleted = deleted.into_iter().map(|key| (key, None));
-    for note in resource::alter(cluster, resource, name, added.chain(deleted)).await? {
+    for note in alter_config(cluster, resource, name, added.chain(deleted)).await? {
         eprintln!("Warning: {}.", proto::escape::line(&note));
     }
     Ok(())

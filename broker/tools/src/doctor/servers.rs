@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use proto::kafka::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
-};
+use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::admin::{Keys, Resource};
 use proto_client::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
@@ -30,10 +29,6 @@ use proto_status::doctor::zookeeper::is_open;
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// `ConfigResource.Type.TOPIC`
-const TOPIC: i8 = 2;
-/// `ConfigResource.Type.BROKER`
-const BROKER: i8 = 4;
 /// `ConfigSource.DEFAULT_CONFIG`
 const DEFAULT_SOURCE: i8 = 5;
 const MIN_IN_SYNC: &str = "min.insync.replicas";
@@ -129,19 +124,9 @@ fn to_topic(topic: &MetadataResponseTopic) -> Topic {
 
 async fn add_settings(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
     let keys = [MIN_IN_SYNC, UNCLEAN, CLEANUP, RETENTION_MS, RETENTION_BYTES];
-    let resource = |topic: &Topic| DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: topic.name.as_str().into(),
-        configuration_keys: Some(keys.map(Str::from).into()),
-        ..DescribeConfigsResource::default()
-    };
-    let request = DescribeConfigsRequest {
-        resources: kafka.topics.iter().map(resource).collect(),
-        ..DescribeConfigsRequest::default()
-    };
-    let response = cluster.connect_any().await?.call(&request).await?;
-    let results = response.results.iter();
-    let results: BTreeMap<&str, _> = results.map(|one| (&*one.resource_name, one)).collect();
+    let names: Vec<&str> = kafka.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let results = cluster.describe_configs(Resource::Topic, &names, Keys::Only(&keys)).await?;
+    let results: BTreeMap<&str, _> = results.iter().map(|one| (&*one.resource_name, one)).collect();
     for topic in &mut kafka.topics {
         match results.get(topic.name.as_str()) {
             Some(found) if found.error_code == ErrorCode::NONE => {
@@ -176,27 +161,14 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
 /// Adds the values that the checks judge. Of the default factors only that for offsets counts: every group needs it.
 async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
     let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain(differences::broker_keys());
-    let keys: Vec<Str> = keys.map(Str::from).collect();
+    let keys: Vec<&str> = keys.collect();
     let ids = kafka.brokers.keys();
     for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
-        let request = DescribeConfigsRequest {
-            resources: vec![DescribeConfigsResource {
-                resource_type: BROKER,
-                resource_name: id.to_string().as_str().into(),
-                configuration_keys: Some(keys.clone()),
-                ..DescribeConfigsResource::default()
-            }],
-            ..DescribeConfigsRequest::default()
-        };
-        let Ok(broker) = cluster.connect_broker(*id).await else {
-            continue;
-        };
-        let Ok(answer) = broker.call(&request).await else {
-            continue;
-        };
+        let name = [id.to_string()];
+        let results = cluster.describe_configs(Resource::Broker, &name, Keys::Only(&keys)).await;
+        let results = results.unwrap_or_default();
         // A refusal does not mean that all values are defaults.
-        let Some(result) = answer.results.first().filter(|one| one.error_code == ErrorCode::NONE)
-        else {
+        let Some(result) = results.first().filter(|one| one.error_code == ErrorCode::NONE) else {
             continue;
         };
         let set = result.configs.iter().filter(|one| {
@@ -256,15 +228,10 @@ async fn add_hidden_topics(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(
     for topic in &kafka.topics {
         unlisted.remove(topic.name.as_str());
     }
-    let unlisted: Vec<&str> = unlisted.into_iter().collect();
-    if unlisted.is_empty() {
-        return Ok(());
+    if !unlisted.is_empty() {
+        let hidden = cluster.find_hidden(&unlisted).await?;
+        kafka.forbidden_topics.extend(hidden.into_iter().map(String::from));
     }
-    let answer = cluster.fetch_metadata(Some(&unlisted)).await?;
-    let topics = answer.topics.iter();
-    let hidden = topics.filter(|one| one.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    let names = hidden.filter_map(|one| one.name.as_deref().map(str::to_owned));
-    kafka.forbidden_topics.extend(names);
     Ok(())
 }
 

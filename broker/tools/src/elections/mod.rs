@@ -5,13 +5,13 @@
 pub(super) mod leader;
 pub(super) mod preferred;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use broker_common::names::TopicPartition;
 use proto::java::text::{decode, trim};
-use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::CallError;
+use proto_client::kafka_client::admin::election_request;
 use serde_json::Value;
 
 use super::errors;
@@ -65,24 +65,8 @@ async fn elect(
     timeout_ms: i32,
 ) -> Result<Results, Failure> {
     let mut cluster = client.connect().await?;
-    let topics = partitions.map(|partitions| {
-        let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-        for tp in partitions {
-            topics.entry(&tp.topic).or_default().push(tp.partition);
-        }
-        let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions {
-            topic: topic.into(),
-            partitions,
-            ..TopicPartitions::default()
-        });
-        topics.collect()
-    });
-    let request = ElectLeadersRequest {
-        election_type,
-        topic_partitions: topics,
-        timeout_ms,
-        ..ElectLeadersRequest::default()
-    };
+    let partitions = partitions.map(|all| all.iter().map(|tp| (&*tp.topic, tp.partition)));
+    let request = election_request(election_type, partitions, timeout_ms);
     let response = cluster.call_controller(&request, |response| {
         let results = response.replica_election_results.iter();
         let mut codes = results.flat_map(|t| &t.partition_result);

@@ -1,9 +1,9 @@
 //! `kafka-consumer-groups --describe` of a group with `group.protocol=consumer`, in the columns of Kafka 4.
 
 use proto::kafka::messages::consumer_group_describe::{Assignment, DescribedGroup, Member};
+use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::TopicPartition;
 
-use super::admin::Admin;
 use super::options::Options;
 use super::table::{MISSING, format_known, format_partitions, format_table};
 use super::{offset_rows, print_state_note};
@@ -14,7 +14,7 @@ const CLASSIC: i8 = 0;
 const UPGRADED: i8 = 1;
 
 pub(super) async fn describe(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     options: &Options,
     group: &DescribedGroup,
     coordinator: &str,
@@ -25,7 +25,7 @@ pub(super) async fn describe(
     } else if options.state.is_some() {
         format_state(group, coordinator, options.verbose)
     } else {
-        format_offsets(admin, group, options.verbose).await?
+        format_offsets(cluster, group, options.verbose).await?
     };
     if print_state_note(id, state, true) {
         print!("{text}");
@@ -41,7 +41,7 @@ fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
 }
 
 async fn format_offsets(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     group: &DescribedGroup,
     verbose: bool,
 ) -> Result<String, Failure> {
@@ -50,12 +50,12 @@ async fn format_offsets(
         let names: [&str; 3] = [&member.member_id, &member.client_host, &member.client_id];
         (partitions_of(&member.assignment), names)
     });
-    let rows = offset_rows(admin, id, owners.collect()).await?;
+    let rows = offset_rows(cluster, id, owners.collect()).await?;
     if rows.is_empty() {
         return Ok(String::new());
     }
     let epochs = match verbose {
-        true => admin.committed_leader_epochs(id).await?,
+        true => cluster.committed_leader_epochs(id).await?,
         false => Default::default(),
     };
     let rows = rows.into_iter().map(|row| {

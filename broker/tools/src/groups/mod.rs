@@ -4,7 +4,6 @@
 //! Rows are in the order of topic and partition, each on a line of its own (Java 3.9: in the
 //! order of a hash table, some without line ends).
 
-pub(crate) mod admin;
 mod incremental;
 mod old;
 pub(super) mod options;
@@ -19,15 +18,18 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::messages::describe_groups::DescribedGroup;
+use proto::kafka::messages::list_groups::ListedGroup;
+use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::membership::partitions_of;
 use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 
-use self::admin::{Admin, Description};
 use self::options::{Action, Options};
 use self::view::OffsetRow;
 use super::errors::format_exception;
 use crate::errors::Failure;
+use crate::shared::listing::list_all_groups;
 use crate::shared::options::{AdminClient, Tool, parse, split_list};
 
 const TOOL: Tool = Tool {
@@ -85,13 +87,13 @@ async fn execute(options: &Options, action: Action, filters: &Filters) -> Result
     let timeout = Duration::from_millis(options.timeout.unwrap_or(5000));
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
-    let mut admin = Admin::new(client.connect().await?, timeout);
+    let mut cluster = client.connect().await?.with_retry_timeout(timeout);
     match action {
-        Action::List => list(&mut admin, options, filters).await,
-        Action::Describe => describe(&mut admin, options).await,
-        Action::Delete => delete(&mut admin, options).await,
-        Action::ResetOffsets => reset::run(&mut admin, options).await,
-        Action::DeleteOffsets => delete_offsets(&mut admin, options).await,
+        Action::List => list(&mut cluster, options, filters).await,
+        Action::Describe => describe(&mut cluster, options).await,
+        Action::Delete => delete(&mut cluster, options).await,
+        Action::ResetOffsets => reset::run(&mut cluster, options).await,
+        Action::DeleteOffsets => delete_offsets(&mut cluster, options).await,
     }
 }
 
@@ -148,8 +150,38 @@ impl Filters {
     }
 }
 
-async fn list(admin: &mut Admin, options: &Options, filters: &Filters) -> Result<(), Failure> {
-    let groups = admin.list(&filters.states, &filters.types).await?;
+/// A group, and where its coordinator is.
+struct Description {
+    group: DescribedGroup,
+    coordinator: String,
+}
+
+async fn describe_classic(cluster: &mut Cluster, id: &str) -> Result<Description, Failure> {
+    let unanswered = Refusal::from(ErrorCode::UNKNOWN_SERVER_ERROR);
+    let group = cluster.describe_group(id).await?.ok_or(unanswered)?;
+    group.error_code.check(None)?;
+    Ok(Description { group, coordinator: describe_coordinator(cluster, id).await? })
+}
+
+/// Returns `host:port  (id)`.
+async fn describe_coordinator(cluster: &mut Cluster, group: &str) -> Result<String, Failure> {
+    let coordinator = cluster.connect_coordinator(group).await?;
+    cluster.fetch_metadata(Some(&[])).await?;
+    Ok(format!("{}  ({})", coordinator.address(), cluster.broker_id_of(&coordinator)))
+}
+
+async fn list_consumer_groups(
+    cluster: &mut Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
+    let mut groups = list_all_groups(cluster, states, types).await?;
+    groups.retain(|g| g.protocol_type.is_empty() || g.protocol_type == "consumer");
+    Ok(groups)
+}
+
+async fn list(cluster: &mut Cluster, options: &Options, filters: &Filters) -> Result<(), Failure> {
+    let groups = list_consumer_groups(cluster, &filters.states, &filters.types).await?;
     let (types, states) = (options.group_type.is_some(), options.state.is_some());
     if types || states {
         print!("{}", view::format_list(&groups, types, states));
@@ -163,25 +195,24 @@ async fn list(admin: &mut Admin, options: &Options, filters: &Filters) -> Result
 
 /// The groups that are meant, sorted, each once.
 async fn selected_groups(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     options: &Options,
 ) -> Result<BTreeSet<String>, Failure> {
     if options.all_groups {
-        let all = admin.list(&[], &[]).await?;
+        let all = list_consumer_groups(cluster, &[], &[]).await?;
         return Ok(all.into_iter().map(|g| g.group_id.to_string()).collect());
     }
     Ok(options.group.iter().cloned().collect())
 }
 
-async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    for group in selected_groups(admin, options).await? {
-        if let Some(found) = admin.describe_incremental(&group).await? {
-            let coordinator = admin.coordinator(&group).await?;
-            let coordinator = admin.describe_broker(&coordinator).await?;
-            incremental::describe(admin, options, &found, &coordinator).await?;
+async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+    for group in selected_groups(cluster, options).await? {
+        if let Some(found) = cluster.describe_incremental(&group).await? {
+            let coordinator = describe_coordinator(cluster, &group).await?;
+            incremental::describe(cluster, options, &found, &coordinator).await?;
             continue;
         }
-        let description = admin.describe(&group).await?;
+        let description = describe_classic(cluster, &group).await?;
         let found = &description.group;
         let members = &found.members;
         if options.members {
@@ -203,7 +234,7 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
                 let names: [&str; 3] = [&m.member_id, &m.client_host, &m.client_id];
                 (partitions_of(&m.member_assignment), names)
             });
-            let rows = offset_rows(admin, &group, owners.collect()).await?;
+            let rows = offset_rows(cluster, &group, owners.collect()).await?;
             if print_state_note(&group, &found.group_state, !rows.is_empty()) {
                 print!("{}", view::format_offsets(&group, &rows));
             }
@@ -228,15 +259,15 @@ fn print_state_note(group: &str, state: &str, some: bool) -> bool {
 /// Members with the most partitions first, then the partitions that no member reads. `shares` has the partitions of each
 /// member, with its id, host and client id.
 async fn offset_rows(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     group: &str,
     mut shares: Vec<(Vec<TopicPartition>, [&str; 3])>,
 ) -> Result<Vec<OffsetRow>, Failure> {
-    let committed = admin.committed_offsets(group).await?;
+    let committed = cluster.committed_offsets(group).await?;
     shares.sort_by_key(|(partitions, _)| std::cmp::Reverse(partitions.len()));
     let assigned: BTreeSet<TopicPartition> = shares.iter().flat_map(|(p, _)| p.clone()).collect();
     let all: BTreeSet<&TopicPartition> = assigned.iter().chain(committed.keys()).collect();
-    let ends = admin.offsets_at(all, LATEST).await?;
+    let ends = cluster.offsets_at(all, LATEST).await?;
     let row = |partition: &TopicPartition, [consumer_id, host, client_id]: [&str; 3]| OffsetRow {
         partition: partition.clone(),
         current: committed.get(partition).copied(),
@@ -255,10 +286,10 @@ async fn offset_rows(
     Ok(rows)
 }
 
-async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
+async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
-    for group in selected_groups(admin, options).await? {
-        match admin.delete(&group).await? {
+    for group in selected_groups(cluster, options).await? {
+        match cluster.delete_group(&group).await? {
             ErrorCode::NONE => deleted.push(group),
             error => failed.push((group, error)),
         }
@@ -284,7 +315,7 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
+async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let group = options.group.first().map(String::as_str).unwrap_or_default();
     let mut results: BTreeMap<TopicPartition, ErrorCode> = BTreeMap::new();
     let mut partitions = BTreeSet::new();
@@ -294,7 +325,7 @@ async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Fail
             Some(named) => {
                 partitions.extend(named.into_iter().map(|p| (Str::from(topic.as_str()), p)));
             }
-            None => match admin.partitions(&topic).await? {
+            None => match cluster.list_partitions(&topic).await? {
                 Ok(all) => partitions.extend(all),
                 Err(error) => {
                     results.insert((topic.as_str().into(), -1), error);
@@ -303,7 +334,7 @@ async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Fail
         }
     }
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
-    let (whole, found) = admin.delete_offsets(group, &partitions).await?;
+    let (whole, found) = cluster.delete_offsets(group, &partitions).await?;
     let mut worst = whole;
     for partition in partitions {
         let missing = ErrorCode::UNKNOWN_SERVER_ERROR;

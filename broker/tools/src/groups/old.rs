@@ -10,7 +10,6 @@ use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 use proto_client::zk_client::ZkClient;
 
-use super::admin::Admin;
 use super::options::OldAction;
 use super::view::{self, OffsetRow};
 use crate::errors::Failure;
@@ -96,13 +95,13 @@ impl ZkGroups {
         }
         partitions.sort();
         let cluster = Cluster::new(brokers(&self.client).await?, ClientOptions::default());
-        let mut admin = Admin::new(cluster, ADMIN_TIMEOUT);
+        let mut cluster = cluster.with_retry_timeout(ADMIN_TIMEOUT);
         let mut in_kafka = BTreeMap::new();
         let mut ends = BTreeMap::new();
         if !partitions.is_empty() {
             // Consumers of 0.8.2 could keep their offsets there already.
-            in_kafka = admin.committed_offsets(group).await?;
-            ends = admin.offsets_at(&partitions, LATEST).await?;
+            in_kafka = cluster.committed_offsets(group).await?;
+            ends = cluster.offsets_at(&partitions, LATEST).await?;
         }
         let mut idle = self.members(group).await?;
         let mut rows = Vec::new();

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
-use super::admin::Admin;
 use super::options::{Options, parse_topic_argument};
 use super::plan::{Offsets, format_csv, read_plan};
 use super::time::{duration_ms, parse_date_time};
@@ -14,13 +14,13 @@ use super::{print_error, selected_groups};
 use crate::errors::Failure;
 use crate::errors::format_exception;
 
-pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
+pub(super) async fn run(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let plan = match &options.from_file {
         Some(path) => Some(read_plan(path, &options.group)?),
         None => None,
     };
     let mut results = BTreeMap::new();
-    let groups = selected_groups(admin, options).await?;
+    let groups = selected_groups(cluster, options).await?;
     for group in plan.iter().flat_map(BTreeMap::keys) {
         if !groups.contains(group) {
             tracing::warn!(
@@ -30,9 +30,9 @@ pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Fail
         }
     }
     for group in groups {
-        let state = match admin.describe_incremental(&group).await? {
+        let state = match cluster.describe_incremental(&group).await? {
             Some(found) => found.group_state,
-            None => admin.describe(&group).await?.group.group_state,
+            None => super::describe_classic(cluster, &group).await?.group.group_state,
         };
         if !matches!(state.as_str(), "Empty" | "Dead") {
             print_error(&format!(
@@ -44,16 +44,16 @@ pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Fail
         }
         let offsets = match &plan {
             Some(plan) => match plan.get(&group) {
-                Some(wanted) => clamp_to_log(admin, wanted.clone()).await?,
+                Some(wanted) => clamp_to_log(cluster, wanted.clone()).await?,
                 None => {
                     print_error(&format!("No reset plan for group {group} found"));
                     Offsets::new()
                 }
             },
-            None => plan_offsets(admin, options, &group).await?,
+            None => plan_offsets(cluster, options, &group).await?,
         };
-        if options.execute {
-            admin.commit(&group, &offsets).await?;
+        if options.execute && !offsets.is_empty() {
+            cluster.commit_offsets(&group, &offsets).await?;
         }
         results.insert(group, offsets);
     }
@@ -82,19 +82,19 @@ fn print_offsets(results: &BTreeMap<String, Offsets>) {
 }
 
 async fn selected_partitions(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     options: &Options,
     group: &str,
 ) -> Result<Vec<TopicPartition>, Failure> {
     if options.all_topics {
-        return Ok(admin.committed_offsets(group).await?.into_keys().collect());
+        return Ok(cluster.committed_offsets(group).await?.into_keys().collect());
     }
-    named_partitions(admin, &options.topic).await
+    named_partitions(cluster, &options.topic).await
 }
 
 /// The partitions that the values of `--topic` name.
 pub(super) async fn named_partitions(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     topics: &[String],
 ) -> Result<Vec<TopicPartition>, Failure> {
     let mut partitions = Vec::new();
@@ -104,7 +104,7 @@ pub(super) async fn named_partitions(
             Some(named) => {
                 partitions.extend(named.into_iter().map(|p| (topic.as_str().into(), p)));
             }
-            None => match admin.partitions(&topic).await? {
+            None => match cluster.list_partitions(&topic).await? {
                 Ok(all) => partitions.extend(all),
                 Err(error) => return Err(Failure::new(format_exception(error))),
             },
@@ -114,28 +114,28 @@ pub(super) async fn named_partitions(
 }
 
 async fn plan_offsets(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     options: &Options,
     group: &str,
 ) -> Result<Offsets, Failure> {
-    let scope = selected_partitions(admin, options, group).await?;
+    let scope = selected_partitions(cluster, options, group).await?;
     if let Some(to) = options.to_offset {
-        return clamp_to_log(admin, scope.into_iter().map(|p| (p, to)).collect()).await;
+        return clamp_to_log(cluster, scope.into_iter().map(|p| (p, to)).collect()).await;
     }
     if options.to_earliest {
-        return admin.offsets_at(&scope, EARLIEST).await;
+        return Ok(cluster.offsets_at(&scope, EARLIEST).await?);
     }
     if options.to_latest {
-        return admin.offsets_at(&scope, LATEST).await;
+        return Ok(cluster.offsets_at(&scope, LATEST).await?);
     }
     if let Some(text) = &options.to_datetime {
-        return offsets_at_time(admin, &scope, parse_date_time(text)?).await;
+        return offsets_at_time(cluster, &scope, parse_date_time(text)?).await;
     }
     if let Some(text) = &options.by_duration {
         let now = proto_runtime::process::clock::now_ms();
-        return offsets_at_time(admin, &scope, now.saturating_sub(duration_ms(text)?)).await;
+        return offsets_at_time(cluster, &scope, now.saturating_sub(duration_ms(text)?)).await;
     }
-    let committed = admin.committed_offsets(group).await?;
+    let committed = cluster.committed_offsets(group).await?;
     if let Some(by) = options.shift_by {
         let mut wanted = Offsets::new();
         for partition in scope {
@@ -148,20 +148,20 @@ async fn plan_offsets(
             };
             wanted.insert(partition, current.saturating_add(by));
         }
-        return clamp_to_log(admin, wanted).await;
+        return clamp_to_log(cluster, wanted).await;
     }
-    current_offsets(admin, scope, &committed).await
+    current_offsets(cluster, scope, &committed).await
 }
 
 /// The offsets of `--to-current`. A partition without a committed offset goes to its end.
 pub(super) async fn current_offsets(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     scope: Vec<TopicPartition>,
     committed: &Offsets,
 ) -> Result<Offsets, Failure> {
     let (known, unknown): (Vec<_>, Vec<_>) =
         scope.into_iter().partition(|p| committed.contains_key(p));
-    let mut offsets = admin.offsets_at(&unknown, LATEST).await?;
+    let mut offsets = cluster.offsets_at(&unknown, LATEST).await?;
     offsets.extend(known.into_iter().map(|p| {
         let offset = committed[&p];
         (p, offset)
@@ -170,12 +170,12 @@ pub(super) async fn current_offsets(
 }
 
 pub(super) async fn offsets_at_time(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     scope: &[TopicPartition],
     time: i64,
 ) -> Result<Offsets, Failure> {
     // Below 0 the request means something else.
-    let mut offsets = admin.offsets_at(scope, time.max(0)).await?;
+    let mut offsets = cluster.offsets_at(scope, time.max(0)).await?;
     let none: Vec<TopicPartition> =
         offsets.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
     for (topic, partition) in &none {
@@ -184,14 +184,17 @@ pub(super) async fn offsets_at_time(
              known offset."
         );
     }
-    offsets.extend(admin.offsets_at(&none, LATEST).await?);
+    offsets.extend(cluster.offsets_at(&none, LATEST).await?);
     Ok(offsets)
 }
 
 /// Java: `checkOffsetsRange`.
-pub(super) async fn clamp_to_log(admin: &mut Admin, wanted: Offsets) -> Result<Offsets, Failure> {
-    let starts = admin.offsets_at(wanted.keys(), EARLIEST).await?;
-    let ends = admin.offsets_at(wanted.keys(), LATEST).await?;
+pub(super) async fn clamp_to_log(
+    cluster: &mut Cluster,
+    wanted: Offsets,
+) -> Result<Offsets, Failure> {
+    let starts = cluster.offsets_at(wanted.keys(), EARLIEST).await?;
+    let ends = cluster.offsets_at(wanted.keys(), LATEST).await?;
     let mut offsets = Offsets::new();
     for (partition, offset) in wanted {
         let start = starts.get(&partition).copied().unwrap_or(0);

@@ -5,16 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
-use proto::kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroupMember};
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::describe_groups::DescribedGroupMember;
 use proto::kafka::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::membership::partitions_of;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 use proto_runtime::process::clock::now_ms;
 
-use super::admin::Admin;
 use super::plan::{Offsets, read_plan};
 use super::time::{duration_ms, parse_date_time};
 use crate::errors::{Failure, exception_with_reason, format_exception};
@@ -35,7 +33,6 @@ const TOOL: Tool = Tool {
 /// Java's `default.api.timeout.ms`.
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 const DELETION_TIMEOUT_MS: i32 = 30_000;
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 options! {
     Options {
@@ -109,16 +106,10 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let servers = options.bootstrap_server.as_deref().unwrap_or("localhost:9092");
     let client = AdminClient::new(Some(servers), options.config_file.as_deref(), API_TIMEOUT)?;
     let timeout = client.api_timeout;
-    let mut cluster = client.connect().await?;
-    let mut reset = Reset {
-        id,
-        options,
-        admin: Admin::new(cluster.clone(), timeout),
-        timeout,
-        topics: BTreeMap::new(),
-    };
+    let cluster = client.connect().await?.with_retry_timeout(timeout);
+    let mut reset = Reset { id, options, cluster, topics: BTreeMap::new() };
     reset.remove_members().await?;
-    for topic in fetch_all_topics(&mut cluster).await?.topics {
+    for topic in fetch_all_topics(&mut reset.cluster).await?.topics {
         let name = topic.name.unwrap_or_default();
         let partitions = topic.partitions.iter().map(|one| (name.clone(), one.partition_index));
         reset.topics.insert(name.to_string(), partitions.collect());
@@ -131,7 +122,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let has_all_topics = reset.reset_offsets().await?;
     let internal = reset.internal_topics()?;
     if !options.dry_run && !internal.is_empty() {
-        delete_topics(&mut cluster, &internal).await?;
+        delete_topics(&mut reset.cluster.clone(), &internal).await?;
     }
     println!("Done.");
     Ok(i32::from(!has_all_topics))
@@ -141,30 +132,17 @@ struct Reset<'a> {
     /// the application, and its group
     id: &'a str,
     options: &'a Options,
-    admin: Admin,
-    timeout: Duration,
+    cluster: Cluster,
     /// the partitions of all topics
     topics: BTreeMap<String, BTreeSet<TopicPartition>>,
 }
 
 impl Reset<'_> {
     async fn members(&mut self) -> Result<Vec<DescribedGroupMember>, Failure> {
-        let request = DescribeGroupsRequest {
-            groups: vec![self.id.into()],
-            ..DescribeGroupsRequest::default()
-        };
-        let mut waited = Duration::ZERO;
-        loop {
-            let response = self.admin.coordinator(self.id).await?.call(&request).await?;
-            let group = response.groups.into_iter().next().unwrap_or_default();
-            match group.error_code {
-                ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => return Ok(group.members),
-                code if code.is_retriable() && waited < self.timeout => {
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                    waited += RETRY_INTERVAL;
-                }
-                code => return Err(Failure(format_exception(code))),
-            }
+        let group = self.cluster.describe_group(self.id).await?.unwrap_or_default();
+        match group.error_code {
+            ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => Ok(group.members),
+            code => Err(Failure(format_exception(code))),
         }
     }
 
@@ -197,7 +175,7 @@ impl Reset<'_> {
             members: members.collect(),
             ..LeaveGroupRequest::default()
         };
-        let response = self.admin.call_coordinator(id, &request, |r| Some(r.error_code)).await?;
+        let response = self.cluster.call_coordinator(id, &request, |r| Some(r.error_code)).await?;
         let codes = response.members.iter().map(|member| member.error_code);
         let mut codes = codes.chain([response.error_code]);
         // A member may have left by itself meanwhile.
@@ -252,11 +230,11 @@ impl Reset<'_> {
                 "Following intermediate topics offsets will be reset to end (for consumer group {id})"
             );
             intermediates.iter().for_each(|(topic, _)| println!("Topic: {topic}"));
-            offsets.extend(self.admin.offsets_at(&intermediates, LATEST).await?);
+            offsets.extend(self.cluster.offsets_at(&intermediates, LATEST).await?);
         }
         if !offsets.is_empty() {
             if !self.options.dry_run {
-                self.admin.commit(id, &offsets).await?;
+                self.cluster.commit_offsets(id, &offsets).await?;
             }
             println!("Done.");
         }
@@ -273,10 +251,10 @@ impl Reset<'_> {
             (_, Some(text)) => Some(now_ms().saturating_sub(duration_ms(text)?)),
             _ => None,
         };
-        let ends = self.admin.offsets_at(partitions, LATEST).await?;
+        let ends = self.cluster.offsets_at(partitions, LATEST).await?;
         if let Some(time) = time {
             // A negative time has another meaning in the request.
-            let mut offsets = self.admin.offsets_at(partitions, time.max(0)).await?;
+            let mut offsets = self.cluster.offsets_at(partitions, time.max(0)).await?;
             for (name, offset) in offsets.iter_mut().filter(|(_, offset)| **offset < 0) {
                 println!(
                     "Partition {} from topic {} is empty, without a committed record. Falling back to latest known offset.",
@@ -286,12 +264,12 @@ impl Reset<'_> {
             }
             return Ok(offsets);
         }
-        let starts = self.admin.offsets_at(partitions, EARLIEST).await?;
+        let starts = self.cluster.offsets_at(partitions, EARLIEST).await?;
         let mut offsets: Offsets = if let Some(offset) = options.to_offset {
             partitions.iter().map(|name| (name.clone(), offset)).collect()
         } else if let Some(shift) = options.shift_by {
             // A consumer without a committed offset is at the end.
-            let committed = self.admin.committed_offsets(self.id).await?;
+            let committed = self.cluster.committed_offsets(self.id).await?;
             let shifted = |(name, end)| {
                 (
                     TopicPartition::clone(name),
@@ -397,15 +375,7 @@ fn is_internal_of(id: &str, topic: &str) -> bool {
 }
 
 async fn delete_topics(cluster: &mut Cluster, topics: &[&str]) -> Result<(), Failure> {
-    let mut request =
-        DeleteTopicsRequest { timeout_ms: DELETION_TIMEOUT_MS, ..DeleteTopicsRequest::default() };
-    let names = topics.iter().map(|name| Str::from(*name));
-    if cluster.connect_controller().await?.version_of::<DeleteTopicsRequest>()? >= 6 {
-        let state = |name| DeleteTopicState { name: Some(name), ..DeleteTopicState::default() };
-        request.topics = names.map(state).collect();
-    } else {
-        request.topic_names = names.collect();
-    }
+    let request = cluster.deletion_request(topics, DELETION_TIMEOUT_MS).await?;
     let response = cluster.call_controller(&request, |response| {
         let mut results = response.responses.iter();
         results.any(|one| one.error_code == ErrorCode::NOT_CONTROLLER)

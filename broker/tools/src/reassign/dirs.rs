@@ -16,7 +16,6 @@ use proto_client::kafka_client::Cluster;
 use super::End;
 use super::plan::{join_commas, plural_suffix};
 use crate::errors::{self, Failure};
-use crate::log_dirs;
 
 /// A partition's replica on one broker.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,7 +84,7 @@ async fn locate_replicas(
     let mut places: BTreeMap<Replica, Place> = BTreeMap::new();
     let brokers: BTreeSet<i32> = dirs.keys().map(|replica| replica.broker).collect();
     for broker in brokers {
-        for dir in log_dirs::describe(cluster, broker).await? {
+        for dir in cluster.describe_log_dirs(broker).await? {
             for topic in &dir.topics {
                 for found in &topic.partitions {
                     let partition = TopicPartition::new(&topic.name, found.partition_index);

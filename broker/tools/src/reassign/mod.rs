@@ -2,7 +2,7 @@
 //! `ReassignPartitionsCommand` of 3.9 and of 2.7).
 #![allow(clippy::disallowed_methods, reason = "reads the files that the user names")]
 
-mod admin;
+mod bootstrap;
 mod dirs;
 pub(super) mod options;
 pub(super) mod placement;
@@ -16,8 +16,8 @@ use std::time::Duration;
 use broker_common::assign::{AssignError, Candidate, Start, assign_replicas};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
+use proto_client::kafka_client;
 
-use self::admin::Admin;
 use self::dirs::Dirs;
 use self::options::{Action, Options};
 use self::placement::{Placement, place};
@@ -112,25 +112,25 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
             );
         }
         let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
-        let mut admin = Admin::connect(client).await?;
+        let mut cluster = client.connect().await?;
         return match action {
-            Action::Place => Ok(place(admin.cluster, placement(options)?).await?),
-            Action::Cancel => cancel(&mut admin, options).await,
-            Action::List => list(&mut admin).await,
+            Action::Place => Ok(place(cluster, placement(options)?).await?),
+            Action::Cancel => cancel(&mut cluster, options).await,
+            Action::List => list(&mut cluster).await,
             Action::Verify => {
                 let asked =
                     plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
-                let done = verify(&mut admin, &asked.partitions, "completed").await?;
-                let moved = dirs::verify(&mut admin.cluster, &asked.dirs).await?;
-                clear_throttles(&mut admin, options, &asked.partitions, done && moved).await
+                let done = verify(&mut cluster, &asked.partitions, "completed").await?;
+                let moved = dirs::verify(&mut cluster, &asked.dirs).await?;
+                clear_throttles(&mut cluster, options, &asked.partitions, done && moved).await
             }
-            Action::Generate => generate(&mut admin, options).await,
+            Action::Generate => generate(&mut cluster, options).await,
             Action::Execute => {
-                let dirs = start(&mut admin, options).await?;
+                let dirs = start(&mut cluster, options).await?;
                 if dirs.is_empty() {
                     return Ok(());
                 }
-                dirs::start_moves(&mut admin.cluster, dirs, options.move_start_timeout()).await
+                dirs::start_moves(&mut cluster, dirs, options.move_start_timeout()).await
             }
         };
     }
@@ -365,36 +365,36 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
     Ok(dirs)
 }
 
-async fn cancel(admin: &mut Admin, options: &Options) -> Result<(), End> {
+async fn cancel(cluster: &mut kafka_client::Cluster, options: &Options) -> Result<(), End> {
     let plan::Reassignment { partitions, dirs } =
         plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
     // (3.9 leaves out those that only get more replicas)
-    let under_way = admin.under_way().await?;
+    let under_way = cluster.under_way().await?;
     let named = partitions.iter().map(|(tp, _)| tp);
     let active: BTreeSet<TopicPartition> =
         named.filter(|tp| under_way.contains_key(tp)).cloned().collect();
     if active.is_empty() {
         println!("None of the specified partition reassignments are active.");
     } else {
-        admin.cancel(&active).await?;
+        bootstrap::cancel(cluster, &active).await?;
         println!(
             "Successfully cancelled partition reassignment{} for: {}",
             plural_suffix(active.len()),
             join_commas(&active)
         );
     }
-    let moving = dirs::moves_in_progress(&mut admin.cluster, &dirs).await?;
+    let moving = dirs::moves_in_progress(cluster, &dirs).await?;
     if moving.is_empty() {
         println!("None of the specified partition moves are active.");
     } else {
         // back to where they are
-        dirs::start_moves(&mut admin.cluster, moving, options.move_start_timeout()).await?;
+        dirs::start_moves(cluster, moving, options.move_start_timeout()).await?;
     }
-    clear_throttles(admin, options, &partitions, true).await
+    clear_throttles(cluster, options, &partitions, true).await
 }
 
-async fn list(admin: &mut Admin) -> Result<(), End> {
-    let under_way = admin.under_way().await?;
+async fn list(cluster: &mut kafka_client::Cluster) -> Result<(), End> {
+    let under_way = cluster.under_way().await?;
     if under_way.is_empty() {
         println!("No partition reassignments found.");
         return Ok(());

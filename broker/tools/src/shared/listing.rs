@@ -8,12 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use broker_common::clock::Clock;
+use broker_common::names::OFFSETS_TOPIC;
+use proto::kafka::Str;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
+use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use proto::kafka::messages::metadata::MetadataResponse;
-use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::offsets::TopicPartition;
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::text::format_first_names;
+
+use crate::errors::Failure;
 
 /// Time to wait for the topics of a broker's logs. Logs can also outlive their topic.
 const TOPICS_WAIT_MS: u64 = 5_000;
@@ -50,17 +54,6 @@ pub(crate) async fn fetch_logs(broker: &Connection) -> Result<Logs, CallError> {
     Ok(logs)
 }
 
-/// Returns those of the topics that this user may not describe.
-pub(crate) async fn find_hidden(
-    cluster: &mut Cluster,
-    topics: &BTreeSet<Str>,
-) -> Result<BTreeSet<Str>, CallError> {
-    let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
-    let answers = cluster.fetch_metadata(Some(&names)).await?.topics.into_iter();
-    let hidden = answers.filter(|one| one.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    Ok(hidden.filter_map(|one| one.name).collect())
-}
-
 /// Returns the metadata of all topics. If a broker with logs lists no topic, this function waits, and then reports that.
 pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataResponse, CallError> {
     let clock = Clock::start();
@@ -70,9 +63,9 @@ pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataRe
             return Ok(metadata);
         }
         let broker = cluster.connect_any().await?;
-        let stored =
+        let stored: BTreeSet<Str> =
             fetch_logs(&broker).await?.partitions.into_iter().map(|(topic, _)| topic).collect();
-        let hidden = find_hidden(cluster, &stored).await?;
+        let hidden = cluster.find_hidden(&stored).await?;
         if stored.is_subset(&hidden) {
             return Ok(metadata);
         }
@@ -114,4 +107,25 @@ pub(crate) async fn list_coordinators(
         );
     }
     Ok(metadata.brokers.iter().map(|broker| broker.node_id).collect())
+}
+
+/// Returns the groups of all brokers that have these states and types, sorted by name.
+pub(crate) async fn list_all_groups(
+    cluster: &mut Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
+    let mut groups = Vec::new();
+    for id in list_coordinators(cluster, OFFSETS_TOPIC, "groups").await? {
+        let broker = cluster.connect_broker(id).await?;
+        for (what, filter, since) in [("states", states, 4), ("types", types, 5)] {
+            if !filter.is_empty() && broker.version_of::<ListGroupsRequest>()? < since {
+                let at = broker.address();
+                return Err(Failure(format!("the broker {at} does not tell the {what} of groups")));
+            }
+        }
+        groups.extend(cluster.list_groups(&broker, states, types).await?);
+    }
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    Ok(groups)
 }

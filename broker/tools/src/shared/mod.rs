@@ -1,10 +1,10 @@
 //! Parts that several tools use.
 
+pub(crate) mod configs;
 pub(crate) mod consuming;
 pub(crate) mod date_format;
 pub(crate) mod json_file;
 pub(crate) mod listing;
-pub(crate) mod moves;
 pub mod options;
 pub(crate) mod producing;
 pub mod settings;

@@ -9,15 +9,13 @@ use proto::kafka::messages::create_partitions::{
 use proto::kafka::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use proto::kafka::messages::delete_topics::DeleteTopicsRequest;
-use proto::kafka::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
-};
+use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
 };
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str, Uuid};
+use proto_client::kafka_client::admin::{Keys, Resource};
 use proto_client::kafka_client::{CallError, Cluster};
 
 use super::options::Options;
@@ -29,8 +27,6 @@ use crate::reassign::planner::Goal;
 use crate::shared::listing::fetch_all_topics;
 use crate::shared::options::AdminClient;
 
-/// Type of a topic in DescribeConfigs.
-const TOPIC: i8 = 2;
 /// Source of a value that was never set (Java: `ConfigSource.DEFAULT_CONFIG`).
 const DEFAULT_CONFIG: i8 = 5;
 /// Milliseconds that a broker may take for a change.
@@ -65,18 +61,8 @@ impl Bootstrap {
             let text = "The given topic name '' cannot be represented in a request.";
             return Err(Failure::new(text));
         }
-        let request = CreateTopicsRequest {
-            topics: vec![new_topic(name.clone(), options)?],
-            timeout_ms: TIMEOUT_MS,
-            ..CreateTopicsRequest::default()
-        };
-        let response = self
-            .cluster
-            .call_controller(&request, |r| {
-                r.topics.iter().any(|t| t.error_code == ErrorCode::NOT_CONTROLLER)
-            })
-            .await?;
-        for topic in &response.topics {
+        let wanted = new_topic(name.clone(), options)?;
+        if let Some(topic) = self.cluster.create_topic(wanted, TIMEOUT_MS, false).await? {
             match topic.error_code {
                 ErrorCode::NONE => println!("Created topic {name}."),
                 ErrorCode::TOPIC_ALREADY_EXISTS if options.if_not_exists => {}
@@ -181,20 +167,8 @@ impl Bootstrap {
         if names.is_empty() {
             return Ok(());
         }
-        let controller = self.cluster.connect_controller().await?;
-        let version = controller.version_of::<DeleteTopicsRequest>()?;
-        let mut request =
-            DeleteTopicsRequest { timeout_ms: TIMEOUT_MS, ..DeleteTopicsRequest::default() };
-        if version >= 6 {
-            let named = |name: &String| proto::kafka::messages::delete_topics::DeleteTopicState {
-                name: Some(name.as_str().into()),
-                ..Default::default()
-            };
-            request.topics = names.iter().map(named).collect();
-        } else {
-            request.topic_names = names.iter().map(Str::from).collect();
-        }
-        let response = controller.call_with_version(version, &request).await?;
+        let request = self.cluster.deletion_request(&names, TIMEOUT_MS).await?;
+        let response = self.cluster.connect_controller().await?.call(&request).await?;
         let done = response.responses.iter();
         let done = done.filter(|topic| topic.error_code == ErrorCode::NONE);
         for remark in done.filter_map(|topic| topic.error_message.as_ref()) {
@@ -286,18 +260,8 @@ impl Bootstrap {
         &mut self,
         names: &[String],
     ) -> Result<HashMap<String, DescribeConfigsResult>, Failure> {
-        let resource = |name: &String| DescribeConfigsResource {
-            resource_type: TOPIC,
-            resource_name: name.as_str().into(),
-            ..DescribeConfigsResource::default()
-        };
-        let request = DescribeConfigsRequest {
-            resources: names.iter().map(resource).collect(),
-            ..DescribeConfigsRequest::default()
-        };
-        let response = self.cluster.connect_any().await?.call(&request).await?;
         let mut configs = HashMap::new();
-        for result in response.results {
+        for result in self.cluster.describe_configs(Resource::Topic, names, Keys::All).await? {
             if result.error_code != ErrorCode::NONE {
                 return Err(Failure::from_code(result.error_code, result.error_message.as_ref()));
             }

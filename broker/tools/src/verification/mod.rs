@@ -13,6 +13,7 @@ use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
 };
 use proto::kafka::{Str, Uuid};
+use proto_client::kafka_client::admin::retry::list_offsets;
 use proto_client::kafka_client::offsets::{LATEST, group_by_topic};
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::local_time::LocalTime;
@@ -21,7 +22,6 @@ use proto_runtime::join_bounded::join_bounded;
 use self::compare::{Comparison, Fetched, Progress, compare};
 use crate::errors::Failure;
 use crate::shared::listing::fetch_all_topics;
-use crate::shared::moves::list_offsets;
 use crate::shared::options::{ALWAYS, Parser, TopicFilter, connect, run_tool};
 
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";

@@ -9,7 +9,7 @@ use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
 };
-use proto::kafka::{ErrorCode, Request, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto_runtime::net::resolver;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -28,9 +28,12 @@ pub struct Cluster {
     controller_id: i32,
     /// addresses that have given no metadata, and are therefore tried last
     passed_over: usize,
+    pub(super) retry_timeout: Duration,
 }
 
 const BOOTSTRAP: i32 = -1;
+/// Java's `default.api.timeout.ms`.
+const DEFAULT_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Java: `FindCoordinatorRequest.CoordinatorType`.
 const OF_GROUP: i8 = 0;
@@ -116,7 +119,13 @@ impl Cluster {
             brokers: Vec::new(),
             controller_id: -1,
             passed_over: 0,
+            retry_timeout: DEFAULT_RETRY_TIMEOUT,
         }
+    }
+
+    /// Sets the time for which an admin request about groups or offsets is retried.
+    pub fn with_retry_timeout(self, retry_timeout: Duration) -> Self {
+        Self { retry_timeout, ..self }
     }
 
     /// Any broker: the first that answers of the bootstrap addresses, and of those that are known by now.
@@ -206,6 +215,13 @@ impl Cluster {
     /// The brokers of the last [`Self::fetch_metadata`].
     pub fn brokers(&self) -> &[MetadataResponseBroker] {
         &self.brokers
+    }
+
+    /// Returns the id of a connection's broker in the last metadata, or -1.
+    pub fn broker_id_of(&self, connection: &Connection) -> i32 {
+        let mut brokers = self.brokers.iter();
+        let found = brokers.find(|b| format!("{}:{}", b.host, b.port) == connection.address());
+        found.map_or(-1, |broker| broker.node_id)
     }
 
     /// The broker with this id, at the address in the last metadata.
@@ -412,7 +428,7 @@ impl Cluster {
         &mut self,
         group: &str,
         timeout: Duration,
-    ) -> Result<Result<Connection, (ErrorCode, String)>, CallError> {
+    ) -> Result<Result<Connection, Refusal>, CallError> {
         self.wait_for_coordinator(OF_GROUP, group, timeout).await
     }
 
@@ -421,7 +437,7 @@ impl Cluster {
         &mut self,
         id: &str,
         timeout: Duration,
-    ) -> Result<Result<Connection, (ErrorCode, String)>, CallError> {
+    ) -> Result<Result<Connection, Refusal>, CallError> {
         self.wait_for_coordinator(OF_TRANSACTIONS, id, timeout).await
     }
 
@@ -430,25 +446,24 @@ impl Cluster {
         key_type: i8,
         key: &str,
         timeout: Duration,
-    ) -> Result<Result<Connection, (ErrorCode, String)>, CallError> {
+    ) -> Result<Result<Connection, Refusal>, CallError> {
         let step = Duration::from_millis(100);
         let mut waited = Duration::ZERO;
         loop {
-            let (error, message, node) = self.ask_coordinator(key_type, key).await?;
-            if error == ErrorCode::NONE {
-                let (id, host, port) = node;
-                let connection =
-                    self.retry_connect(|| self.start_connect_at(id, &host, port)).await?;
-                self.cache_connection(id, &connection);
-                return Ok(Ok(connection));
-            }
-            if !error.is_retriable() || waited >= timeout {
-                return Ok(Err((error, message)));
-            }
+            let refusal = match self.ask_coordinator(key_type, key).await? {
+                Ok((id, host, port)) => {
+                    let connection =
+                        self.retry_connect(|| self.start_connect_at(id, &host, port)).await?;
+                    self.cache_connection(id, &connection);
+                    return Ok(Ok(connection));
+                }
+                Err(refusal) if refusal.code.is_retriable() && waited < timeout => refusal,
+                Err(refusal) => return Ok(Err(refusal)),
+            };
             tokio::time::sleep(step).await;
             waited += step;
             if waited == REPORT_AFTER {
-                let why = if message.is_empty() { error.to_string() } else { message };
+                let why = refusal.reason().map_or_else(|| refusal.code.to_string(), Str::to_string);
                 let kind = if key_type == OF_GROUP { "group" } else { "transactional id" };
                 tracing::warn!("{kind} {key} has no coordinator yet: {why}");
             }
@@ -459,7 +474,7 @@ impl Cluster {
         &mut self,
         key_type: i8,
         key: &str,
-    ) -> Result<(ErrorCode, String, (i32, Str, i32)), CallError> {
+    ) -> Result<Result<(i32, Str, i32), Refusal>, CallError> {
         let connection = self.connect_any().await?;
         let version = connection.version_of::<FindCoordinatorRequest>()?;
         let mut request = FindCoordinatorRequest { key_type, ..FindCoordinatorRequest::default() };
@@ -468,33 +483,11 @@ impl Cluster {
         } else {
             request.key = key.into();
         }
-        let response = connection.call_with_version(version, &request).await?;
-        let text = |message: Option<Str>| message.map(|m| m.to_string()).unwrap_or_default();
-        Ok(match response.coordinators.into_iter().next() {
-            Some(c) => (c.error_code, text(c.error_message), (c.node_id, c.host, c.port)),
-            None => (
-                response.error_code,
-                text(response.error_message),
-                (response.node_id, response.host, response.port),
-            ),
+        let r = connection.call_with_version(version, &request).await?;
+        Ok(match r.coordinators.into_iter().next() {
+            Some(c) => c.error_code.check(c.error_message).map(|()| (c.node_id, c.host, c.port)),
+            None => r.error_code.check(r.error_message).map(|()| (r.node_id, r.host, r.port)),
         })
-    }
-
-    /// Calls the controller, and the next one when it has moved.
-    pub async fn call_controller<R: Request>(
-        &mut self,
-        request: &R,
-        moved: impl Fn(&R::Response) -> bool,
-    ) -> Result<R::Response, CallError> {
-        for _ in 0..5 {
-            let response = self.connect_controller().await?.call(request).await?;
-            if !moved(&response) {
-                return Ok(response);
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            self.fetch_metadata(Some(&[])).await?;
-        }
-        self.connect_controller().await?.call(request).await
     }
 }
 

@@ -127,6 +127,11 @@ impl CallError {
         }
     }
 
+    /// Whether the same call may succeed later.
+    pub fn is_retriable(&self) -> bool {
+        !self.is_final() && !matches!(self, Self::Unsupported { .. })
+    }
+
     /// Whether the machine answers, but no process listens on the port.
     pub fn is_refused(&self) -> bool {
         let refused = io::ErrorKind::ConnectionRefused;

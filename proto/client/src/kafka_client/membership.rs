@@ -96,7 +96,7 @@ async fn find(
     limit: Duration,
 ) -> Result<Connection, GroupError> {
     let found = cluster.find_coordinator(group, limit).await?;
-    found.map_err(|(error, message)| GroupError::Refused { group: group.clone(), error, message })
+    found.map_err(|refusal| GroupError::refused(group, refusal.code, refusal.message))
 }
 
 /// Sends a request of the new protocols to the group's coordinator, if it has one now.

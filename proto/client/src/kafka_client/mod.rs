@@ -6,6 +6,7 @@
 //! | `login` | SASL, and what protects a connection |
 //! | `hold` | how long a quota keeps a client from sending |
 //! | `cluster` | connections to all brokers of a cluster, metadata, coordinators |
+//! | `admin` | requests that describe and change a cluster, their error and their retries |
 //! | `offsets` | log start and end, by time, committed, commit |
 //! | `assignor` | partitions shared out among members |
 //! | `fetcher` | records of given partitions |
@@ -29,6 +30,7 @@ macro_rules! warn_once {
     }};
 }
 
+pub mod admin;
 pub mod assignor;
 pub mod cluster;
 pub mod connection;

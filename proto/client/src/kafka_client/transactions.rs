@@ -10,7 +10,7 @@ use proto::kafka::messages::add_partitions_to_txn::{
 };
 use proto::kafka::messages::end_txn::EndTxnRequest;
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
-use proto::kafka::{ApiKey, ErrorCode, Request, Str};
+use proto::kafka::{ApiKey, ErrorCode, Refusal, Request, Str};
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
@@ -154,12 +154,13 @@ impl Transactions {
                     }
                     error => return Err(self.refusal_error(R::KEY, error)),
                 },
-                Ok(Err((error, why))) if error.is_retriable() => format!("{error} {why}"),
-                Ok(Err((error, _))) => {
-                    return Err(self.refusal_error(ApiKey::FindCoordinator, error));
+                Ok(Err(Refusal { code, message })) if code.is_retriable() => {
+                    format!("{code} {}", message.unwrap_or_default())
                 }
-                Err(error @ CallError::Unsupported { .. }) => return Err(error.into()),
-                Err(error) if error.is_final() => return Err(error.into()),
+                Ok(Err(refusal)) => {
+                    return Err(self.refusal_error(ApiKey::FindCoordinator, refusal.code));
+                }
+                Err(error) if !error.is_retriable() => return Err(error.into()),
                 Err(error) => {
                     self.coordinator = None;
                     warn_once!(&mut reported, error.to_string());
@@ -180,7 +181,7 @@ impl Transactions {
         cluster: &mut Cluster,
         request: &R,
         left: Duration,
-    ) -> Result<Result<R::Response, (ErrorCode, String)>, CallError> {
+    ) -> Result<Result<R::Response, Refusal>, CallError> {
         let coordinator = match self.coordinator.take().filter(|c| !c.is_closed()) {
             Some(known) => known,
             None => match cluster.find_txn_coordinator(self.id(), left).await? {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::types::Str;
+
 /// A code as it travels. Codes that Kafka 3.9 does not define are kept as they came.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ErrorCode(pub i16);
@@ -177,6 +179,35 @@ impl ErrorCode {
 
     pub fn is_some(self) -> bool {
         self != Self::NONE
+    }
+
+    /// Turns this code and the message of its answer into a result.
+    pub fn check(self, message: Option<Str>) -> Result<(), Refusal> {
+        if self.is_none() { Ok(()) } else { Err(Refusal { code: self, message }) }
+    }
+}
+
+/// An error code with its message for the client (Java: `ApiError`).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    pub code: ErrorCode,
+    pub message: Option<Str>,
+}
+
+impl Refusal {
+    pub fn new(code: ErrorCode, message: impl Into<Str>) -> Self {
+        Self { code, message: Some(message.into()) }
+    }
+
+    /// Returns the message, unless it is empty.
+    pub fn reason(&self) -> Option<&Str> {
+        self.message.as_ref().filter(|message| !message.is_empty())
+    }
+}
+
+impl From<ErrorCode> for Refusal {
+    fn from(code: ErrorCode) -> Self {
+        Self { code, message: None }
     }
 }
 

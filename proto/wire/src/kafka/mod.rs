@@ -5,7 +5,7 @@
 //! | [`messages`] | the schema: one module an API, a request and a response in each |
 //! | [`internal`] | records that brokers and clients keep in logs and in groups |
 //! | [`api_key`] | the table of APIs; dispatch by key and version |
-//! | [`error`] | error codes |
+//! | [`error`] | error codes, alone and with a message |
 //! | [`header`], [`frame`] | headers; whole frames in and out |
 //! | [`wire`], `macros` | how a message reads and writes itself; the schema language |
 //! | [`decode`], [`encode`], [`out`] | bytes in; bytes out; pieces for the network, file regions included |
@@ -28,7 +28,7 @@ pub mod wire;
 mod tests;
 
 pub use api_key::{ApiKey, Request, RequestBody, ResponseBody};
-pub use error::ErrorCode;
+pub use error::{ErrorCode, Refusal};
 pub use out::{FrameOut, Segment};
 pub use types::{Records, Region, Str, ThrottleTime, Uuid};
 pub use wire::{Message, VersionRange};

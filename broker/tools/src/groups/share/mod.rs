@@ -10,10 +10,10 @@ use std::time::Duration;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::messages::share_group_describe::{DescribedGroup, Member};
+use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use self::options::{ABOUT, Options};
-use super::admin::Admin;
 use super::options::Action;
 use super::plan::{Offsets, format_csv, read_plan};
 use super::print_error;
@@ -22,6 +22,7 @@ use super::table::{format_known, format_partitions, format_table};
 use super::time::parse_date_time;
 use crate::errors::{Failure, format_exception};
 use crate::shared::listing::has_incomplete_list;
+use crate::shared::listing::list_all_groups;
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
@@ -46,14 +47,14 @@ async fn execute(options: &Options, action: Action) -> Result<i32, Failure> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(30_000));
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
-    let admin = &mut Admin::new(client.connect().await?, timeout);
+    let cluster = &mut client.connect().await?.with_retry_timeout(timeout);
     let group = options.group.first().map_or("", String::as_str);
     match action {
-        Action::List => list(admin, options).await,
-        Action::Describe => describe(admin, options).await,
-        Action::Delete => delete(admin, options).await,
-        Action::ResetOffsets => reset_offsets(admin, options, group).await,
-        Action::DeleteOffsets => delete_offsets(admin, &options.topic, group).await,
+        Action::List => list(cluster, options).await,
+        Action::Describe => describe(cluster, options).await,
+        Action::Delete => delete(cluster, options).await,
+        Action::ResetOffsets => reset_offsets(cluster, options, group).await,
+        Action::DeleteOffsets => delete_offsets(cluster, &options.topic, group).await,
     }
 }
 
@@ -61,25 +62,28 @@ fn is_share_group(group: &ListedGroup) -> bool {
     group.group_type.eq_ignore_ascii_case("share")
 }
 
-async fn share_groups(admin: &mut Admin, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
-    let mut groups = admin.list_all(states, &[]).await?;
+async fn share_groups(
+    cluster: &mut Cluster,
+    states: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
+    let mut groups = list_all_groups(cluster, states, &[]).await?;
     groups.retain(is_share_group);
     Ok(groups)
 }
 
 async fn selected_groups(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     options: &Options,
 ) -> Result<BTreeSet<String>, Failure> {
     if !options.all_groups {
         return Ok(options.group.iter().cloned().collect());
     }
-    let all = share_groups(admin, &[]).await?.into_iter();
+    let all = share_groups(cluster, &[]).await?.into_iter();
     Ok(all.map(|group| group.group_id.to_string()).collect())
 }
 
-async fn list(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
-    let groups = share_groups(admin, &options.states().map_err(Failure)?).await?;
+async fn list(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
+    let groups = share_groups(cluster, &options.states().map_err(Failure)?).await?;
     if options.state.is_none() {
         groups.iter().for_each(|group| println!("{}", group.group_id));
         return Ok(0);
@@ -90,24 +94,23 @@ async fn list(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
     Ok(0)
 }
 
-async fn describe(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
+async fn describe(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
     let mut code = 0;
-    for id in selected_groups(admin, options).await? {
-        let Some(group) = requests::describe(admin, &id).await? else {
+    for id in selected_groups(cluster, options).await? {
+        let Some(group) = requests::describe(cluster, &id).await? else {
             print_error(&format!("Share group '{id}' does not exist."));
             code = 1;
             continue;
         };
         if !options.members && options.state.is_none() {
-            print_offsets(admin, &id, options.verbose).await?;
+            print_offsets(cluster, &id, options.verbose).await?;
             continue;
         }
         if group.members.is_empty() {
             eprintln!("\nShare group '{id}' has no active members.");
         }
         if options.state.is_some() {
-            let coordinator = admin.coordinator(&id).await?;
-            print_state(&group, admin.describe_broker(&coordinator).await?, options.verbose);
+            print_state(&group, super::describe_coordinator(cluster, &id).await?, options.verbose);
         } else if !group.members.is_empty() {
             print_members(&group, options.verbose);
         }
@@ -115,8 +118,8 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<i32, Failure> 
     Ok(code)
 }
 
-async fn print_offsets(admin: &mut Admin, group: &str, verbose: bool) -> Result<(), Failure> {
-    let offsets = requests::offsets(admin, group).await?;
+async fn print_offsets(cluster: &mut Cluster, group: &str, verbose: bool) -> Result<(), Failure> {
+    let offsets = requests::offsets(cluster, group).await?;
     if offsets.is_empty() {
         println!("\nShare group '{group}' has no offset information.");
         return Ok(());
@@ -194,18 +197,18 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
     print!("{}", format_table(columns, rows));
 }
 
-async fn delete(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
+async fn delete(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
     // DeleteGroups deletes a group of any kind.
-    let known = admin.list_all(&[], &[]).await?;
+    let known = list_all_groups(cluster, &[], &[]).await?;
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
-    for id in selected_groups(admin, options).await? {
+    for id in selected_groups(cluster, options).await? {
         let why = match known.iter().find(|group| *group.group_id == *id) {
             None if has_incomplete_list() => format_exception(ErrorCode::COORDINATOR_NOT_AVAILABLE),
             None => format_exception(ErrorCode::GROUP_ID_NOT_FOUND),
             Some(group) if !is_share_group(group) => {
                 format!("java.lang.IllegalArgumentException: Group '{id}' is not a share group.")
             }
-            Some(_) => match admin.delete(&id).await? {
+            Some(_) => match cluster.delete_group(&id).await? {
                 ErrorCode::NONE => {
                     deleted.push(format!("'{id}'"));
                     continue;
@@ -234,44 +237,48 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<i32, Failure> {
 }
 
 async fn plan_offsets(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     options: &Options,
     group: &str,
 ) -> Result<Offsets, Failure> {
     if let Some(path) = &options.from_file {
         let wanted = read_plan(path, &options.group)?.remove(group);
         let missing = || Failure(format!("No reset plan for group {group} found in {path}"));
-        return clamp_to_log(admin, wanted.ok_or_else(missing)?).await;
+        return clamp_to_log(cluster, wanted.ok_or_else(missing)?).await;
     }
     let partitions: Vec<TopicPartition> = match options.topic.is_empty() {
-        true => requests::offsets(admin, group).await?.into_keys().collect(),
-        false => named_partitions(admin, &options.topic).await?,
+        true => requests::offsets(cluster, group).await?.into_keys().collect(),
+        false => named_partitions(cluster, &options.topic).await?,
     };
     if let Some(offset) = options.to_offset {
-        return clamp_to_log(admin, partitions.into_iter().map(|one| (one, offset)).collect())
+        return clamp_to_log(cluster, partitions.into_iter().map(|one| (one, offset)).collect())
             .await;
     }
     if options.to_current {
-        let starts = requests::offsets(admin, group).await?.into_iter();
+        let starts = requests::offsets(cluster, group).await?.into_iter();
         let starts = starts.map(|(partition, one)| (partition, one.start_offset));
         let known: Offsets = starts.filter(|(_, offset)| *offset >= 0).collect();
-        return current_offsets(admin, partitions, &known).await;
+        return current_offsets(cluster, partitions, &known).await;
     }
     match &options.to_datetime {
-        Some(text) => offsets_at_time(admin, &partitions, parse_date_time(text)?).await,
-        None if options.to_earliest => admin.offsets_at(&partitions, EARLIEST).await,
-        None => admin.offsets_at(&partitions, LATEST).await,
+        Some(text) => offsets_at_time(cluster, &partitions, parse_date_time(text)?).await,
+        None if options.to_earliest => Ok(cluster.offsets_at(&partitions, EARLIEST).await?),
+        None => Ok(cluster.offsets_at(&partitions, LATEST).await?),
     }
 }
 
-async fn reset_offsets(admin: &mut Admin, options: &Options, group: &str) -> Result<i32, Failure> {
-    let described = requests::describe(admin, group).await?;
+async fn reset_offsets(
+    cluster: &mut Cluster,
+    options: &Options,
+    group: &str,
+) -> Result<i32, Failure> {
+    let described = requests::describe(cluster, group).await?;
     if described.is_some_and(|group| !group.members.is_empty()) {
         return Ok(on_standard_error(&format!("Share group '{group}' is not empty.")));
     }
-    let offsets = plan_offsets(admin, options, group).await?;
+    let offsets = plan_offsets(cluster, options, group).await?;
     if options.execute && !offsets.is_empty() {
-        requests::alter_offsets(admin, group, &offsets).await?;
+        cluster.set_start_offsets(group, &offsets).await?;
     }
     if options.export {
         println!("{}", format_csv(&[(group.to_owned(), offsets)].into(), true));
@@ -290,8 +297,12 @@ async fn reset_offsets(admin: &mut Admin, options: &Options, group: &str) -> Res
     Ok(0)
 }
 
-async fn delete_offsets(admin: &mut Admin, topics: &[String], group: &str) -> Result<i32, Failure> {
-    let results = requests::delete_offsets(admin, group, topics).await?;
+async fn delete_offsets(
+    cluster: &mut Cluster,
+    topics: &[String],
+    group: &str,
+) -> Result<i32, Failure> {
+    let results = requests::delete_offsets(cluster, group, topics).await?;
     let code = i32::from(results.values().any(Result::is_err));
     let rows = results.into_iter().map(|(topic, result)| match result {
         Ok(()) => [topic, "Successful".to_owned()],

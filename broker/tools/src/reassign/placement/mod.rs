@@ -13,18 +13,20 @@ use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
-use proto_client::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::admin::{AdminError, Resource};
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_status::doctor::facts::BROKER_MIN_FREE;
 use tokio::time::{sleep, timeout};
 
 use self::report::{format_names, format_obstacles, format_plan};
-use self::requests::{Snapshot, target_of};
+use self::requests::{
+    Snapshot, elect_preferred, fetch_configs, fetch_logs, fetch_snapshot, list_deletions, target_of,
+};
 use self::throttle::{Throttle, report_leftovers, throttled_topics};
-use super::admin::{Admin, RequestError};
+use super::bootstrap::send_reassignments;
 use super::plan::{Replicas, planned_moves};
 use super::planner::{Broker, Change, Goal, Layout, Plan, plan};
-use crate::configs::resource::Resource;
 use crate::errors::{self, Failure};
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
@@ -64,19 +66,15 @@ enum Stop {
     Failed(Failure),
 }
 
-impl From<RequestError> for Stop {
-    fn from(error: RequestError) -> Self {
+impl From<AdminError> for Stop {
+    fn from(error: AdminError) -> Self {
         let (is_temporary, text) = match error {
-            RequestError::Call(error) => {
-                let is_unsupported = matches!(error, CallError::Unsupported { .. });
-                (!error.is_final() && !is_unsupported, error.to_string())
-            }
-            RequestError::Code(code, why) => {
+            AdminError::Call(error) => (error.is_retriable(), error.to_string()),
+            AdminError::Refused(why) => {
                 // The second code is the answer for a broker that has just stopped.
                 let is_temporary =
-                    code.is_retriable() || code == ErrorCode::INVALID_REPLICA_ASSIGNMENT;
-                let why = why.filter(|why| !why.is_empty());
-                (is_temporary, errors::message(code, why.as_ref()))
+                    why.code.is_retriable() || why.code == ErrorCode::INVALID_REPLICA_ASSIGNMENT;
+                (is_temporary, errors::message(why.code, why.reason()))
             }
         };
         match is_temporary {
@@ -97,7 +95,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
         return Err(Failure::new("With --throttle 0 no replica would be copied."));
     }
     let mut run = Run {
-        admin: Admin { cluster },
+        cluster,
         placement,
         throttle: rate.map(Throttle::new),
         needed_brokers: BTreeSet::new(),
@@ -125,7 +123,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
         sleep(MAX_POLL_INTERVAL).await;
     };
     if let Some(throttle) = run.throttle.filter(Throttle::is_set) {
-        let removed = throttle.remove(&mut run.admin, &run.placement.goal).await;
+        let removed = throttle.remove(&mut run.cluster, &run.placement.goal).await;
         if removed.is_err() {
             println!("The throttle is still set. The same command removes it at its end.");
         }
@@ -134,7 +132,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
 }
 
 struct Run {
-    admin: Admin,
+    cluster: Cluster,
     placement: Placement,
     throttle: Option<Throttle>,
     /// Brokers that an earlier plan includes. A plan without one of them would cause needless moves.
@@ -202,7 +200,7 @@ impl Run {
         let Goal::Drain(drained) = &self.placement.goal else {
             return Ok(());
         };
-        let deletions = self.admin.list_deletions().await?.unwrap_or_default();
+        let deletions = list_deletions(&mut self.cluster).await?.unwrap_or_default();
         let replicas = snapshot.partitions.values().flat_map(|one| &one.replicas);
         let replicas = replicas.chain(deletions.values().flatten());
         let known: BTreeSet<i32> = replicas.chain(snapshot.brokers.keys()).copied().collect();
@@ -212,8 +210,8 @@ impl Run {
         // An interrupted command may have moved the last replica of a dead broker, and left its throttle.
         if let Some(throttle) = self.throttle.as_ref().filter(|_| self.placement.executes) {
             let goal = &self.placement.goal;
-            if !throttled_topics(&mut self.admin, snapshot, goal).await?.is_empty() {
-                throttle.remove(&mut self.admin, goal).await?;
+            if !throttled_topics(&mut self.cluster, snapshot, goal).await?.is_empty() {
+                throttle.remove(&mut self.cluster, goal).await?;
             }
         }
         let known = format_first_names(known.iter().map(i32::to_string));
@@ -225,10 +223,10 @@ impl Run {
     /// Metadata shows the start and the end of a reassignment later than the controller's list. It has the old and the
     /// new replicas in between, which a plan must not take for the partition's own.
     async fn settled_snapshot(&mut self) -> Result<Snapshot, Stop> {
-        let mut first = self.admin.snapshot(None).await?;
+        let mut first = fetch_snapshot(&mut self.cluster, None).await?;
         loop {
             sleep(MIN_POLL_INTERVAL).await;
-            let second = self.admin.snapshot(None).await?;
+            let second = fetch_snapshot(&mut self.cluster, None).await?;
             let is_settled = second.partitions.iter().all(|(name, now)| {
                 let before = first.partitions.get(name);
                 !self.placement.goal.covers(&name.topic)
@@ -256,7 +254,7 @@ impl Run {
             }
         }
         for (id, rack) in &snapshot.brokers {
-            let logs = self.admin.logs(*id).await?;
+            let logs = fetch_logs(&mut self.cluster, *id).await?;
             for (name, bytes) in logs.sizes() {
                 if let Some(partition) = layout.partitions.get_mut(&name) {
                     partition.bytes = partition.bytes.max(bytes);
@@ -264,7 +262,8 @@ impl Run {
             }
             let name = id.to_string();
             let configs =
-                self.admin.configs(Resource::Broker, &[&name], &[BROKER_MIN_FREE]).await?;
+                fetch_configs(&mut self.cluster, Resource::Broker, &[&name], &[BROKER_MIN_FREE])
+                    .await?;
             let min_free =
                 configs.get(&name).and_then(|keys| keys.get(BROKER_MIN_FREE)?.parse().ok());
             let broker = Broker {
@@ -275,7 +274,8 @@ impl Run {
         }
         if let Goal::Factor { topics, .. } = &self.placement.goal {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-            let configs = self.admin.configs(Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
+            let configs =
+                fetch_configs(&mut self.cluster, Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
             let minimums = configs.into_iter();
             let minimums = minimums
                 .filter_map(|(topic, keys)| Some((topic, keys.get(MIN_IN_SYNC)?.parse().ok()?)));
@@ -294,7 +294,7 @@ impl Run {
             let mut moves =
                 planned_moves(&snapshot.reassignments, &Replicas::new(), &Replicas::new());
             moves.retain(|name, _| awaited.contains_key(name));
-            throttle.set(&mut self.admin, snapshot, moves).await?;
+            throttle.set(&mut self.cluster, snapshot, moves).await?;
         }
         self.moving = awaited;
         Ok(())
@@ -319,7 +319,7 @@ impl Run {
 
     async fn begin(&mut self, batch: &[Change]) -> Result<(), Stop> {
         let topics = batch.iter().map(|one| &*one.partition.topic).collect();
-        let snapshot = self.admin.snapshot(Some(&topics)).await?;
+        let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
         let (mut current, mut proposed) = (Replicas::new(), Replicas::new());
         for Change { partition, from, to, .. } in batch {
             let now = snapshot.partitions.get(partition);
@@ -336,14 +336,14 @@ impl Run {
         if let Some(throttle) = &mut self.throttle {
             let mut moves = planned_moves(&snapshot.reassignments, &proposed, &current);
             moves.retain(|name, _| topics.contains(&*name.topic));
-            throttle.set(&mut self.admin, &snapshot, moves).await?;
+            throttle.set(&mut self.cluster, &snapshot, moves).await?;
         }
         let targets = proposed.iter().map(|(name, to)| (name, Some(to.clone())));
-        let refused = self.admin.send_reassignments(targets).await?;
+        let refused = send_reassignments(&mut self.cluster, targets).await?;
         proposed.retain(|name, _| refused.iter().all(|(other, ..)| other != name));
         self.moving = proposed;
         match refused.into_iter().next() {
-            Some((_, code, why)) => Err(RequestError::Code(code, why).into()),
+            Some((_, refusal)) => Err(AdminError::Refused(refusal).into()),
             None => Ok(()),
         }
     }
@@ -357,7 +357,7 @@ impl Run {
             sleep(interval).await;
             interval = (interval + interval / 2).min(MAX_POLL_INTERVAL);
             let topics = self.moving.keys().map(|name| &*name.topic).collect();
-            let snapshot = self.admin.snapshot(Some(&topics)).await?;
+            let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
             self.failing_since = None;
             // A deleted topic needs no move.
             self.moving.retain(|name, target| {
@@ -406,10 +406,10 @@ impl Run {
     }
 
     /// Returns the bytes that the new replicas have, and those that their leaders have.
-    async fn measure_copies(&mut self, snapshot: &Snapshot) -> Result<(u64, u64), RequestError> {
+    async fn measure_copies(&mut self, snapshot: &Snapshot) -> Result<(u64, u64), AdminError> {
         let mut sizes = BTreeMap::new();
         for id in snapshot.brokers.keys() {
-            let logs = self.admin.logs(*id).await?;
+            let logs = fetch_logs(&mut self.cluster, *id).await?;
             sizes.extend(logs.sizes().map(|(name, bytes)| ((name, *id), bytes)));
         }
         let (mut copied, mut total) = (0, 0);
@@ -429,8 +429,8 @@ impl Run {
     async fn wait_for_brokers(&mut self) -> Result<(), Stop> {
         let mut reported = None;
         loop {
-            let metadata = self.admin.cluster.fetch_metadata(Some(&[])).await;
-            let running = metadata.map_err(RequestError::Call)?.brokers;
+            let metadata = self.cluster.fetch_metadata(Some(&[])).await;
+            let running = metadata.map_err(AdminError::Call)?.brokers;
             let is_missing = |id: &i32| running.iter().all(|broker| broker.node_id != *id);
             let Some(id) = self.needed_brokers.iter().copied().find(is_missing) else {
                 return Ok(());
@@ -450,8 +450,8 @@ impl Run {
         self.elect_leaders(snapshot).await?;
         let goal = &self.placement.goal;
         match &self.throttle {
-            Some(throttle) => throttle.remove(&mut self.admin, goal).await?,
-            None => report_leftovers(&mut self.admin, snapshot, goal).await,
+            Some(throttle) => throttle.remove(&mut self.cluster, goal).await?,
+            None => report_leftovers(&mut self.cluster, snapshot, goal).await,
         }
         self.throttle = None;
         if !plan.skipped.is_empty() {
@@ -490,7 +490,7 @@ impl Run {
         if others.is_empty() {
             return Ok(());
         }
-        let failed = self.admin.elect_preferred(&others).await?;
+        let failed = elect_preferred(&mut self.cluster, &others).await?;
         let elected = others.len().saturating_sub(failed.len());
         println!("Elected the preferred leader of {}.", format_count(elected, "partition"));
         if !failed.is_empty() {
@@ -508,7 +508,7 @@ impl Run {
             return Ok(None);
         };
         let is_away = |id: &i32| !snapshot.brokers.contains_key(id);
-        let Some(mut deletions) = self.admin.list_deletions().await? else {
+        let Some(mut deletions) = list_deletions(&mut self.cluster).await? else {
             if drained.iter().any(is_away) {
                 println!(
                     "This controller does not report deleted topics, which may still wait for a drained broker. zkCli.sh ls \
@@ -537,7 +537,7 @@ impl Run {
             println!("Broker {id} has no replicas, and is not registered.");
             return Ok(());
         }
-        let logs = self.admin.logs(id).await?;
+        let logs = fetch_logs(&mut self.cluster, id).await?;
         let unknown = logs.sizes().filter(|(name, _)| !snapshot.partitions.contains_key(name));
         let unknown: Vec<String> = unknown.map(|(name, _)| name.to_string()).collect();
         if !unknown.is_empty() {

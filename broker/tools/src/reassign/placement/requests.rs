@@ -5,26 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
-use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
-use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
-use proto::kafka::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use proto::kafka::types::Tags;
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::Connection;
+use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::admin::{AdminError, Keys, Resource, election_request};
 use proto_runtime::process::disk_space::Volume;
 
-use crate::configs::resource::Resource;
 use crate::reassign::Changes;
-use crate::reassign::admin::{Admin, RequestError, TIMEOUT_MS, check_code};
+use crate::reassign::bootstrap::{TIMEOUT_MS, list_reassignments};
 use crate::reassign::planner::{Obstacle, Partition};
 
-/// Operations of IncrementalAlterConfigs.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 /// Java: `ElectionType.PREFERRED`.
 const PREFERRED: i8 = 0;
 /// Log directories of one size whose free bytes differ by less are on one disk.
@@ -98,185 +91,132 @@ impl Logs {
 /// Values of keys, by the name of a topic or a broker.
 pub(super) type Configs = BTreeMap<String, BTreeMap<String, String>>;
 
-impl Admin {
-    /// Describes these topics, or all. The controller answers: another broker may have old metadata for any time.
-    pub(super) async fn snapshot(
-        &mut self,
-        topics: Option<&BTreeSet<&str>>,
-    ) -> Result<Snapshot, RequestError> {
-        let controller = self.cluster.fetch_metadata(Some(&[])).await?.controller_id;
-        if controller < 0 {
-            return Err(RequestError::Code(ErrorCode::NOT_CONTROLLER, None));
+/// Describes these topics, or all. The controller answers: another broker may have old metadata for any time.
+pub(super) async fn fetch_snapshot(
+    cluster: &mut Cluster,
+    topics: Option<&BTreeSet<&str>>,
+) -> Result<Snapshot, AdminError> {
+    let controller = cluster.fetch_metadata(Some(&[])).await?.controller_id;
+    if controller < 0 {
+        return Err(ErrorCode::NOT_CONTROLLER.into());
+    }
+    let reassignments = list_reassignments(cluster).await?;
+    let topic = |name: &&str| MetadataRequestTopic {
+        name: Some(Str::from(*name)),
+        ..MetadataRequestTopic::default()
+    };
+    let request = MetadataRequest {
+        topics: topics.map(|names| names.iter().map(topic).collect()),
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    let metadata = cluster.connect_controller().await?.call(&request).await?;
+    let brokers = metadata.brokers.iter();
+    let brokers: BTreeMap<i32, Option<String>> =
+        brokers.map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned))).collect();
+    let mut partitions = BTreeMap::new();
+    for topic in metadata.topics {
+        let name = topic.name.unwrap_or_default();
+        for one in topic.partitions {
+            let mut offline = one.replica_nodes.clone();
+            offline.retain(|id| !brokers.contains_key(id) || one.offline_replicas.contains(id));
+            let partition = Partition {
+                replicas: one.replica_nodes,
+                in_sync: one.isr_nodes,
+                offline,
+                leader: Some(one.leader_id).filter(|id| brokers.contains_key(id)),
+                bytes: 0,
+            };
+            partitions.insert(TopicPartition::new(&name, one.partition_index), partition);
         }
-        let reassignments = self.list_reassignments().await?;
-        let topic = |name: &&str| MetadataRequestTopic {
-            name: Some(Str::from(*name)),
-            ..MetadataRequestTopic::default()
-        };
-        let request = MetadataRequest {
-            topics: topics.map(|names| names.iter().map(topic).collect()),
-            allow_auto_topic_creation: false,
-            ..MetadataRequest::default()
-        };
-        let metadata = self.cluster.connect_controller().await?.call(&request).await?;
-        let brokers = metadata.brokers.iter();
-        let brokers: BTreeMap<i32, Option<String>> =
-            brokers.map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned))).collect();
-        let mut partitions = BTreeMap::new();
-        for topic in metadata.topics {
-            let name = topic.name.unwrap_or_default();
-            for one in topic.partitions {
-                let mut offline = one.replica_nodes.clone();
-                offline.retain(|id| !brokers.contains_key(id) || one.offline_replicas.contains(id));
-                let partition = Partition {
-                    replicas: one.replica_nodes,
-                    in_sync: one.isr_nodes,
-                    offline,
-                    leader: Some(one.leader_id).filter(|id| brokers.contains_key(id)),
-                    bytes: 0,
-                };
-                partitions.insert(TopicPartition::new(&name, one.partition_index), partition);
-            }
+    }
+    Ok(Snapshot { brokers, partitions, reassignments })
+}
+
+/// Returns the brokers of each topic that is being deleted, or `None` if the controller does not report them.
+pub(super) async fn list_deletions(
+    cluster: &mut Cluster,
+) -> Result<Option<BTreeMap<String, Vec<i32>>>, AdminError> {
+    let request = ListPartitionReassignmentsRequest {
+        timeout_ms: TIMEOUT_MS,
+        topics: Some(Vec::new()),
+        unknown_tags: Extension::Deletions.to_tags(&[]),
+    };
+    let response = cluster.connect_controller().await?.call(&request).await?;
+    response.error_code.check(response.error_message)?;
+    let parse = |line: &str| {
+        let (topic, ids) = line.split_once(' ')?;
+        Some((topic.to_owned(), ids.split(' ').filter_map(|id| id.parse().ok()).collect()))
+    };
+    let text = Extension::Deletions.read(&response.unknown_tags);
+    Ok(text.map(|text| text.lines().filter_map(parse).collect()))
+}
+
+pub(super) async fn fetch_logs(cluster: &mut Cluster, broker: i32) -> Result<Logs, AdminError> {
+    let mut dirs = cluster.describe_log_dirs(broker).await?;
+    dirs.retain(|dir| dir.error_code == ErrorCode::NONE);
+    Ok(Logs(dirs))
+}
+
+/// Returns the keys that are not empty, of several topics or of one broker. Leaves out topics that do not exist.
+pub(super) async fn fetch_configs(
+    cluster: &mut Cluster,
+    resource: Resource,
+    names: &[&str],
+    keys: &[&str],
+) -> Result<Configs, AdminError> {
+    let mut configs = Configs::new();
+    if names.is_empty() {
+        return Ok(configs);
+    }
+    for result in cluster.describe_configs(resource, names, Keys::Only(keys)).await? {
+        if result.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+            result.error_code.check(result.error_message)?;
         }
-        Ok(Snapshot { brokers, partitions, reassignments })
-    }
-
-    /// Returns the brokers of each topic that is being deleted, or `None` if the controller does not report them.
-    pub(super) async fn list_deletions(
-        &mut self,
-    ) -> Result<Option<BTreeMap<String, Vec<i32>>>, RequestError> {
-        let request = ListPartitionReassignmentsRequest {
-            timeout_ms: TIMEOUT_MS,
-            topics: Some(Vec::new()),
-            unknown_tags: Extension::Deletions.to_tags(&[]),
-        };
-        let response = self.cluster.connect_controller().await?.call(&request).await?;
-        check_code(response.error_code, response.error_message)?;
-        let parse = |line: &str| {
-            let (topic, ids) = line.split_once(' ')?;
-            Some((topic.to_owned(), ids.split(' ').filter_map(|id| id.parse().ok()).collect()))
-        };
-        let text = Extension::Deletions.read(&response.unknown_tags);
-        Ok(text.map(|text| text.lines().filter_map(parse).collect()))
-    }
-
-    pub(super) async fn logs(&mut self, broker: i32) -> Result<Logs, RequestError> {
-        let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
-        let mut response = self.cluster.connect_broker(broker).await?.call(&request).await?;
-        check_code(response.error_code, None)?;
-        response.results.retain(|dir| dir.error_code == ErrorCode::NONE);
-        Ok(Logs(response.results))
-    }
-
-    /// Only a broker itself describes or changes its keys.
-    async fn connect_to(
-        &mut self,
-        resource: Resource,
-        name: &str,
-    ) -> Result<Connection, RequestError> {
-        Ok(match name.parse() {
-            Ok(id) if resource == Resource::Broker => self.cluster.connect_broker(id).await?,
-            _ => self.cluster.connect_any().await?,
-        })
-    }
-
-    /// Returns the keys that are not empty, of several topics or of one broker. Leaves out topics that do not exist.
-    pub(super) async fn configs(
-        &mut self,
-        resource: Resource,
-        names: &[&str],
-        keys: &[&str],
-    ) -> Result<Configs, RequestError> {
-        let mut configs = Configs::new();
-        let Some(first) = names.first() else {
-            return Ok(configs);
-        };
-        let resources = names.iter().map(|name| DescribeConfigsResource {
-            resource_type: resource as i8,
-            resource_name: (*name).into(),
-            configuration_keys: Some(keys.iter().map(|key| Str::from(*key)).collect()),
-            ..DescribeConfigsResource::default()
+        let values = result.configs.iter().filter_map(|entry| {
+            let value = entry.value.as_ref().filter(|value| !value.is_empty())?;
+            Some((entry.name.to_string(), value.to_string()))
         });
-        let request = DescribeConfigsRequest {
-            resources: resources.collect(),
-            ..DescribeConfigsRequest::default()
-        };
-        let response = self.connect_to(resource, first).await?.call(&request).await?;
-        for result in response.results {
-            if result.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
-                check_code(result.error_code, result.error_message)?;
-            }
-            let values = result.configs.iter().filter_map(|entry| {
-                let value = entry.value.as_ref().filter(|value| !value.is_empty())?;
-                Some((entry.name.to_string(), value.to_string()))
-            });
-            configs.insert(result.resource_name.to_string(), values.collect());
-        }
-        Ok(configs)
+        configs.insert(result.resource_name.to_string(), values.collect());
     }
+    Ok(configs)
+}
 
-    /// Changes keys of a topic or a broker. A topic that does not exist is no error.
-    pub(super) async fn configure(
-        &mut self,
-        resource: Resource,
-        name: &str,
-        changes: Changes,
-    ) -> Result<(), RequestError> {
-        let configs = changes.into_iter().map(|(key, value)| AlterableConfig {
-            name: key.into(),
-            config_operation: if value.is_some() { SET } else { DELETE },
-            value: value.map(Str::from),
-            ..AlterableConfig::default()
-        });
-        let request = IncrementalAlterConfigsRequest {
-            resources: vec![AlterConfigsResource {
-                resource_type: resource as i8,
-                resource_name: name.into(),
-                configs: configs.collect(),
-                ..AlterConfigsResource::default()
-            }],
-            ..IncrementalAlterConfigsRequest::default()
-        };
-        let response = self.connect_to(resource, name).await?.call(&request).await?;
-        let results = response.responses.into_iter();
-        let mut results =
-            results.filter(|one| one.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        results.try_for_each(|one| check_code(one.error_code, one.error_message))
-    }
+/// Changes keys of a topic or a broker. A topic that does not exist is no error.
+pub(super) async fn configure(
+    cluster: &mut Cluster,
+    resource: Resource,
+    name: &str,
+    changes: Changes,
+) -> Result<(), AdminError> {
+    let response = cluster.alter_configs(resource, name, changes, Tags::default()).await?;
+    let results = response.responses.into_iter();
+    let mut results = results.filter(|one| one.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    Ok(results.try_for_each(|one| one.error_code.check(one.error_message))?)
+}
 
-    /// Elects the preferred leaders, and returns the partitions that keep another one.
-    pub(super) async fn elect_preferred(
-        &mut self,
-        partitions: &[&TopicPartition],
-    ) -> Result<Vec<TopicPartition>, RequestError> {
-        let topics =
-            partitions.chunk_by(|a, b| a.topic == b.topic).map(|of_topic| TopicPartitions {
-                topic: (&*of_topic[0].topic).into(),
-                partitions: of_topic.iter().map(|one| one.partition).collect(),
-                ..TopicPartitions::default()
-            });
-        let request = ElectLeadersRequest {
-            election_type: PREFERRED,
-            topic_partitions: Some(topics.collect()),
-            timeout_ms: TIMEOUT_MS,
-            ..ElectLeadersRequest::default()
-        };
-        let response = self.cluster.connect_controller().await?.call(&request).await?;
-        check_code(response.error_code, None)?;
-        let mut failed = Vec::new();
-        for topic in response.replica_election_results {
-            for one in topic.partition_result {
-                match one.error_code {
-                    ErrorCode::NONE | ErrorCode::ELECTION_NOT_NEEDED => {}
-                    ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE => {
-                        failed.push(TopicPartition::new(&topic.topic, one.partition_id));
-                    }
-                    code => return Err(RequestError::Code(code, one.error_message)),
+/// Elects the preferred leaders, and returns the partitions that keep another one.
+pub(super) async fn elect_preferred(
+    cluster: &mut Cluster,
+    partitions: &[&TopicPartition],
+) -> Result<Vec<TopicPartition>, AdminError> {
+    let partitions = partitions.iter().map(|one| (&*one.topic, one.partition));
+    let request = election_request(PREFERRED, Some(partitions), TIMEOUT_MS);
+    let response = cluster.connect_controller().await?.call(&request).await?;
+    response.error_code.check(None)?;
+    let mut failed = Vec::new();
+    for topic in response.replica_election_results {
+        for one in topic.partition_result {
+            match one.error_code {
+                ErrorCode::NONE | ErrorCode::ELECTION_NOT_NEEDED => {}
+                ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE => {
+                    failed.push(TopicPartition::new(&topic.topic, one.partition_id));
                 }
+                code => code.check(one.error_message)?,
             }
         }
-        Ok(failed)
     }
+    Ok(failed)
 }
 
 #[cfg(test)]

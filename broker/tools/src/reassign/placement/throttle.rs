@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::names::TopicPartition;
+use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::admin::{AdminError, Resource};
 use proto_runtime::format::text::format_first_names;
 
-use super::requests::Snapshot;
-use crate::configs::resource::Resource;
-use crate::reassign::admin::{Admin, RequestError};
+use super::requests::{Snapshot, configure, fetch_configs, fetch_snapshot};
 use crate::reassign::plan::{Move, throttled_replicas};
 use crate::reassign::planner::Goal;
 use crate::reassign::{Changes, RATES, REPLICAS};
@@ -37,10 +37,10 @@ impl Throttle {
     /// Limits the moves that copy a partition.
     pub(super) async fn set(
         &mut self,
-        admin: &mut Admin,
+        cluster: &mut Cluster,
         snapshot: &Snapshot,
         mut moves: BTreeMap<TopicPartition, Move>,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), AdminError> {
         moves.retain(|_, one| one.has_copy());
         if moves.is_empty() {
             return Ok(());
@@ -48,7 +48,7 @@ impl Throttle {
         for id in snapshot.brokers.keys() {
             if !self.brokers.contains(id) {
                 let rates = RATES.map(|key| (key, Some(self.rate.to_string())));
-                admin.configure(Resource::Broker, &id.to_string(), rates.to_vec()).await?;
+                configure(cluster, Resource::Broker, &id.to_string(), rates.to_vec()).await?;
                 self.brokers.insert(*id);
             }
         }
@@ -56,26 +56,30 @@ impl Throttle {
         // Listed replicas that are in sync use up the rate too.
         for topic in self.topics.clone() {
             if !throttled.contains_key(&topic) {
-                admin.configure(Resource::Topic, &topic, unset(REPLICAS)).await?;
+                configure(cluster, Resource::Topic, &topic, unset(REPLICAS)).await?;
                 self.topics.remove(&topic);
             }
         }
         for (topic, lists) in throttled {
             self.topics.insert(topic.clone());
             let changes = REPLICAS.into_iter().zip(lists.map(Some));
-            admin.configure(Resource::Topic, &topic, changes.collect()).await?;
+            configure(cluster, Resource::Topic, &topic, changes.collect()).await?;
         }
         Ok(())
     }
 
     /// Removes the throttle, also that of an interrupted command. Reassignments that still run keep theirs.
-    pub(super) async fn remove(&self, admin: &mut Admin, goal: &Goal) -> Result<(), RequestError> {
-        let snapshot = admin.snapshot(None).await?;
+    pub(super) async fn remove(
+        &self,
+        cluster: &mut Cluster,
+        goal: &Goal,
+    ) -> Result<(), AdminError> {
+        let snapshot = fetch_snapshot(cluster, None).await?;
         let moving: BTreeSet<&str> =
             snapshot.reassignments.keys().map(|name| &*name.topic).collect();
-        for topic in throttled_topics(admin, &snapshot, goal).await? {
+        for topic in throttled_topics(cluster, &snapshot, goal).await? {
             if !moving.contains(&*topic) {
-                admin.configure(Resource::Topic, &topic, unset(REPLICAS)).await?;
+                configure(cluster, Resource::Topic, &topic, unset(REPLICAS)).await?;
             }
         }
         if !moving.is_empty() {
@@ -85,7 +89,7 @@ impl Throttle {
             return Ok(());
         }
         for id in snapshot.brokers.keys() {
-            admin.configure(Resource::Broker, &id.to_string(), unset(RATES)).await?;
+            configure(cluster, Resource::Broker, &id.to_string(), unset(RATES)).await?;
         }
         println!("The throttle is removed.");
         Ok(())
@@ -93,22 +97,22 @@ impl Throttle {
 }
 
 pub(super) async fn throttled_topics(
-    admin: &mut Admin,
+    cluster: &mut Cluster,
     snapshot: &Snapshot,
     goal: &Goal,
-) -> Result<Vec<String>, RequestError> {
+) -> Result<Vec<String>, AdminError> {
     let mut topics: Vec<&str> = snapshot.partitions.keys().map(|name| &*name.topic).collect();
     topics.dedup();
     topics.retain(|topic| goal.covers(topic));
-    let mut configs = admin.configs(Resource::Topic, &topics, &REPLICAS).await?;
+    let mut configs = fetch_configs(cluster, Resource::Topic, &topics, &REPLICAS).await?;
     configs.retain(|_, values| !values.is_empty());
     Ok(configs.into_keys().collect())
 }
 
 /// Names the throttles that a command without `--throttle` leaves. An operator may have set them on purpose.
-pub(super) async fn report_leftovers(admin: &mut Admin, snapshot: &Snapshot, goal: &Goal) {
+pub(super) async fn report_leftovers(cluster: &mut Cluster, snapshot: &Snapshot, goal: &Goal) {
     // The placement itself needs no right to describe the configuration.
-    let topics = throttled_topics(admin, snapshot, goal).await.unwrap_or_default();
+    let topics = throttled_topics(cluster, snapshot, goal).await.unwrap_or_default();
     if !topics.is_empty() {
         println!(
             "Replication is throttled for {}. If an interrupted command has left that, repeat it with its --throttle.",

@@ -1,13 +1,15 @@
-//! Requests that follow a leader or a coordinator to another broker (Java: `AdminApiDriver`).
+//! Requests that follow a leader, a coordinator or the controller to another broker (Java: `AdminApiDriver`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use proto::kafka::ErrorCode;
-use proto_client::kafka_client::offsets::{self, ByPartition, TopicPartition};
-use proto_client::kafka_client::{CallError, Cluster};
+use proto::kafka::{ErrorCode, Request};
 
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+use super::AdminError;
+use crate::kafka_client::offsets::{self, ByPartition, TopicPartition};
+use crate::kafka_client::{CallError, Cluster};
+
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether a broker has just given up its role, or has not taken it over yet.
@@ -29,24 +31,62 @@ fn awaits_leader(code: ErrorCode) -> bool {
 }
 
 /// The time that is left to wait for a move.
-pub(crate) struct Patience(pub(crate) Duration);
+pub struct Patience(pub Duration);
 
 impl Patience {
     /// Returns whether to send a request again after this answer, and pauses before that.
-    pub(crate) async fn should_retry(&mut self, code: ErrorCode) -> bool {
+    pub async fn should_retry(&mut self, code: ErrorCode) -> bool {
         is_moving(code) && self.pause().await
     }
 
-    async fn pause(&mut self) -> bool {
-        let Some(left) = self.0.checked_sub(RETRY_INTERVAL) else { return false };
-        self.0 = left;
+    /// Pauses before the next attempt. Returns `false` at once if no time is left.
+    pub(super) async fn pause(&mut self) -> bool {
+        if self.0.is_zero() {
+            return false;
+        }
+        self.0 = self.0.saturating_sub(RETRY_INTERVAL);
         tokio::time::sleep(RETRY_INTERVAL).await;
         true
     }
 }
 
+impl Cluster {
+    /// Calls the controller, and the next one when it has moved.
+    pub async fn call_controller<R: Request>(
+        &mut self,
+        request: &R,
+        moved: impl Fn(&R::Response) -> bool,
+    ) -> Result<R::Response, CallError> {
+        for _ in 0..5 {
+            let response = self.connect_controller().await?.call(request).await?;
+            if !moved(&response) {
+                return Ok(response);
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            self.fetch_metadata(Some(&[])).await?;
+        }
+        self.connect_controller().await?.call(request).await
+    }
+
+    /// Sends a request to a group's coordinator, and again while the answer's `error` is retriable.
+    pub async fn call_coordinator<R: Request>(
+        &mut self,
+        group: &str,
+        request: &R,
+        error: fn(&R::Response) -> Option<ErrorCode>,
+    ) -> Result<R::Response, AdminError> {
+        let mut patience = Patience(self.retry_timeout);
+        loop {
+            let response = self.connect_coordinator(group).await?.call(request).await?;
+            if !error(&response).is_some_and(ErrorCode::is_retriable) || !patience.pause().await {
+                return Ok(response);
+            }
+        }
+    }
+}
+
 /// Asks the leaders, and again for the partitions whose leader moves or is being elected.
-pub(crate) async fn follow_leaders(
+pub async fn follow_leaders(
     mut asked: BTreeMap<TopicPartition, i64>,
     mut ask: impl AsyncFnMut(&BTreeMap<TopicPartition, i64>) -> Result<ByPartition, CallError>,
 ) -> Result<ByPartition, CallError> {
@@ -64,7 +104,7 @@ pub(crate) async fn follow_leaders(
 }
 
 /// Returns the offset of each partition at its time.
-pub(crate) async fn list_offsets(
+pub async fn list_offsets(
     cluster: &mut Cluster,
     times: BTreeMap<TopicPartition, i64>,
 ) -> Result<ByPartition, CallError> {

@@ -7,6 +7,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use proto::java::text::trim;
+use proto::kafka::listener::split_listener;
 
 use super::broker::KafkaConfig;
 use super::settings::{ConfigError, Settings};
@@ -107,8 +108,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
             "{text} is not a listener: write NAME://host:port, as in PLAINTEXT://localhost:9092"
         )
     };
-    let (name, address) = text.split_once("://").ok_or_else(malformed)?;
-    let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;
+    let (name, host, port) = split_listener(text).ok_or_else(malformed)?;
     let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-%._:".contains(&b);
     if name.is_empty() || !host.bytes().all(allowed) {

@@ -1,5 +1,6 @@
 //! The listeners of a configuration, as far as the entry point needs them. The broker judges their syntax.
 
+use proto::kafka::listener::{protocol_of, split_listener, split_listeners};
 use proto_status::check::Report;
 
 pub(super) struct Listener {
@@ -21,28 +22,22 @@ impl Listener {
 }
 
 pub(super) fn parse(list: Option<&str>, protocol_map: Option<&str>) -> Vec<Listener> {
-    let map = protocol_map.unwrap_or_default().to_ascii_uppercase();
-    let parse_one = |entry: &str| {
-        let (name, address) = entry.trim().split_once("://")?;
-        let (host, port) = address.rsplit_once(':')?;
-        let name = name.to_ascii_uppercase();
-        let mut pairs = map.split(',').filter_map(|pair| pair.split_once(':'));
-        let mapped = pairs.find(|(known, _)| known.trim() == name);
+    let parse_one = |(name, host, port): (&str, &str, &str)| {
         Some(Listener {
-            protocol: mapped.map_or(name.as_str(), |(_, it)| it.trim()).to_owned(),
+            name: name.to_ascii_uppercase(),
+            protocol: protocol_of(name, protocol_map).to_ascii_uppercase(),
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().ok()?,
-            name,
         })
     };
-    list.unwrap_or_default().split(',').filter_map(parse_one).collect()
+    split_listeners(list.unwrap_or_default()).filter_map(parse_one).collect()
 }
 
 /// Returns listeners on all interfaces, with the names and ports of the advertised ones.
 pub(super) fn on_all_interfaces(advertised: &str) -> String {
     let rewrite = |entry: &str| {
-        let (name, address) = entry.trim().split_once("://")?;
-        Some(format!("{name}://0.0.0.0:{}", address.rsplit_once(':')?.1))
+        let (name, _, port) = split_listener(entry.trim())?;
+        Some(format!("{name}://0.0.0.0:{port}"))
     };
     let entries = advertised.split(',');
     let entries = entries.map(|entry| rewrite(entry).unwrap_or_else(|| entry.to_owned()));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use proto::kafka::listener::{address_of, protocol_of};
 use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
@@ -41,13 +42,8 @@ fn is_plain(file: &ConfigFile, listener: &str) -> bool {
     let Some((name, _)) = listener.split_once("://") else {
         return true;
     };
-    let name = name.trim();
     let map = file.value("listener.security.protocol.map");
-    let pairs = map.unwrap_or_default().split(',');
-    let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
-    let mapped = pairs.find(|(known, _)| known.trim().eq_ignore_ascii_case(name));
-    let protocol = mapped.map_or(name, |(_, protocol)| protocol.trim());
-    protocol.eq_ignore_ascii_case("PLAINTEXT")
+    protocol_of(name.trim(), map).eq_ignore_ascii_case("PLAINTEXT")
 }
 
 /// Whether all clients of this broker need TLS or a login.
@@ -64,14 +60,13 @@ pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
     let all = file.value("listeners").unwrap_or("PLAINTEXT://:9092");
     let plain = all.split(',').find(|listener| is_plain(file, listener));
     let listener = plain.or_else(|| all.split(',').next())?;
-    let address = listener.rsplit_once("://").map_or(listener, |(_, address)| address);
-    let (host, port) = address.rsplit_once(':')?;
+    let (host, port) = address_of(listener).rsplit_once(':')?;
     Some(format!("{}:{}", connectable_host(host), port.trim()))
 }
 
 /// Whether any of these addresses, separated by commas, takes a connection.
 pub(super) async fn is_any_open(servers: &str) -> bool {
-    let addresses = servers.split(',').filter_map(|server| server.trim().rsplit("://").next());
+    let addresses = servers.split(',').map(|server| address_of(server.trim()));
     join_bounded(addresses.map(is_open).collect()).await.contains(&true)
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use broker_common::config::providers::Providers;
 use proto::java::properties::Properties;
 use proto::java::text::is_word;
+use proto::kafka::listener::protocol_of;
 use proto_security::kafka::ssl;
 use proto_security::tls::Usage;
 use proto_status::doctor::certificates::Stores;
@@ -42,10 +43,7 @@ pub(super) fn broker_stores(file: &Properties) -> Vec<Stores> {
 fn inter_broker_prefix<'a>(file: &Properties, prefixes: &BTreeSet<&'a str>) -> Option<&'a str> {
     let name = file.trimmed_value("inter.broker.listener.name");
     let name = name.or(file.trimmed_value("security.inter.broker.protocol"))?;
-    let map = file.trimmed_value("listener.security.protocol.map");
-    let mut pairs = map.unwrap_or_default().split(',').filter_map(|pair| pair.split_once(':'));
-    let mapped = pairs.find(|(listener, _)| is_word(listener.trim(), name));
-    let protocol = mapped.map_or(name, |(_, protocol)| protocol.trim());
+    let protocol = protocol_of(name, file.trimmed_value("listener.security.protocol.map"));
     let own = format!("listener.name.{}.", name.to_lowercase());
     // With SASL only the listener's own key asks for certificates.
     let asks_itself = file.value(&format!("{own}ssl.client.auth")).is_some();

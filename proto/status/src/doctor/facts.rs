@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use proto::escape::name_or;
+use proto::kafka::listener::address_of;
 use proto_client::kafka_client::CallError;
 use serde::{Deserialize, Serialize};
 
@@ -410,7 +411,7 @@ pub fn is_local(host: &str) -> bool {
 
 /// Returns the host of `host:port`, or of a listener.
 pub fn host_of(address: &str) -> &str {
-    let address = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
+    let address = address_of(address);
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use proto::java::properties::Properties;
+use proto::kafka::listener::split_listeners;
 use proto::quorum::{QuorumConfig, Role};
 use proto_security::secrets::shown_value;
 use serde::{Deserialize, Serialize};
@@ -167,9 +168,8 @@ impl ConfigFile {
 
     /// The hosts in a broker's `listeners`.
     pub fn listener_hosts(&self) -> Vec<String> {
-        let listeners = self.value("listeners").unwrap_or_default().split(',');
-        let hosts = listeners.filter_map(|one| one.split_once("://")?.1.rsplit_once(':'));
-        hosts.map(|(host, _)| host.to_owned()).collect()
+        let listeners = split_listeners(self.value("listeners").unwrap_or_default());
+        listeners.map(|(_, host, _)| host.to_owned()).collect()
     }
 
     /// The folders that hold data.

@@ -9,6 +9,7 @@
 //! | [`header`], [`frame`] | headers; whole frames in and out |
 //! | [`wire`], `macros` | how a message reads and writes itself; the schema language |
 //! | [`decode`], [`encode`], [`out`] | bytes in; bytes out; pieces for the network, file regions included |
+//! | [`listener`] | the syntax of `listeners` |
 //! | [`types`] | text, ids, record data, unknown tagged fields |
 
 pub mod api_key;
@@ -18,6 +19,7 @@ pub mod error;
 pub mod frame;
 pub mod header;
 pub mod internal;
+pub mod listener;
 mod macros;
 pub mod messages;
 pub mod out;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::java::properties::{Properties, PropertiesError, escape_value, strip_bom_to_latin_1};
 use proto::java::text::trim;
+use proto::kafka::listener::split_listeners;
 use serde::{Deserialize, Serialize};
 
 use crate::facts::Service;
@@ -64,9 +65,9 @@ impl Settings {
 
     /// Returns the host and the port of one protocol in a list of listeners.
     pub(crate) fn listener(&self, key: &str, protocol: &str) -> Option<(&str, &str)> {
-        self.get(key)?.split(',').find_map(|listener| {
-            listener.trim().strip_prefix(protocol)?.strip_prefix("://")?.rsplit_once(':')
-        })
+        let (_, host, port) =
+            split_listeners(self.get(key)?).find(|(name, ..)| *name == protocol)?;
+        Some((host, port))
     }
 
     pub(crate) fn plain_listener(&self) -> Option<(&str, &str)> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proto::kafka::listener::split_listener;
 use proto_status::page::kafka::{Broker, BrokerState, Cluster, Partition, Topic};
 use serde_json::Value;
 
@@ -85,8 +86,7 @@ fn read_broker(tree: &PublicTree, id: NodeId) -> Broker {
     let (value, changed_ms) = read_json(tree, id).unzip();
     let value = value.unwrap_or_default();
     let of_endpoint = || {
-        let (_, address) = value["endpoints"][0].as_str()?.split_once("://")?;
-        let (host, port) = address.rsplit_once(':')?;
+        let (_, host, port) = split_listener(value["endpoints"][0].as_str()?)?;
         Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
     };
     let of_version_1 = || Some((value["host"].as_str()?.to_owned(), int(&value["port"])?));

@@ -9,7 +9,6 @@ use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
 use proto::kafka::Str;
 use proto::zk::ErrorCode;
-use proto::zk::client::{Error, OwnedAcl};
 use proto::zk::request::CreateMode;
 use proto_client::kafka_client::offsets::TopicPartition;
 use proto_client::zk_client::ZkClient;
@@ -17,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::errors::Failure;
 use crate::shared::options::TopicFilter;
-use crate::shared::znodes::{self, has_code};
+use crate::shared::znodes::{self, create_with_parents, has_code};
 
 /// The topics that a consumer wants.
 #[derive(Debug)]
@@ -120,34 +119,10 @@ impl OldGroup {
         Ok(self.zookeeper.exists(&self.path("offsets"), false).await?.is_some())
     }
 
-    /// Puts the znode and what is missing above it.
-    async fn create_with_parents(
-        &self,
-        path: &str,
-        data: &[u8],
-        mode: CreateMode,
-    ) -> Result<(), Error> {
-        let acl = [OwnedAcl::OPEN];
-        match self.zookeeper.create(path, Some(data), &acl, mode).await {
-            Err(error) if has_code(&error, ErrorCode::NoNode) => {}
-            done => return done.map(drop),
-        }
-        let persistent = CreateMode::Persistent;
-        for (at, _) in path.match_indices('/').skip(1) {
-            let above = &path[..at];
-            match self.zookeeper.create(above, None, &acl, persistent).await {
-                Err(error) if !has_code(&error, ErrorCode::NodeExists) => return Err(error),
-                _ => {}
-            }
-        }
-        let created = self.zookeeper.create(path, Some(data), &acl, mode).await;
-        created.map(drop)
-    }
-
     pub(super) async fn register(&self, now_ms: i64) -> Result<(), Failure> {
         let path = self.path(&format!("ids/{}", self.consumer));
         let data = self.wanted.registration(now_ms);
-        self.create_with_parents(&path, &data, CreateMode::Ephemeral).await?;
+        create_with_parents(&self.zookeeper, &path, &data, CreateMode::Ephemeral).await?;
         Ok(())
     }
 
@@ -219,7 +194,9 @@ impl OldGroup {
                 continue;
             }
             let path = self.owner_path(partition);
-            match self.create_with_parents(&path, me.as_bytes(), CreateMode::Ephemeral).await {
+            match create_with_parents(&self.zookeeper, &path, me.as_bytes(), CreateMode::Ephemeral)
+                .await
+            {
                 Ok(()) => {
                     self.owned.insert(partition.clone());
                 }
@@ -259,7 +236,8 @@ impl OldGroup {
         match self.zookeeper.set_data(&path, Some(data), -1).await {
             Ok(_) => Ok(()),
             Err(error) if has_code(&error, ErrorCode::NoNode) => {
-                Ok(self.create_with_parents(&path, data, CreateMode::Persistent).await?)
+                Ok(create_with_parents(&self.zookeeper, &path, data, CreateMode::Persistent)
+                    .await?)
             }
             Err(error) => Err(error.into()),
         }

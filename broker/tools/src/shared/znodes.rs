@@ -9,7 +9,7 @@ use broker_common::zk::protection::apply_login_and_tls;
 use proto::zk::ErrorCode;
 use proto::zk::client::Error;
 use proto_client::wrong_port;
-use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
+use proto_client::zk_client::{ClientConfig, CreateMode, OwnedAcl, ZkClient, ZkEvents};
 
 use crate::errors::Failure;
 
@@ -98,6 +98,27 @@ pub async fn brokers(client: &ZkClient) -> Result<Vec<(String, u16)>, Failure> {
         addresses.extend(points.map(|p| (p.host, p.port)));
     }
     Ok(addresses)
+}
+
+/// Creates a znode, and the missing ones above it. Fails if the znode exists.
+pub async fn create_with_parents(
+    client: &ZkClient,
+    path: &str,
+    data: &[u8],
+    mode: CreateMode,
+) -> Result<(), Error> {
+    let acl = [OwnedAcl::OPEN];
+    match client.create(path, Some(data), &acl, mode).await {
+        Err(error) if has_code(&error, ErrorCode::NoNode) => {}
+        done => return done.map(drop),
+    }
+    for (at, _) in path.match_indices('/').skip(1) {
+        match client.create(&path[..at], None, &acl, CreateMode::Persistent).await {
+            Err(error) if !has_code(&error, ErrorCode::NodeExists) => return Err(error),
+            _ => {}
+        }
+    }
+    client.create(path, Some(data), &acl, mode).await.map(drop)
 }
 
 /// Deletes the znode and everything below it.

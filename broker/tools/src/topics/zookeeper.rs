@@ -15,7 +15,7 @@ use broker_common::zk::json::{
 };
 use broker_common::zk::{ZkAccess, paths};
 use proto::zk::ErrorCode;
-use proto::zk::client::{Error, OwnedAcl};
+use proto::zk::client::Error;
 use proto::zk::request::CreateMode;
 use proto_client::zk_client::ZkClient;
 
@@ -169,35 +169,15 @@ impl ZooKeeper {
                 .collect(),
         };
         let assignment = assignment.encode();
-        match self.create_with_parents(&paths::topic(topic), &assignment).await {
+        match self.create_znode(&paths::topic(topic), &assignment).await {
             Ok(()) => Ok(()),
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => Err(Failed::Exists),
             Err(error) => Err(write_failure(error, &assignment).into()),
         }
     }
 
-    /// Creates a znode, and the ones above it that are missing.
-    async fn create_with_parents(&self, path: &str, data: &[u8]) -> Result<(), Error> {
-        let create = |path: String, data: Vec<u8>| async move {
-            let acl = [OwnedAcl::OPEN];
-            let mode = CreateMode::Persistent;
-            self.client.create(&path, Some(&data), &acl, mode).await.map(drop)
-        };
-        match create(path.to_owned(), data.to_vec()).await {
-            Err(error) if error.code() == Some(ErrorCode::NoNode) => {}
-            done => return done,
-        }
-        for (at, _) in path.match_indices('/').skip(1) {
-            match self
-                .client
-                .create(&path[..at], None, &[OwnedAcl::OPEN], CreateMode::Persistent)
-                .await
-            {
-                Err(error) if error.code() != Some(ErrorCode::NodeExists) => return Err(error),
-                _ => {}
-            }
-        }
-        create(path.to_owned(), data.to_vec()).await
+    async fn create_znode(&self, path: &str, data: &[u8]) -> Result<(), Error> {
+        znodes::create_with_parents(&self.client, path, data, CreateMode::Persistent).await
     }
 
     async fn write_config(
@@ -208,7 +188,7 @@ impl ZooKeeper {
         let (path, data) = (paths::topic_config(topic), encode_config(configs));
         match self.client.set_data(&path, Some(&data), -1).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {
-                self.create_with_parents(&path, &data).await
+                self.create_znode(&path, &data).await
             }
             done => done.map(drop),
         }
@@ -377,7 +357,7 @@ impl ZooKeeper {
                      deletion."
                 )));
             }
-            match self.create_with_parents(&paths::delete_topic(&name), &[]).await {
+            match self.create_znode(&paths::delete_topic(&name), &[]).await {
                 Ok(()) => {
                     println!("Topic {name} is marked for deletion.");
                     println!(

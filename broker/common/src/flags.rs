@@ -7,6 +7,7 @@ use std::str::FromStr;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, Command, ValueHint};
 use proto::java::config_lint::Stray;
+use proto_runtime::process::spelling::{Takes, option_text, respell};
 
 const MAX_HELP_COLUMNS: usize = 120;
 /// Id of the arguments that belong to no option.
@@ -263,7 +264,7 @@ impl ParsedArgs {
         flags: &[Flag],
         args: impl IntoIterator<Item = String>,
     ) -> Result<Self, clap::Error> {
-        let matches = command.try_get_matches_from_mut(respell(flags, args))?;
+        let matches = command.try_get_matches_from_mut(respell(args, |it| look_up(flags, it)))?;
         let values_of =
             |id: &str| matches.try_get_many::<String>(id).ok().flatten().into_iter().flatten();
         let mut values = Vec::new();
@@ -309,49 +310,22 @@ impl ParsedArgs {
     }
 }
 
-/// Rewrites the spellings of jopt-simple and argparse4j that clap does not have.
-fn respell(flags: &[Flag], args: impl IntoIterator<Item = String>) -> Vec<String> {
-    let mut respelled = Vec::new();
-    let mut args = args.into_iter().peekable();
-    while let Some(arg) = args.next() {
-        let Some(option) = option_name(&arg).filter(|option| !option.is_empty()) else {
-            let is_last_option = arg == "--";
-            respelled.push(arg);
-            if is_last_option {
-                respelled.extend(args.by_ref());
-            }
-            continue;
-        };
-        let (typed, joined) = match option.split_once('=') {
-            Some((typed, value)) => (typed, Some(value.to_owned())),
-            None => (option, None),
-        };
-        let kind = find(flags, typed).map(|flag| flag.value);
-        let value = match kind {
-            // Java ignores the value of `--list=x`.
-            Some(Value::None) => None,
-            // The next argument keeps its hyphen.
-            Some(Value::Needed(_) | Value::Many(_)) => joined.or_else(|| args.next()),
-            Some(Value::Optional(..)) | None => joined,
-        };
-        respelled.push(match value {
-            Some(value) => format!("--{typed}={value}"),
-            None => format!("--{typed}"),
-        });
-        // For clap a joined value is the last one.
-        let is_word_next = args.peek().is_some_and(|next| option_name(next).is_none());
-        if matches!(kind, Some(Value::Many(_))) && is_word_next {
-            respelled.push(format!("--{typed}"));
-        }
-    }
-    respelled
+/// Keeps the name as it was typed, because errors quote it.
+fn look_up(flags: &[Flag], typed: &str) -> (String, Takes) {
+    let takes = match find(flags, typed).map(|flag| flag.value) {
+        Some(Value::None) => Takes::Nothing,
+        Some(Value::Needed(_)) => Takes::One,
+        Some(Value::Many(_)) => Takes::Many,
+        Some(Value::Optional(..)) | None => Takes::Optional,
+    };
+    (typed.to_owned(), takes)
 }
 
 /// Returns the name of an option that takes no value and has got one other than `true`. Java ignores the value, so
 /// `--execute=false` would execute.
 pub fn switch_with_value(flags: &[Flag], args: &[String]) -> Option<String> {
     args.iter().find_map(|arg| {
-        let (typed, value) = option_name(arg)?.split_once('=')?;
+        let (typed, value) = option_text(arg)?.split_once('=')?;
         let flag = find(flags, typed).filter(|flag| matches!(flag.value, Value::None))?;
         (value != "true").then(|| flag.name())
     })
@@ -369,12 +343,6 @@ fn java_error(flags: &[Flag], error: &clap::Error) -> UsageError {
             UsageError::Option(format!("Option {name} requires an argument"))
         }
     }
-}
-
-/// The option's name behind the hyphens of an argument.
-fn option_name(arg: &str) -> Option<&str> {
-    let option = arg.strip_prefix('-').filter(|rest| !rest.is_empty())?;
-    Some(option.strip_prefix('-').unwrap_or(option))
 }
 
 /// The option of that name, or the only one whose name begins so.

@@ -13,4 +13,5 @@ pub mod pause;
 pub mod progress;
 pub mod runner;
 pub mod signals;
+pub mod spelling;
 pub mod thread_dump;

@@ -5,6 +5,7 @@
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use proto::java::config_lint::Stray;
 use proto_runtime::format::text::format_name;
+use proto_runtime::process::spelling::{Takes, respell};
 use proto_security::secrets::{HIDDEN, mentions_secret};
 
 use super::{NO_RESULT, Program};
@@ -60,7 +61,10 @@ impl Arguments {
         command: Command,
         args: Vec<String>,
     ) -> Result<Self, i32> {
-        let args = respell(&command, args);
+        let args = match args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
+            true => vec!["--help".to_owned()],
+            false => respell(args, |typed| look_up(&command, typed)),
+        };
         args.iter()
             .filter_map(|arg| stray_character_warning(arg))
             .for_each(|line| tracing::warn!("{line}"));
@@ -118,12 +122,6 @@ impl Arguments {
     }
 }
 
-/// Returns the text behind the one or two hyphens of an option.
-fn option_text(arg: &str) -> Option<&str> {
-    let text = arg.strip_prefix('-').filter(|rest| !rest.is_empty())?;
-    Some(text.strip_prefix('-').unwrap_or(text))
-}
-
 /// Returns the only option whose name begins with `typed`, or the one with that name.
 fn find<'a>(command: &'a Command, typed: &str) -> Option<&'a Arg> {
     let options = || command.get_arguments();
@@ -132,39 +130,15 @@ fn find<'a>(command: &'a Command, typed: &str) -> Option<&'a Arg> {
     exact.or_else(|| longer.next().filter(|_| longer.next().is_none()))
 }
 
-/// Rewrites each option to `--name` or `--name=value`. It may have one hyphen and a shortened name, a value may begin with a
-/// hyphen, and the value of a flag is ignored: released versions send `--leader=''`.
-fn respell(command: &Command, args: Vec<String>) -> Vec<String> {
-    if args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
-        return vec!["--help".to_owned()];
-    }
-    let (mut args, mut respelt) = (args.into_iter().peekable(), Vec::new());
-    while let Some(arg) = args.next_if(|arg| arg != "--") {
-        let Some(text) = option_text(&arg) else {
-            respelt.push(arg);
-            continue;
-        };
-        let (typed, value) =
-            text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
-        let Some(option) = find(command, typed) else {
-            respelt.push(format!("--{}", format_name(typed)));
-            continue;
-        };
-        let name = option.get_id();
-        let value = match option.get_action() {
-            ArgAction::SetTrue => None,
-            _ => value.map(str::to_owned).or_else(|| args.next()),
-        };
-        respelt
-            .push(value.map_or_else(|| format!("--{name}"), |value| format!("--{name}={value}")));
-        if matches!(option.get_action(), ArgAction::Append) {
-            while let Some(value) = args.next_if(|next| option_text(next).is_none()) {
-                respelt.push(format!("--{name}={value}"));
-            }
-        }
-    }
-    respelt.extend(args);
-    respelt
+/// Completes a shortened name. The value of a flag is ignored: released versions send `--leader=''`.
+fn look_up(command: &Command, typed: &str) -> (String, Takes) {
+    let Some(option) = find(command, typed) else { return (format_name(typed), Takes::Nothing) };
+    let takes = match option.get_action() {
+        ArgAction::SetTrue => Takes::Nothing,
+        ArgAction::Append => Takes::Many,
+        _ => Takes::One,
+    };
+    (option.get_id().to_string(), takes)
 }
 
 /// Returns a line about a value with a character that pasted text brings along. The value applies as it is.

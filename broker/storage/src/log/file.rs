@@ -21,6 +21,8 @@ use proto_runtime::process::disk_space::Volume;
 use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ResolveFlags, openat2, renameat_with};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
+use super::path_error::with_path_context;
+
 /// Whether a read may wait for the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disk {
@@ -509,10 +511,6 @@ fn write_all(file: &File, mut slices: &mut [IoSlice<'_>], mut position: u64) -> 
         }
     }
     Ok(())
-}
-
-fn with_path_context(path: &Path, what: &str, e: io::Error) -> io::Error {
-    io::Error::new(e.kind(), format!("{what} {}: {e}", path.display()))
 }
 
 /// Whether a write failed for want of room.

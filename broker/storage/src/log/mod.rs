@@ -52,6 +52,7 @@ mod known_producers;
 mod limit;
 mod load;
 mod partition_log;
+pub(crate) mod path_error;
 mod producer;
 mod read;
 mod retention;

@@ -15,6 +15,7 @@ use proto::java::text::trim;
 use proto_runtime::process::runner::{Runner, Service, is_needed_by_container};
 
 use crate::log::file;
+use crate::log::path_error::os_error_of;
 
 const META: &str = "meta.properties";
 
@@ -45,8 +46,8 @@ pub enum StartError {
 
 /// Advice for a directory that cannot be used.
 pub(super) fn advice_for(error: &io::Error) -> String {
-    // EMFILE has no kind, and comes with the file's name around it
-    if error.to_string().contains("(os error 24)") {
+    // EMFILE has no kind.
+    if os_error_of(error) == Some(libc::EMFILE) {
         let command = Runner::of_this_process().open_files_command("NUMBER");
         return format!("a partition needs one open file or more, so raise their limit: {command}");
     }

@@ -231,7 +231,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         for (((tp, _), target), result) in requests.iter().zip(&targets).zip(&mut begun) {
             if result.is_ok() && !self.controller.has_target(tp, target) {
                 let why = "ZooKeeper has not taken it: the controller's log says why.".to_owned();
-                *result = Err((ErrorCode::UNKNOWN_SERVER_ERROR, Some(why)));
+                *result = Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, why));
             }
         }
         Ok(begun)
@@ -261,7 +261,7 @@ impl<W: BrokerTransport> ActiveController<W> {
             let leads = self.controller.leader_of(tp);
             if result.as_ref().is_ok_and(|leader| leads != Some(*leader)) {
                 let why = format!("The state of {tp} has changed meanwhile: try again.");
-                *result = Err((ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, Some(why)));
+                *result = Err(Refusal::new(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why));
             }
         }
         Ok(elected)

@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use proto::kafka::ErrorCode;
+use proto::kafka::{ErrorCode, Refusal};
 
 use super::election;
 use super::event::Effect;
 use super::machine::Controller;
-use super::reassignment::Refusal;
 
 /// Which leader is wanted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +51,7 @@ impl Controller {
         tp: &TopicPartition,
         kind: Election,
     ) -> Result<(BrokerId, Vec<BrokerId>), Refusal> {
-        let refuse = |code, why: &str| Err((code, Some(why.to_owned())));
+        let refuse = |code, why: &str| Err(Refusal::new(code, why));
         let Some(partition) = self.context.partition(tp) else {
             let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
             return refuse(code, "The partition does not exist.");
@@ -92,7 +91,7 @@ impl Controller {
         chosen.ok_or_else(|| {
             let why =
                 format!("Failed to elect leader for partition {tp} under strategy {strategy}");
-            (code, Some(why))
+            Refusal::new(code, why)
         })
     }
 

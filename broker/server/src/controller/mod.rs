@@ -81,7 +81,7 @@ pub use event::{
     ControlRequest, Effect, Event, Loaded, Reassignments, SubmittedIsrChange, Write, WriteResult,
 };
 pub use machine::{Controller, Rules};
-pub use reassignment::Refusal;
+pub use proto::kafka::Refusal;
 pub use transport::BrokerTransport;
 
 // The values of znodes, with typed ids. `znodes.rs` converts them when it reads.

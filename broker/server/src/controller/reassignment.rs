@@ -11,7 +11,7 @@ use std::sync::Arc;
 use broker_common::ids::BrokerId;
 use broker_common::java_errors::format_collection;
 use broker_common::names::TopicPartition;
-use proto::kafka::ErrorCode;
+use proto::kafka::{ErrorCode, Refusal};
 use tracing::{info, warn};
 
 use super::context::{ClusterState, Partition};
@@ -27,9 +27,6 @@ pub(super) struct PendingPlan {
     /// some of it has been overruled, and is to go
     is_stale: bool,
 }
-
-/// Why a partition is not reassigned: an error code and, for the client, a message.
-pub type Refusal = (ErrorCode, Option<String>);
 
 impl Partition {
     /// The assignment in the topic's znode.
@@ -80,7 +77,7 @@ impl Controller {
             if known.get(tp) == Some(target) {
                 continue;
             }
-            if let Err((code, _)) = self.begin_reassignment(tp, Some(target)) {
+            if let Err(Refusal { code, .. }) = self.begin_reassignment(tp, Some(target)) {
                 warn!("{tp} is not reassigned to {target:?}: {code}");
             }
         }
@@ -102,11 +99,11 @@ impl Controller {
         let known = known.filter(|_| !self.deletions.contains(&tp.topic));
         let missing = || {
             let why = "The partition does not exist.".to_owned();
-            (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(why))
+            Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
         };
         let idle = || {
             let why = "No partition reassignment is in progress.".to_owned();
-            (ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, Some(why))
+            Refusal::new(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, why)
         };
         let now = match (known, target) {
             (Some(partition), _) => partition.stored_assignment(),
@@ -115,7 +112,7 @@ impl Controller {
         };
         let next = match target {
             // the replicas that a partition has would all be deleted
-            Some([]) => return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, None)),
+            Some([]) => return Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT.into()),
             Some(target) => now.reassigned_to(target),
             None if now.is_being_reassigned() => now.reassigned_to(&now.original_replicas()),
             None => return Err(idle()),
@@ -362,7 +359,7 @@ fn check(
         return Ok(());
     };
     let list = |ids: &[BrokerId]| format_collection("ArrayBuffer", ids);
-    let refuse = |why: String| Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, Some(why)));
+    let refuse = |why: String| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     if target.is_empty() {
         return refuse("Empty replica list specified in partition reassignment.".to_owned());
     }

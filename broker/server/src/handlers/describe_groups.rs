@@ -32,7 +32,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
             Some(groups) => {
                 let (description, is_guarded) = groups.with_machine(|coordinator, _| {
                     if let Err(refusal) = coordinator.reserve_answer(group_id, &mut budget) {
-                        return (failed(refusal.error), false);
+                        return (failed(refusal.code), false);
                     }
                     let is_of = |kind| coordinator.describe_modern(group_id, kind).is_ok();
                     let is_guarded = call.broker.access.is_some()

@@ -46,7 +46,7 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
         });
         let mut results = match asked.await {
             Ok(results) => results,
-            Err(code) => partitions.iter().map(|_| Err((code, None))).collect(),
+            Err(code) => partitions.iter().map(|_| Err(code.into())).collect(),
         };
         wait(&call, &partitions, &mut results, request.timeout_ms).await;
         let reports_all = request.topic_partitions.is_some();
@@ -90,7 +90,7 @@ async fn wait(
     let image = call.broker.metadata.load();
     for (tp, result) in partitions.iter().zip(results) {
         if result.as_ref().is_ok_and(|leader| !leads(&image, tp, *leader)) {
-            *result = Err((ErrorCode::REQUEST_TIMED_OUT, None));
+            *result = Err(ErrorCode::REQUEST_TIMED_OUT.into());
         }
     }
 }
@@ -103,14 +103,14 @@ fn response(
 ) -> ElectLeadersResponse {
     let mut topics: Vec<ReplicaElectionResult> = Vec::new();
     for (tp, result) in partitions.iter().zip(results) {
-        let (error_code, why) = result.err().unwrap_or((ErrorCode::NONE, None));
-        if error_code == ErrorCode::ELECTION_NOT_NEEDED && !reports_all {
+        let outcome = result.err().unwrap_or(ErrorCode::NONE.into());
+        if outcome.code == ErrorCode::ELECTION_NOT_NEEDED && !reports_all {
             continue;
         }
         let partition = PartitionResult {
             partition_id: tp.partition,
-            error_code,
-            error_message: why.map(|why| Str::from(why.as_str())),
+            error_code: outcome.code,
+            error_message: outcome.message,
             ..PartitionResult::default()
         };
         match topics.last_mut() {

@@ -69,8 +69,8 @@ macro_rules! handler {
                     ..Default::default()
                 },
                 Err(refusal) => $module::DescribedGroup {
-                    error_code: refusal.error,
-                    error_message: refusal.message.map(Str::from),
+                    error_code: refusal.code,
+                    error_message: refusal.message,
                     group_id: group_id.clone(),
                     ..Default::default()
                 },

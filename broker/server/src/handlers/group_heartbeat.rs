@@ -40,11 +40,7 @@ struct Outcome {
 
 impl From<Refusal> for Outcome {
     fn from(refusal: Refusal) -> Self {
-        Self {
-            error_code: refusal.error,
-            error_message: refusal.message.map(Str::from),
-            ..Self::default()
-        }
+        Self { error_code: refusal.code, error_message: refusal.message, ..Self::default() }
     }
 }
 
@@ -149,8 +145,8 @@ fn consumer_request(
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatRequest, Refusal> {
     if !call.broker.config().new_group_protocols_enable {
-        let message = call.broker.refusal_of(GroupProtocol::Consumer);
-        return Err(Refusal { error: ErrorCode::UNSUPPORTED_VERSION, message });
+        let message = call.broker.refusal_of(GroupProtocol::Consumer).map(Str::from);
+        return Err(Refusal { code: ErrorCode::UNSUPPORTED_VERSION, message });
     }
     let topics = authorize(call, &request.group_id, request.subscribed_topic_names.as_deref())?;
     let epoch = request.member_epoch;

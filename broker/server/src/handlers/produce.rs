@@ -18,7 +18,7 @@ use proto::kafka::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::records::{Batches, Compression, Origin};
 use smallvec::SmallVec;
 use tracing::{debug, info};
@@ -141,15 +141,6 @@ struct Place {
     bytes: usize,
 }
 
-/// Why records are not even tried, with a message where Java has one.
-struct Refused(ErrorCode, Option<String>);
-
-impl From<ErrorCode> for Refused {
-    fn from(code: ErrorCode) -> Self {
-        Self(code, None)
-    }
-}
-
 /// One request on its way.
 struct Produce {
     call: Call,
@@ -207,14 +198,14 @@ impl Produce {
                             provided: AppendCondition::Nothing,
                         });
                     }
-                    Err(Refused(code, why)) => {
+                    Err(Refusal { code, message: why }) => {
                         (error_code, error_message) = (code, why);
                     }
                 }
                 partitions.push(PartitionProduceResponse {
                     index: data.index,
                     error_code,
-                    error_message: error_message.map(Str::from),
+                    error_message,
                     base_offset: -1,
                     ..PartitionProduceResponse::default()
                 });
@@ -244,11 +235,11 @@ impl Produce {
                     self.at.push(place);
                     verified.push(item);
                 }
-                Err((code, why)) => {
+                Err(Refusal { code, message }) => {
                     let topic = &mut self.response.responses[place.topic];
                     let answer = &mut topic.partition_responses[place.partition];
                     answer.error_code = code;
-                    answer.error_message = why.map(Str::from);
+                    answer.error_message = message;
                 }
             }
         }
@@ -261,7 +252,7 @@ impl Produce {
         topic: &str,
         data: &PartitionProduceData,
         transactional_id: bool,
-    ) -> Result<Bytes, Refused> {
+    ) -> Result<Bytes, Refusal> {
         check_allowed(denied, image, topic, data.index)?;
         let records = data.records.bytes().cloned().unwrap_or_default();
         check_records(&records, self.call.api_version, transactional_id)?;
@@ -425,7 +416,7 @@ impl Produce {
 }
 
 /// The checks of records that need no log (`ProduceRequest.validateRecords`).
-fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Result<(), Refused> {
+fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Result<(), Refusal> {
     if version < 3 {
         return Ok(());
     }
@@ -434,7 +425,7 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
         Some(Ok(batch)) => batch.header,
         Some(Err(e)) => {
             let why = e.to_string();
-            return Err(Refused(LogError::from(e).code(), Some(why)));
+            return Err(Refusal::new(LogError::from(e).code(), why));
         }
         None => return Err(ErrorCode::INVALID_RECORD.into()),
     };

@@ -7,7 +7,6 @@ use broker_common::extensions::Extension;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_common::zk::{ZkAccess, ZkError, access, paths};
-use proto::kafka::Str;
 use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -16,6 +15,7 @@ use proto::kafka::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
+use proto::kafka::{ErrorCode, Str};
 
 use super::control::ask_controller;
 use super::{Call, Handled, topics, unique_by};
@@ -41,11 +41,11 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
             Err(code) => response.error_code = code,
             Ok(answers) => {
                 for (tp, answer) in partitions.iter().zip(answers) {
-                    let (error_code, why) = answer.err().unwrap_or_default();
+                    let outcome = answer.err().unwrap_or(ErrorCode::NONE.into());
                     let partition = ReassignablePartitionResponse {
                         partition_index: tp.partition,
-                        error_code,
-                        error_message: why.map(|why| Str::from(why.as_str())),
+                        error_code: outcome.code,
+                        error_message: outcome.message,
                         ..ReassignablePartitionResponse::default()
                     };
                     match response.responses.last_mut() {

@@ -15,7 +15,7 @@ use proto::kafka::messages::describe_transactions::{
 use proto::kafka::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState as Listed,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::records::BatchHeader;
 
 use super::{Call, Handled, unique_by};
@@ -65,7 +65,7 @@ pub(super) fn has_any(items: &[AppendItem]) -> bool {
     items.iter().any(|item| producer_of(item).is_some())
 }
 
-type Verified = Result<AppendItem, (ErrorCode, Option<String>)>;
+type Verified = Result<AppendItem, Refusal>;
 
 /// Each record of a transaction needs one that is open in its partition. Where none is, the coordinator has to say that the
 /// partition was added.
@@ -107,7 +107,7 @@ pub(super) async fn verify(
         match producers[at] {
             None => return Ok(item),
             Some(other) if other != producer => {
-                return Err((ErrorCode::INVALID_PRODUCER_ID_MAPPING, None));
+                return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING.into());
             }
             Some(_) => {}
         }
@@ -123,12 +123,12 @@ pub(super) async fn verify(
     items.into_iter().enumerate().map(one).collect()
 }
 
-fn check_verified(code: ErrorCode) -> Result<(), (ErrorCode, Option<String>)> {
+fn check_verified(code: ErrorCode) -> Result<(), Refusal> {
     match code {
         ErrorCode::NONE => Ok(()),
         ErrorCode::INVALID_TXN_STATE => {
             let why = "Partition was not added to the transaction";
-            Err((code, Some(why.into())))
+            Err(Refusal::new(code, why))
         }
         // clients that do not know these as answers to a produce try again after this one
         ErrorCode::CONCURRENT_TRANSACTIONS
@@ -139,9 +139,9 @@ fn check_verified(code: ErrorCode) -> Result<(), (ErrorCode, Option<String>)> {
             let why = format!(
                 "Unable to verify the partition has been added to the transaction. Underlying error: {code}"
             );
-            Err((ErrorCode::NOT_ENOUGH_REPLICAS, Some(why)))
+            Err(Refusal::new(ErrorCode::NOT_ENOUGH_REPLICAS, why))
         }
-        code => Err((code, None)),
+        code => Err(code.into()),
     }
 }
 

@@ -1,11 +1,11 @@
 //! Inputs and effects of a [`ShareLeader`](super::ShareLeader).
 
-use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::share_format::ShareState;
+pub use proto::kafka::Refusal;
 use proto::kafka::{ErrorCode, Uuid};
 
 /// A partition as requests of share groups name it.
@@ -32,27 +32,6 @@ impl Default for ShareSettings {
             max_record_locks: 2000,
             may_renew: true,
         }
-    }
-}
-
-/// An error for a client.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
-    pub code: ErrorCode,
-    /// empty if the code says all
-    pub message: Cow<'static, str>,
-}
-
-impl Refusal {
-    pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
-        let message = message.into();
-        Self { code, message }
-    }
-}
-
-impl From<ErrorCode> for Refusal {
-    fn from(code: ErrorCode) -> Self {
-        Self::new(code, "")
     }
 }
 

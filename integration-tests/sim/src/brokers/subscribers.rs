@@ -311,7 +311,7 @@ impl World {
                 self.on_heartbeat_reply(at, from, reply);
                 ErrorCode::NONE
             }
-            (_, Answer::Group(Reply::Heartbeat(Err(refusal)))) => refusal.error,
+            (_, Answer::Group(Reply::Heartbeat(Err(refusal)))) => refusal.code,
             (_, Answer::Heartbeat(error)) => self.on_classic_heartbeat_reply(at, error),
             (_, Answer::Group(Reply::Join(reply))) => return self.on_join_reply(at, &reply),
             (_, Answer::Group(Reply::Sync(reply))) => self.on_sync_reply(at, &reply),

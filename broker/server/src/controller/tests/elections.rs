@@ -9,7 +9,7 @@ fn elect(world: &mut World, name: &str, kind: Election) -> Result<i32, ErrorCode
     let elected = world.controller.elect_leaders(&partitions, kind, &mut out);
     world.controller.end_event(&mut out);
     world.carry_out(out);
-    elected[0].clone().map(BrokerId::get).map_err(|(code, _)| code)
+    elected[0].clone().map(BrokerId::get).map_err(|refusal| refusal.code)
 }
 
 #[test]

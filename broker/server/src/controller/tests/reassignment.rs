@@ -8,7 +8,7 @@ fn reassign(world: &mut World, index: i32, target: Option<&[i32]>) -> Result<(),
     let requests = [(tp, target.map(BrokerId::list))];
     let answers = world.controller.reassign(&requests, &mut out);
     world.carry_out(out);
-    answers[0].clone().map_err(|(code, _)| code)
+    answers[0].clone().map_err(|refusal| refusal.code)
 }
 
 /// Replicas, adding and removing as the topic's znode has them.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proto::kafka::ErrorCode;
 
 use super::member::Member;
-use super::requests::{Partitions, Refusal, TopicNames};
+use super::requests::{Partitions, Refusal, TopicNames, other_kind};
 use super::state::ModernGroup;
 use crate::group::classic::GroupState;
 use crate::group::coordinator::GroupCoordinator;
@@ -80,7 +80,7 @@ impl GroupCoordinator {
             || Refusal::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."));
         let group = self.groups.get(group_id).ok_or_else(missing)?.modern();
         let group = group.filter(|group| group.kind == kind);
-        let group = group.ok_or_else(|| Refusal::other_kind(group_id, kind))?;
+        let group = group.ok_or_else(|| other_kind(group_id, kind))?;
         let member = |one: &Member| MemberDescription {
             id: one.id.clone(),
             instance_id: one.instance_id.clone(),

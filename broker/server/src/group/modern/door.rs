@@ -5,7 +5,7 @@ use std::sync::Arc;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::ErrorCode;
 
-use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal};
+use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal, other_kind, unknown_member};
 use super::state::ModernGroup;
 use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::{GroupKind, Now, Reply, Token};
@@ -50,7 +50,7 @@ impl GroupCoordinator {
         let running = running.filter(|group| group.kind == request.kind);
         if request.epoch != JOIN_EPOCH {
             // GROUP_ID_NOT_FOUND would end librdkafka's consumer. With this error it joins again.
-            let unknown = || Refusal::unknown_member(group_id, &request.member_id);
+            let unknown = || unknown_member(group_id, &request.member_id);
             return running.ok_or_else(unknown)?.heartbeat(token, request, ctx);
         }
         let is_first = running
@@ -71,7 +71,7 @@ impl GroupCoordinator {
             return Ok(());
         };
         let classic = group.classic_mut().filter(|_| request.kind == GroupKind::Consumer);
-        let classic = classic.ok_or_else(|| Refusal::other_kind(group_id, request.kind))?;
+        let classic = classic.ok_or_else(|| other_kind(group_id, request.kind))?;
         let mut converted = ModernGroup::upgrade(classic, ctx)
             .inspect_err(|refusal| classic.warn_of_refusal(refusal, ctx))?;
         // A refused heartbeat changes nothing, so the group then stays classic.

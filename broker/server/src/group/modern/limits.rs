@@ -113,7 +113,7 @@ impl GroupCoordinator {
         let why = refusal
             .message
             .as_ref()
-            .filter(|_| refusal.error == ErrorCode::GROUP_MAX_SIZE_REACHED)?;
+            .filter(|_| refusal.code == ErrorCode::GROUP_MAX_SIZE_REACHED)?;
         let group = self.groups.get(request.group_id.as_str())?.modern()?;
         let member = group.members.get(request.member_id.as_str())?;
         let mut smaller = request.clone();

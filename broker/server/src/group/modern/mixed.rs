@@ -49,7 +49,7 @@ fn to_partitions(topics: &[TopicPartition], metadata: &ClusterImage) -> Partitio
 impl ClassicGroup {
     /// Logs why the group is not converted, once in a generation. librdkafka does not show the message of the reply.
     pub(super) fn warn_of_refusal(&mut self, refusal: &Refusal, ctx: &mut GroupContext) {
-        if refusal.error == ErrorCode::GROUP_ID_NOT_FOUND
+        if refusal.code == ErrorCode::GROUP_ID_NOT_FOUND
             && self.warned_generation.replace(self.generation) != Some(self.generation)
         {
             let why = refusal.message.as_deref().unwrap_or_default();
@@ -186,7 +186,7 @@ impl ModernGroup {
             }
             id => id.to_owned(),
         };
-        self.check_size(&id, instance_id, ctx).map_err(|refusal| refusal.error)?;
+        self.check_size(&id, instance_id, ctx).map_err(|refusal| refusal.code)?;
         let topics: TopicNames = subscription.topics.iter().map(to_shared_str).collect();
         let as_heartbeat = HeartbeatRequest {
             instance_id: instance_id.map(Into::into),
@@ -201,7 +201,7 @@ impl ModernGroup {
         let name_bytes: usize = request.protocols.iter().map(|(name, _)| name.len() + 2).sum();
         let reserved =
             self.reserve_record(&as_heartbeat, name_bytes.saturating_sub(known_bytes), &ctx.topics);
-        reserved.map_err(|refusal| refusal.error)?;
+        reserved.map_err(|refusal| refusal.code)?;
         if request.member_id.is_empty() && request.require_known_member_id {
             ctx.reply_join(token, &id, ErrorCode::MEMBER_ID_REQUIRED);
             return Ok(());
@@ -281,7 +281,7 @@ impl ModernGroup {
         id: &str,
         instance_id: Option<&str>,
     ) -> Result<(&Member, &Classic), ErrorCode> {
-        let member = self.sender(id, instance_id).map_err(|refusal| refusal.error)?;
+        let member = self.sender(id, instance_id).map_err(|refusal| refusal.code)?;
         Ok((member, member.classic.as_ref().ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?))
     }
 
@@ -372,9 +372,7 @@ impl ModernGroup {
             Some(instance_id) if who.member_id.is_empty() => {
                 self.static_member(instance_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)
             }
-            instance_id => {
-                self.sender(&who.member_id, instance_id).map_err(|refusal| refusal.error)
-            }
+            instance_id => self.sender(&who.member_id, instance_id).map_err(|refusal| refusal.code),
         };
         match member.map(|member| member.id.clone()) {
             Ok(id) => {

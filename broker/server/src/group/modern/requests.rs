@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker_common::config::group::Assignor;
+pub use proto::kafka::Refusal;
 use proto::kafka::{ErrorCode, Str, Uuid};
 
 use crate::group::effect::GroupKind;
@@ -104,33 +105,12 @@ pub struct HeartbeatReply {
     pub awaits_partitions: bool,
 }
 
-/// An error with its message for the client.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
-    pub error: ErrorCode,
-    pub message: Option<String>,
+pub(super) fn unknown_member(group_id: &str, member_id: &str) -> Refusal {
+    let message = format!("Member {member_id} is not a member of group {group_id}.");
+    Refusal::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
 }
 
-impl Refusal {
-    pub fn new(error: ErrorCode, message: impl Into<String>) -> Self {
-        let message = Some(message.into());
-        Self { error, message }
-    }
-
-    pub(super) fn unknown_member(group_id: &str, member_id: &str) -> Self {
-        let message = format!("Member {member_id} is not a member of group {group_id}.");
-        Self::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
-    }
-
-    pub(super) fn other_kind(group_id: &str, wanted: GroupKind) -> Self {
-        let message = format!("Group {group_id} is not a {} group.", wanted.name());
-        Self::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
-    }
-}
-
-impl From<ErrorCode> for Refusal {
-    fn from(error: ErrorCode) -> Self {
-        let message = None;
-        Self { error, message }
-    }
+pub(super) fn other_kind(group_id: &str, wanted: GroupKind) -> Refusal {
+    let message = format!("Group {group_id} is not a {} group.", wanted.name());
+    Refusal::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
 }

@@ -14,7 +14,7 @@ use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};
 use super::member::{Member, Owners, TOPIC_BYTES};
-use super::requests::{Partition, Partitions, Refusal};
+use super::requests::{Partition, Partitions, Refusal, unknown_member};
 use super::topics::TopicSets;
 use super::writes::Writes;
 use crate::coordinator::MAX_CHECKED_ITEMS;
@@ -155,7 +155,7 @@ impl ModernGroup {
     ) -> Result<&Member, Refusal> {
         let Some(instance_id) = instance_id else {
             let member = self.members.get(member_id);
-            return member.ok_or_else(|| Refusal::unknown_member(&self.id, member_id));
+            return member.ok_or_else(|| unknown_member(&self.id, member_id));
         };
         match self.static_member(instance_id) {
             Some(member) if *member.id == *member_id => Ok(member),

@@ -12,7 +12,7 @@ use proto::kafka::ErrorCode;
 
 use super::changes::Written;
 use super::limits::MAX_RECORD_BYTES;
-use super::requests::Refusal;
+use super::requests::{Refusal, unknown_member};
 use super::state::ModernGroup;
 use super::stored::record_bytes;
 use crate::coordinator::{Entry, MAX_CHECKED_ITEMS};
@@ -140,7 +140,7 @@ impl ModernGroup {
         self.writes.waiting.retain(|waiting| {
             let stays = *waiting.member_id != *member_id;
             if !stays {
-                waiting.refuse(Refusal::unknown_member(&self.id, member_id), ctx);
+                waiting.refuse(unknown_member(&self.id, member_id), ctx);
             }
             stays
         });
@@ -261,8 +261,8 @@ impl ModernGroup {
 impl Waiting {
     fn refuse(&self, refusal: Refusal, ctx: &mut GroupContext) {
         let reply = match self.reply {
-            Reply::Join(_) => Reply::Join(JoinReply::error(&self.member_id, refusal.error)),
-            Reply::Sync(_) => Reply::Sync(SyncReply::error(refusal.error)),
+            Reply::Join(_) => Reply::Join(JoinReply::error(&self.member_id, refusal.code)),
+            Reply::Sync(_) => Reply::Sync(SyncReply::error(refusal.code)),
             _ => Reply::Heartbeat(Err(refusal)),
         };
         ctx.reply(self.token, reply);

@@ -182,7 +182,7 @@ pub(super) async fn await_confirmation(confirmation: Confirmation) -> Result<(),
 pub(super) fn to_wire_error(outcome: Result<(), Refusal>) -> (ErrorCode, Option<Str>) {
     match outcome {
         Ok(()) => (ErrorCode::NONE, None),
-        Err(Refusal { code, message }) => (code, (!message.is_empty()).then(|| (&*message).into())),
+        Err(refusal) => (refusal.code, refusal.reason().cloned()),
     }
 }
 

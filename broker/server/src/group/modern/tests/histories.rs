@@ -113,7 +113,7 @@ impl Client {
                 self.next = if has_revoked { Next::Join } else { Next::Heartbeat };
                 self.owned = assigned;
             }
-            Reply::Heartbeat(Err(Refusal { error, .. }))
+            Reply::Heartbeat(Err(Refusal { code: error, .. }))
             | Reply::Join(JoinReply { error, .. })
             | Reply::Sync(SyncReply { error, .. }) => self.fail(error),
             other => panic!("{other:?}"),

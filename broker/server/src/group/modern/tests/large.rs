@@ -157,7 +157,7 @@ fn description_shares_subscriptions_and_has_a_budget() {
             coordinator.reserve_answer("g", &mut budget).unwrap();
         }
         let refusal = coordinator.reserve_answer("g", &mut budget).unwrap_err();
-        assert_eq!(refusal.error, ErrorCode::MESSAGE_TOO_LARGE);
+        assert_eq!(refusal.code, ErrorCode::MESSAGE_TOO_LARGE);
         coordinator.reserve_answer("other", &mut budget).unwrap();
     }
 }

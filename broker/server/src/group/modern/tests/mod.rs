@@ -208,7 +208,7 @@ impl World {
                 let indexes = |all: Partitions| all.iter().map(|one| one.index).collect();
                 Some(Ok((reply.epoch, reply.assignment.map(indexes))))
             }
-            Reply::Heartbeat(Err(refusal)) => Some(Err(refusal.error)),
+            Reply::Heartbeat(Err(refusal)) => Some(Err(refusal.code)),
             other => panic!("{other:?}"),
         }
     }

@@ -61,11 +61,11 @@ fn run_in_steps<T>(
     }
 }
 
-/// The decoder of zstd also refuses a frame whose window is beyond the limit.
+/// The decoder of zstd also refuses a frame whose window is beyond the limit. Such an error names no record.
 fn may_need_more(error: &RecordsError) -> bool {
     match error {
         RecordsError::TooLarge { .. } => true,
-        RecordsError::Invalid { message, .. } => message.starts_with("zstd"),
+        RecordsError::Invalid { records, .. } => records.is_empty(),
         _ => false,
     }
 }

@@ -116,15 +116,14 @@ fn may_write_transactions(call: &Call, request: &ProduceRequest) -> bool {
 
 /// Gets records into the shards' queues.
 fn submit(produce: Produce, items: Vec<AppendItem>) -> Handled {
-    let shards = produce.call.broker.shards().clone();
     let commit_within = (produce.acks == ACKS_ALL).then_some(produce.limit);
-    match shards.submit_append(items, Origin::Client, commit_within) {
+    match produce.call.broker.shards().submit_append(items, Origin::Client, commit_within) {
         Ok(Submitted::Queued(pending)) if produce.acks != 0 => {
             Handled::Direct(Box::pin(produce.run(pending)))
         }
         Ok(Submitted::Queued(pending)) => Handled::pending(produce.run(pending)),
         Ok(Submitted::Full(full)) => Handled::barrier(async move {
-            match full.wait_and_submit(&shards).await {
+            match full.wait_and_submit(produce.call.broker.shards()).await {
                 Ok(pending) => Handled::pending(produce.run(pending)),
                 Err(ShardGone) => Handled::Close,
             }

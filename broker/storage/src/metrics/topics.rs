@@ -1,9 +1,9 @@
 //! Messages and bytes, in all and by topic. Mirrors kafka.server.BrokerTopicStats.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use hashbrown::HashMap;
 use proto::records::Fault;
 use proto_runtime::metrics::Counter;
 

@@ -336,7 +336,7 @@ impl Key {
                     .into(),
             ),
             (ValueRule::SizeOrShare, Value::Text(text)) if LimitSize::parse(text).is_none() => {
-                Err("Value must be a size of at least 1MB such as 20GB, a share of the disk such as 80%, or -1".into())
+                Err("Value must be a whole number of MB, GB, MiB or GiB such as 1500MB, a whole share of the disk such as 80%, or -1".into())
             }
             (ValueRule::TopicPatterns, Value::List(list)) if !list.iter().all(|text| is_topic_pattern(text)) => {
                 Err("Each entry must be a topic's name, or its beginning followed by *".into())

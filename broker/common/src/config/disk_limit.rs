@@ -4,6 +4,7 @@
 use proto::java::text::trim;
 
 use super::broker::KafkaConfig;
+use super::keys::broker_key;
 use crate::names::is_legal_in_topics;
 
 /// A smaller size is a mistake, such as `80` for `80%`.
@@ -63,11 +64,16 @@ pub struct DiskLimit {
     /// 0: no age is guaranteed
     pub min_age_ms: i64,
     pub exempt_topics: Vec<String>,
+    /// a key that may be a mistyped exemption, so all topics are exempt
+    pub unknown_key: Option<String>,
 }
 
 impl DiskLimit {
     pub fn from_config(config: &KafkaConfig) -> Self {
+        let is_unknown =
+            |name: &&str| name.starts_with("log.dir.limit.") && broker_key(name).is_none();
         Self {
+            unknown_key: config.settings.names().into_iter().find(is_unknown).map(str::to_owned),
             size: LimitSize::parse(&config.log_dir_limit).unwrap_or_default(),
             min_age_ms: config.log_dir_limit_min_age_ms,
             exempt_topics: config.log_dir_limit_exempt_topics.clone(),
@@ -80,11 +86,17 @@ impl DiskLimit {
 
     /// Whether the topic is internal or listed.
     pub fn exempts(&self, topic: &str) -> bool {
-        let matches = |pattern: &String| match pattern.strip_suffix('*') {
+        topic.starts_with("__")
+            || self.unknown_key.is_some()
+            || self.exempt_topics.iter().any(|entry| Self::matches(entry, topic))
+    }
+
+    /// Whether an entry of the exempt topics names this topic. The end `.*` has the meaning that it has in the tools.
+    pub fn matches(entry: &str, topic: &str) -> bool {
+        match entry.strip_suffix(".*").or(entry.strip_suffix('*')) {
             Some(prefix) => topic.starts_with(prefix),
-            None => topic == pattern,
-        };
-        topic.starts_with("__") || self.exempt_topics.iter().any(matches)
+            None => topic == entry,
+        }
     }
 }
 
@@ -115,6 +127,8 @@ mod tests {
             DiskLimit { exempt_topics: vec!["a".into(), "b-*".into()], ..Default::default() };
         assert!(["a", "b-", "b-1", "__consumer_offsets"].iter().all(|topic| limit.exempts(topic)));
         assert!(!["ab", "b", "_c"].iter().any(|topic| limit.exempts(topic)));
+        assert!(DiskLimit::matches("audit-.*", "audit-1"));
+        assert!(DiskLimit { unknown_key: Some(String::new()), ..limit }.exempts("ab"));
         assert!(!["a b", "*a", "\"a\"", "a;b"].into_iter().any(is_topic_pattern));
     }
 }

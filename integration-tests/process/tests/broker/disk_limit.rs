@@ -81,7 +81,7 @@ fn ten_times_a_small_disk_is_written_without_a_refusal() {
         entries.iter().any(|entry| entry.sentence.contains("log.dir.limit allows 38 MiB"))
     });
     let report = tool("kafka-doctor", addr, "");
-    assert!(report.contains("the disk does not fill. log.dir.limit (38 MiB) leaves "), "{report}");
+    assert!(report.contains("the disk does not fill. log.dir.limit is 38 MiB, and "), "{report}");
     let page = exchange(http.addr(), b"GET /?broker=0 HTTP/1.0\r\nHost: localhost\r\n\r\n");
     assert!(String::from_utf8_lossy(&page).contains("does not fill"));
 
@@ -110,11 +110,15 @@ fn guaranteed_age_outranks_the_limit_and_both_change_while_the_broker_runs() {
     let refusal = set("log.dir.limit=80");
     assert!(refusal.contains("such as 80%"), "{refusal}");
     set("log.dir.limit=1MB,log.dir.limit.min.age.ms=9000000000000");
-    wait_until("the warning", || broker.log().contains("log.dir.limit cannot free enough"));
+    wait_until("the warning", || broker.log().contains("MiB are younger than log.dir.limit.min"));
     assert!(has_first_record(addr));
     set("log.dir.limit.min.age.ms=1000");
     write(&[addr], "t", -1, 100_000);
     wait_until("the deletion", || !has_first_record(addr));
+    set("log.dir.limit.exempt.topics=[t,paymnets],log.dir.limit.min.age.hours=1");
+    wait_until("the pause", || broker.log().contains("deletes nothing while the unknown key"));
+    let report = tool("kafka-doctor", addr, "");
+    assert!(report.contains("no topic matches paymnets in"), "{report}");
 }
 
 #[test]
@@ -134,7 +138,7 @@ fn small_replica_never_shortens_a_larger_one() {
     write_much(&addrs);
     assert!(has_first_record(addrs[1]));
     let report = tool("kafka-doctor", addrs[0], "");
-    assert!(report.contains("It leads 1 partition whose older records"), "{report}");
+    assert!(report.contains("broker leads 1 partition whose older records"), "{report}");
 
     // The small broker follows, and then leads again.
     small.stop();

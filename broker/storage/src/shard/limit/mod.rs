@@ -123,9 +123,30 @@ struct WatchedDir {
     capacities: [u64; 2],
     period_start: Option<Instant>,
     warned_at: Option<Instant>,
+    /// the rules that the log has named last
+    announced: DiskLimit,
 }
 
 impl WatchedDir {
+    fn announce(&mut self, dir: &Path, limit: u64, rules: &DiskLimit) {
+        if self.announced == *rules {
+            return;
+        }
+        (self.announced, self.warned_at) = (rules.clone(), None);
+        match &rules.unknown_key {
+            Some(key) => tracing::warn!(
+                "log.dir.limit deletes nothing while the unknown key {key} is set. Correct or remove that key"
+            ),
+            None => tracing::info!(
+                "log.dir.limit keeps the logs in {} within {}. It spares the topics [{}], and records younger than {} ms",
+                dir.display(),
+                format_size(limit),
+                rules.exempt_topics.join(","),
+                rules.min_age_ms
+            ),
+        }
+    }
+
     /// Returns the highest recent capacity. A removed file keeps its blocks while it is sent or synced, and that must not cause
     /// further deletions.
     fn smooth_capacity(&mut self, measured: u64, now: Instant) -> u64 {
@@ -160,6 +181,7 @@ fn run_pass(
             }
             return None;
         };
+        watched.announce(dir, limit, &rules);
         let here = all.iter().filter(|(folder, _)| folder.parent() == Some(dir));
         let (names, logs): (Vec<_>, Vec<_>) = here.map(|(_, log)| log.clone()).unzip();
         let used: u64 = logs.iter().map(|log| log.bytes).sum();
@@ -183,9 +205,9 @@ fn run_pass(
         apply(shards, names.into_iter().zip(actions), &cause);
         if left > allowed && watched.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL) {
             watched.warned_at = Some(now);
+            let kept = describe_kept(&logs, left, rules.min_age_ms);
             let sentence = format!(
-                "log.dir.limit cannot free enough: {cause}. The rest is compacted, internal, exempt, uncommitted, without a leader, \
-                 younger than log.dir.limit.min.age.ms, or in a segment with the newest 5 % of the limit. A full disk refuses producers."
+                "log.dir.limit cannot free enough: {cause}. {kept} A full disk refuses producers."
             );
             tracing::warn!("{sentence}");
             history::record(history::Event::new(Kind::Disk, &sentence));
@@ -193,6 +215,23 @@ fn run_pass(
         Some((limit / PASSES_PER_LIMIT).min(headroom / 8))
     };
     dirs.usable().filter_map(limit_dir).min()
+}
+
+/// Returns the reasons why these logs still have `left` bytes after a pass.
+fn describe_kept(logs: &[plan::LogUsage], left: u64, min_age_ms: i64) -> String {
+    let spared: u64 = logs.iter().filter(|log| log.candidates.is_none()).map(|log| log.bytes).sum();
+    let stable = logs.iter().flat_map(|log| log.candidates.iter().flatten());
+    let young: u64 = stable
+        .filter(|one| !plan::is_old_enough(one.stored_ms, min_age_ms))
+        .map(|one| one.bytes)
+        .sum();
+    let parts = [
+        (spared, "exempt, compacted, internal or without a leader"),
+        (young, "younger than log.dir.limit.min.age.ms"),
+        (left.saturating_sub(spared + young), "uncommitted, or in the newest segments"),
+    ];
+    let parts = parts.into_iter().filter(|(bytes, _)| *bytes > 0);
+    Vec::from_iter(parts.map(|(bytes, why)| format!("{} are {why}.", format_size(bytes)))).join(" ")
 }
 
 /// Carries the actions out, and records the deletions.

@@ -89,13 +89,21 @@ impl Partition {
     /// Returns a follower that has records which the limit has deleted on this leader, with its start.
     pub(super) fn longer_replica(&self) -> Option<(BrokerId, i64)> {
         let leader = self.leader().ok().filter(|_| self.log.is_shortened())?;
-        leader.follower_starting_before(self.log.log_start())
+        let start = self.log.log_start();
+        let can_continue =
+            |(id, _): &(BrokerId, i64)| !leader.followers_ending_before(start).contains(id);
+        leader.follower_starting_before(start).filter(can_continue)
     }
 
     /// Returns the sentences that follow the reason why the oldest segment is kept.
     pub(in crate::shard) fn explain_limit(&self) -> String {
         let mut text = String::new();
-        if self.is_limited() {
+        let rules = self.context.limiter.rules.load();
+        if rules.is_on() && rules.exempts(&self.name.topic) {
+            text += " The topic is exempt from log.dir.limit.";
+        } else if self.is_limited() && rules.min_age_ms > 0 {
+            text += " log.dir.limit deletes segments sooner if their room is needed, but none that is younger than log.dir.limit.min.age.ms.";
+        } else if self.is_limited() {
             text += " log.dir.limit deletes segments sooner if their room is needed.";
         }
         if let Some((broker, start)) = self.longer_replica() {

@@ -37,8 +37,12 @@ fn append(log: &mut Log, options: BatchOptions, timestamp: i64) {
 }
 
 fn set_rules(hosted: &Partition, min_age_ms: i64, exempt: &str) {
-    let rules =
-        DiskLimit { size: LimitSize::Percent(1), min_age_ms, exempt_topics: vec![exempt.into()] };
+    let rules = DiskLimit {
+        size: LimitSize::Percent(1),
+        min_age_ms,
+        exempt_topics: vec![exempt.into()],
+        unknown_key: None,
+    };
     hosted.context.limiter.rules.store(Arc::new(rules));
 }
 

@@ -447,7 +447,8 @@ impl Partition {
         let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
         if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
             let diverging = self.log.find_divergence(epoch, item.offset)?;
-            let diverging = self.find_uncompared(item, epoch).or(diverging);
+            // A follower that ends where this log began has missed nothing, and may have the only copy of its records.
+            let diverging = diverging.map(|end| self.find_uncompared(item, epoch).unwrap_or(end));
             if diverging.is_some() {
                 // this follower has other records than this log: its position is of no use
                 return Ok(ReadPlan { diverging, ..self.log.empty_plan(item.isolation) });

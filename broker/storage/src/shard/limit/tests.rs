@@ -2,15 +2,15 @@
 
 use broker_common::clock::Clock;
 use broker_common::config::LimitSize;
-use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use bytes::Bytes;
 use proto::records::{BatchBuilder, BatchOptions, Origin};
 
 use super::*;
-use crate::log::{LoadOptions, Log, LogConfig};
+use crate::log::{Disk, Isolation, LoadOptions, Log, LogConfig};
 use crate::partition::Assignment;
 use crate::shard::context::ShardContext;
-use crate::shard::{Partition, Throttles, Window};
+use crate::shard::{FollowerFetch, Partition, ReadItem, Throttles, Window};
 
 const WRITTEN_MS: i64 = 1_700_000_000_000;
 
@@ -197,4 +197,32 @@ fn guaranteed_age_counts_from_the_append_of_an_old_record() {
     set_rules(&hosted, 3_600_000, "other");
     let action = Action { delete_to: Some(9), should_roll: false };
     assert_eq!(hosted.apply_limit(action, now_ms()).unwrap().log_start, 4);
+}
+
+#[test]
+fn follower_that_ends_at_a_new_leaders_start_keeps_its_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut hosted = follower(dir.path());
+    hosted.log.begin_at_leaders_start(100, WRITTEN_MS).unwrap();
+    let (leader, other) = (BrokerId(1), BrokerId(2));
+    let (replicas, isr) = (vec![leader, other], vec![leader]);
+    let role =
+        Assignment { leader, leader_epoch: LeaderEpoch(3), replicas, isr, ..Assignment::default() };
+    hosted.become_leader(&role).unwrap();
+    for (offset, expected) in [(100, None), (101, Some(99))] {
+        let mut item = ReadItem {
+            partition: hosted.name.clone(),
+            offset,
+            max_bytes: 1000,
+            isolation: Isolation::LogEnd,
+            leader_epoch: None,
+            last_fetched_epoch: Some(LeaderEpoch(2)),
+            follower: Some(FollowerFetch::new(other, BrokerEpoch(1), 0)),
+            any_replica: false,
+            near: None,
+            min_one_batch: true,
+        };
+        let cut = hosted.read(&mut item, Disk::Wait).unwrap().diverging;
+        assert_eq!(cut.map(|end| end.end_offset), expected);
+    }
 }

@@ -23,6 +23,8 @@ pub(super) struct SharedStart {
     pub(super) offset: Option<i64>,
     /// the offsets that the log had before it began at its leader's start, until the next answer
     dropped: Option<(i64, i64)>,
+    /// the offsets that the log has last copied after they were committed without it
+    copied: (i64, i64),
 }
 
 impl SharedStart {
@@ -30,7 +32,7 @@ impl SharedStart {
     pub(super) fn find(names: &[String]) -> Self {
         let offsets =
             names.iter().filter_map(|name| name.strip_prefix(SHARED_START_PREFIX)?.parse().ok());
-        Self { offset: offsets.min(), dropped: None }
+        Self { offset: offsets.min(), ..Self::default() }
     }
 }
 
@@ -40,7 +42,7 @@ pub(crate) struct StableSegment {
     pub(crate) end_offset: i64,
     pub(crate) bytes: u64,
     pub(crate) newest_ms: i64,
-    /// the time of the last append, or `newest_ms` if that is later
+    /// the time of the last append, or `newest_ms` if that is later or if the segment was copied to catch up
     pub(crate) written_ms: i64,
 }
 
@@ -111,6 +113,12 @@ impl Log {
         self.advance_log_start(offset.min(self.high_watermark)).map(drop)
     }
 
+    /// Notes that this follower has fetched the records from `first` on to catch up. Their files are new, but they are not.
+    pub(crate) fn note_catch_up(&mut self, first: i64) {
+        let (from, to) = self.shared.copied;
+        self.shared.copied = (if to == first { from } else { first }, self.log_end);
+    }
+
     fn report_dropped(&self, first: i64, last: i64) {
         let sentence = format!(
             "This replica of {} has dropped the offsets {first} to {last}, because log.dir.limit has deleted the following records \
@@ -138,11 +146,14 @@ impl Log {
             let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= now_ms);
             let modified_ms = self.segments[i].modified_ms();
             let newest_ms = stamped_ms.unwrap_or(modified_ms);
+            let (from, to) = self.shared.copied;
+            // The first segment of a catch-up holds back all later ones, so it counts as a whole.
+            let is_copy = from < end_offset && end_offset <= to;
             found.push(StableSegment {
                 end_offset,
                 bytes: self.segments[i].size(),
                 newest_ms,
-                written_ms: newest_ms.max(modified_ms),
+                written_ms: if is_copy { newest_ms } else { newest_ms.max(modified_ms) },
             });
         }
         Ok(found)

@@ -370,8 +370,12 @@ impl Partition {
             return Err(self.not_here_error());
         };
         self.check_epoch(leader_epoch, epoch)?;
+        let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
         let end = self.log.log_end();
+        if first < end.min(high_watermark) {
+            self.log.note_catch_up(first);
+        }
         if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
             return Ok(end);
         }

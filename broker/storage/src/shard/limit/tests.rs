@@ -226,3 +226,21 @@ fn follower_that_ends_at_a_new_leaders_start_keeps_its_log() {
         assert_eq!(cut.map(|end| end.end_offset), expected);
     }
 }
+
+#[test]
+fn records_that_are_copied_to_catch_up_keep_their_age() {
+    // The leader's high watermark shows whether this follower is in sync.
+    for (high_watermark, expected_start) in [(4, 4), (99, 5)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut hosted = follower(dir.path());
+        let options = BatchOptions { base_offset: 4, ..BatchOptions::default() };
+        let mut batch = BatchBuilder::new(options);
+        batch.append(WRITTEN_MS, None, Some(b"x"), std::iter::empty());
+        let batch = batch.build().unwrap().into();
+        hosted.append_as_follower(&batch, LeaderEpoch(0), high_watermark, 0, now_ms()).unwrap();
+        hosted.log.set_high_watermark(5);
+        set_rules(&hosted, 3_600_000, "other");
+        let action = Action { delete_to: Some(9), should_roll: false };
+        assert_eq!(hosted.apply_limit(action, now_ms()).unwrap().log_start, expected_start);
+    }
+}

@@ -71,7 +71,7 @@ pub fn remedy(entity: &str, why: Unknown) -> Option<String> {
     let key = retention_key(entity);
     let limit = match kind {
         "topics" => {
-            "Without cleanup.policy=compact, a broker's log.dir.limit may still delete records"
+            "If a broker has log.dir.limit, first add the topic to its log.dir.limit.exempt.topics"
         }
         _ => "log.dir.limit.exempt.topics becomes * unless you name it",
     };

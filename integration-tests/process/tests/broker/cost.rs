@@ -61,7 +61,7 @@ fn append(leader: &mut RawKafka) -> ErrorCode {
 fn produce_and_fetch_stay_within_their_budgets() {
     let dir = tempfile::tempdir().unwrap();
     let mut one = Counted::start(dir.path(), 1);
-    let budget = Budget { allocations: 17.0, system_calls: 7.0 };
+    let budget = Budget { allocations: 12.0, system_calls: 7.0 };
     one.check("produce", budget, |leader| assert_eq!(append(leader), ErrorCode::NONE));
 
     let end = one.leader.append(TOPIC, {
@@ -69,7 +69,7 @@ fn produce_and_fetch_stay_within_their_budgets() {
         builder.append(1_700_000_000_000, None, Some(b"last"), std::iter::empty());
         builder.build().unwrap()
     });
-    let budget = Budget { allocations: 26.0, system_calls: 8.0 };
+    let budget = Budget { allocations: 19.0, system_calls: 8.0 };
     one.check("fetch", budget, |leader| {
         let answer = leader.call(12, &fetch(TOPIC, end.base_offset - 1)).unwrap();
         assert!(answer.responses[0].partitions[0].records.len() > 1000);
@@ -79,7 +79,7 @@ fn produce_and_fetch_stay_within_their_budgets() {
 #[test]
 fn replicated_produce_stays_within_its_budget() {
     let dir = tempfile::tempdir().unwrap();
-    let budget = Budget { allocations: 115.0, system_calls: 22.5 };
+    let budget = Budget { allocations: 75.0, system_calls: 22.5 };
     Counted::start(dir.path(), 3).check("produce to three", budget, |leader| {
         assert_eq!(append(leader), ErrorCode::NONE);
     });

@@ -26,6 +26,12 @@ fn tool(name: &str, addr: SocketAddr, arguments: &str) -> String {
     done.stdout + &done.stderr
 }
 
+/// Without a file, the doctor would also examine the servers of other tests.
+fn doctor(config: &BrokerConfig) -> String {
+    let file = config.log_dir().with_file_name("server.properties");
+    tool("kafka-doctor", config.addr(), &format!("--config {}", file.display()))
+}
+
 /// Whether this replica, leader or follower, has the first record of the topic `t`.
 fn has_first_record(addr: SocketAddr) -> bool {
     let mut code = ErrorCode::NONE;
@@ -80,7 +86,7 @@ fn ten_times_a_small_disk_is_written_without_a_refusal() {
             history::read(&broker.disk, &Question::Topic("t".into(), Some(0)), 100).unwrap();
         entries.iter().any(|entry| entry.sentence.contains("log.dir.limit allows 38 MiB"))
     });
-    let report = tool("kafka-doctor", addr, "");
+    let report = doctor(&broker.config);
     assert!(report.contains("the disk does not fill. log.dir.limit is 38 MiB, and "), "{report}");
     let page = exchange(http.addr(), b"GET /?broker=0 HTTP/1.0\r\nHost: localhost\r\n\r\n");
     assert!(String::from_utf8_lossy(&page).contains("does not fill"));
@@ -117,7 +123,7 @@ fn guaranteed_age_outranks_the_limit_and_both_change_while_the_broker_runs() {
     wait_until("the deletion", || !has_first_record(addr));
     set("log.dir.limit.exempt.topics=[t,paymnets],log.dir.limit.min.age.hours=1");
     wait_until("the pause", || broker.log().contains("deletes nothing while the unknown key"));
-    let report = tool("kafka-doctor", addr, "");
+    let report = doctor(&config);
     assert!(report.contains("no topic matches paymnets in"), "{report}");
 }
 
@@ -137,7 +143,7 @@ fn small_replica_never_shortens_a_larger_one() {
     wait_until("the leader to delete", || !has_first_record(addrs[0]));
     write_much(&addrs);
     assert!(has_first_record(addrs[1]));
-    let report = tool("kafka-doctor", addrs[0], "");
+    let report = doctor(&configs[0]);
     assert!(report.contains("broker leads 1 partition whose older records"), "{report}");
 
     // The small broker follows, and then leads again.

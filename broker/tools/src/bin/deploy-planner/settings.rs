@@ -70,6 +70,22 @@ impl Settings {
         Some((host, port))
     }
 
+    /// Returns the listeners of a list that the user has added to PLAINTEXT and SSL.
+    pub(crate) fn added_listeners(&self, key: &str) -> Vec<(&str, &str, &str)> {
+        let is_ours =
+            |name: &str| ["PLAINTEXT", "SSL"].iter().any(|own| own.eq_ignore_ascii_case(name));
+        split_listeners(self.get(key).unwrap_or_default())
+            .filter(|(name, ..)| !is_ours(name))
+            .collect()
+    }
+
+    /// Replaces PLAINTEXT and SSL in a list of listeners, and keeps the others.
+    pub(crate) fn set_listeners(&mut self, key: &str, ours: String) {
+        let mut all = vec![ours];
+        all.extend(self.added_listeners(key).into_iter().map(join_listener));
+        self.set(key, all.join(","));
+    }
+
     pub(crate) fn plain_listener(&self) -> Option<(&str, &str)> {
         match self.get("listeners") {
             Some(_) => self.listener("listeners", "PLAINTEXT"),
@@ -120,6 +136,10 @@ pub(crate) fn is_loopback(host: &str) -> bool {
 
 pub(crate) fn join_address((host, port): (&str, &str)) -> String {
     format!("{host}:{port}")
+}
+
+pub(crate) fn join_listener((name, host, port): (&str, &str, &str)) -> String {
+    format!("{name}://{host}:{port}")
 }
 
 /// Returns a file of `conf/cluster`, without the comments about its three machines.

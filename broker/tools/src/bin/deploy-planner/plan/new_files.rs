@@ -1,11 +1,13 @@
 //! The settings of a new server: those of the template in a new cluster, and else those of the other machines.
 
+use proto::kafka::listener::split_listeners;
+
 use super::layout::Layout;
 use super::security::{self, Stage};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Part, SERVICES, Service};
 use crate::health::START_EMPTY_KEY;
-use crate::settings::{Settings, is_loopback, is_wildcard, join_address};
+use crate::settings::{Settings, is_loopback, is_wildcard, join_address, join_listener};
 
 /// Keys that are 1 on a single machine, each with its value in a cluster.
 pub(super) const REPLICA_KEYS: [(&str, &str); 5] = [
@@ -46,6 +48,8 @@ const DELETING_KEYS: [&str; 10] = [
 
 /// Brokers may differ in this key, as their disks do.
 const DISK_LIMIT_KEY: &str = "log.dir.limit";
+
+const ADVERTISED_KEY: &str = "advertised.listeners";
 
 fn is_own(key: &str) -> bool {
     OWN_KEYS.iter().any(|start| key.starts_with(start))
@@ -112,11 +116,9 @@ impl Layout<'_> {
         for (key, host) in ADDRESS_KEYS.iter().filter_map(|key| Some((key, donor.get(key)?))) {
             settings.set(key, adapt(host));
         }
-        let listeners = ["PLAINTEXT", "SSL"].into_iter().filter_map(|protocol| {
-            let (host, port) = donor.listener("listeners", protocol)?;
-            Some(format!("{protocol}://{}:{port}", adapt(host)))
-        });
-        if donor.get("listeners").is_some() {
+        if let Some(list) = donor.get("listeners") {
+            let listeners = split_listeners(list)
+                .map(|(name, host, port)| join_listener((name, adapt(host), port)));
             settings.set("listeners", Vec::from_iter(listeners).join(","));
         }
         settings
@@ -135,8 +137,56 @@ impl Layout<'_> {
             Stage::Accepts | Stage::Uses => format!("{plain},{tls}"),
             Stage::Closed => tls,
         };
-        settings.set("advertised.listeners", advertised);
+        let mut advertised = vec![advertised];
+        if let Some(&donor) = self.donors(Kafka).first() {
+            for (name, host, _) in self.settings(donor, Kafka).added_listeners(ADVERTISED_KEY) {
+                let Some((_, port)) = settings.listener("listeners", name) else { continue };
+                if settings.listener(ADVERTISED_KEY, name).is_none() {
+                    let host =
+                        if is_loopback(host) { host } else { settings.tls_address(self.name(n)).0 };
+                    advertised.push(join_listener((name, host, port)));
+                }
+            }
+        }
+        settings.set_listeners(ADVERTISED_KEY, advertised.join(","));
         self.name_machines(settings);
+    }
+
+    /// Refuses a listener of the donor whose address on the new machine is unknown: it is in another network, or behind a router.
+    fn check_added_listeners(&mut self, n: usize, donor: usize) {
+        let (theirs, broker) = (self.settings(donor, Kafka), self.server(n, Kafka));
+        let other = self.name(donor);
+        let is_known = |host: &str| {
+            let mut addresses =
+                self.machines.iter().filter_map(|one| one.facts.resolved.get(other));
+            is_wildcard(host)
+                || is_loopback(host)
+                || [other, theirs.tls_address(other).0].contains(&host)
+                || addresses.any(|address| address == host)
+        };
+        let mut problems = Vec::new();
+        for (name, host, port) in theirs.added_listeners("listeners") {
+            let is_chosen = |key: &str| broker.settings.listener(key, name).is_some();
+            if !is_known(host) && !is_chosen("listeners") {
+                problems.push(format!(
+                    "{other} binds the listener {name} to {host}, which deploy.sh cannot repeat on a new machine. \
+                     Copy both configuration files and the keys there, and correct the id and the addresses"
+                ));
+            }
+            let Some(address) = theirs.listener(ADVERTISED_KEY, name) else { continue };
+            let is_direct = is_known(address.0) && address.1 == port;
+            if !is_direct && !is_chosen(ADVERTISED_KEY) {
+                problems.push(format!(
+                    "{other} advertises the listener {name} as {}, and its address for this machine is unknown. \
+                     Write {ADVERTISED_KEY}={name}://HOST:PORT into {} there",
+                    join_address(address),
+                    broker.config
+                ));
+            }
+        }
+        for problem in problems {
+            self.refuse(n, problem);
+        }
     }
 
     /// Gives a broker the addresses and the names of the machines that remain.
@@ -158,6 +208,7 @@ impl Layout<'_> {
                 continue;
             }
             let own = if self.is_new(n, Kafka) {
+                self.check_added_listeners(n, donor);
                 self.new_settings(n, Kafka)
             } else {
                 broker.settings.clone()

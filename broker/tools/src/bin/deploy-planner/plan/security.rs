@@ -197,8 +197,8 @@ impl Layout<'_> {
         let (host, port) = former.plain_listener().unwrap_or(("", "9092"));
         let tls = join_address(former.tls_address(self.name(n)));
         if stage == Stage::Closed {
-            settings.set("listeners", format!("SSL://{host}:9093"));
-            settings.set("advertised.listeners", format!("SSL://{tls}"));
+            settings.set_listeners("listeners", format!("SSL://{host}:9093"));
+            settings.set_listeners("advertised.listeners", format!("SSL://{tls}"));
             settings.remove("authorizer.dry.run");
             settings.remove("allow.everyone.if.no.acl.found");
         } else {
@@ -206,8 +206,10 @@ impl Layout<'_> {
             let plain = join_address(
                 former.plain_advertised().unwrap_or((host.trim_start_matches("0.0.0.0"), port)),
             );
-            settings.set("listeners", format!("PLAINTEXT://{host}:{port},SSL://{host}:9093"));
-            settings.set("advertised.listeners", format!("PLAINTEXT://{plain},SSL://{tls}"));
+            settings
+                .set_listeners("listeners", format!("PLAINTEXT://{host}:{port},SSL://{host}:9093"));
+            settings
+                .set_listeners("advertised.listeners", format!("PLAINTEXT://{plain},SSL://{tls}"));
             settings.set("authorizer.dry.run", "true");
         }
         if reached == Stage::Plain {

@@ -24,6 +24,18 @@ fn run_after(events: &[(&str, Event)], check: impl Fn(&str, World, Result<bool, 
     }
 }
 
+/// Gives the brokers a listener for passwords. `{n}` in an address stands for the number of the machine.
+fn add_login_listener(world: &mut World, bound: &str, advertised: &str) {
+    for n in 0..3 {
+        for (key, host, added) in
+            [("listeners", "", bound), ("advertised.listeners", "pi{n}", advertised)]
+        {
+            let list = format!("SSL://{host}:9093,SASL_SSL://{added}");
+            world.write(n, Kafka, key, &list.replace("{n}", &n.to_string()));
+        }
+    }
+}
+
 const REFUSALS: &[(&str, Event)] = &[
     ("Name all of its machines", |world, _| world.named.truncate(1)),
     ("Write --add before a new one", |world, _| world.named.push((3, Part::Stays))),
@@ -52,6 +64,14 @@ const REFUSALS: &[(&str, Event)] = &[
     ("have a broker.rack", |world, _| {
         world.replace_card(1);
         world.write(0, Kafka, "broker.rack", "left");
+    }),
+    ("Write advertised.listeners=SASL_SSL://HOST:PORT", |world, _| {
+        add_login_listener(world, ":9094", "router:1909{n}");
+        world.replace_card(1);
+    }),
+    ("binds the listener SASL_SSL to 10.8.0.0", |world, _| {
+        add_login_listener(world, "10.8.0.{n}:9094", "pi{n}:9094");
+        world.replace_card(1);
     }),
     ("list different members", |world, _| world.write(1, ZooKeeper, "server.3", "other:1:2")),
     ("its data is that of broker 2", |world, _| world.write(1, Kafka, "broker.id", "9")),
@@ -150,6 +170,27 @@ fn new_card_gets_the_settings_that_its_machine_had() {
     world.replace_card(1);
     world.run(&Wish::default(), usize::MAX).unwrap();
     assert_eq!(world.pis[1].started, before);
+}
+
+#[test]
+fn new_card_gets_the_listeners_that_the_user_has_added() {
+    for (bound, advertised, own) in [
+        (":9094", "pi{n}:9094", None),
+        ("10.0.0.{n}:9094", "pi{n}:9094", None),
+        ("localhost:9094", "localhost:9094", None),
+        (":9094", "router:1909{n}", Some("SASL_SSL://router:19091")),
+    ] {
+        let mut world = World::running(3, true);
+        add_login_listener(&mut world, bound, advertised);
+        world.run(&Wish::default(), usize::MAX).unwrap();
+        let before = world.pis[1].started.clone();
+        world.replace_card(1);
+        if let Some(own) = own {
+            world.write(1, Kafka, "advertised.listeners", own);
+        }
+        world.run(&Wish::default(), usize::MAX).unwrap();
+        assert_eq!(world.pis[1].started, before);
+    }
 }
 
 #[test]

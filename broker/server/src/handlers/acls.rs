@@ -19,23 +19,19 @@ use proto::kafka::messages::delete_acls::{
 use proto::kafka::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 
-use super::topics::{Refused, TimeLeft, zk_refusal};
+use super::topics::{TimeLeft, code_and_message, zk_refusal};
 use super::{Call, Handled};
 use crate::service::AccessControl;
 
-fn invalid_request(why: &str) -> Refused {
-    (ErrorCode::INVALID_REQUEST, why.to_owned())
+fn invalid_request(why: &str) -> Refusal {
+    Refusal::new(ErrorCode::INVALID_REQUEST, why)
 }
 
 /// The answer of a broker that applies no ACLs.
-fn security_disabled(why: &str) -> Refused {
-    (ErrorCode::SECURITY_DISABLED, why.to_owned())
-}
-
-fn error_message(why: &str) -> Option<Str> {
-    (!why.is_empty()).then(|| why.into())
+fn security_disabled(why: &str) -> Refusal {
+    Refusal::new(ErrorCode::SECURITY_DISABLED, why)
 }
 
 pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
@@ -50,9 +46,9 @@ pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
             resources: found.iter().map(describe_resource).collect(),
             ..DescribeAclsResponse::default()
         },
-        Err((error_code, why)) => DescribeAclsResponse {
-            error_code,
-            error_message: error_message(&why),
+        Err(refusal) => DescribeAclsResponse {
+            error_code: refusal.code,
+            error_message: refusal.message,
             ..DescribeAclsResponse::default()
         },
     })
@@ -75,7 +71,7 @@ fn describe_resource((resource, entries): &(Resource, Vec<AclEntry>)) -> Describ
     }
 }
 
-fn parse_filter(request: &DescribeAclsRequest) -> Result<AclFilter, Refused> {
+fn parse_filter(request: &DescribeAclsRequest) -> Result<AclFilter, Refusal> {
     let text = |text: &Option<Str>| text.as_ref().map(Str::to_string);
     check_filter(AclFilter {
         resource_type: ResourceType::by_code(request.resource_type_filter),
@@ -88,7 +84,7 @@ fn parse_filter(request: &DescribeAclsRequest) -> Result<AclFilter, Refused> {
     })
 }
 
-fn check_filter(filter: AclFilter) -> Result<AclFilter, Refused> {
+fn check_filter(filter: AclFilter) -> Result<AclFilter, Refusal> {
     let is_unknown = filter.resource_type == ResourceType::Unknown
         || filter.pattern_type == PatternType::Unknown
         || filter.operation == Operation::Unknown
@@ -109,7 +105,7 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
         });
     }
     Handled::pending(async move {
-        let mut results: Vec<Result<(), Refused>> = Vec::with_capacity(request.creations.len());
+        let mut results: Vec<Result<(), Refusal>> = Vec::with_capacity(request.creations.len());
         let mut added: BTreeMap<Resource, Vec<(usize, AclEntry)>> = BTreeMap::new();
         for (at, creation) in request.creations.iter().enumerate() {
             results.push(parse_creation(creation).map(|(resource, entry)| {
@@ -132,17 +128,13 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
     })
 }
 
-fn creation_result(result: Result<(), Refused>) -> AclCreationResult {
-    let (error_code, why) = result.err().unwrap_or_default();
-    AclCreationResult {
-        error_code,
-        error_message: error_message(&why),
-        ..AclCreationResult::default()
-    }
+fn creation_result(result: Result<(), Refusal>) -> AclCreationResult {
+    let (error_code, error_message) = code_and_message(result);
+    AclCreationResult { error_code, error_message, ..AclCreationResult::default() }
 }
 
 /// The ACL that a request asks for.
-fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refused> {
+fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refusal> {
     let resource = Resource::new(
         ResourceType::by_code(creation.resource_type),
         PatternType::by_code(creation.resource_pattern_type),
@@ -180,7 +172,7 @@ async fn update_acls(
     call: &Call,
     resource: &Resource,
     edit: impl FnMut(&mut Vec<AclEntry>),
-) -> Result<(), Refused> {
+) -> Result<(), Refusal> {
     let Some(control) = &call.broker.access else {
         return Ok(());
     };
@@ -188,8 +180,8 @@ async fn update_acls(
     let changed = control.update_acls(&client, resource, edit).await;
     changed.map_err(|error| match error {
         AclError::Client(error) => zk_refusal(&error.into()),
-        AclError::Unreadable(_) => (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()),
-        AclError::TooLong(_) => (ErrorCode::INVALID_REQUEST, error.to_string()),
+        AclError::Unreadable(_) => Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()),
+        AclError::TooLong(_) => Refusal::new(ErrorCode::INVALID_REQUEST, error.to_string()),
     })
 }
 
@@ -209,13 +201,9 @@ pub(super) fn delete(call: Call, request: DeleteAclsRequest) -> Handled {
     })
 }
 
-fn deletion_result(result: Result<(), Refused>) -> DeleteAclsFilterResult {
-    let (error_code, why) = result.err().unwrap_or_default();
-    DeleteAclsFilterResult {
-        error_code,
-        error_message: error_message(&why),
-        ..DeleteAclsFilterResult::default()
-    }
+fn deletion_result(result: Result<(), Refusal>) -> DeleteAclsFilterResult {
+    let (error_code, error_message) = code_and_message(result);
+    DeleteAclsFilterResult { error_code, error_message, ..DeleteAclsFilterResult::default() }
 }
 
 /// A filter with its index in the request.
@@ -258,18 +246,18 @@ async fn delete_all(
         for (at, entry) in &found {
             results[*at].matching_acls.push(matching_acl(resource, entry, &done));
         }
-        let Err((code, why)) = done else { continue };
+        let Err(refusal) = done else { continue };
         for (at, _) in filters {
             if found.iter().all(|(finder, _)| finder != at) {
-                results[*at].error_code = code;
-                results[*at].error_message = error_message(&why);
+                results[*at].error_code = refusal.code;
+                results[*at].error_message.clone_from(&refusal.message);
             }
         }
     }
     results
 }
 
-fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refused> {
+fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {
     parse_filter(&DescribeAclsRequest {
         resource_type_filter: asked.resource_type_filter,
         resource_name_filter: asked.resource_name_filter.clone(),
@@ -288,7 +276,7 @@ async fn candidate_resources<'a>(
     call: &Call,
     control: &AccessControl,
     filters: &'a [IndexedFilter],
-) -> Result<BTreeMap<Resource, Vec<&'a IndexedFilter>>, Refused> {
+) -> Result<BTreeMap<Resource, Vec<&'a IndexedFilter>>, Refusal> {
     let client = call.broker.zk.client().map_err(|e| zk_refusal(&e))?;
     let synced = access::retry(|| client.sync(LITERAL_CHANGES)).await;
     synced.map_err(|e| zk_refusal(&e.into()))?;
@@ -333,12 +321,12 @@ fn named_resources(filter: &AclFilter) -> Option<BTreeSet<Resource>> {
 fn matching_acl(
     resource: &Resource,
     entry: &AclEntry,
-    done: &Result<(), Refused>,
+    done: &Result<(), Refusal>,
 ) -> DeleteAclsMatchingAcl {
-    let (error_code, why) = done.clone().err().unwrap_or_default();
+    let (error_code, error_message) = code_and_message(done.clone());
     DeleteAclsMatchingAcl {
         error_code,
-        error_message: error_message(&why),
+        error_message,
         resource_type: resource.resource_type.code(),
         resource_name: (&*resource.name).into(),
         pattern_type: resource.pattern_type.code(),

@@ -13,10 +13,10 @@ use broker_common::security;
 use broker_common::zk::paths::DEFAULT_ENTITY;
 use indexmap::IndexMap;
 use proto::kafka::messages::{alter_configs as whole, incremental_alter_configs as steps};
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
-use super::topics::{self, Refused};
+use super::topics::{self, code_and_message};
 use super::{Call, Handled, group_configs};
 use crate::loggers;
 
@@ -170,19 +170,12 @@ fn parse_incremental_change(
     }
 }
 
-fn code_and_message(done: Result<(), Refused>) -> (ErrorCode, Option<Str>) {
-    match done {
-        Ok(()) => (ErrorCode::NONE, None),
-        Err((code, why)) => (code, (!why.is_empty()).then(|| why.as_str().into())),
-    }
-}
-
-fn invalid_request(why: impl Into<String>) -> Refused {
-    (ErrorCode::INVALID_REQUEST, why.into())
+fn invalid_request(why: impl Into<Str>) -> Refusal {
+    Refusal::new(ErrorCode::INVALID_REQUEST, why)
 }
 
 /// Each resource by itself; those that are named twice are refused.
-async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refused>> {
+async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refusal>> {
     let mut count: HashMap<(i8, &str), usize> = HashMap::new();
     for change in &changes {
         *count.entry((change.kind, change.name)).or_default() += 1;
@@ -200,7 +193,7 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
     done
 }
 
-async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     let mut names = HashSet::new();
     if !change.steps.iter().all(|step| names.insert(step.name)) {
         return Err(invalid_request("Error due to duplicate config keys"));
@@ -212,8 +205,7 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
         return Err(invalid_request(why));
     }
     let operation = security::Operation::AlterConfigs;
-    check_allowed(call, operation, (change.kind, change.name))
-        .map_err(|code| (code, String::new()))?;
+    check_allowed(call, operation, (change.kind, change.name))?;
     let Replacement { entity, before, configs } = match change.kind {
         TOPIC => new_topic_config(call, change).await?,
         BROKER => new_broker_config(call, change).await?,
@@ -228,7 +220,7 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     set.map_err(|e| topics::zk_refusal(&e))
 }
 
-async fn change_group(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+async fn change_group(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     let entity = group_configs::entity(change.name)?;
     let before = read_basis(call, change, &entity).await?;
     let mut configs = before.clone().unwrap_or_default();
@@ -236,7 +228,7 @@ async fn change_group(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     group_configs::store(call, &entity, before.as_ref(), &configs, change.validate_only).await
 }
 
-async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacement, Refused> {
+async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacement, Refusal> {
     if change.name.is_empty() {
         return Err(invalid_request("Default topic resources are not allowed."));
     }
@@ -248,7 +240,7 @@ async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacemen
     apply(&change.steps, &mut configs, key)?;
     if !known {
         let why = format!("The topic '{}' does not exist.", change.name);
-        return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
+        return Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     }
     TopicConfig::validate(&configs).map_err(|refusal| {
         let why = match refusal {
@@ -258,12 +250,12 @@ async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacemen
                 change.name
             ),
         };
-        (ErrorCode::INVALID_CONFIG, why)
+        Refusal::new(ErrorCode::INVALID_CONFIG, why)
     })?;
     Ok(Replacement { entity, before, configs })
 }
 
-async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replacement, Refused> {
+async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replacement, Refusal> {
     let entity = match change.name {
         "" => DEFAULT_ENTITY,
         name => {
@@ -282,7 +274,8 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replaceme
     for step in change.steps.iter().filter(|s| stored::is_password(s.name)) {
         if let Some(text) = configs.get_mut(step.name) {
             let encrypted = config.settings.encrypt(step.name, text);
-            *text = encrypted.map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
+            *text = encrypted
+                .map_err(|why| Refusal::new(ErrorCode::INVALID_CONFIG, why.to_string()))?;
         }
     }
     Ok(Replacement { entity, before, configs })
@@ -290,7 +283,7 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replaceme
 
 /// Reads the stores of each listener whose store the request names. Scripts send the location that is in force, and take
 /// the answer as proof that the new files count.
-async fn reload_stores(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+async fn reload_stores(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     let listeners = change.steps.iter().filter_map(|step| {
         let (listener, key) = step.name.strip_prefix("listener.name.")?.split_once('.')?;
         let is_store = ["ssl.keystore.location", "ssl.truststore.location"].contains(&key);
@@ -311,7 +304,7 @@ async fn reload_stores(call: &Call, change: &Change<'_>) -> Result<(), Refused> 
 }
 
 /// Levels of loggers (KIP-412), which last until the broker ends. All steps or none.
-fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     if change.replaces {
         return Err(invalid_request(
             "Unknown resource type 8. AlterConfigs does not change loggers: use IncrementalAlterConfigs.",
@@ -334,7 +327,7 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     let mut levels = Vec::with_capacity(change.steps.len());
     for step in &change.steps {
         let (name, value) = (step.name, step.value.unwrap_or_default());
-        let wrong = |why: String| Err((ErrorCode::INVALID_CONFIG, why));
+        let wrong = |why: String| Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
         if matches!(step.operation, Operation::Set | Operation::Delete) && !known.contains_key(name)
         {
             return wrong(format!("Logger {name} does not exist!"));
@@ -371,7 +364,7 @@ async fn read_basis(
     call: &Call,
     change: &Change<'_>,
     entity: &str,
-) -> Result<Option<Configs>, Refused> {
+) -> Result<Option<Configs>, Refusal> {
     if change.replaces {
         return Ok(None);
     }
@@ -380,7 +373,7 @@ async fn read_basis(
 }
 
 /// Only a broker itself knows what it can change.
-fn check_node(call: &Call, name: &str) -> Result<(), Refused> {
+fn check_node(call: &Call, name: &str) -> Result<(), Refusal> {
     match name.parse::<i32>() {
         Ok(id) if id == call.broker.id => Ok(()),
         Ok(_) => Err(invalid_request(format!(
@@ -395,7 +388,7 @@ fn apply(
     steps: &[Step],
     configs: &mut Configs,
     key: impl Fn(&str) -> Option<&'static Key>,
-) -> Result<(), Refused> {
+) -> Result<(), Refusal> {
     for step in steps {
         let value = step.value.unwrap_or_default();
         match step.operation {
@@ -424,17 +417,17 @@ fn apply_list_operation(
     value: &str,
     now: Option<&String>,
     key: Option<&Key>,
-) -> Result<String, Refused> {
+) -> Result<String, Refusal> {
     let adds = step.operation == Operation::Append;
     let Some(key) = key else {
         let why = format!("Unknown config name: {}", step.name);
-        return Err((ErrorCode::INVALID_CONFIG, why));
+        return Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
     };
     if key.kind != Kind::List {
         let what = if adds { "append" } else { "subtract" };
         let name = step.name;
         let why = format!("Config value {what} is not allowed for config key: {name}");
-        return Err((ErrorCode::INVALID_CONFIG, why));
+        return Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
     }
     let now = now.map(String::as_str).or(key.default).unwrap_or_default();
     let mut list: Vec<&str> = now.split(',').filter(|item| !item.is_empty()).collect();
@@ -453,7 +446,7 @@ fn apply_list_operation(
 }
 
 /// Refuses keys that cannot change while a broker runs, and values that contradict others.
-fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Refused> {
+fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Refusal> {
     let config = call.broker.config();
     let settings = &config.settings;
     let names = |wrong: &dyn Fn(&Key) -> bool| {
@@ -525,7 +518,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
 }
 
 /// Refuses a change of the addresses, also by the deletion of a key. A broker binds and registers them only at its start.
-fn check_addresses(now: &KafkaConfig, next: &KafkaConfig) -> Result<(), Refused> {
+fn check_addresses(now: &KafkaConfig, next: &KafkaConfig) -> Result<(), Refusal> {
     for (name, old, new) in [
         ("listeners", &now.listeners, &next.listeners),
         ("advertised.listeners", &now.advertised_listeners, &next.advertised_listeners),
@@ -549,7 +542,7 @@ fn base_key(name: &str) -> &str {
 }
 
 /// Refuses values that ask for a protection which this broker does not have.
-fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result<(), Refused> {
+fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result<(), Refusal> {
     let before = match default {
         true => settings.dynamic_default(),
         false => settings.dynamic_broker(),
@@ -590,7 +583,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
 
 /// The pools of threads that change by half at most, and to the double at most
 /// (DynamicThreadPool.validateReconfiguration, LogCleaner.validateReconfiguration).
-fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refused> {
+fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refusal> {
     const POOLS: [&str; 5] = [
         "num.io.threads",
         "num.network.threads",
@@ -670,7 +663,7 @@ mod tests {
         let settings = Settings::new(file, &[]).unwrap();
         let set = |name: &str, value: &str| {
             let configs = Configs::from([(name.to_owned(), value.to_owned())]);
-            check_served(&settings, false, &configs).map_err(|(code, _)| code)
+            check_served(&settings, false, &configs).map_err(|refusal| refusal.code)
         };
         assert_eq!(set("sasl.kerberos.min.time.before.relogin", "58000"), Ok(()));
         assert_eq!(set("ssl.client.auth", "none"), Ok(()));

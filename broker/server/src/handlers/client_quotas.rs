@@ -14,10 +14,10 @@ use proto::kafka::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::sasl::scram::Mechanism;
 
-use super::topics::{self, Refused};
+use super::topics::{self, code_and_message};
 use super::{Call, Handled};
 use crate::quota::{CONNECTION_RATE, Kind, text};
 
@@ -30,17 +30,13 @@ const TYPES: [(&str, &str); 3] = [(CLIENT, "clients"), (USER, "users"), (IP, "ip
 
 type Config = BTreeMap<String, String>;
 
-fn invalid_request(why: impl Into<String>) -> Refused {
-    (ErrorCode::INVALID_REQUEST, why.into())
+fn invalid_request(why: impl Into<Str>) -> Refusal {
+    Refusal::new(ErrorCode::INVALID_REQUEST, why)
 }
 
 /// The answer to requests that Java fails at without a message.
-fn unknown_server_error() -> Refused {
-    (ErrorCode::UNKNOWN_SERVER_ERROR, String::new())
-}
-
-fn error_message(why: &str) -> Option<Str> {
-    (!why.is_empty()).then(|| why.into())
+fn unknown_server_error() -> Refusal {
+    Refusal::from(ErrorCode::UNKNOWN_SERVER_ERROR)
 }
 
 /// A name as ZooKeeper has it; none is the default.
@@ -66,9 +62,9 @@ pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Hand
                 entries: Some(entries),
                 ..DescribeClientQuotasResponse::default()
             },
-            Err((error_code, why)) => DescribeClientQuotasResponse {
-                error_code,
-                error_message: error_message(&why),
+            Err(refusal) => DescribeClientQuotasResponse {
+                error_code: refusal.code,
+                error_message: refusal.message,
                 ..DescribeClientQuotasResponse::default()
             },
         };
@@ -77,7 +73,7 @@ pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Hand
 }
 
 /// Which names a component asks for.
-fn requested_names(component: &ComponentData) -> Result<Names, Refused> {
+fn requested_names(component: &ComponentData) -> Result<Names, Refusal> {
     match (component.match_type, &component.r#match) {
         (0, Some(name)) => Ok(Names::One(text::encode(name))),
         (1, _) => Ok(Names::One(DEFAULT_ENTITY.to_owned())),
@@ -87,8 +83,8 @@ fn requested_names(component: &ComponentData) -> Result<Names, Refused> {
 }
 
 /// Users, clients and addresses that the components ask for.
-fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refused> {
-    let names: Result<Vec<Names>, Refused> = components.iter().map(requested_names).collect();
+fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refusal> {
+    let names: Result<Vec<Names>, Refusal> = components.iter().map(requested_names).collect();
     let (mut user, mut client, mut ip) = (None, None, None);
     for (component, names) in components.iter().zip(names?) {
         let (place, what) = match &*component.entity_type {
@@ -100,7 +96,7 @@ fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refused> {
             }
             other => {
                 let why = format!("Custom entity type '{other}' not supported");
-                return Err((ErrorCode::UNSUPPORTED_VERSION, why));
+                return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
             }
         };
         if place.replace(names).is_some() {
@@ -120,7 +116,7 @@ fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refused> {
 async fn find(
     call: &Call,
     request: &DescribeClientQuotasRequest,
-) -> Result<Vec<EntryData>, Refused> {
+) -> Result<Vec<EntryData>, Refusal> {
     let [user, client, ip] = filter(&request.components)?;
     let zk = call.broker.zk.client().map_err(|e| topics::zk_refusal(&e))?;
     let read = async {
@@ -156,7 +152,7 @@ async fn find(
 }
 
 /// `None`: it has no limit.
-fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refused> {
+fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refusal> {
     let mut values = Vec::new();
     for (key, value) in config.iter().filter(|(key, _)| is_limit(entity, key)) {
         values.push(ValueData {
@@ -199,7 +195,7 @@ fn entity_of(entry: &RequestEntryData) -> Entity {
 pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
     Handled::pending(async move {
         let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-        let mut done: IndexMap<Entity, Result<(), Refused>> = IndexMap::new();
+        let mut done: IndexMap<Entity, Result<(), Refusal>> = IndexMap::new();
         for entry in &request.entries {
             let entity = entity_of(entry);
             let change = topics::repeat_on_conflict(|| {
@@ -209,7 +205,7 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
             done.insert(entity, changed);
         }
         let entries = done.into_iter().map(|(entity, changed)| {
-            let (error_code, why) = changed.err().unwrap_or((ErrorCode::NONE, String::new()));
+            let (error_code, error_message) = code_and_message(changed);
             let parts = entity.into_iter().map(|((_, kind), name)| ResponseEntityData {
                 entity_type: kind,
                 entity_name: name,
@@ -217,7 +213,7 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
             });
             ResponseEntryData {
                 error_code,
-                error_message: error_message(&why),
+                error_message,
                 entity: parts.collect(),
                 ..ResponseEntryData::default()
             }
@@ -230,7 +226,7 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
 }
 
 /// Where ZooKeeper has it, below /config.
-fn path_of(entity: &Entity) -> Result<String, Refused> {
+fn path_of(entity: &Entity) -> Result<String, Refusal> {
     if entity.is_empty() {
         return Err(invalid_request("Invalid empty client quota entity"));
     }
@@ -266,7 +262,7 @@ async fn alter_entity(
     entity: &Entity,
     ops: &[OpData],
     validate_only: bool,
-) -> Result<(), Refused> {
+) -> Result<(), Refusal> {
     let path = path_of(entity)?;
     let host = path.strip_prefix("ips/");
     if let Some(host) = host.filter(|host| *host != DEFAULT_ENTITY) {
@@ -294,7 +290,7 @@ async fn alter_entity(
 }
 
 /// A value as ZooKeeper has it: bytes and connections are whole numbers.
-fn stored_value(path: &str, op: &OpData) -> Result<String, Refused> {
+fn stored_value(path: &str, op: &OpData) -> Result<String, Refusal> {
     const TOLERANCE: f64 = 1e-6;
     let (key, value) = (&*op.key, op.value);
     // users have credentials as well as limits
@@ -326,8 +322,9 @@ mod tests {
 
     #[test]
     fn values_are_written_as_java_writes_them() {
-        let written =
-            |path, key, number| stored_value(path, &op(key, number)).map_err(|(_, why)| why);
+        let written = |path, key, number| {
+            stored_value(path, &op(key, number)).map_err(|refusal| refusal.text().to_owned())
+        };
         let ok = |text: &str| Ok(text.to_owned());
         assert_eq!(written("users/u", "producer_byte_rate", 1e7), ok("10000000"));
         assert_eq!(written("users/u", "request_percentage", 50.0), ok("50.0"));
@@ -363,7 +360,7 @@ mod tests {
                 }
             });
             let entry = RequestEntryData { entity: parts.collect(), ..RequestEntryData::default() };
-            path_of(&entity_of(&entry)).map_err(|(_, why)| why)
+            path_of(&entity_of(&entry)).map_err(|refusal| refusal.text().to_owned())
         };
         let both = path(&[("user", Some("a b")), ("client-id", None)]);
         assert_eq!(both.unwrap(), "users/a%20b/clients/<default>");

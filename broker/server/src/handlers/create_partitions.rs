@@ -11,11 +11,11 @@ use proto::kafka::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
 use proto_runtime::join_bounded::join_bounded;
 
-use super::topics::{self, Refused};
+use super::topics;
 use super::{Call, Handled, create_topics};
 
 /// The first version in which more partitions than a quota allows are refused.
@@ -39,12 +39,12 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
                 continue;
             };
             let done = if !is_controller {
-                Err((ErrorCode::NOT_CONTROLLER, String::new()))
+                Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
             } else if times > 1 {
-                Err((ErrorCode::INVALID_REQUEST, "Duplicate topic in request.".to_owned()))
+                Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Duplicate topic in request."))
             } else if denied.contains(&topic.name) {
                 let why = "The topic authorization is failed.".to_owned();
-                Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
+                Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
             } else {
                 let grow = add_partitions(&call, topic, request.validate_only);
                 time_left.run_within(grow).await
@@ -63,15 +63,15 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
         });
         let led = join_bounded(led.collect()).await;
         for ((name, done), led) in grown.into_iter().zip(led) {
-            let (error_code, why) = match done {
-                Ok(_) if led => (ErrorCode::NONE, String::new()),
-                Ok(_) => (ErrorCode::REQUEST_TIMED_OUT, String::new()),
-                Err(refused) => refused,
+            let (error_code, error_message) = match done {
+                Ok(_) if led => (ErrorCode::NONE, None),
+                Ok(_) => (ErrorCode::REQUEST_TIMED_OUT, None),
+                Err(refusal) => (refusal.code, refusal.message),
             };
             results.push(CreatePartitionsTopicResult {
                 name: name.clone(),
                 error_code,
-                error_message: (!why.is_empty()).then(|| Str::from(why.as_str())),
+                error_message,
                 ..CreatePartitionsTopicResult::default()
             });
         }
@@ -86,8 +86,8 @@ fn check_assignment(
     count: usize,
     factor: usize,
     image: &ClusterImage,
-) -> Result<(), Refused> {
-    let refuse = |why: String| Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
+) -> Result<(), Refusal> {
+    let refuse = |why: String| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     let brokers = given.values().flatten();
     let unknown: BTreeSet<_> = brokers.filter(|id| !image.nodes.contains_key(id)).collect();
     if !unknown.is_empty() {
@@ -134,25 +134,25 @@ async fn add_partitions(
     call: &Call,
     topic: &CreatePartitionsTopic,
     validate_only: bool,
-) -> Result<usize, Refused> {
+) -> Result<usize, Refusal> {
     let broker = &call.broker;
     let image = broker.metadata.load_full();
     let read = broker.zk.read_topic(&topic.name).await.map_err(|e| topics::zk_refusal(&e))?;
     let Some((mut assignment, version)) = read else {
         let why = format!("The topic '{}' does not exist.", &*topic.name);
-        return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
+        return Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
     let marked = broker.zk.is_marked_for_deletion(&topic.name).await;
     if marked.map_err(|e| topics::zk_refusal(&e))? {
         let why = "The topic is queued for deletion.".to_owned();
-        return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
+        return Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
     // between its steps a reassignment would overwrite what is written here
     let mut partitions = assignment.partitions.values();
     if partitions.any(Assignment::is_being_reassigned) {
         let why =
             format!("A partition reassignment is in progress for the topic '{}'.", &*topic.name);
-        return Err((ErrorCode::REASSIGNMENT_IN_PROGRESS, why));
+        return Err(Refusal::new(ErrorCode::REASSIGNMENT_IN_PROGRESS, why));
     }
     let old = assignment.partitions.len();
     let wanted = usize::try_from(topic.count).unwrap_or(0);
@@ -165,7 +165,7 @@ async fn add_partitions(
                 topic.count
             )
         };
-        return Err((ErrorCode::INVALID_PARTITIONS, why));
+        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
     }
     let first =
         assignment.partitions.values().next().map(|p| p.replicas.clone()).unwrap_or_default();
@@ -191,9 +191,9 @@ async fn add_partitions(
     }
     match broker.zk.set_topic(&topic.name, &assignment, version).await {
         Ok(()) => Ok(wanted),
-        Err(e) if e.has_code(ZkCode::BadVersion) => Err((
+        Err(e) if e.has_code(ZkCode::BadVersion) => Err(Refusal::new(
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
-            "The topic is being changed by somebody else.".to_owned(),
+            "The topic is being changed by somebody else.",
         )),
         Err(e) => Err(topics::zk_refusal(&e)),
     }

@@ -13,10 +13,10 @@ use proto::kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto_runtime::join_bounded::join_bounded;
 
-use super::topics::{self, Refused};
+use super::topics;
 use super::{Call, Handled};
 
 /// The first version in which more topics than a quota allows are refused.
@@ -42,27 +42,27 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
             // Other connections share the thread.
             tokio::task::yield_now().await;
             let created = if !is_controller {
-                Err((ErrorCode::NOT_CONTROLLER, String::new()))
+                Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
             } else if &*topic.name == topics::KRAFT_TOPIC {
                 let why = format!("Creation of internal topic {} is prohibited.", &*topic.name);
-                Err((ErrorCode::INVALID_REQUEST, why))
+                Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
             } else if count[&topic.name] > 1 {
                 let why = "Found multiple entries for this topic.".to_owned();
-                Err((ErrorCode::INVALID_REQUEST, why))
+                Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
             } else if denied.contains(&topic.name) {
                 let why = "Authorization failed.".to_owned();
-                Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
+                Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
             } else if results.len() >= topics::MOST_TOPICS_AT_ONCE {
                 let most = topics::MOST_TOPICS_AT_ONCE;
                 let why =
                     format!("A request makes {most} topics at most; ask for the rest in another.");
-                Err((ErrorCode::INVALID_REQUEST, why))
+                Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
             } else if partitions > topics::MOST_PARTITIONS_AT_ONCE {
                 let most = topics::MOST_PARTITIONS_AT_ONCE;
                 let why = format!(
                     "A request makes {most} partitions at most; ask for the rest in another."
                 );
-                Err((ErrorCode::INVALID_PARTITIONS, why))
+                Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why))
             } else {
                 let create = create(&call, topic, request.validate_only);
                 time_left.run_within(create).await
@@ -90,7 +90,7 @@ async fn create(
     call: &Call,
     topic: &CreatableTopic,
     validate_only: bool,
-) -> Result<(TopicAssignment, TopicOverrides), Refused> {
+) -> Result<(TopicAssignment, TopicOverrides), Refusal> {
     let image = call.broker.metadata.load_full();
     topics::check_absent(&image, &topic.name)?;
     let (mut configs, mut null) = (TopicOverrides::new(), Vec::new());
@@ -105,11 +105,12 @@ async fn create(
     if !null.is_empty() {
         let names = null.join(",");
         let why = format!("Null value not supported for topic configs: {names}");
-        return Err((ErrorCode::INVALID_CONFIG, why));
+        return Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
     }
     let partitions = replica_assignment(call, topic, &image)?;
     topics::check_new(&image, &topic.name)?;
-    TopicConfig::validate(&configs).map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
+    TopicConfig::validate(&configs)
+        .map_err(|why| Refusal::new(ErrorCode::INVALID_CONFIG, why.to_string()))?;
     if validate_only {
         topics::check_deletion(&call.broker, &topic.name).await?;
         let partitions = partitions.into_iter().map(|(index, replicas)| {
@@ -127,7 +128,7 @@ fn replica_assignment(
     call: &Call,
     topic: &CreatableTopic,
     image: &ClusterImage,
-) -> Result<BTreeMap<i32, Vec<i32>>, Refused> {
+) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
     let config = call.broker.config();
     if topic.assignments.is_empty() {
         let count =
@@ -141,10 +142,9 @@ fn replica_assignment(
         return topics::assign_replicas(image, size(count), size(factor), 0, None);
     }
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
-        return Err((
+        return Err(Refusal::new(
             ErrorCode::INVALID_REQUEST,
-            "Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time."
-                .to_owned(),
+            "Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.",
         ));
     }
     let mut partitions = BTreeMap::new();
@@ -157,7 +157,7 @@ fn replica_assignment(
 
 /// Partitions count from 0 without a gap, each with as many replicas. A new topic may have some on brokers that are away:
 /// they get them when they come.
-fn check_assignment(partitions: &BTreeMap<i32, Vec<i32>>) -> Result<(), Refused> {
+fn check_assignment(partitions: &BTreeMap<i32, Vec<i32>>) -> Result<(), Refusal> {
     let factor = partitions.values().next().map_or(0, Vec::len);
     let why = if factor == 0 || partitions.values().any(|replicas| replicas.len() != factor) {
         "All partitions should have the same number of replicas.".to_owned()
@@ -172,7 +172,7 @@ fn check_assignment(partitions: &BTreeMap<i32, Vec<i32>>) -> Result<(), Refused>
     } else {
         return Ok(());
     };
-    Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why))
+    Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, why))
 }
 
 pub(super) fn has_duplicates(replicas: &[i32]) -> bool {
@@ -183,7 +183,7 @@ pub(super) fn has_duplicates(replicas: &[i32]) -> bool {
 fn topic_result(
     call: &Call,
     topic: &CreatableTopic,
-    created: Result<(TopicAssignment, TopicOverrides), Refused>,
+    created: Result<(TopicAssignment, TopicOverrides), Refusal>,
 ) -> CreatableTopicResult {
     let name = topic.name.clone();
     let sees_configs = call.may_list(Operation::DescribeConfigs, ResourceType::Topic, &name);
@@ -192,10 +192,10 @@ fn topic_result(
         false => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
     };
     match created {
-        Err((error_code, why)) => CreatableTopicResult {
+        Err(Refusal { code: error_code, message }) => CreatableTopicResult {
             name,
             error_code,
-            error_message: (!why.is_empty()).then(|| why.as_str().into()),
+            error_message: message,
             // some clients take null for "may not be seen"
             configs: Some(Vec::new()),
             topic_config_error_code: match error_code {

@@ -49,7 +49,7 @@ fn token_store(call: &Call) -> Result<&TokenStore, ErrorCode> {
 }
 
 fn zk_client(call: &Call) -> Result<ZkClient, ErrorCode> {
-    call.broker.zk.client().map_err(|error| zk_refusal(&error).0)
+    call.broker.zk.client().map_err(|error| zk_refusal(&error).code)
 }
 
 /// Limits the time of a write. The answers have no field for a message, so the log has it.
@@ -59,9 +59,9 @@ async fn write_with_timeout<T>(
 ) -> Result<T, ErrorCode> {
     let write = async { write.await.map_err(|error| zk_refusal(&error.into())) };
     let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
-    time_left.run_within(write).await.map_err(|(code, why)| {
-        warn!("{} of {}: {why}", call.api_key, call.peer.address);
-        code
+    time_left.run_within(write).await.map_err(|refusal| {
+        warn!("{} of {}: {}", call.api_key, call.peer.address, refusal.text());
+        refusal.code
     })
 }
 

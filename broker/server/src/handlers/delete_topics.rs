@@ -8,7 +8,7 @@ use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use proto::kafka::{ErrorCode, Str, Uuid};
+use proto::kafka::{ErrorCode, Refusal, Str, Uuid};
 use proto::zk::ErrorCode as ZkCode;
 
 use super::topics::{self, TimeLeft};
@@ -83,26 +83,25 @@ async fn delete(
     let Asked { name, id } = topic;
     let image = call.broker.metadata.load_full();
     let known = name.as_ref().is_some_and(|name| image.topic(name).is_some());
-    let (error_code, why) = match &name {
+    let (error_code, error_message) = match &name {
         _ if !is_controller => (ErrorCode::NOT_CONTROLLER, None),
         _ if !config.delete_topic_enable => {
             let old = call.api_version < 3;
             let code =
                 if old { ErrorCode::INVALID_REQUEST } else { ErrorCode::TOPIC_DELETION_DISABLED };
-            (code, Some("Topic deletion is disabled.".to_owned()))
+            (code, Some(Str::from_static("Topic deletion is disabled.")))
         }
         _ if ambiguous => (ErrorCode::INVALID_REQUEST, None),
         _ if !is_allowed => (ErrorCode::TOPIC_AUTHORIZATION_FAILED, None),
         None => (ErrorCode::UNKNOWN_TOPIC_ID, None),
         Some(_) if !known => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
         Some(name) => match time_left.run_within(request_deletion(call, name)).await {
-            Ok(()) => (ErrorCode::NONE, absent_brokers_note(&image, name)),
-            Err((code, why)) => (code, Some(why).filter(|why| !why.is_empty())),
+            Ok(()) => (ErrorCode::NONE, absent_brokers_note(&image, name).map(Str::from)),
+            Err(refusal) => (refusal.code, refusal.message),
         },
     };
     // up to version 5 a name cannot be null
     let name = if call.api_version < 6 { Some(name.unwrap_or(Str::EMPTY)) } else { name };
-    let error_message = why.map(|why| Str::from(why.as_str()));
     DeletableTopicResult { name, topic_id: id, error_code, error_message, ..Default::default() }
 }
 
@@ -114,7 +113,7 @@ fn absent_brokers_note(image: &ClusterImage, topic: &str) -> Option<String> {
     Some(format!("Topic '{topic}' is marked for deletion. It waits for {away}."))
 }
 
-async fn request_deletion(call: &Call, name: &str) -> Result<(), topics::Refused> {
+async fn request_deletion(call: &Call, name: &str) -> Result<(), Refusal> {
     let image = call.broker.metadata.load_full();
     let partitions = image.topic(name).map_or(0, |topic| topic.partitions.len());
     call.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;

@@ -10,10 +10,10 @@ use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 
 use super::group_configs::{self, is_group};
-use super::topics::{self, Refused, TimeLeft};
+use super::topics::{self, TimeLeft};
 use super::{Call, Handled, unique_by};
 use crate::loggers;
 
@@ -45,7 +45,7 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
 }
 
 /// Topics whose configuration ZooKeeper has not returned. Defaults in its place would look like the topic's settings.
-type Unread = BTreeMap<Str, Refused>;
+type Unread = BTreeMap<Str, Refusal>;
 
 /// Topics that only other brokers have: this broker was never sent their configuration.
 fn topics_hosted_elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTreeSet<Str> {
@@ -99,9 +99,9 @@ fn describe(
             result.configs =
                 shown.map(|entry| in_version(call.api_version, request, entry)).collect();
         }
-        Err((error_code, why)) => {
-            result.error_code = error_code;
-            result.error_message = Some(why.as_str().into());
+        Err(refusal) => {
+            result.error_code = refusal.code;
+            result.error_message = Some(refusal.text().into());
         }
     }
     result
@@ -150,7 +150,7 @@ pub(super) fn check_allowed(
 fn config_entries(
     call: &Call,
     resource: &DescribeConfigsResource,
-) -> Result<Vec<DescribedKey>, Refused> {
+) -> Result<Vec<DescribedKey>, Refusal> {
     let asked = (resource.resource_type, &*resource.resource_name);
     check_allowed(call, Operation::DescribeConfigs, asked).map_err(|code| {
         let why = match code {
@@ -158,7 +158,7 @@ fn config_entries(
             ErrorCode::GROUP_AUTHORIZATION_FAILED => "Group authorization failed.",
             _ => "Cluster authorization failed.",
         };
-        (code, why.to_owned())
+        Refusal::new(code, why)
     })?;
     let config = call.broker.config();
     let name = &*resource.resource_name;
@@ -166,7 +166,7 @@ fn config_entries(
         TOPIC => {
             topics::check_name(name)?;
             if call.broker.metadata.load().topic(name).is_none() {
-                return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()));
+                return Err(Refusal::from(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
             }
             Ok(describe_topic(&config.settings, &call.broker.topic_overrides(name)))
         }
@@ -180,12 +180,15 @@ fn config_entries(
             Ok(describe_loggers())
         }
         other if is_group(call, other) => group_configs::describe(call, name),
-        other => Err((ErrorCode::INVALID_REQUEST, format!("Unsupported resource type: {other}"))),
+        other => Err(Refusal::new(
+            ErrorCode::INVALID_REQUEST,
+            format!("Unsupported resource type: {other}"),
+        )),
     }
 }
 
 /// Only a broker itself knows its configuration.
-fn check_broker(call: &Call, name: &str) -> Result<(), Refused> {
+fn check_broker(call: &Call, name: &str) -> Result<(), Refusal> {
     let why = match name.parse::<i32>() {
         Ok(id) if id == call.broker.id => return Ok(()),
         Ok(_) => format!(
@@ -194,7 +197,7 @@ fn check_broker(call: &Call, name: &str) -> Result<(), Refused> {
         ),
         Err(_) => format!("Broker id must be an integer, but it is: {name}"),
     };
-    Err((ErrorCode::INVALID_REQUEST, why))
+    Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
 }
 
 fn in_version(

@@ -7,7 +7,7 @@ use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 
 use super::records::{check_known, partition};
 use super::{Call, Handled, topics, unique_by};
@@ -22,17 +22,17 @@ pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
             for &partition_index in unique_by(&topic.partition_indexes, |index| *index) {
                 let found = match is_allowed {
                     true => active_producers(&call, &topic.name, partition_index).await,
-                    false => Err((
+                    false => Err(Refusal::new(
                         ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-                        Some(Str::from_static("Topic authorization failed.")),
+                        "Topic authorization failed.",
                     )),
                 };
                 let mut answer =
                     PartitionResponse { partition_index, ..PartitionResponse::default() };
                 match found {
                     Ok(found) => answer.active_producers = found,
-                    Err((code, why)) => {
-                        (answer.error_code, answer.error_message) = (code, why);
+                    Err(Refusal { code, message }) => {
+                        (answer.error_code, answer.error_message) = (code, message);
                     }
                 }
                 partitions.push(answer);
@@ -51,13 +51,12 @@ async fn active_producers(
     call: &Call,
     topic: &Str,
     index: i32,
-) -> Result<Vec<ProducerState>, (ErrorCode, Option<Str>)> {
-    let with_text = |(code, why): (ErrorCode, String)| (code, Some(Str::from(&why)));
-    topics::check_name(topic).map_err(with_text)?;
+) -> Result<Vec<ProducerState>, Refusal> {
+    topics::check_name(topic)?;
     let image = call.broker.metadata.load_full();
     // Java has a text only for an unknown topic.
     let text = |code| image.topic(topic).is_none().then(|| explain(code, "").into());
-    check_known(&image, topic, index).map_err(|code| (code, text(code)))?;
+    check_known(&image, topic, index).map_err(|code| Refusal { code, message: text(code) })?;
     let shards = call.broker.shards();
     let found = shards.run_on(partition(topic, index), |hosted| {
         let producers = hosted.log.active_producers();
@@ -76,7 +75,7 @@ async fn active_producers(
         Ok(found)
     });
     match found.await {
-        Ok(found) => found.map_err(|e| (e.code(), None)),
-        Err(_) => Err((ErrorCode::NOT_LEADER_OR_FOLLOWER, None)),
+        Ok(found) => found.map_err(|e| e.code().into()),
+        Err(_) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     }
 }

@@ -118,9 +118,9 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
     };
     Handled::pending(async move {
         let mut time_left = TimeLeft::to_auto_create();
-        let (code, why) = topics::auto_create(&call.broker, kind.topic(), &mut time_left).await;
-        let why = (code != ErrorCode::LEADER_NOT_AVAILABLE)
-            .then(|| warn_of_missing_topic(&call.broker, kind, &why));
+        let refusal = topics::auto_create(&call.broker, kind.topic(), &mut time_left).await;
+        let why = (refusal.code != ErrorCode::LEADER_NOT_AVAILABLE)
+            .then(|| warn_of_missing_topic(&call.broker, kind, refusal.text()));
         call.answer(&respond(&call, &request, &denied, why.as_deref()))
     })
 }

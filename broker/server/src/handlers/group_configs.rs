@@ -6,10 +6,10 @@ use std::time::Duration;
 use broker_common::config::describe::{DescribedKey, describe_group};
 use broker_common::config::group::{GroupOverrides, GroupSettings};
 use broker_common::zk::paths;
-use proto::kafka::ErrorCode;
+use proto::kafka::{ErrorCode, Refusal};
 
 use super::Call;
-use super::topics::{self, Refused};
+use super::topics;
 
 /// The resource type (ConfigResource.Type).
 const GROUP: i8 = 32;
@@ -26,16 +26,16 @@ pub(super) fn is_group(call: &Call, resource_type: i8) -> bool {
 }
 
 /// Any name has a configuration, whether such a group exists or not.
-pub(super) fn describe(call: &Call, group: &str) -> Result<Vec<DescribedKey>, Refused> {
+pub(super) fn describe(call: &Call, group: &str) -> Result<Vec<DescribedKey>, Refusal> {
     if group.is_empty() {
-        return Err((ErrorCode::INVALID_REQUEST, "Group name must not be empty".into()));
+        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Group name must not be empty"));
     }
     let broker = &call.broker;
     Ok(describe_group(&broker.config().settings, &broker.group_overrides(group)))
 }
 
 /// The path below /config of a group that may have a configuration.
-pub(super) fn entity(group: &str) -> Result<String, Refused> {
+pub(super) fn entity(group: &str) -> Result<String, Refusal> {
     let why = match group.len() {
         0 => "Default group resources are not allowed.".to_owned(),
         1..=MAX_NAME_BYTES => return Ok(paths::group_entity(group)),
@@ -43,7 +43,7 @@ pub(super) fn entity(group: &str) -> Result<String, Refused> {
             format!("The name of a group with a configuration has {MAX_NAME_BYTES} bytes at most.")
         }
     };
-    Err((ErrorCode::INVALID_REQUEST, why))
+    Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
 }
 
 /// Checks all overrides of a group, and stores them. A group without overrides has no znode.
@@ -53,9 +53,9 @@ pub(super) async fn store(
     before: Option<&GroupOverrides>,
     overrides: &GroupOverrides,
     validate_only: bool,
-) -> Result<(), Refused> {
+) -> Result<(), Refusal> {
     let checked = GroupSettings::validate(&call.broker.config().settings, overrides);
-    checked.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+    checked.map_err(|why| Refusal::new(ErrorCode::INVALID_CONFIG, why))?;
     if validate_only {
         return Ok(());
     }

@@ -52,12 +52,12 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
     Handled::pending(async move {
         let mut time_left = TimeLeft::to_auto_create();
         for name in unknown {
-            let (error, why) = topics::auto_create(&call.broker, &name, &mut time_left).await;
-            warn_of_too_few_brokers(&call.broker, &name, error, &why);
-            if error == ErrorCode::LEADER_NOT_AVAILABLE {
+            let refusal = topics::auto_create(&call.broker, &name, &mut time_left).await;
+            warn_of_too_few_brokers(&call.broker, &name, refusal.code, refusal.text());
+            if refusal.code == ErrorCode::LEADER_NOT_AVAILABLE {
                 call.has_made_topic();
             }
-            known.errors.insert(name, error);
+            known.errors.insert(name, refusal.code);
         }
         call.answer(&respond(&call, &request, &image, &known))
     })

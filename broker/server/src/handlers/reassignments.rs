@@ -73,9 +73,8 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
             match describe_deletions(&call.broker.zk).await {
                 Ok(lines) => response.unknown_tags = Extension::Deletions.to_tags(&lines),
                 Err(error) => {
-                    let (code, why) = topics::zk_refusal(&error);
-                    (response.error_code, response.error_message) =
-                        (code, Some(why.as_str().into()));
+                    let refusal = topics::zk_refusal(&error);
+                    (response.error_code, response.error_message) = (refusal.code, refusal.message);
                     return call.answer(&response);
                 }
             }

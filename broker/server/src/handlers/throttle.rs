@@ -5,10 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use proto::kafka::{ApiKey, ErrorCode, ThrottleTime};
+use proto::kafka::{ApiKey, ErrorCode, Refusal, ThrottleTime};
 
 use super::Call;
-use super::topics::Refused;
 use crate::quota::{Client, Kind};
 
 impl Call {
@@ -86,7 +85,7 @@ impl Call {
 
     /// Counts partitions that are to be made or deleted. From version `strict` on a client knows the error that it gets
     /// when it has made too many (KIP-599).
-    pub(super) fn charge_mutations(&self, partitions: usize, strict: i16) -> Result<(), Refused> {
+    pub(super) fn charge_mutations(&self, partitions: usize, strict: i16) -> Result<(), Refusal> {
         let quotas = &self.broker.quotas;
         if !quotas.are_set() {
             return Ok(());
@@ -97,8 +96,7 @@ impl Call {
             .with_usage(|usage| usage.record_mutations(self.client(), count, is_strict, now_ms));
         let (Ok(wait_ms) | Err(wait_ms)) = counted;
         self.mute_for(Kind::ControllerMutation, wait_ms);
-        let refused = (ErrorCode::THROTTLING_QUOTA_EXCEEDED, String::new());
-        counted.map(drop).map_err(|_| refused)
+        counted.map(drop).map_err(|_| ErrorCode::THROTTLING_QUOTA_EXCEEDED.into())
     }
 
     /// Counts a topic that was auto-created for this client against its quota, without throttling the request.

@@ -9,7 +9,7 @@ use broker_common::assign::{self, AssignError, Candidate, Start};
 use broker_common::config::TopicOverrides;
 use broker_common::java_errors::explain;
 use broker_storage::metadata::ClusterImage;
-use proto::kafka::ErrorCode;
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
 use tokio::time::{Instant, Sleep};
 
@@ -23,11 +23,16 @@ pub(super) use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_
 /// KRaft's own topic, which no client may create
 pub(super) const KRAFT_TOPIC: &str = "__cluster_metadata";
 
-/// An error code and, for versions that carry it, a message.
-pub(super) type Refused = (ErrorCode, String);
+/// Returns the two fields in which an answer reports a result.
+pub(super) fn code_and_message(done: Result<(), Refusal>) -> (ErrorCode, Option<Str>) {
+    match done {
+        Ok(()) => (ErrorCode::NONE, None),
+        Err(refusal) => (refusal.code, refusal.reason().cloned()),
+    }
+}
 
 /// Why this can be no topic's name.
-pub(super) fn check_name(name: &str) -> Result<(), Refused> {
+pub(super) fn check_name(name: &str) -> Result<(), Refusal> {
     let problem = if name.is_empty() {
         "the empty string is not allowed".to_owned()
     } else if name == "." || name == ".." {
@@ -41,7 +46,10 @@ pub(super) fn check_name(name: &str) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
-    Err((ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {problem}")))
+    Err(Refusal::new(
+        ErrorCode::INVALID_TOPIC_EXCEPTION,
+        format!("Topic name is invalid: {problem}"),
+    ))
 }
 
 /// A topic whose name would have the same metric names: `a.b` and `a_b`.
@@ -54,11 +62,11 @@ fn find_colliding_topic<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a s
 }
 
 /// Why a topic of this name cannot be created.
-pub(super) fn check_new(image: &ClusterImage, name: &str) -> Result<(), Refused> {
+pub(super) fn check_new(image: &ClusterImage, name: &str) -> Result<(), Refusal> {
     check_name(name)?;
     check_absent(image, name)?;
     match find_colliding_topic(image, name) {
-        Some(other) => Err((
+        Some(other) => Err(Refusal::new(
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             format!("Topic '{name}' collides with existing topics: {other}"),
         )),
@@ -66,19 +74,19 @@ pub(super) fn check_new(image: &ClusterImage, name: &str) -> Result<(), Refused>
     }
 }
 
-pub(super) fn check_absent(image: &ClusterImage, name: &str) -> Result<(), Refused> {
+pub(super) fn check_absent(image: &ClusterImage, name: &str) -> Result<(), Refusal> {
     match image.topic(name) {
         Some(_) => Err(exists(name)),
         None => Ok(()),
     }
 }
 
-fn exists(name: &str) -> Refused {
-    (ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists."))
+fn exists(name: &str) -> Refusal {
+    Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists."))
 }
 
 /// A topic that is being deleted is in no broker's metadata, but its name is taken until all its replicas are gone.
-pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Refused> {
+pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Refusal> {
     let marked = broker.zk.is_marked_for_deletion(name).await;
     if !marked.map_err(|e| zk_refusal(&e))? {
         return Ok(());
@@ -92,7 +100,7 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
         Some(away) => format!("{why} It waits for {away}."),
         None => why,
     };
-    Err((ErrorCode::TOPIC_ALREADY_EXISTS, why))
+    Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, why))
 }
 
 /// The brokers of these that are not there, as text for a message.
@@ -124,11 +132,11 @@ pub(super) fn assign_replicas(
     factor: usize,
     first: usize,
     like: Option<i32>,
-) -> Result<BTreeMap<i32, Vec<i32>>, Refused> {
+) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
     let all = first.saturating_add(partitions);
     if all > MOST_PARTITIONS {
         let why = format!("A topic has {MOST_PARTITIONS} partitions at most, not {all}.");
-        return Err((ErrorCode::INVALID_PARTITIONS, why));
+        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
     }
     let candidates: Vec<Candidate> = image
         .nodes
@@ -160,7 +168,7 @@ pub(super) fn assign_replicas(
             AssignError::Partitions => ErrorCode::INVALID_PARTITIONS,
             _ => ErrorCode::INVALID_REPLICATION_FACTOR,
         };
-        (code, error.to_string())
+        Refusal::new(code, error.to_string())
     })
 }
 
@@ -178,7 +186,7 @@ pub(super) async fn create(
     name: &str,
     partitions: BTreeMap<i32, Vec<i32>>,
     configs: &TopicOverrides,
-) -> Result<TopicAssignment, Refused> {
+) -> Result<TopicAssignment, Refusal> {
     let partitions = partitions
         .into_iter()
         .map(|(index, replicas)| (index, Assignment { replicas, ..Assignment::default() }));
@@ -198,26 +206,26 @@ pub(super) async fn create(
     }
 }
 
-pub(super) fn zk_refusal(error: &ZkError) -> Refused {
+pub(super) fn zk_refusal(error: &ZkError) -> Refusal {
     let code = match error {
-        ZkError::UnknownSettings(why) => return (ErrorCode::INVALID_CONFIG, why.clone()),
+        ZkError::UnknownSettings(why) => return Refusal::new(ErrorCode::INVALID_CONFIG, why),
         ZkError::ChangedSettings => ErrorCode::INVALID_UPDATE_VERSION,
         // partitions or their replicas are too many
         ZkError::TooLong(_) => ErrorCode::INVALID_PARTITIONS,
         _ if error.is_unreachable() => ErrorCode::REQUEST_TIMED_OUT,
         _ => ErrorCode::UNKNOWN_SERVER_ERROR,
     };
-    (code, explain(code, format_args!("ZooKeeper: {error}")))
+    Refusal::new(code, explain(code, format_args!("ZooKeeper: {error}")))
 }
 
 /// Reads, checks and writes settings again while other clients change them in between. Apache's broker loses their changes.
-pub(super) async fn repeat_on_conflict<F>(mut change: impl FnMut() -> F) -> Result<(), Refused>
+pub(super) async fn repeat_on_conflict<F>(mut change: impl FnMut() -> F) -> Result<(), Refusal>
 where
-    F: Future<Output = Result<(), Refused>>,
+    F: Future<Output = Result<(), Refusal>>,
 {
     loop {
         match change().await {
-            Err((ErrorCode::INVALID_UPDATE_VERSION, _)) => {}
+            Err(Refusal { code: ErrorCode::INVALID_UPDATE_VERSION, .. }) => {}
             done => return done,
         }
     }
@@ -260,12 +268,12 @@ impl TimeLeft {
     /// The result of `work`; once the time is over, what is begun at once is all that is done.
     pub(super) async fn run_within<T>(
         &mut self,
-        work: impl Future<Output = Result<T, Refused>>,
-    ) -> Result<T, Refused> {
+        work: impl Future<Output = Result<T, Refusal>>,
+    ) -> Result<T, Refusal> {
         tokio::select! {
             biased;
             done = work => done,
-            () = &mut self.over => Err((
+            () = &mut self.over => Err(Refusal::new(
                 ErrorCode::REQUEST_TIMED_OUT,
                 explain(
                     ErrorCode::REQUEST_TIMED_OUT,
@@ -328,7 +336,7 @@ async fn controller_adds_replicas(broker: &Broker, controller: i32) -> bool {
 
 /// Creates a topic that a client has asked about, with the broker's defaults; an internal one with its own. The error
 /// is for the client's answer meanwhile.
-pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut TimeLeft) -> Refused {
+pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut TimeLeft) -> Refusal {
     let config = broker.config().clone();
     let image = broker.metadata.load_full();
     let overrides = |pairs: &[(&str, &str)]| -> TopicOverrides {
@@ -384,10 +392,11 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
         Err(refused) => Err(refused),
     };
     match created {
-        Ok(()) => (ErrorCode::LEADER_NOT_AVAILABLE, String::new()),
-        Err((ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::REQUEST_TIMED_OUT, why)) => {
-            (ErrorCode::LEADER_NOT_AVAILABLE, why)
-        }
+        Ok(()) => Refusal::from(ErrorCode::LEADER_NOT_AVAILABLE),
+        Err(Refusal {
+            code: ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::REQUEST_TIMED_OUT,
+            message,
+        }) => Refusal { code: ErrorCode::LEADER_NOT_AVAILABLE, message },
         Err(refused) => refused,
     }
 }
@@ -403,10 +412,10 @@ mod tests {
         assert_eq!(TimeLeft::new(300).ms, 1800);
         let mut time_left = TimeLeft::from_ms(100);
         for _ in 0..2 {
-            let never = std::future::pending::<Result<(), Refused>>();
-            let (code, why) = time_left.run_within(never).await.unwrap_err();
-            assert_eq!(code, ErrorCode::REQUEST_TIMED_OUT);
-            assert!(why.contains("ZooKeeper"), "{why}");
+            let never = std::future::pending::<Result<(), Refusal>>();
+            let refusal = time_left.run_within(never).await.unwrap_err();
+            assert_eq!(refusal.code, ErrorCode::REQUEST_TIMED_OUT);
+            assert!(refusal.text().contains("ZooKeeper"), "{refusal:?}");
         }
         // what needs no waiting is done all the same
         assert_eq!(time_left.run_within(async { Ok(1) }).await, Ok(1));
@@ -425,8 +434,8 @@ mod tests {
     fn the_partition_count_of_a_topic_is_limited() {
         let brokers = ClusterImage::default();
         for (partitions, first) in [(MOST_PARTITIONS + 1, 0), (1, MOST_PARTITIONS)] {
-            let (code, _) = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();
-            assert_eq!(code, ErrorCode::INVALID_PARTITIONS);
+            let refusal = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();
+            assert_eq!(refusal.code, ErrorCode::INVALID_PARTITIONS);
         }
     }
 

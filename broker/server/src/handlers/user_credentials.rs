@@ -14,10 +14,10 @@ use proto::kafka::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult, UserName,
 };
-use proto::kafka::{ErrorCode, Str};
+use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::sasl::scram::{Mechanism, ScramCredential};
 
-use super::topics::{self, Refused};
+use super::topics;
 use super::{Call, Handled};
 use crate::quota::text;
 
@@ -32,9 +32,9 @@ pub(super) fn describe(call: Call, request: DescribeUserScramCredentialsRequest)
                 results,
                 ..DescribeUserScramCredentialsResponse::default()
             },
-            Err((error_code, why)) => DescribeUserScramCredentialsResponse {
-                error_code,
-                error_message: Some(why.into()),
+            Err(refusal) => DescribeUserScramCredentialsResponse {
+                error_code: refusal.code,
+                error_message: Some(refusal.text().into()),
                 ..DescribeUserScramCredentialsResponse::default()
             },
         };
@@ -46,7 +46,7 @@ pub(super) fn describe(call: Call, request: DescribeUserScramCredentialsRequest)
 async fn find(
     call: &Call,
     users: &[UserName],
-) -> Result<Vec<DescribeUserScramCredentialsResult>, Refused> {
+) -> Result<Vec<DescribeUserScramCredentialsResult>, Refusal> {
     let zk = call.broker.zk.client().map_err(|e| topics::zk_refusal(&e))?;
     let named = users.iter().filter(|user| !user.name.is_empty());
     let mut entities: Vec<String> =
@@ -118,12 +118,12 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
                 }
                 Err(refused) => Err(refused),
             };
-            let (error_code, why) = altered.err().unwrap_or_default();
+            let (error_code, why) = topics::code_and_message(altered);
             results.push(AlterUserScramCredentialsResult {
                 user,
                 error_code,
                 // as Java's, empty and not null
-                error_message: Some(why.into()),
+                error_message: Some(why.unwrap_or(Str::EMPTY)),
                 ..AlterUserScramCredentialsResult::default()
             });
         }
@@ -138,8 +138,8 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
 fn validate_changes(
     user: &str,
     changes: &Changes,
-) -> Result<BTreeMap<&'static str, Option<String>>, Refused> {
-    let unacceptable = |why: &str| Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, why.to_owned()));
+) -> Result<BTreeMap<&'static str, Option<String>>, Refusal> {
+    let unacceptable = |why: &str| Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, why));
     if user.is_empty() {
         return unacceptable("Username must not be empty");
     }
@@ -148,7 +148,7 @@ fn validate_changes(
     for (code, upsertion) in changes {
         let Some(mechanism) = Mechanism::by_code(*code) else {
             let why = "Unknown SCRAM mechanism".to_owned();
-            return Err((ErrorCode::UNSUPPORTED_SASL_MECHANISM, why));
+            return Err(Refusal::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, why));
         };
         let text = match upsertion {
             None => None,
@@ -169,7 +169,7 @@ fn validate_changes(
     }
     if is_repeated {
         let why = "A user credential cannot be altered twice in the same request";
-        return Err((ErrorCode::DUPLICATE_RESOURCE, why.to_owned()));
+        return Err(Refusal::new(ErrorCode::DUPLICATE_RESOURCE, why));
     }
     Ok(checked)
 }
@@ -179,7 +179,7 @@ async fn store(
     call: &Call,
     user: &str,
     changes: BTreeMap<&'static str, Option<String>>,
-) -> Result<(), Refused> {
+) -> Result<(), Refusal> {
     let (zk, path) = (&call.broker.zk, format!("users/{}", text::encode(user)));
     let read = zk.read_config(&path).await;
     let before = read.map_err(|e| topics::zk_refusal(&e))?;
@@ -189,7 +189,7 @@ async fn store(
             config.insert(mechanism.to_owned(), text);
         } else if config.remove(mechanism).is_none() {
             let why = "Attempt to delete a user credential that does not exist";
-            return Err((ErrorCode::RESOURCE_NOT_FOUND, why.to_owned()));
+            return Err(Refusal::new(ErrorCode::RESOURCE_NOT_FOUND, why));
         }
     }
     let set = zk.set_quotas(&path, Some(&before), &config).await;

@@ -1,6 +1,5 @@
 //! Running groups of Kafka 4's protocols, and the brokers that do not serve them.
 
-use proto::kafka::messages::list_groups::ListGroupsRequest;
 use proto_client::kafka_client::Cluster;
 use proto_status::doctor::facts::{Facts, Kafka};
 use proto_status::findings::Finding;
@@ -20,8 +19,8 @@ pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka
         return;
     }
     for broker in serving {
-        let listed = broker.call(&ListGroupsRequest::default()).await;
-        let groups = listed.into_iter().flat_map(|listed| listed.groups).filter(uses_new_protocol);
+        let listed = cluster.list_groups(&broker, &[], &[]).await;
+        let groups = listed.into_iter().flatten().filter(uses_new_protocol);
         kafka.new_protocol_groups.extend(groups.map(|group| group.group_id.to_string()));
     }
     kafka.new_protocol_groups.sort();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use proto::kafka::listener::{address_of, protocol_of};
+use proto::kafka::listener::{address_of, protocol_of, split_listener};
 use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
@@ -39,7 +39,7 @@ const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 
 fn is_plain(file: &ConfigFile, listener: &str) -> bool {
-    let Some((name, _)) = listener.split_once("://") else {
+    let Some((name, ..)) = split_listener(listener) else {
         return true;
     };
     let map = file.value("listener.security.protocol.map");
@@ -74,7 +74,8 @@ pub(super) async fn is_any_open(servers: &str) -> bool {
 pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Unanswered> {
     let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT);
     let client = client.map_err(|failure| Unanswered::Refused(failure.0))?;
-    let mut cluster = Cluster::new(client.addresses, client.options);
+    let mut cluster =
+        Cluster::new(client.addresses, client.options).with_retry_timeout(BROKER_TIMEOUT);
     cluster.connect_any_within(client.api_timeout).await?;
     let metadata = cluster.fetch_metadata(None).await?;
     let brokers = metadata.brokers.iter();

@@ -9,7 +9,7 @@ use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
 };
-use proto::kafka::{ErrorCode, Refusal, Str};
+use proto::kafka::{ErrorCode, Refusal, Str, listener};
 use proto_runtime::net::resolver;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -48,8 +48,7 @@ pub struct AddressError(pub String);
 pub fn parse_addresses(list: &str) -> Result<Vec<(String, u16)>, AddressError> {
     let mut addresses = Vec::new();
     for item in list.split(',').map(str::trim).filter(|s| !s.is_empty()) {
-        let bare = item.split_once("://").map_or(item, |(_, rest)| rest);
-        let parsed = bare.rsplit_once(':').and_then(|(host, port)| {
+        let parsed = listener::address_of(item).rsplit_once(':').and_then(|(host, port)| {
             // to Java no name is the name of the loopback address
             let host = match host.trim_start_matches('[').trim_end_matches(']') {
                 "" => "localhost",

@@ -199,6 +199,11 @@ impl Refusal {
         Self { code, message: Some(message.into()) }
     }
 
+    /// Returns the message, or an empty text.
+    pub fn text(&self) -> &str {
+        self.message.as_deref().unwrap_or_default()
+    }
+
     /// Returns the message, unless it is empty.
     pub fn reason(&self) -> Option<&Str> {
         self.message.as_ref().filter(|message| !message.is_empty())

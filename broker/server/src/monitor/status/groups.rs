@@ -11,8 +11,7 @@ use proto::kafka::internal::consumer_protocol::{ConsumerProtocolAssignment, PROT
 use proto::kafka::internal::from_versioned_or_later;
 use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
-use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
-use proto_client::kafka_client::Connection;
+use proto_client::kafka_client::offsets::fetch_committed;
 use proto_status::findings::{Finding, Level, group_protocols};
 use proto_status::page::kafka::Cluster;
 use proto_status::page::{Cell, Page, Query, Subject, Table};
@@ -28,8 +27,6 @@ use crate::service::Broker;
 const MAX_GROUPS: usize = 1000;
 /// Committed offsets of one coordinator after which further groups have no lag.
 const MAX_OFFSETS: usize = 10_000;
-/// The last version of OffsetFetch that asks for one group.
-const OFFSET_FETCH_VERSION: i16 = 7;
 
 struct Group {
     described: DescribedGroup,
@@ -200,30 +197,15 @@ async fn describe(
         if count > MAX_OFFSETS {
             return Some(false);
         }
-        group.committed = fetch_committed(&connection, group.described.group_id.clone()).await?;
+        let fetched =
+            fetch_committed(&connection, &group.described.group_id, None, false).await.ok()?;
+        is_whole &= fetched.is_ok();
+        for ((topic, index), offset) in fetched.unwrap_or_default() {
+            group.committed.insert(TopicPartition::new(&topic, index), offset);
+        }
         count += group.committed.len();
     }
     Some(is_whole)
-}
-
-async fn fetch_committed(
-    connection: &Connection,
-    group_id: Str,
-) -> Option<BTreeMap<TopicPartition, i64>> {
-    let version = connection.version_of::<OffsetFetchRequest>().ok()?;
-    let request = OffsetFetchRequest { group_id, topics: None, ..OffsetFetchRequest::default() };
-    let answer =
-        connection.call_with_version(version.min(OFFSET_FETCH_VERSION), &request).await.ok()?;
-    let mut committed = BTreeMap::new();
-    for topic in &answer.topics {
-        for one in topic.partitions.iter().filter(|one| one.committed_offset >= 0) {
-            committed.insert(
-                TopicPartition::new(&topic.name, one.partition_index),
-                one.committed_offset,
-            );
-        }
-    }
-    Some(committed)
 }
 
 /// The broker that leads the group's partition of `__consumer_offsets`.

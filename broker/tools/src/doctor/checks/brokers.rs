@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::{name_or, shell_word};
+use proto::kafka::listener::{address_of, split_listener};
 use proto_status::doctor::checks::find_duplicates;
 use proto_status::doctor::facts::{ConfigFile, Facts, Kind, Topic, host_of, is_local};
 use proto_status::findings::{Finding, Rule};
@@ -97,8 +98,8 @@ fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, &str)> {
 fn advertised_of(file: &ConfigFile) -> Option<(&'static str, Vec<&str>)> {
     let mut keys = ["advertised.listeners", "listeners"].into_iter();
     let (key, value) = keys.find_map(|key| Some((key, file.value(key)?)))?;
-    let listeners = value.split(',').filter_map(|listener| listener.split_once("://"));
-    Some((key, listeners.map(|(_, address)| address.trim()).collect()))
+    let listeners = value.split(',').filter(|listener| split_listener(listener).is_some());
+    Some((key, listeners.map(|listener| address_of(listener).trim()).collect()))
 }
 
 /// A broker of several machines that names itself localhost: clients elsewhere connect to themselves.

@@ -1,5 +1,7 @@
 //! Orders the steps. `Rollout` tracks the state that the machines have after the steps so far.
 
+use proto::kafka::listener::{split_listener, split_listeners};
+
 use super::layout::Layout;
 use super::members::{self, Members};
 use super::new_files::REPLICA_KEYS;
@@ -347,15 +349,10 @@ impl Rollout<'_> {
         let is_useless =
             shared.peek().is_some() && shared.clone().all(|one| !cluster.is_in_sync(one, id));
         let is_cut_off = shared.any(|one| !cluster.is_in_sync(one, id) || one.in_sync == [id]);
-        let mut written = settings
-            .get("advertised.listeners")
-            .into_iter()
-            .flat_map(|all| all.split(','))
-            .map(str::trim);
-        let has_moved = written.any(|new| {
-            let protocol = new.split(':').next();
-            !new.contains("://:")
-                && addresses.iter().any(|old| old.split(':').next() == protocol && old != new)
+        let mut written = split_listeners(settings.get("advertised.listeners").unwrap_or_default());
+        let has_moved = written.any(|new @ (name, host, _)| {
+            let mut registered = addresses.iter().filter_map(|old| split_listener(old));
+            !host.is_empty() && registered.any(|old| old.0 == name && old != new)
         });
         let starts_empty =
             settings.has(START_EMPTY_KEY, "true") && own.clone().any(|one| one.leader.is_none());

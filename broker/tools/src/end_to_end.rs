@@ -176,7 +176,7 @@ async fn measure_round_trip(
     let sent = producer.send(record).await;
     let lost = sent.err().into_iter().chain(producer.flush().await).next();
     if let Some(lost) = lost {
-        return Err(Failure(lost.reason));
+        return Err(Failure(lost.reason.to_string()));
     }
     while !fetcher.has_records() {
         let limit = RECORD_TIMEOUT.saturating_sub(begun.elapsed());

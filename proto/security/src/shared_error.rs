@@ -12,6 +12,10 @@ impl SharedError {
     pub fn new(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self(error.into().into())
     }
+
+    pub(crate) fn as_io(&self) -> Option<&std::io::Error> {
+        self.0.downcast_ref()
+    }
 }
 
 impl PartialEq for SharedError {

@@ -100,6 +100,7 @@ struct Peer {
     failing_since: u64,
     /// of the last failure
     why: String,
+    has_login_failed: bool,
     warned_at: u64,
     retry_at: Option<u64>,
     gone: bool,
@@ -121,6 +122,15 @@ pub struct Links {
     non_members_warned_at: Option<u64>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DialFailure {
+    /// a host answered that nothing listens there, at every address
+    Refused,
+    /// the server has not accepted the login by SASL
+    Login,
+    Other,
+}
+
 /// State of the connection to another server, for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contact {
@@ -131,6 +141,8 @@ pub struct Contact {
     pub last_message_at: Option<u64>,
     /// since when it cannot be reached, and why the last time
     pub failing: Option<(u64, String)>,
+    /// the reason in `failing` is the login of this server
+    pub has_login_failed: bool,
 }
 
 impl Links {
@@ -161,6 +173,9 @@ impl Links {
                 addresses: addresses.clone(),
                 connected: peer.is_some_and(|peer| peer.wire.is_some()),
                 last_message_at: peer.and_then(|peer| peer.last_message_at),
+                has_login_failed: failing.is_some()
+                    && peer
+                        .is_some_and(|peer| peer.has_login_failed && peer.offering_since.is_none()),
                 failing,
             }
         };
@@ -250,11 +265,10 @@ impl Links {
         self.adopt_connection(server, wire, remote, now, out);
     }
 
-    /// `refused`: a host answered that nothing listens there, at every address.
     pub fn on_dial_failed(
         &mut self,
         server: ServerId,
-        refused: bool,
+        failure: DialFailure,
         reason: &str,
         now: Now,
         out: &mut Vec<Order>,
@@ -275,6 +289,8 @@ impl Links {
             return self.adopt_connection(server, wire, remote, now, out);
         }
         peer.offering_since = None;
+        peer.has_login_failed = failure == DialFailure::Login;
+        let refused = failure == DialFailure::Refused;
         if peer.failures == 0 {
             peer.failing_since = now.mono_us;
             peer.warned_at = now.mono_us;

@@ -235,6 +235,7 @@ mod tests {
             connected: last_message_at.is_some(),
             last_message_at,
             failing: None,
+            has_login_failed: false,
         }
     }
 

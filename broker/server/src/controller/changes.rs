@@ -7,7 +7,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use proto_runtime::format::text;
-use proto_status::history::{Event, Kind, Partitions};
+use proto_status::history::{Entry, Event, Kind, Partitions};
 
 use super::LeaderAndIsr;
 use super::context::Partition;
@@ -221,6 +221,12 @@ impl Absence {
     }
 }
 
+/// Returns the broker whose loss an entry reports. Files and other brokers have only the sentence of `Change::describe`.
+pub(crate) fn lost_broker(entry: &Entry) -> Option<i32> {
+    let absence = entry.sentence.strip_prefix("The cluster lost a broker: ")?;
+    absence.split_once("broker ")?.1.split([' ', '.']).next()?.parse().ok()
+}
+
 impl Change {
     fn describe(&self, partitions: &Partitions) -> (Kind, String) {
         match *self {
@@ -295,5 +301,31 @@ impl DeletionStep {
             ),
             Self::Done => format!("{deletion} is complete."),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_broker_is_read_back_from_its_event() {
+        let read = |change: Change| {
+            let (kind, sentence) = change.describe(&Partitions::default());
+            lost_broker(&Entry::new(0, "broker 1", kind, &sentence))
+        };
+        let id = BrokerId(12);
+        for absence in [
+            Absence::Died,
+            Absence::SessionEnded,
+            Absence::Restarted,
+            Absence::ShuttingDown,
+            Absence::ShutDown,
+            Absence::Unregistered,
+        ] {
+            assert_eq!(read(Change::BrokerLeft(id, absence)), Some(12));
+            assert_eq!(read(Change::LeftIsr(id, absence)), None);
+        }
+        assert_eq!(read(Change::BrokerJoined(id)), None);
     }
 }

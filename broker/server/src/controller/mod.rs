@@ -73,6 +73,7 @@ mod znodes;
 use broker_common::ids::BrokerId;
 use broker_common::zk::json;
 
+pub(crate) use changes::lost_broker;
 pub(crate) use channel::Timeouts;
 pub use context::LiveBroker;
 pub(crate) use driver::new_topic_id;

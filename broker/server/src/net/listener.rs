@@ -165,7 +165,7 @@ impl Net {
                     listener: point.to_string(),
                     port: point.port,
                     by: proto_runtime::net::port_holder::find_holder(point.port)
-                        .unwrap_or_else(|| "a process of another user".into()),
+                        .map_or_else(|| "a process of another user".to_owned(), String::from),
                     stop: match proto_runtime::net::port_holder::may_be_stopped(point.port) {
                         true => "stop it or ",
                         false => "",

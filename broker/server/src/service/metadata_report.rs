@@ -30,7 +30,7 @@ pub(super) fn change_events(me: i32, before: &ClusterImage, now: &ClusterImage) 
     };
     let ask = |id: i32, kind, what: String| {
         let sentence = format!("{what}. Ask {} for the reason.", broker_name(now, id));
-        Event::new(kind, &sentence).with_server_to_ask(format!("broker {id}"))
+        Event::new(kind, &sentence).with_broker_to_ask(id)
     };
     let mut events = Vec::new();
     if controller != me && before.controller_epoch != now.controller_epoch {

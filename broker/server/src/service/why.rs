@@ -4,7 +4,7 @@ use broker_common::names::TopicPartition;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto_runtime::format::text;
 use proto_runtime::process::clock::now_ms;
-use proto_status::history::{self, Answer, Question};
+use proto_status::history::{self, Answer, Note, Question};
 
 use super::Broker;
 use super::metadata_report::broker_name;
@@ -66,7 +66,7 @@ async fn describe_topic(
 ) {
     let Some(known) = image.topic(topic) else {
         let topic = text::format_name(topic);
-        return answer.add_note(&format!("Topic {topic} does not exist, or is being deleted."));
+        return answer.add(Note::topic(&topic, "does not exist, or is being deleted"));
     };
     let count = text::format_count(known.partitions.len(), "partition");
     let all = known.partitions.values();
@@ -78,19 +78,16 @@ async fn describe_topic(
             ..0 => "no broker".to_owned(),
             id => broker_name(image, id),
         };
-        let (replicas, isr) = (&state.replicas, &state.isr);
-        answer.add_note(&format!(
-            "{tp} is led by {leader}, with replicas {replicas:?} and ISR {isr:?}."
-        ));
+        answer.add(Note::leader(&tp.to_string(), &leader, &state.replicas, &state.isr));
         let kept = broker.shards().run_on(tp, |hosted| hosted.explain_kept(now_ms()));
         // Only a broker with a replica knows its segments.
         if let Ok(Ok(kept)) = kept.await {
-            answer.add_note(&format!("On broker {}, {kept}", broker.id));
+            answer.add(Note::segments(broker.id, &kept));
         }
     }
     if states.is_empty() {
-        answer.add_note(&format!("Topic {topic} has only {count}."));
+        answer.add(Note::topic(topic, &format!("has only {count}")));
     } else if states.len() > MAX_DESCRIBED_PARTITIONS {
-        answer.add_note(&format!("Topic {topic} has {count}: name one to see its state."));
+        answer.add(Note::topic(topic, &format!("has {count}: name one to see its state")));
     }
 }

@@ -198,7 +198,9 @@ fn disk_full_message(
     let space = format!("{free} of {total} are free");
     let inodes = volume.free_inodes.unwrap_or(0);
     let found = match volume.shortage(min_free) {
-        Some(Shortage::Bytes(_)) => format!("{space}, and {shortage}: log.dir.min.free.bytes"),
+        Some(Shortage::Bytes(_) | Shortage::Unknown) => {
+            format!("{space}, and {shortage}: log.dir.min.free.bytes")
+        }
         Some(Shortage::Inodes) => format!("{inodes} inodes are free, and {shortage}: df -i"),
         Some(Shortage::BytesAndInodes(_)) => format!("{space} and {inodes} inodes, and {shortage}"),
         None => format!("a write found no room although {space}; within any quota, {shortage}"),

@@ -11,7 +11,8 @@ use std::collections::HashMap;
 use std::io::{BufRead, BufReader, IsTerminal, Write};
 
 use bytes::{Bytes, BytesMut};
-use proto_client::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
+use proto::kafka::ErrorCode;
+use proto_client::kafka_client::producer::{DeliveryError, Producer, ProducerRecord, Undelivered};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::console::Piped;
 use tokio::sync::mpsc;
@@ -112,13 +113,13 @@ async fn flush(topic: &str, producer: &mut Producer) -> usize {
 }
 
 /// Advice for an error that concerns the topic: an addition to the messages of Java's tool.
-fn advice_for(reason: &str) -> &'static str {
+fn advice_for(reason: &DeliveryError) -> &'static str {
     match reason {
-        "MESSAGE_TOO_LARGE" => {
+        DeliveryError::Code(ErrorCode::MESSAGE_TOO_LARGE) => {
             ": the topic takes no more at once than its max.message.bytes, which is the broker's message.max.bytes \
              where it has none of its own"
         }
-        "INVALID_TOPIC_EXCEPTION" => {
+        DeliveryError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION) => {
             ": a topic's name has up to 249 letters, digits and any of . _ - and nothing else"
         }
         _ => "",

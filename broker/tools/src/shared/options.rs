@@ -54,6 +54,10 @@ pub async fn run_tool<T: Table>(
     };
     let parsed = match parser {
         Parser::JoptSimple => parse(&tool, args),
+        Parser::Argparse4j if args.is_empty() || asks_for_help(&args) => {
+            println!("{about}\n{}", usage(&T::flags()));
+            return 0;
+        }
         Parser::Argparse4j => parse_strictly(&tool, args),
     };
     let options: T = match parsed {
@@ -73,10 +77,6 @@ pub async fn run_tool<T: Table>(
 }
 
 fn parse_strictly<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
-    if args.is_empty() || asks_for_help(&args) {
-        println!("{}\n{}", tool.about, usage(&T::flags()));
-        return Err(0);
-    }
     let (options, words) = parse_with_words(tool, args)?;
     match words.first() {
         None => Ok(options),

@@ -116,7 +116,7 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
                         "exception",
                         json!("class org.apache.kafka.common.KafkaException").to_string(),
                     ),
-                    ("message", json!(undelivered.reason).to_string()),
+                    ("message", json!(undelivered.reason.to_string()).to_string()),
                 ];
                 print_event("producer_send_error", &fields);
             }

@@ -21,6 +21,7 @@ use tokio::time::sleep;
 use super::cluster::{Cluster, may_come};
 use super::connection::{CallError, Connection};
 use super::partitioner::{Partitioner, partition_for_key};
+pub use super::reports::DeliveryError;
 use super::reports::Reported;
 use super::transactions::{TransactionError, TransactionOptions, Transactions};
 
@@ -86,7 +87,7 @@ fn len(field: &Option<Bytes>) -> usize {
 #[derive(Debug)]
 pub struct Undelivered {
     pub records: Vec<ProducerRecord>,
-    pub reason: String,
+    pub reason: DeliveryError,
 }
 
 /// Records that a leader has taken.
@@ -136,8 +137,8 @@ enum Outcome {
     Done(i64),
     Again(String),
     /// fewer records at once may do
-    TooLarge(String),
-    Failed(String),
+    TooLarge(DeliveryError),
+    Failed(DeliveryError),
 }
 
 #[derive(Debug)]
@@ -238,7 +239,7 @@ impl Producer {
     pub async fn send(&mut self, record: ProducerRecord) -> Result<bool, Undelivered> {
         if self.partitions.is_empty() {
             if let Err(reason) = self.wait_for_topic().await {
-                self.fail_transaction(&reason);
+                self.fail_transaction(&reason.to_string());
                 let records = vec![record];
                 return Err(Undelivered { records, reason });
             }
@@ -298,7 +299,7 @@ impl Producer {
         self.sticky = live.get(pick).copied().unwrap_or(0);
     }
 
-    async fn wait_for_topic(&mut self) -> Result<(), String> {
+    async fn wait_for_topic(&mut self) -> Result<(), DeliveryError> {
         let begun = Instant::now();
         let mut reported = Reported::default();
         while begun.elapsed() < self.options.max_block {
@@ -311,16 +312,16 @@ impl Producer {
                     let line = self.cluster.explain_missing_topic(&self.topic, error);
                     warn_once!(&mut reported, line);
                 }
-                Ok(error) => return Err(error.to_string()),
+                Ok(error) => return Err(DeliveryError::Code(error)),
                 Err(error) => warn_once!(&mut reported, self.cluster.explain_failed_call(&error)),
             }
             sleep(self.options.retry_backoff).await;
         }
-        Err(format!(
+        Err(DeliveryError::Explained(format!(
             "Topic {} not present in metadata after {} ms.",
             self.topic,
             self.options.max_block.as_millis()
-        ))
+        )))
     }
 
     /// Asks for the current leaders of the partitions.
@@ -380,7 +381,7 @@ impl Producer {
         self.fail_transaction(reason);
         let queues = self.partitions.iter_mut().map(|p| &mut p.queue);
         self.lost.extend(queues.flat_map(|queue| queue.drain(..)).map(|batch| {
-            let (records, reason) = (batch.records, reason.to_owned());
+            let (records, reason) = (batch.records, DeliveryError::Explained(reason.to_owned()));
             Undelivered { records, reason }
         }));
     }
@@ -488,11 +489,12 @@ impl Producer {
                 }
                 return false;
             }
-            Outcome::Again(reason) | Outcome::Failed(reason) | Outcome::TooLarge(reason) => reason,
+            Outcome::Again(reason) => DeliveryError::Explained(reason),
+            Outcome::Failed(reason) | Outcome::TooLarge(reason) => reason,
         };
         let dropped = partition.queue.pop_front();
         if self.transactions.is_some() {
-            self.fail_transaction(&reason);
+            self.fail_transaction(&reason.to_string());
         } else if self.identity.is_some_and(|(id, _)| id >= 0) {
             self.is_identity_over = true;
         }
@@ -645,19 +647,20 @@ fn partition_outcomes(
     let mut results: BTreeMap<usize, Outcome> = BTreeMap::new();
     for p in response.responses.iter().flat_map(|t| &t.partition_responses) {
         let why = match &p.error_message {
-            Some(message) => format!("{}: {message}", p.error_code),
-            None => p.error_code.to_string(),
+            Some(message) => DeliveryError::Explained(format!("{}: {message}", p.error_code)),
+            None => DeliveryError::Code(p.error_code),
         };
         let outcome = match p.error_code {
             // The broker has it from an earlier try whose answer was lost.
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Outcome::Done(p.base_offset),
-            error if error.is_retriable() => Outcome::Again(why),
+            error if error.is_retriable() => Outcome::Again(why.to_string()),
             ErrorCode::MESSAGE_TOO_LARGE => Outcome::TooLarge(why),
             _ => Outcome::Failed(why),
         };
         results.insert(usize::try_from(p.index).unwrap_or(usize::MAX), outcome);
     }
-    let missing = || Outcome::Failed("the broker's answer leaves the partition out".to_owned());
+    let why = "the broker's answer leaves the partition out";
+    let missing = || Outcome::Failed(DeliveryError::Explained(why.to_owned()));
     partitions.iter().map(|p| (*p, results.remove(p).unwrap_or_else(missing))).collect()
 }
 

@@ -1,4 +1,5 @@
-//! Messages that tell a tool's user what a long wait is for. Each is printed at most once a minute.
+//! Messages that tell a tool's user what a long wait is for. Each is printed at most once a minute. Also has the reasons
+//! for undelivered records.
 #![allow(clippy::disallowed_methods, reason = "a driver: goes by the clock")]
 
 use std::collections::BTreeMap;
@@ -7,7 +8,18 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use proto::kafka::ErrorCode;
 use tokio::time::timeout;
+
+/// The reason why a producer has given up on records.
+#[derive(Debug, thiserror::Error)]
+pub enum DeliveryError {
+    /// a broker's error code without a message
+    #[error("{0}")]
+    Code(ErrorCode),
+    #[error("{0}")]
+    Explained(String),
+}
 
 /// Time after which a wait is explained.
 pub const REPORT_AFTER: Duration = Duration::from_secs(2);

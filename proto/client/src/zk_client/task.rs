@@ -18,7 +18,7 @@ use proto::zk::client::{
 };
 use proto_runtime::net::silence::SilenceWatch;
 use proto_security::kerberos::{ClientExchange, KerberosError};
-use proto_security::tls::{Connector, Stream};
+use proto_security::tls::{Connector, Stream, is_ended_by_server};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -390,7 +390,10 @@ impl Task {
             | Step::Read(Err(error))
             | Step::Written(Err(error)) => {
                 tracing::debug!(%error, "connection to ZooKeeper failed");
-                self.on_connection_failed(error);
+                match is_ended_by_server(&error) {
+                    true => self.reach.record_failure(error),
+                    false => self.on_connection_failed(error),
+                }
                 self.drop_connection(now);
             }
             Step::Read(Ok(_)) => {
@@ -418,10 +421,7 @@ impl Task {
     /// Kafka's broker, too, takes the connection and sends nothing: to it the request is one without an
     /// answer.
     fn on_connection_failed(&self, why: impl Display) {
-        let why = why.to_string();
-        let is_explained = why.ends_with("its log has the reason");
-        let silent =
-            matches!(self.connection, Connection::Open(_)) && !self.answered && !is_explained;
+        let silent = matches!(self.connection, Connection::Open(_)) && !self.answered;
         let more = match (silent, &self.tls) {
             (true, None) => {
                 " before there was a session: it is no ZooKeeper, or has no quorum, or has TLS on this port"

@@ -1,12 +1,52 @@
 //! Process that listens on a port, as far as `/proc` shows it to this user.
 #![allow(clippy::disallowed_methods, reason = "reads /proc")]
 
+use std::fmt;
 use std::path::Path;
+
+use serde::{Deserialize, Serialize};
 
 use crate::process::runner::is_needed_by_container;
 
-/// `process 123 (java)`, for a message about a taken port.
-pub fn find_holder(port: u16) -> Option<String> {
+/// The process that has a port. Doctors send it to each other as its text: `process 123 (java)`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum Holder {
+    Process {
+        pid: u32,
+        name: String,
+    },
+    /// with the words that stand for it
+    Unknown(String),
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Process { pid, name } => write!(f, "process {pid} ({name})"),
+            Self::Unknown(text) => f.write_str(text),
+        }
+    }
+}
+
+impl From<Holder> for String {
+    fn from(holder: Holder) -> Self {
+        holder.to_string()
+    }
+}
+
+impl From<String> for Holder {
+    fn from(text: String) -> Self {
+        let process = text.strip_prefix("process ").and_then(|rest| {
+            let (pid, name) = rest.strip_suffix(')')?.split_once(" (")?;
+            Some(Self::Process { pid: pid.parse().ok()?, name: name.to_owned() })
+        });
+        process.unwrap_or(Self::Unknown(text))
+    }
+}
+
+/// Returns the process that listens on the port.
+pub fn find_holder(port: u16) -> Option<Holder> {
     process_of(&listener_inode(port)?)
 }
 
@@ -50,10 +90,10 @@ fn inode_in_tables(port: u16, state: impl Fn(&str) -> bool) -> Option<String> {
         .find_map(|table| find_inode(&std::fs::read_to_string(table).ok()?, port, &state))
 }
 
-fn process_of(inode: &str) -> Option<String> {
+fn process_of(inode: &str) -> Option<Holder> {
     let pid = pid_of(inode)?;
     let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    Some(format!("process {pid} ({})", name.trim()))
+    Some(Holder::Process { pid, name: name.trim().to_owned() })
 }
 
 fn pid_of(inode: &str) -> Option<u32> {
@@ -86,11 +126,23 @@ fn find_inode(table: &str, port: u16, wanted: impl Fn(&str) -> bool) -> Option<S
 
 #[cfg(test)]
 mod tests {
+    use super::Holder;
+
+    #[test]
+    fn holder_is_read_back_from_its_text() {
+        for holder in [
+            Holder::Process { pid: 7, name: "a (b)".into() },
+            Holder::Unknown("a process of another user".into()),
+        ] {
+            assert_eq!(Holder::from(String::from(holder.clone())), holder);
+        }
+    }
+
     #[test]
     fn the_holder_of_a_port_is_found() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let holder = super::find_holder(port).unwrap();
+        let holder = super::find_holder(port).unwrap().to_string();
         assert!(holder.starts_with(&format!("process {} (", std::process::id())), "{holder}");
     }
 

@@ -70,15 +70,18 @@ pub enum Shortage {
     Bytes(u64),
     Inodes,
     BytesAndInodes(u64),
+    /// a broker of another version reports it in other words
+    Unknown,
 }
 
 impl Shortage {
     /// The command that shows the resource.
-    pub fn command(text: &str) -> &'static str {
-        match text.contains("inodes") {
-            true => "df -i",
-            false => "df -h",
-        }
+    pub fn command(self) -> &'static str {
+        if self.needs_inodes() { "df -i" } else { "df -h" }
+    }
+
+    pub fn needs_inodes(self) -> bool {
+        matches!(self, Self::Inodes | Self::BytesAndInodes(_))
     }
 
     /// Adds this shortage to a broker's description of its log directory.
@@ -86,11 +89,23 @@ impl Shortage {
         dir.unknown_tags.insert(TaggedField { tag: SHORTAGE_TAG, data: self.to_string().into() });
     }
 
-    /// Returns the text of the shortage that a broker reports for its log directory.
-    pub fn reported_in(dir: &DescribeLogDirsResult) -> Option<String> {
+    /// Returns the shortage that a broker reports for its log directory.
+    pub fn reported_in(dir: &DescribeLogDirsResult) -> Option<Self> {
         let mut fields = dir.unknown_tags.as_slice().iter();
         let field = fields.find(|field| field.tag == SHORTAGE_TAG)?;
-        Some(String::from_utf8_lossy(&field.data).into_owned())
+        Some(Self::parse(&String::from_utf8_lossy(&field.data)).unwrap_or(Self::Unknown))
+    }
+
+    /// Reads the text of `Display`, which is all that brokers send.
+    fn parse(text: &str) -> Option<Self> {
+        let bytes = |megabytes: &str| Some(megabytes.parse::<u64>().ok()?.saturating_mul(MB));
+        let words: Vec<&str> = text.split(' ').collect();
+        match words[..] {
+            [size, "MB", "and", _, "inodes", ..] => bytes(size).map(Self::BytesAndInodes),
+            [size, "MB", ..] => bytes(size).map(Self::Bytes),
+            [_, "inodes", ..] => Some(Self::Inodes),
+            _ => None,
+        }
     }
 }
 
@@ -100,6 +115,7 @@ impl fmt::Display for Shortage {
         let size = |bytes: u64| format!("{} MB", bytes.div_ceil(MB));
         match *self {
             Self::Bytes(bytes) => write!(f, "{}", size(bytes))?,
+            Self::Unknown => f.write_str("more space")?,
             Self::Inodes => write!(f, "{MIN_FREE_INODES} inodes")?,
             Self::BytesAndInodes(bytes) => {
                 write!(f, "{} and {MIN_FREE_INODES} inodes", size(bytes))?;
@@ -172,6 +188,21 @@ mod tests {
         ] {
             let expected = format!("{expected} must be free for 10 s");
             assert_eq!(text(free, inodes, configured), Some(expected));
+        }
+    }
+
+    #[test]
+    fn reported_shortage_is_read_back() {
+        for shortage in [
+            Shortage::Bytes(32 * MB),
+            Shortage::Inodes,
+            Shortage::BytesAndInodes(MB),
+            Shortage::Unknown,
+        ] {
+            let mut dir = DescribeLogDirsResult::default();
+            assert_eq!(Shortage::reported_in(&dir), None);
+            shortage.add_to(&mut dir);
+            assert_eq!(Shortage::reported_in(&dir), Some(shortage));
         }
     }
 

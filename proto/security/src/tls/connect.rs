@@ -24,6 +24,7 @@ use super::records::{Progress, Records};
 use super::reload::Live;
 use super::settings::Settings;
 use super::verify::Untrusted;
+use crate::SharedError;
 
 /// Failure of a handshake. Callers get it inside an [`io::Error`], whose kind `InvalidData` means that a retry fails too.
 #[derive(Debug, thiserror::Error)]
@@ -184,6 +185,37 @@ fn explain_error(error: io::Error) -> io::Error {
     }
 }
 
+fn find_cause(error: &io::Error) -> Option<&ConnectError> {
+    let inner = error.get_ref()?;
+    match inner.downcast_ref::<SharedError>() {
+        Some(shared) => find_cause(shared.as_io()?),
+        None => inner.downcast_ref(),
+    }
+}
+
+/// Whether the server has ended the handshake. The text of such an error refers to the server's log.
+pub fn is_ended_by_server(error: &io::Error) -> bool {
+    matches!(find_cause(error), Some(ConnectError::Alert(_) | ConnectError::Closed))
+}
+
+/// Whether one side of a connection has refused the certificate of the other.
+pub fn is_certificate_error(error: &io::Error) -> bool {
+    match find_cause(error) {
+        Some(ConnectError::Untrusted(_) | ConnectError::OtherHost(_)) => true,
+        Some(ConnectError::Alert(alert)) => matches!(
+            alert,
+            AlertDescription::BadCertificate
+                | AlertDescription::UnsupportedCertificate
+                | AlertDescription::CertificateRevoked
+                | AlertDescription::CertificateExpired
+                | AlertDescription::CertificateUnknown
+                | AlertDescription::CertificateRequired
+                | AlertDescription::UnknownCA
+        ),
+        _ => false,
+    }
+}
+
 /// A connection to a server, with TLS or without.
 #[derive(Debug)]
 pub enum Stream {
@@ -244,5 +276,20 @@ impl AsyncWrite for Stream {
             Self::Plain(stream) => Pin::new(stream).poll_shutdown(context),
             Self::Tls(stream) => Pin::new(stream).poll_shutdown(context),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_of_a_failure_is_known_by_its_type() {
+        let alert = |alert| explain_error(io::Error::other(Error::AlertReceived(alert)));
+        let shared = io::Error::other(SharedError::new(alert(AlertDescription::UnknownCA)));
+        assert!(is_certificate_error(&shared));
+        let old = alert(AlertDescription::ProtocolVersion);
+        assert!(is_ended_by_server(&old) && !is_certificate_error(&old));
+        assert!(!is_certificate_error(&io::Error::other("certificate")));
     }
 }

@@ -61,7 +61,7 @@ mod wire;
 
 pub use accept::{Accepted, Acceptor, HandshakeError, Refusal, finish, is_tls};
 pub use certificate::{Summary, describe_needed_name, subject};
-pub use connect::{Connector, Stream};
+pub use connect::{Connector, Stream, is_certificate_error, is_ended_by_server};
 pub use duplex::{Duplex, read_buf, write_all};
 pub use error::{FileError, NotCrl, ReadError, Setting, StoreError, TlsError};
 pub use host::{HostError, HostRule, Remote};

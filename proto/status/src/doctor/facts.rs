@@ -8,6 +8,9 @@ use std::path::Path;
 use proto::escape::name_or;
 use proto::kafka::listener::address_of;
 use proto_client::kafka_client::CallError;
+use proto_runtime::net::port_holder::Holder;
+use proto_runtime::process::disk_space::Shortage;
+use proto_security::tls::is_certificate_error;
 use serde::{Deserialize, Serialize};
 
 use crate::findings::certificates::ClientDays;
@@ -71,7 +74,7 @@ pub struct TakenPort {
     pub port: u16,
     pub key: String,
     pub file: String,
-    pub holder: String,
+    pub holder: Holder,
 }
 
 /// A certificate that a server depends on.
@@ -239,6 +242,9 @@ pub struct Ensemble {
     pub tree: Option<Tree>,
     /// reason why the doctor may not ask the members, or not read the tree
     pub refusal: Option<String>,
+    /// the cause of `refusal` is the certificate of a server or of the doctor
+    #[serde(default)]
+    pub is_certificate_refused: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -280,7 +286,7 @@ pub struct LogDir {
     /// all and free bytes; brokers before 3.3 do not say
     pub space: Option<(u64, u64)>,
     /// the amount that ends the state of a full disk, as its broker names it
-    pub shortage: Option<String>,
+    pub shortage: Option<Shortage>,
     pub outlook: Option<Outlook>,
     /// bytes of each replica, by topic and partition
     pub partitions: BTreeMap<(String, i32), u64>,
@@ -314,6 +320,8 @@ pub enum Unanswered {
     NoKeys(String),
     /// the keys of `--command-config` cannot be read, or the broker refuses them
     Refused(String),
+    /// one side does not accept the certificate of the other
+    Certificate(String),
     /// a broker accepts connections, and ends them or does not answer
     Open(String),
     Silent(String),
@@ -321,7 +329,10 @@ pub enum Unanswered {
 
 impl From<CallError> for Unanswered {
     fn from(error: CallError) -> Self {
-        match error {
+        match &error {
+            CallError::Connect { error: cause, .. } if is_certificate_error(cause) => {
+                Self::Certificate(error.to_string())
+            }
             CallError::Connect { .. } if error.is_final() => Self::Refused(error.to_string()),
             _ => Self::Silent(error.to_string()),
         }

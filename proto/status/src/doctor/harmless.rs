@@ -126,6 +126,7 @@ impl Harmless {
             answer.map_err(|why| match why {
                 Unanswered::NoKeys(_) => Unanswered::NoKeys(LEFT_OUT.to_owned()),
                 Unanswered::Refused(_) => Unanswered::Refused(LEFT_OUT.to_owned()),
+                Unanswered::Certificate(_) => Unanswered::Certificate(LEFT_OUT.to_owned()),
                 Unanswered::Open(_) => Unanswered::Open(LEFT_OUT.to_owned()),
                 Unanswered::Silent(_) => Unanswered::Silent(LEFT_OUT.to_owned()),
             })

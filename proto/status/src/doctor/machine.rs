@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use proto_runtime::net::listen::is_every_interface;
-use proto_runtime::net::port_holder;
+use proto_runtime::net::port_holder::{self, Holder};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::{Runner, Service};
 use proto_security::secrets::shown_value;
@@ -277,8 +277,8 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
     }
     let taken = ports.into_iter().filter_map(|(key, port)| {
         let port = port.filter(|port| *port > 0 && port_holder::is_listened(*port))?;
-        let holder =
-            port_holder::find_holder(port).unwrap_or_else(|| "a process of another user".into());
+        let holder = port_holder::find_holder(port)
+            .unwrap_or_else(|| Holder::Unknown("a process of another user".into()));
         Some(TakenPort { port, key: key.to_owned(), file: file.path.clone(), holder })
     });
     taken.collect()

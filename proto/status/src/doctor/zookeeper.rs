@@ -15,7 +15,7 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::java_options::kafka_options;
-use proto_security::tls::{Connector, Settings};
+use proto_security::tls::{Connector, Settings, is_certificate_error};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
@@ -107,7 +107,7 @@ enum Answer {
     Silent,
     Closed,
     /// by TLS, with the reason
-    Refused(String),
+    Refused(std::io::Error),
 }
 
 async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
@@ -123,7 +123,7 @@ async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
         Ok(Err(four_letter::Error::Exchange(error)))
             if error.kind() == std::io::ErrorKind::InvalidData =>
         {
-            Answer::Refused(format!("{}: {error}", target.host))
+            Answer::Refused(error)
         }
         _ => Answer::Silent,
     }
@@ -194,9 +194,13 @@ pub(super) async fn inspect_ensemble(
     let tls = connector.as_deref();
     let targets = client_ports(file, tls.is_some());
     let answers = query_servers(&targets, tls).await;
-    for answer in &answers {
-        if let Answer::Refused(why) = answer {
-            return refused(why.clone());
+    for (target, answer) in targets.iter().zip(&answers) {
+        if let Answer::Refused(error) = answer {
+            let why = format!("{}: {error}", target.host);
+            return Ensemble {
+                is_certificate_refused: is_certificate_error(error),
+                ..refused(why)
+            };
         }
     }
     let each = targets.iter().zip(&answers);
@@ -216,7 +220,12 @@ pub(super) async fn inspect_ensemble(
         Some(member) => inspect_tree(&member.address, connector, kafka).await,
         None => Ok(None),
     };
-    Ensemble { members, refusal: tree.as_ref().err().cloned(), tree: tree.unwrap_or_default() }
+    Ensemble {
+        members,
+        refusal: tree.as_ref().err().cloned(),
+        is_certificate_refused: false,
+        tree: tree.unwrap_or_default(),
+    }
 }
 
 /// Opens a session. `None`: no server answers.

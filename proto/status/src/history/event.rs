@@ -189,6 +189,11 @@ impl Event {
         self.ask = Some(server);
         self
     }
+
+    #[must_use]
+    pub fn with_broker_to_ask(self, id: i32) -> Self {
+        self.with_server_to_ask(format!("broker {id}"))
+    }
 }
 
 /// A recorded event.
@@ -220,6 +225,11 @@ impl Entry {
             sentence: text::shorten(&without_hidden(sentence), MAX_SENTENCE_CHARS),
             ask: None,
         }
+    }
+
+    /// Returns the id that [`Event::with_broker_to_ask`] has set.
+    pub fn broker_to_ask(&self) -> Option<i32> {
+        self.ask.as_ref()?.strip_prefix("broker ")?.parse().ok()
     }
 
     /// Local time: `2026-11-21 13:08:14`.

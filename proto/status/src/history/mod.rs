@@ -6,11 +6,13 @@
 //! | --- | --- |
 //! | `event` | an event and its subjects |
 //! | `question` | questions and answers |
+//! | `note` | the notes of an answer |
 //! | `files` | the two files |
 //! | `recorder` | events in memory, and the thread that writes them |
 
 mod event;
 mod files;
+mod note;
 mod question;
 mod recorder;
 #[cfg(test)]
@@ -21,6 +23,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use event::{Entry, Event, Kind, Partitions};
 pub use files::{FILE, read};
+pub use note::{Note, NoteKind};
 pub use question::{Answer, Question};
 
 use recorder::Recorder;

@@ -7,6 +7,7 @@ use proto_runtime::format::text::format_name;
 use serde::{Deserialize, Serialize};
 
 use super::event::{Entry, Kind, Subjects};
+use super::note::{Note, NoteKind};
 use crate::http::encode;
 
 /// Subject of a question.
@@ -130,7 +131,7 @@ pub struct Answer {
     /// oldest first
     pub events: Vec<Entry>,
     /// sentences about the present state, and about other servers to ask
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
 }
 
 impl Default for Answer {
@@ -146,9 +147,13 @@ impl Answer {
 
     /// Adds a note, without control characters, unless the answer has it.
     pub fn add_note(&mut self, sentence: &str) {
-        let sentence = escape::line(sentence).into_owned();
-        if !self.notes.contains(&sentence) {
-            self.notes.push(sentence);
+        self.add(Note::new(NoteKind::Other, sentence));
+    }
+
+    /// Adds a note of any kind, unless the answer has it.
+    pub fn add(&mut self, note: Note) {
+        if self.notes.iter().all(|known| known.text != note.text) {
+            self.notes.push(note);
         }
     }
 
@@ -174,8 +179,8 @@ impl Answer {
             }
         }
         self.events.extend(own.into_iter().chain(others));
-        for note in &other.notes {
-            self.add_note(note);
+        for note in other.notes {
+            self.add(note);
         }
     }
 

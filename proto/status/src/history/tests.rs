@@ -174,3 +174,10 @@ fn merged_repeat_has_its_latest_count_and_place() {
     answer.merge(Answer::new(vec![between.clone(), repeat.clone()]));
     assert_eq!(answer.events, [between, repeat]);
 }
+
+#[test]
+fn broker_to_ask_is_read_back() {
+    let ask = Event::new(Kind::Leader, "").with_broker_to_ask(12).ask;
+    let entry = Entry { ask, ..Entry::new(0, "broker 1", Kind::Leader, "") };
+    assert_eq!(entry.broker_to_ask(), Some(12));
+}

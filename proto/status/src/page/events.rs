@@ -110,7 +110,7 @@ pub fn resolve_referrals(
 pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
     page.add(event_table(query, ("history", "History"), &answer.events));
     page.marks = (answer.events.clone(), "history");
-    let row = |at: usize| vec![Cell::text(&answer.notes[at])];
+    let row = |at: usize| vec![Cell::text(&answer.notes[at].text)];
     page.add(Table::new(query, ("notes", "Notes"), &["Note"], answer.notes.len(), &row));
 }
 

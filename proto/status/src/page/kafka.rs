@@ -70,7 +70,7 @@ pub struct LogDir {
     pub path: String,
     pub has_failed: bool,
     /// the amount that ends the state of a full disk, as its broker names it
-    pub shortage: Option<String>,
+    pub shortage: Option<Shortage>,
     pub outlook: Option<Outlook>,
     /// free and total bytes of its disk
     pub space: Option<(u64, u64)>,
@@ -468,7 +468,7 @@ fn broker_findings(
             add(Level::Error, Rule::LogDirFailed, sentence, place.kernel_command("sudo dmesg"));
         } else if let Some(shortage) = &dir.shortage {
             let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
-            let command = place.command(Shortage::command(shortage));
+            let command = place.command(shortage.command());
             add(Level::Error, Rule::DiskFull, sentence, command);
         } else if is_disk_low(free, total) {
             let (free, total) = (format_size(free), format_size(total));

@@ -10,7 +10,7 @@ use clap::{Command, value_parser};
 use proto::escape;
 use proto_runtime::format::text;
 
-use crate::history::{Answer, Entry, Kind, Question};
+use crate::history::{Answer, Entry, Kind, NoteKind, Question};
 use crate::tool::arguments::{self, Arguments, flag, option};
 use crate::tool::remote::{self, Scripts};
 use crate::tool::{Error, NO_RESULT, Program};
@@ -191,7 +191,8 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
             ),
         }
     }
-    for note in clock_notes(&answer.events).iter().chain(&answer.notes) {
+    for note in clock_notes(&answer.events).iter().chain(answer.notes.iter().map(|note| &note.text))
+    {
         println!("{}", escape::line(note));
     }
     if let Some(hint) = partition_hint(answer, question) {
@@ -206,7 +207,7 @@ fn partition_hint(answer: &Answer, question: &Question) -> Option<String> {
     };
     let (topic, number) = name.rsplit_once('-')?;
     let partition: u32 = number.parse().ok()?;
-    let has_state = answer.notes.iter().any(|note| note.contains(" is led by "));
+    let has_state = answer.notes.iter().any(|note| note.kind == NoteKind::Leader);
     let has_events = answer.events.iter().any(|entry| entry.kind != Kind::Disk);
     (!has_events && !has_state && !topic.is_empty()).then(|| {
         let topic = escape::name_or(topic, "TOPIC");

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use proto::quorum::{Address, InitialMessage};
 
-use super::super::links::{Links, Order, Wire};
+use super::super::links::{DialFailure, Links, Order, Wire};
 use crate::ids::{Now, ServerId};
 
 fn at(ms: u64) -> Now {
@@ -118,7 +118,7 @@ fn connection_of_the_lower_id_is_used_when_dialling_back_fails() {
     orders(|out| one.on_dialled(ServerId(2), Wire(1), ip(2), at(1), out));
     orders(|out| two.on_accepted(Wire(1), ip(1), from(1), at(1), out));
     let why = "h1:3888: no answer in 5000 ms";
-    let out = orders(|out| two.on_dial_failed(ServerId(1), false, why, at(5001), out));
+    let out = orders(|out| two.on_dial_failed(ServerId(1), DialFailure::Other, why, at(5001), out));
     assert!(
         matches!(&out[0], Order::Warn(text) if text.contains(why) && text.contains("server 1 has made is used")),
         "{out:?}"
@@ -161,7 +161,8 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     let mut three = links(3);
     orders(|out| three.send(ServerId(1), message(), true, at(0), out));
     let why = "h1:3888: Connection refused";
-    let out = orders(|out| three.on_dial_failed(ServerId(1), true, why, at(1), out));
+    let out =
+        orders(|out| three.on_dial_failed(ServerId(1), DialFailure::Refused, why, at(1), out));
     assert_eq!(
         out,
         [
@@ -173,7 +174,9 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     for ms in 2..130_000 {
         if three.next_deadline().is_some_and(|due| due <= ms * 1000) {
             assert_eq!(orders(|out| three.tick(at(ms), out)), [dial(1)]);
-            let out = orders(|out| three.on_dial_failed(ServerId(1), true, why, at(ms), out));
+            let out = orders(|out| {
+                three.on_dial_failed(ServerId(1), DialFailure::Refused, why, at(ms), out)
+            });
             (warnings, tries) = (warnings + out.len(), tries + 1);
         }
     }
@@ -186,8 +189,9 @@ fn an_unreachable_server_is_logged_once_a_minute() {
         assert_eq!(out[..2], [reach(false), held(Wire(9), 1)]);
         assert_eq!(out.last(), Some(&dial(1)));
         orders(|out| three.on_closed(Wire(9), at(second * 1000), out));
-        let out =
-            orders(|out| three.on_dial_failed(ServerId(1), true, why, at(second * 1000), out));
+        let out = orders(|out| {
+            three.on_dial_failed(ServerId(1), DialFailure::Refused, why, at(second * 1000), out)
+        });
         assert_eq!(out, [reach(true)], "logged already");
     }
     let out = orders(|out| three.on_dialled(ServerId(1), Wire(10), ip(1), at(133_000), out));
@@ -265,7 +269,7 @@ fn peer_link_report() {
     let mut links = links(2);
     let mut out = Vec::new();
     links.send(ServerId(1), message(), true, at(0), &mut out);
-    links.on_dial_failed(ServerId(1), true, "h1:3888: refused", at(5), &mut out);
+    links.on_dial_failed(ServerId(1), DialFailure::Refused, "h1:3888: refused", at(5), &mut out);
     links.on_accepted(Wire(3), ip(3), from(3), at(6), &mut out);
     links.on_received(ServerId(3), Wire(3), at(7), &mut out);
     let contacts = links.contacts();

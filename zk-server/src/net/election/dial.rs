@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::{ElectionNet, ElectionNetSettings};
+use crate::election::links::DialFailure;
 use crate::ids::ServerId;
 use crate::net::dial::{self, Failed};
 use crate::net::peer_auth;
@@ -34,8 +35,9 @@ pub(super) async fn run(
     let (mut stream, remote) = match connect(addresses, connect_timeout, tls).await {
         Ok(connected) => connected,
         Err(failed) => {
+            let failure = if failed.refused { DialFailure::Refused } else { DialFailure::Other };
             return net.update_and_forward(|links, now, out| {
-                links.on_dial_failed(server, failed.refused, &failed.reason, now, out);
+                links.on_dial_failed(server, failure, &failed.reason, now, out);
             });
         }
     };
@@ -44,15 +46,15 @@ pub(super) async fn run(
     initial.encode(net.settings.multi_address, &mut hello);
     let greeting = async {
         let sent = stream.write_all(&hello).await;
-        sent.map_err(|error| error.to_string())?;
+        sent.map_err(|error| (DialFailure::Other, error.to_string()))?;
         peer_auth::log_in(net.settings.auth.as_deref(), &host, &mut stream, connect_timeout)
             .await
-            .map_err(|error| error.to_string())
+            .map_err(|error| (DialFailure::Login, error.to_string()))
     };
-    if let Err(why) = greeting.await {
+    if let Err((failure, why)) = greeting.await {
         let reason = format!("{remote}: {why}");
         return net.update_and_forward(|links, now, out| {
-            links.on_dial_failed(server, false, &reason, now, out);
+            links.on_dial_failed(server, failure, &reason, now, out);
         });
     }
     let (wire, slot) = net.add();

@@ -8,15 +8,20 @@ use proto_client::zk_client::Error;
 pub(crate) struct Failure {
     pub(crate) message: String,
     pub(crate) code: i32,
+    pub(super) is_connection_loss: bool,
 }
 
 impl Failure {
     pub(crate) fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), code: 1 }
+        Self { message: message.into(), code: 1, is_connection_loss: false }
+    }
+
+    pub(super) fn with_code(self, code: i32) -> Self {
+        Self { code, ..self }
     }
 
     pub(super) fn not_found(command: &str) -> Self {
-        Self { message: format!("Command not found: Command not found {command}"), code: 127 }
+        Self::new(format!("Command not found: Command not found {command}")).with_code(127)
     }
 }
 
@@ -46,6 +51,9 @@ impl From<Error> for Failure {
                 return Self::new(
                     "No quorum of new config is connected and up-to-date with the leader of last commmitted config - try invoking reconfiguration after new servers are connected and synced",
                 );
+            }
+            ErrorCode::ConnectionLoss => {
+                return Self { is_connection_loss: true, ..Self::new(error.to_string()) };
             }
             _ => return Self::new(error.to_string()),
         };

@@ -101,11 +101,11 @@ pub fn run(args: &[String]) -> ! {
 /// Collects the settings of a connection: servers, timeout, TLS and login.
 pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failure> {
     let settings = Settings::load(arguments.client_configuration.as_deref())
-        .map_err(|message| Failure { message, code: INVALID_INVOCATION })?;
+        .map_err(|message| Failure::new(message).with_code(INVALID_INVOCATION))?;
     let tls = settings
         .tls
         .connector()
-        .map_err(|message| Failure { message, code: INVALID_INVOCATION })?;
+        .map_err(|message| Failure::new(message).with_code(INVALID_INVOCATION))?;
     let timeout: i32 = arguments.timeout.parse().map_err(|_| {
         let text = &arguments.timeout;
         Failure::new(format!("-timeout {text} is not a number of milliseconds"))
@@ -118,7 +118,7 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
     settings
         .login
         .apply(&mut config)
-        .map_err(|error| Failure { message: error.to_string(), code: INVALID_INVOCATION })?;
+        .map_err(|error| Failure::new(error.to_string()).with_code(INVALID_INVOCATION))?;
     // Java's client continues without a login, too.
     if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section_warning()) {
         err!("{missing}");
@@ -473,7 +473,7 @@ fn stray_in_path(words: &[String]) -> Option<String> {
 fn too_large_hint(failure: &Failure, words: &[String]) -> String {
     const MAX_DATA_BYTES: usize = 0xf_ffff;
     let size: usize = words.iter().map(String::len).sum();
-    match size > MAX_DATA_BYTES && failure.message.contains("ConnectionLoss") {
+    match size > MAX_DATA_BYTES && failure.is_connection_loss {
         true => format!(
             ": it is too large with its {size} bytes, unless the server's jute.maxbuffer is more than {MAX_DATA_BYTES}"
         ),
@@ -502,7 +502,8 @@ mod tests {
 
     #[test]
     fn a_request_that_is_too_large_is_named() {
-        let lost = Failure::new("KeeperErrorCode = ConnectionLoss for /a");
+        let code = proto::zk::ErrorCode::ConnectionLoss;
+        let lost = Failure::from(proto_client::zk_client::Error::Keeper { code, path: None });
         let words = |size: usize| vec!["create".to_owned(), "x".repeat(size)];
         assert_eq!(too_large_hint(&lost, &words(1000)), "");
         assert!(too_large_hint(&lost, &words(1 << 20)).contains("jute.maxbuffer"));

@@ -19,7 +19,7 @@ use proto::zk::client::ConnectString;
 use proto_runtime::format::text::format_size;
 use proto_runtime::process::runner::Service;
 use proto_status::findings::{Rule, certificates};
-use proto_status::history::{Answer, Question};
+use proto_status::history::{Answer, NoteKind, Question};
 use proto_status::http::{Request, Response};
 use proto_status::page::clients::ClientList;
 use proto_status::page::ensemble::{self, Server, State};
@@ -190,7 +190,7 @@ impl StatusPage {
         };
         let mut answer = Answer::clone(&*reasons.answer(&question).await);
         // The tables have the leaders and replicas already.
-        answer.notes.retain(|note| !note.contains(" is led by ") && !note.starts_with("Topic "));
+        answer.notes.retain(|note| !matches!(note.kind, NoteKind::Leader | NoteKind::Topic));
         events::add_answer(query, page, &answer);
     }
 

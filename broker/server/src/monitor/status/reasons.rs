@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use proto_runtime::process::clock::now_ms;
 use proto_status::findings::{Finding, Rule};
-use proto_status::history::{Answer, Entry, Kind, Question};
+use proto_status::history::{Answer, Entry, Kind, NoteKind, Question};
 use proto_status::page::events::{self, Answers};
 use proto_status::page::inquiry::Inquiry;
 use proto_status::page::kafka::Cluster;
 
 use super::cluster::Asker;
 use super::{is_up, peers};
+use crate::controller::lost_broker;
 use crate::service::why;
 
 pub(super) struct Reasons<'a> {
@@ -38,8 +39,8 @@ impl Reasons<'_> {
 
     /// The other brokers that have recorded reasons. Any broker may have coordinated a group.
     fn brokers_to_ask(&self, question: &Question, answer: &Answer) -> Vec<i32> {
-        let referred = |entry: &Entry| entry.ask.as_ref()?.strip_prefix("broker ")?.parse().ok();
-        let mut ids: BTreeSet<i32> = answer.events.iter().filter_map(referred).collect();
+        let mut ids: BTreeSet<i32> =
+            answer.events.iter().filter_map(Entry::broker_to_ask).collect();
         match question {
             Question::Group(_) => ids.extend(self.cluster.brokers.keys()),
             Question::Topic(name, _) => {
@@ -60,15 +61,15 @@ impl Reasons<'_> {
         let asked_ms = now_ms();
         let ids = self.brokers_to_ask(question, answer);
         let replies = peers::inquire(self.asker, ids, &inquiry).await;
-        let has_replica = answer.notes.iter().any(|note| note.starts_with("On broker "));
+        let has_replica = answer.notes.iter().any(|note| note.kind == NoteKind::Segments);
         let mut fetched = Vec::new();
         for mut reply in replies.into_iter().filter_map(|(_, reply)| reply) {
             events::correct_clock(&mut reply.answer.events, reply.now_ms.saturating_sub(asked_ms));
             fetched.append(&mut reply.answer.events);
             // Only a replica knows why it keeps its segments.
-            for note in &reply.answer.notes {
-                if !has_replica && note.starts_with("On broker ") {
-                    answer.add_note(note);
+            for note in reply.answer.notes {
+                if !has_replica && note.kind == NoteKind::Segments {
+                    answer.add(note);
                 }
             }
         }
@@ -93,9 +94,9 @@ impl Reasons<'_> {
                 let answer = self.answer(question).await;
                 finding.why = reason(&answer.events, &|entry| entry.kind == kind);
             } else if finding.rule == Rule::BrokerDown {
-                let name = format!("broker {} ", finding.about);
+                let Ok(id) = finding.about.parse::<i32>() else { continue };
                 finding.why = reason(&self.answer(&Question::Recent).await.events, &|entry| {
-                    entry.kind == Kind::Broker && entry.sentence.contains(&name)
+                    lost_broker(entry) == Some(id)
                 });
             }
         }

@@ -92,7 +92,7 @@ pub(super) fn check_remote_disks(facts: &Facts) -> Vec<Finding> {
         found.extend(low_space_finding(
             facts,
             Kind::Broker,
-            dir.shortage.clone(),
+            dir.shortage,
             &folder,
             &format!("{} of broker {}", dir.path, dir.broker),
         ));

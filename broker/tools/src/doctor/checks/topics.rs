@@ -27,7 +27,7 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
             );
             Rule::BrokerDown.error(sentence, with_keys)
         }
-        Unanswered::Refused(why) if why.to_lowercase().contains("certificate") => {
+        Unanswered::Certificate(why) => {
             let command = "the broker runs: correct its certificate, or the stores in the file of --command-config";
             Rule::BrokerDown.error(format!("not asked: {why}"), command)
         }

@@ -111,7 +111,7 @@ fn first_process_and_servers_are_never_to_be_ended() {
             port: 9092,
             key: "listeners".into(),
             file: "server.properties".into(),
-            holder: holder.into(),
+            holder: holder.to_owned().into(),
         });
         assert_eq!(texts(&facts).contains("end it"), may_end, "{holder}");
     }

@@ -135,7 +135,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 port: 8080,
                 key: "admin.serverPort".into(),
                 file: "zoo.cfg".into(),
-                holder: "process 812 (java)".into(),
+                holder: "process 812 (java)".to_owned().into(),
             });
         },
         "process 812 (java) has port 8080",

@@ -7,6 +7,7 @@ mod commands;
 use std::collections::BTreeMap;
 
 use proto::java::properties::Properties;
+use proto_runtime::process::disk_space::Shortage;
 use proto_status::doctor::facts::{
     Certificate, ConfigFile, DAY_MS, Deletion, Ensemble, Facts, Folder, Kafka, Kind, LogDir,
     MAX_BUFFER_OPTION, Machine, Member, Partition, Server, TakenPort, Topic, TopicSettings, Tree,
@@ -72,6 +73,7 @@ fn ensemble() -> Ensemble {
             changed_ahead_ms: Some(-1000),
         }),
         refusal: None,
+        is_certificate_refused: false,
     }
 }
 
@@ -288,7 +290,7 @@ fn advice_for_a_replica_out_of_sync_fits_its_broker() {
     test_topic(&mut facts).partitions[0].in_sync = vec![1, 2];
     assert!(advice(&facts).ends_with(": read the log of broker 3 if it does not catch up"));
     for dir in &mut kafka(&mut facts).log_dirs {
-        dir.shortage = Some("32 MB must be free for 10 s".into());
+        dir.shortage = Some(Shortage::Bytes(32_000_000));
     }
     assert!(advice(&facts).ends_with(": make room on the full disk of broker 3"));
     kafka(&mut facts).brokers.remove(&3);

@@ -83,7 +83,7 @@ pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
         let command = format!(
             "run the doctor as the user of the servers; for a login: KAFKA_OPTS=-Djava.security.auth.login.config=FILE {script}"
         );
-        let command = match why.to_lowercase().contains("certificate") {
+        let command = match machine.ensemble.is_certificate_refused {
             true => "the servers run: correct the certificate or the trust store that zoo.cfg names. zkServer.sh --check prints them".to_owned(),
             false => command,
         };

@@ -2,6 +2,7 @@
 
 use proto::escape::{name_or, shell_word};
 use proto_runtime::format::text::format_size;
+use proto_runtime::net::port_holder::Holder;
 
 use super::service::restart_command;
 use crate::doctor::facts::{ConfigFile, DAY_MS, Facts, Folder, Kind, Machine};
@@ -67,10 +68,13 @@ pub(super) fn check_ports(facts: &Facts) -> Vec<Finding> {
             let sentence = format!("{} has port {} of {}", taken.holder, taken.port, taken.file);
             let key = name_or(&taken.key, "KEY");
             // The end of process 1 is that of its container. A server may be this one, with another file.
-            let is_server = ["(broker)", "(zk-server)", "(java)", "another user"]
-                .iter()
-                .any(|end| taken.holder.ends_with(end));
-            let command = match is_server || taken.holder.starts_with("process 1 ") {
+            let must_stay = match &taken.holder {
+                Holder::Process { pid: 1, .. } | Holder::Unknown(_) => true,
+                Holder::Process { name, .. } => {
+                    matches!(name.as_str(), "broker" | "zk-server" | "java")
+                }
+            };
+            let command = match must_stay {
                 true => format!(
                     "if that is this server, name the file that it runs with: --config FILE. Else set another port with {key}"
                 ),

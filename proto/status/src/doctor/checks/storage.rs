@@ -62,7 +62,7 @@ pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Returns the amount that ends the state of a full disk. `file` is the configuration of its server, if that is known.
-fn local_shortage(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Option<String> {
+fn local_shortage(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Option<Shortage> {
     let key = match kind {
         Kind::ZooKeeper => ZOOKEEPER_MIN_FREE,
         _ => BROKER_MIN_FREE,
@@ -73,15 +73,14 @@ fn local_shortage(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Opt
         free_inodes: folder.free_inodes,
     };
     let configured = file.and_then(|file| u64::try_from(file.number(key)?).ok());
-    let shortage = volume.shortage(configured.map(|bytes| bytes.max(1)));
-    shortage.map(|shortage| shortage.to_string())
+    volume.shortage(configured.map(|bytes| bytes.max(1)))
 }
 
 /// Returns the finding about a disk that is full, or nearly so. `name` is the folder in its sentence.
 pub fn low_space_finding(
     facts: &Facts,
     kind: Kind,
-    shortage: Option<String>,
+    shortage: Option<Shortage>,
     folder: &Folder,
     name: &str,
 ) -> Option<Finding> {
@@ -99,11 +98,11 @@ pub fn low_space_finding(
     if let Some(shortage) = shortage.filter(|_| total > 0) {
         let free = format_megabytes(free);
         let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
-        let command = match Shortage::command(&shortage) {
-            "df -i" => {
+        let command = match shortage.needs_inodes() {
+            true => {
                 format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
             }
-            _ => command,
+            false => command,
         };
         return Some(Rule::DiskFull.error(sentence, command));
     }

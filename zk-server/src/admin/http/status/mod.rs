@@ -224,8 +224,7 @@ fn add_own_state(net: &Net, page: &mut Page) {
     if let Some(shortage) = shortage {
         let free = proto_runtime::process::disk_space::format_megabytes(free);
         let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
-        let command = proto_runtime::process::disk_space::Shortage::command(&sentence);
-        page.findings.push(Rule::DiskFull.error(&sentence, command));
+        page.findings.push(Rule::DiskFull.error(&sentence, shortage.command()));
     }
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
     let for_servers =

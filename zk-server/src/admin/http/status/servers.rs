@@ -210,7 +210,7 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
                 // A server without a leader dials the others all the time, with its login.
                 PortState::Listening => {
                     let failing = contact.failing.as_ref().filter(|_| !has_leader);
-                    let login = failing.filter(|(_, why)| why.contains("login by SASL"));
+                    let login = failing.filter(|_| contact.has_login_failed);
                     login.map(|(_, why)| format!("{why}."))
                 }
             };

@@ -74,6 +74,7 @@ pub use cleaner::{
     LogSummary, Stats, remove_unfinished,
 };
 pub(crate) use commit_note::CheckpointStamp;
+pub(crate) use config::DECOMPRESSED_LIMIT;
 pub use config::LogConfig;
 pub use decompression_cost::{Search, is_slow_to_decompress};
 pub(crate) use decompression_memory::read_within_memory;

@@ -18,7 +18,7 @@ use super::offset_map::{OffsetMap, Offsets};
 use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
 use crate::log::append::marker_of;
-use crate::log::config::DECOMPRESSED_LIMIT;
+use crate::log::decompression_memory::read_within_memory;
 use crate::log::file::{self, Disk};
 use crate::log::scan::ScanError;
 use crate::log::segment::{CLEANED, Content, Segment};
@@ -54,6 +54,8 @@ pub struct CleanerBuffers {
     pub load_factor: f64,
     /// bytes that are read, and written, at once
     pub buffer: usize,
+    /// bytes of one decompressed batch, if the memory allows them
+    pub decompressed: usize,
 }
 
 /// Removes what a compaction that came to nothing has left.
@@ -90,6 +92,11 @@ pub enum CleanError {
         "one batch has more keys than there is memory for: raise log.cleaner.dedupe.buffer.size"
     )]
     NoRoom,
+    #[error(
+        "segment {segment}, byte {position}: the batch decompresses to more than {limit} bytes. The limit is a quarter of \
+         the broker's memory, and at most 512 MiB: give this broker as much memory as the one that accepted the batch"
+    )]
+    TooLarge { segment: i64, position: u64, limit: usize },
 }
 
 /// A segment that takes the place of others.
@@ -128,6 +135,15 @@ impl Times for FromFiles<'_> {
 
 fn damage_error(segment: &SealedSegment, position: u64, why: impl ToString) -> CleanError {
     CleanError::Damaged { segment: segment.base_offset, position, why: why.to_string() }
+}
+
+fn decoding_error(segment: &SealedSegment, position: u64, why: RecordsError) -> CleanError {
+    match why {
+        RecordsError::TooLarge { limit } => {
+            CleanError::TooLarge { segment: segment.base_offset, position, limit }
+        }
+        why => damage_error(segment, position, why),
+    }
 }
 
 impl Job {
@@ -300,7 +316,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 self.around.pace(header.size)?;
                 self.stats.map_bytes += header.size as u64;
                 let has_room = self.map_batch(&batch, first, &mut map, &mut transactions);
-                if !has_room.map_err(|why| damage_error(sealed, position, why))? {
+                if !has_room.map_err(|why| decoding_error(sealed, position, why))? {
                     if end == first {
                         return Err(CleanError::NoRoom);
                     }
@@ -330,14 +346,18 @@ impl<A: CleanerHost> Round<'_, A> {
             return Ok(true);
         }
         let offsets = batch.header.offset..=batch.header.last_offset();
-        for record in batch.records(&mut self.scratch, DECOMPRESSED_LIMIT)? {
-            let record = record?;
-            let is_outside = batch.header.magic >= 2 && !offsets.contains(&record.offset);
-            self.must_decode_all |= is_outside || record.key.is_none();
-            if let Some(key) = record.key.filter(|_| record.offset >= first) {
-                map.stage(key, record.offset);
+        // A limit is exceeded before the first record is read, so a second attempt that succeeds repeats nothing.
+        read_within_memory(self.means.decompressed, &mut self.scratch, |limit, scratch| {
+            for record in batch.records(scratch, limit)? {
+                let record = record?;
+                let is_outside = batch.header.magic >= 2 && !offsets.contains(&record.offset);
+                self.must_decode_all |= is_outside || record.key.is_none();
+                if let Some(key) = record.key.filter(|_| record.offset >= first) {
+                    map.stage(key, record.offset);
+                }
             }
-        }
+            Ok(())
+        })?;
         Ok(map.insert_staged())
     }
 
@@ -377,7 +397,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 };
                 let left =
                     self.filter_batch(&batch, newest, transactions, place, &mut output.aborted);
-                match left.map_err(|why| damage_error(sealed, position, why))? {
+                match left.map_err(|why| decoding_error(sealed, position, why))? {
                     Filtered::Same => output.push_batch(batch.header, batch.bytes),
                     Filtered::Other(bytes) => {
                         let header = BatchHeader::parse(&bytes).ok().flatten();
@@ -443,20 +463,24 @@ impl<A: CleanerHost> Round<'_, A> {
             delete_horizon: clock.wall_ms().saturating_add(kept_ms),
             marker_may_go,
             keep_empty,
-            limit: DECOMPRESSED_LIMIT,
+            limit: self.means.decompressed,
         };
         let keeps_tombstones = match header.magic {
             2.. => !is_over,
             _ => place.keeps_tombstones,
         };
         let mut without_key = 0;
-        let (left, counts) = batch.filter(filter, &mut self.scratch, |record| {
+        let mut keep = |record: &Record<'_>| {
             if goes || header.is_control() {
                 return !goes;
             }
             without_key += usize::from(record.key.is_none() && record.offset < newest.part.end);
             newest.should_keep(record, keeps_tombstones)
-        })?;
+        };
+        let (left, counts) =
+            read_within_memory(filter.limit, &mut self.scratch, |limit, scratch| {
+                batch.filter(Filter { limit, ..filter }, scratch, &mut keep)
+            })?;
         self.stats.without_key += without_key;
         self.stats.records.read += counts.read;
         self.stats.records.kept += counts.kept;

@@ -25,7 +25,12 @@ fn compacted() -> LogConfig {
 
 /// Buffers with room for `keys` keys.
 fn means(keys: usize) -> CleanerBuffers {
-    CleanerBuffers { map: 24 * (keys + 2) * 2, load_factor: 0.5, buffer: 300 }
+    CleanerBuffers {
+        map: 24 * (keys + 2) * 2,
+        load_factor: 0.5,
+        buffer: 300,
+        decompressed: 1 << 24,
+    }
 }
 
 struct Here<'a> {

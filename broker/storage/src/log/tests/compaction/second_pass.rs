@@ -91,3 +91,27 @@ fn damage_between_the_passes_gets_no_new_checksum() {
     let error = job(&log, NOW).run(means(100), &mut Decay(Some(path))).unwrap_err();
     assert!(matches!(error, CleanError::Damaged { segment: 0, position: 0, .. }), "{error}");
 }
+
+#[test]
+fn batch_beyond_the_memory_stops_either_pass_and_loses_nothing() {
+    let (dir, mut log) = fresh(compacted());
+    let compression = proto::records::Compression::Gzip;
+    let mut batch =
+        BatchBuilder::new(BatchOptions { compression, leader_epoch: 0, ..Default::default() });
+    for _ in 0..2 {
+        batch.append(NOW, Some(b"a"), Some(&[0; 1000]), std::iter::empty());
+    }
+    log.append_as_follower(&batch.build().unwrap().into(), NOW).unwrap();
+    // In the second round the batch is in the clean part, which only the second pass reads.
+    for _ in 0..2 {
+        seal(&mut log);
+        let before = committed(&mut log);
+        let small = CleanerBuffers { decompressed: 500, ..means(100) };
+        let error = compact(&mut log, small, NOW).unwrap_err();
+        assert!(matches!(error, CleanError::TooLarge { segment: 0, limit: 500, .. }), "{error}");
+        crate::log::remove_unfinished(dir.path());
+        assert_eq!(committed(&mut log), before);
+        compact(&mut log, means(100), NOW).unwrap();
+        assert_eq!(offsets_below(&mut log, 2), [1]);
+    }
+}

@@ -16,7 +16,7 @@ use super::events::Event;
 /// Names of a path that Java's reports show, whatever `maxDepth` allows.
 const MAX_PATH_DEPTH: usize = 4;
 /// Maximum size of the paths of one slot. A full slot still counts the paths that it has.
-const MOST_BYTES: usize = 64 << 10;
+const MAX_BYTES: usize = 64 << 10;
 /// Size of an entry without its text.
 const ENTRY_BYTES: usize = 48;
 
@@ -96,7 +96,7 @@ impl TopPaths {
         let end = path.match_indices('/').nth(depth).map(|(at, _)| at);
         let path = &path[..end.unwrap_or(path.len())];
         let slot = self.current_slot(now_us);
-        let full = slot.bytes + path.len() + ENTRY_BYTES > MOST_BYTES;
+        let full = slot.bytes + path.len() + ENTRY_BYTES > MAX_BYTES;
         match slot.counts[kind].entry_ref(path) {
             EntryRef::Occupied(mut count) => *count.get_mut() += 1,
             EntryRef::Vacant(new) if !full => {
@@ -165,7 +165,7 @@ mod tests {
         paths.count(OpCode::GetData, "/first", 0);
         let top = paths.top_paths(READ);
         assert_eq!(top[0], ("/first".to_owned(), 2), "known paths go on");
-        assert_eq!(top.len(), MOST_BYTES / (ENTRY_BYTES + 6));
+        assert_eq!(top.len(), MAX_BYTES / (ENTRY_BYTES + 6));
         paths.count(OpCode::GetData, "/later", settings.slot_us);
         assert_eq!(paths.slots.len(), 2);
         assert_eq!(paths.slots[1].counts[READ].len(), 1, "the next has room");

@@ -21,7 +21,7 @@ const LOGGER: &str = "broker::zk";
 
 /// Bytes that ZooKeeper's servers accept in one request, unless their jute.maxbuffer is set: on more they close the
 /// connection.
-pub const MOST_AT_ONCE: usize = 0xf_ffff;
+pub const MAX_REQUEST_BYTES: usize = 0xf_ffff;
 
 /// A znode's content.
 pub type Node = (Bytes, Stat);
@@ -37,7 +37,7 @@ pub enum ZkError {
     Json(#[from] json::JsonError),
     #[error(
         "the topic would take {0} bytes, and its servers accept no more than their jute.maxbuffer \
-         ({MOST_AT_ONCE} bytes where it is not set): ask for fewer partitions or replicas"
+         ({MAX_REQUEST_BYTES} bytes where it is not set): ask for fewer partitions or replicas"
     )]
     TooLong(usize),
     /// a change that would replace unreadable settings
@@ -249,7 +249,7 @@ pub(super) async fn find_config_version(
 /// Why a topic's assignment of this length was not written.
 pub fn topic_write_error(error: Error, length: usize) -> ZkError {
     // paths, rights and a configuration are in the request too
-    if error.is_connection_loss() && length > MOST_AT_ONCE - 4096 {
+    if error.is_connection_loss() && length > MAX_REQUEST_BYTES - 4096 {
         ZkError::TooLong(length)
     } else {
         error.into()

@@ -8,7 +8,7 @@ use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::warn;
 
-use super::access::{self, MOST_AT_ONCE};
+use super::access::{self, MAX_REQUEST_BYTES};
 use crate::security::{
     AclEntry, EXTENDED_CHANGES, LITERAL_CHANGES, Resource, ResourceType, acls_path, change_path,
     decode_acls, decode_change, encode_acls, encode_change, roots,
@@ -129,7 +129,7 @@ pub async fn update_acls(
             return Ok(entries);
         }
         let data = encode_acls(&entries);
-        if data.len() + MAX_OVERHEAD_BYTES > MOST_AT_ONCE {
+        if data.len() + MAX_OVERHEAD_BYTES > MAX_REQUEST_BYTES {
             return Err(AclError::TooLong(path));
         }
         let written = match version {

@@ -16,7 +16,7 @@ use proto_runtime::process::pause::pause;
 use tracing::{info, warn};
 
 use super::driver::ControlLoss;
-use super::writes::{MOST_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
+use super::writes::{MAX_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
 use super::znodes::{decode_state, read_topic};
 use super::{LeaderAndIsr, Write, WriteResult};
 
@@ -180,7 +180,7 @@ impl Writer {
             Ok(below) => below,
             Err(code) => return Ok(self.report_failed_delete(&paths::partitions(name), code)),
         };
-        for chunk in below.chunks(MOST_OPS) {
+        for chunk in below.chunks(MAX_OPS) {
             let deletions = chunk.iter().cloned().map(delete_op);
             let ops = std::iter::once(is_marked()).chain(deletions);
             if self.run_fenced_multi(ops.collect()).await?.is_ok() {

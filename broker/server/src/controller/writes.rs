@@ -1,7 +1,7 @@
 //! Which writes go to ZooKeeper in one multi: pure, from what the controller wants written to operations within the
 //! limits of ZooKeeper's servers. Mirrors the encoding half of kafka.zk.KafkaZkClient.
 
-use broker_common::zk::access::{MOST_AT_ONCE, create_op};
+use broker_common::zk::access::{MAX_REQUEST_BYTES, create_op};
 use broker_common::zk::json::encode_reassignment;
 use broker_common::zk::paths;
 use proto_client::zk_client::Op;
@@ -9,10 +9,10 @@ use proto_client::zk_client::Op;
 use super::event::Write;
 
 /// Operations in one multi: a server applies it whole, and others wait meanwhile.
-pub(super) const MOST_OPS: usize = 200;
+pub(super) const MAX_OPS: usize = 200;
 
 /// Bytes in one multi: well below any server's jute.maxbuffer.
-const MOST_BYTES: usize = MOST_AT_ONCE / 4;
+const MAX_BYTES: usize = MAX_REQUEST_BYTES / 4;
 
 /// Bytes of an operation without its path and data: type, rights, version.
 const OPERATION_OVERHEAD_BYTES: usize = 64;
@@ -54,12 +54,12 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
 /// Writes of partition states, as many together as a multi may have.
 pub(super) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
     let mut batches: Vec<Vec<Write>> = Vec::new();
-    let (mut ops, mut bytes) = (MOST_OPS, 0);
+    let (mut ops, mut bytes) = (MAX_OPS, 0);
     for write in writes {
         let own = ops_of(&write);
         let length: usize = own.iter().map(length_of).sum();
         match batches.last_mut() {
-            Some(last) if ops + own.len() <= MOST_OPS && bytes + length <= MOST_BYTES => {
+            Some(last) if ops + own.len() <= MAX_OPS && bytes + length <= MAX_BYTES => {
                 last.push(write);
                 (ops, bytes) = (ops + own.len(), bytes + length);
             }
@@ -74,7 +74,7 @@ pub(super) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
 
 /// Whether a server with the usual jute.maxbuffer refuses them.
 pub(super) fn is_long(ops: &[Op]) -> bool {
-    ops.iter().map(length_of).sum::<usize>() > MOST_AT_ONCE - OPERATION_OVERHEAD_BYTES
+    ops.iter().map(length_of).sum::<usize>() > MAX_REQUEST_BYTES - OPERATION_OVERHEAD_BYTES
 }
 
 pub(super) fn path_of(op: &Op) -> &str {
@@ -128,7 +128,7 @@ mod tests {
     fn ten_thousand_states_are_fifty_multis_in_their_order() {
         let writes: Vec<Write> = (0..10_000).map(|n| set_state("t", n, 3)).collect();
         let batches = split_into_batches(writes.clone());
-        assert_eq!(batches.len(), 10_000 / MOST_OPS);
+        assert_eq!(batches.len(), 10_000 / MAX_OPS);
         assert_eq!(batches.concat(), writes);
     }
 
@@ -139,7 +139,7 @@ mod tests {
         let batches = split_into_batches(writes.clone());
         for batch in &batches {
             let length: usize = batch.iter().flat_map(ops_of).map(|op| length_of(&op)).sum();
-            assert!(length <= MOST_BYTES, "{length}");
+            assert!(length <= MAX_BYTES, "{length}");
         }
         assert!(batches.len() > 1);
         assert_eq!(batches.concat(), writes);

@@ -52,13 +52,13 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
             } else if denied.contains(&topic.name) {
                 let why = "Authorization failed.".to_owned();
                 Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
-            } else if results.len() >= topics::MOST_TOPICS_AT_ONCE {
-                let most = topics::MOST_TOPICS_AT_ONCE;
+            } else if results.len() >= topics::MAX_TOPICS_AT_ONCE {
+                let most = topics::MAX_TOPICS_AT_ONCE;
                 let why =
                     format!("A request makes {most} topics at most; ask for the rest in another.");
                 Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
-            } else if partitions > topics::MOST_PARTITIONS_AT_ONCE {
-                let most = topics::MOST_PARTITIONS_AT_ONCE;
+            } else if partitions > topics::MAX_PARTITIONS_AT_ONCE {
+                let most = topics::MAX_PARTITIONS_AT_ONCE;
                 let why = format!(
                     "A request makes {most} partitions at most; ask for the rest in another."
                 );

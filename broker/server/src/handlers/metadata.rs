@@ -24,7 +24,7 @@ use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
 
 /// Topics that one request makes. A client that asks for more gets the next ones when it asks again: the controller has
 /// others to work for.
-const MOST_MADE: usize = 100;
+const MAX_AUTO_CREATED: usize = 100;
 
 /// Answers from the cache; at once, unless a topic has to be created.
 pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
@@ -34,16 +34,16 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
     let names = names.filter_map(|topic| name_of(&image, topic));
     known.denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
     let mut unknown = topics_to_create(&call, &request, &image, &mut known);
-    if unknown.len() > MOST_MADE {
+    if unknown.len() > MAX_AUTO_CREATED {
         info!(
-            "A client ({}) asks for {} topics that do not exist: each request makes {MOST_MADE} of them, and the others \
+            "A client ({}) asks for {} topics that do not exist: each request makes {MAX_AUTO_CREATED} of them, and the others \
              get UNKNOWN_TOPIC_OR_PARTITION",
             call.client_id.as_deref().unwrap_or_default(),
             unknown.len()
         );
         // groups and transactions wait for theirs
         unknown.sort_unstable_by_key(|name| !topics::is_internal(name));
-        unknown.truncate(MOST_MADE);
+        unknown.truncate(MAX_AUTO_CREATED);
     }
     if unknown.is_empty() {
         let response = respond(&call, &request, &image, &known);

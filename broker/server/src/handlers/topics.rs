@@ -117,13 +117,13 @@ pub(super) fn describe_absent_brokers(
 
 /// Partitions that a topic may have: about as many as its znode holds, of which ZooKeeper takes a megabyte. A number
 /// with zeros too many would take all memory.
-const MOST_PARTITIONS: usize = 100_000;
+const MAX_PARTITIONS: usize = 100_000;
 
 /// Partitions that one request may make in all its topics: placing them is work for the thread of a connection.
-pub(super) const MOST_PARTITIONS_AT_ONCE: usize = 10 * MOST_PARTITIONS;
+pub(super) const MAX_PARTITIONS_AT_ONCE: usize = 10 * MAX_PARTITIONS;
 
 /// Topics that one request may make: the answer has every setting of each, a hundred times as much as was asked.
-pub(super) const MOST_TOPICS_AT_ONCE: usize = 10_000;
+pub(super) const MAX_TOPICS_AT_ONCE: usize = 10_000;
 
 /// Replicas of new partitions on the live brokers.
 pub(super) fn assign_replicas(
@@ -134,8 +134,8 @@ pub(super) fn assign_replicas(
     like: Option<i32>,
 ) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
     let all = first.saturating_add(partitions);
-    if all > MOST_PARTITIONS {
-        let why = format!("A topic has {MOST_PARTITIONS} partitions at most, not {all}.");
+    if all > MAX_PARTITIONS {
+        let why = format!("A topic has {MAX_PARTITIONS} partitions at most, not {all}.");
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
     }
     let candidates: Vec<Candidate> = image
@@ -433,7 +433,7 @@ mod tests {
     #[test]
     fn the_partition_count_of_a_topic_is_limited() {
         let brokers = ClusterImage::default();
-        for (partitions, first) in [(MOST_PARTITIONS + 1, 0), (1, MOST_PARTITIONS)] {
+        for (partitions, first) in [(MAX_PARTITIONS + 1, 0), (1, MAX_PARTITIONS)] {
             let refusal = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();
             assert_eq!(refusal.code, ErrorCode::INVALID_PARTITIONS);
         }

@@ -123,7 +123,7 @@ struct Shared {
 }
 
 /// Maximum number of refused connections that wait to be closed.
-const MOST_REFUSED: usize = 256;
+const MAX_REFUSED: usize = 256;
 
 /// Number of file descriptors that are reserved for logs, ZooKeeper and other brokers. If the limit is low, a quarter of it
 /// is reserved instead.
@@ -522,7 +522,7 @@ impl Shared {
     /// Closes a connection after `delay`. A client that is refused at once reconnects at once.
     fn refuse_after(self: &Arc<Self>, stream: std::net::TcpStream, delay: Duration) {
         let shared = self.clone();
-        if shared.refused.fetch_add(1, Ordering::Relaxed) < MOST_REFUSED {
+        if shared.refused.fetch_add(1, Ordering::Relaxed) < MAX_REFUSED {
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
                 drop(stream);

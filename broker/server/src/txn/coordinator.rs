@@ -22,7 +22,7 @@ use super::state::{Added, NO_EPOCH, Record, State, Status, Transaction};
 use crate::coordinator::{AgeSource, KeyValue, Machine, Outbox, Partitions, Stored, Timers};
 
 /// Transactional ids of one broker, and bytes of them where there are long ones.
-const MOST_IDS: usize = 1_000_000;
+const MAX_IDS: usize = 1_000_000;
 const LONG_ID: usize = 256;
 const LONG_IDS_MAX: usize = 256 << 20;
 
@@ -214,7 +214,7 @@ impl TransactionCoordinator {
     fn has_room_for(&self, id: &str) -> bool {
         let is_short = id.len() < LONG_ID;
         let held = || self.transactions.keys().map(|id| id.len()).sum::<usize>();
-        self.transactions.len() < MOST_IDS && (is_short || held() <= LONG_IDS_MAX)
+        self.transactions.len() < MAX_IDS && (is_short || held() <= LONG_IDS_MAX)
     }
 
     // ---- partitions of a transaction ----

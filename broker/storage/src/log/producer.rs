@@ -128,7 +128,7 @@ pub(super) struct ProducerState {
 }
 
 /// Limit of the producers that wait for verification. Further ones may begin with any sequence number.
-const MOST_VERIFYING: usize = 10_000;
+const MAX_VERIFYING: usize = 10_000;
 
 fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
     dir.join(format!("{offset:020}.snapshot"))
@@ -275,7 +275,7 @@ impl ProducerState {
 
     /// A batch with this first sequence number waits until its transaction is verified (Java: `VerificationStateEntry`).
     pub(super) fn begin_verification(&mut self, id: i64, epoch: i16, first: i32) {
-        if self.producers.contains_key(&id) || self.verifying.len() >= MOST_VERIFYING {
+        if self.producers.contains_key(&id) || self.verifying.len() >= MAX_VERIFYING {
             return;
         }
         let lowest = self.verifying.entry(id).or_insert((epoch, first));

@@ -115,7 +115,7 @@ fn topics_that_do_not_exist_are_made_a_few_at_a_time() {
 /// The broker is started without a script that could set anything.
 #[test]
 fn memory_of_large_requests_is_given_back() {
-    const MOST_KB: u64 = 40_000;
+    const MAX_KB: u64 = 40_000;
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = server.connect_string();
@@ -131,7 +131,7 @@ fn memory_of_large_requests_is_given_back() {
         let code = answer.unwrap().responses[0].partition_responses[0].error_code;
         assert_ne!(code, ErrorCode::NONE);
     }
-    wait_until("the memory to be given back", || broker.resident_kb() < before + MOST_KB);
+    wait_until("the memory to be given back", || broker.resident_kb() < before + MAX_KB);
 }
 
 /// Up to where a partition is on the disk, by the file that says so.

@@ -21,7 +21,7 @@ const CONFIG: &str = "/zookeeper/config";
 
 /// Servers that a request may name. They are compared pairwise while no client is served, even if the sender may not
 /// reconfigure: Java reports an invalid list before a missing permission.
-const MOST_SERVERS: usize = 255;
+const MAX_SERVERS: usize = 255;
 
 impl Views {
     /// The configuration that the request leads to, should it be committed as `zxid`. `why` is the reason for
@@ -42,9 +42,9 @@ impl Views {
         }
         let lists = [request.joining_servers, request.leaving_servers, request.new_members];
         let entries = lists.into_iter().flatten().flat_map(|l| l.split([',', '\n']));
-        if entries.count() > MOST_SERVERS {
+        if entries.count() > MAX_SERVERS {
             *why = Some(format!(
-                "a request names {MOST_SERVERS} servers at most: ask for the rest in another"
+                "a request names {MAX_SERVERS} servers at most: ask for the rest in another"
             ));
             return Err(ErrorCode::BadArguments);
         }

@@ -158,7 +158,7 @@ fn a_proposed_configuration_that_loses_its_file_to_an_older_one() {
     let scenario = Scenario::find("members change while a learner is synchronised");
     let scenario = scenario.expect("a scenario of this name");
     // Few seeds find it, so the search begins at one that does.
-    let plan = |seed| scenario.plan(41 + seed);
+    let plan = |seed| scenario.plan(64 + seed);
     is_found(Mutant::ForgetProposedConfig, "ConfigBeforeLog", plan);
 }
 

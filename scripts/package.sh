@@ -53,6 +53,8 @@ build() {
   need_toolchain
   # This machine's strip cannot do it for another one.
   export "CARGO_PROFILE_${profile^^}_STRIP=symbols"
+  # A package runs on boards and in emulators, so the quickstart's profile optimizes all crates a little.
+  export CARGO_PROFILE_QUICKSTART_OPT_LEVEL=1 CARGO_PROFILE_QUICKSTART_CODEGEN_UNITS=16
   env -u CARGO_TARGET_DIR cargo build --profile "$profile" --locked --bins -p zk-server -p broker -p kafka-tools --target "$target"
   binaries=$root/target/$target/$profile
 }

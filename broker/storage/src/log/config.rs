@@ -53,7 +53,7 @@ pub struct LogConfig {
 /// A batch that decompresses to more is refused (MESSAGE_TOO_LARGE). The limit is 128 times the default `max.message.bytes`,
 /// or 32 times a larger one while that is safe for the memory: the creator of a topic chooses its `max.message.bytes`.
 const DECOMPRESSED_MAX: usize = 128 << 20;
-pub(crate) const DECOMPRESSED_LIMIT: usize = 512 << 20;
+pub(super) const DECOMPRESSED_LIMIT: usize = 512 << 20;
 
 fn max_decompressed_bytes(max_message_bytes: usize) -> usize {
     let most = max_message_bytes.saturating_mul(32);

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use proto::records::{RecordsError, Validated, Validator};
 use proto_runtime::process::memory::limit_bytes;
 
+use super::config::DECOMPRESSED_LIMIT;
+
 /// A producer's batch may decompress to one part in this many of the memory. The codec or a rewrite needs as much again.
 const PRODUCED_PART: usize = 8;
 /// A stored batch may be larger, because a leader with more memory may have accepted it.
@@ -40,6 +42,11 @@ pub(crate) fn read_within_memory<T>(
     read: impl FnMut(usize, &mut Vec<u8>) -> Result<T, RecordsError>,
 ) -> Result<T, RecordsError> {
     run_in_steps(*SHARE_BYTES, max.min(limit_bytes() / STORED_PART), scratch, read)
+}
+
+/// Returns the bytes that each cleaner may decompress. A cleaner takes no turn: with its low priority it would delay producers.
+pub(crate) fn cleaner_limit(threads: usize) -> usize {
+    DECOMPRESSED_LIMIT.min(limit_bytes() / STORED_PART / threads)
 }
 
 fn run_in_steps<T>(

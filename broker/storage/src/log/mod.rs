@@ -74,11 +74,10 @@ pub use cleaner::{
     LogSummary, Stats, remove_unfinished,
 };
 pub(crate) use commit_note::CheckpointStamp;
-pub(crate) use config::DECOMPRESSED_LIMIT;
 pub use config::LogConfig;
 pub use decompression_cost::{Search, is_slow_to_decompress};
-pub(crate) use decompression_memory::read_within_memory;
 pub use decompression_memory::validate_within_memory;
+pub(crate) use decompression_memory::{cleaner_limit, read_within_memory};
 #[cfg(test)]
 pub(crate) use epoch::LeaderEpochs;
 pub use error::LogError;

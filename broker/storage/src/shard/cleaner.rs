@@ -19,8 +19,8 @@ use proto_runtime::process::memory::limit_bytes;
 use super::command::Command;
 use super::shards::Shards;
 use crate::log::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DECOMPRESSED_LIMIT, DirtyRange,
-    FromFiles, Job, LogSummary, Stats, file, remove_unfinished,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job,
+    LogSummary, Stats, cleaner_limit, file, remove_unfinished,
 };
 
 /// Niceness of the cleaner threads.
@@ -83,7 +83,7 @@ impl CleanerSettings {
             map: (self.dedupe_buffer / threads).min(i32::MAX as usize),
             load_factor: self.load_factor,
             buffer: (self.io_buffer / threads / 2).max(4096),
-            decompressed: DECOMPRESSED_LIMIT,
+            decompressed: cleaner_limit(threads),
         }
     }
 }

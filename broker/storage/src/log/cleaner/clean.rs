@@ -18,10 +18,12 @@ use super::offset_map::{OffsetMap, Offsets};
 use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
 use crate::log::append::marker_of;
-use crate::log::decompression_memory::read_within_memory;
 use crate::log::file::{self, Disk};
 use crate::log::scan::ScanError;
 use crate::log::segment::{CLEANED, Content, Segment};
+
+/// Keys that wait for their places in the map. They take memory in addition to the map.
+const MAX_STAGED_KEYS: usize = 4096;
 
 /// Bytes written between two syncs. One large fsync would delay those of appends.
 const SYNC_EACH: u64 = 8 << 20;
@@ -54,7 +56,7 @@ pub struct CleanerBuffers {
     pub load_factor: f64,
     /// bytes that are read, and written, at once
     pub buffer: usize,
-    /// bytes of one decompressed batch, if the memory allows them
+    /// limit of the bytes of one decompressed batch
     pub decompressed: usize,
 }
 
@@ -94,7 +96,7 @@ pub enum CleanError {
     NoRoom,
     #[error(
         "segment {segment}, byte {position}: the batch decompresses to more than {limit} bytes. The limit is a quarter of \
-         the broker's memory, and at most 512 MiB: give this broker as much memory as the one that accepted the batch"
+         the broker's memory, divided by log.cleaner.threads, and at most 512 MiB"
     )]
     TooLarge { segment: i64, position: u64, limit: usize },
 }
@@ -346,18 +348,18 @@ impl<A: CleanerHost> Round<'_, A> {
             return Ok(true);
         }
         let offsets = batch.header.offset..=batch.header.last_offset();
-        // A limit is exceeded before the first record is read, so a second attempt that succeeds repeats nothing.
-        read_within_memory(self.means.decompressed, &mut self.scratch, |limit, scratch| {
-            for record in batch.records(scratch, limit)? {
-                let record = record?;
-                let is_outside = batch.header.magic >= 2 && !offsets.contains(&record.offset);
-                self.must_decode_all |= is_outside || record.key.is_none();
-                if let Some(key) = record.key.filter(|_| record.offset >= first) {
-                    map.stage(key, record.offset);
-                }
+        for (count, record) in (1..).zip(batch.records(&mut self.scratch, self.means.decompressed)?)
+        {
+            let record = record?;
+            let is_outside = batch.header.magic >= 2 && !offsets.contains(&record.offset);
+            self.must_decode_all |= is_outside || record.key.is_none();
+            if let Some(key) = record.key.filter(|_| record.offset >= first) {
+                map.stage(key, record.offset);
             }
-            Ok(())
-        })?;
+            if count % MAX_STAGED_KEYS == 0 && !map.insert_staged() {
+                return Ok(false);
+            }
+        }
         Ok(map.insert_staged())
     }
 
@@ -470,17 +472,13 @@ impl<A: CleanerHost> Round<'_, A> {
             _ => place.keeps_tombstones,
         };
         let mut without_key = 0;
-        let mut keep = |record: &Record<'_>| {
+        let (left, counts) = batch.filter(filter, &mut self.scratch, |record| {
             if goes || header.is_control() {
                 return !goes;
             }
             without_key += usize::from(record.key.is_none() && record.offset < newest.part.end);
             newest.should_keep(record, keeps_tombstones)
-        };
-        let (left, counts) =
-            read_within_memory(filter.limit, &mut self.scratch, |limit, scratch| {
-                batch.filter(Filter { limit, ..filter }, scratch, &mut keep)
-            })?;
+        })?;
         self.stats.without_key += without_key;
         self.stats.records.read += counts.read;
         self.stats.records.kept += counts.kept;

@@ -115,3 +115,21 @@ fn batch_beyond_the_memory_stops_either_pass_and_loses_nothing() {
         assert_eq!(offsets_below(&mut log, 2), [1]);
     }
 }
+
+#[test]
+fn batch_whose_keys_fit_only_in_part_loses_nothing() {
+    let (_dir, mut log) = fresh(LogConfig { segment_bytes: 1 << 20, ..compacted() });
+    for (base_offset, keys) in [(0, 2), (2, 10_000_u32)] {
+        let mut batch =
+            BatchBuilder::new(BatchOptions { base_offset, leader_epoch: 0, ..Default::default() });
+        for key in 0..keys {
+            batch.append(NOW, Some(&key.to_be_bytes()), Some(b"v"), std::iter::empty());
+        }
+        log.append_as_follower(&batch.build().unwrap().into(), NOW).unwrap();
+    }
+    seal(&mut log);
+    for room in [5000, 20_000] {
+        compact(&mut log, means(room), NOW).unwrap();
+        assert_eq!(offsets_below(&mut log, 10_002), Vec::from_iter(2..10_002));
+    }
+}

@@ -80,7 +80,13 @@ impl Layout<'_> {
         ports.push(zookeeper.settings.client_port());
         ports.extend(kafka.settings.plain_listener().map(|(_, port)| port));
         ports.extend(["2281", "9093"].into_iter().filter(|_| self.uses_keys()));
-        for port in Vec::from_iter(ports.into_iter().filter_map(|port| port.parse::<u16>().ok())) {
+        let ports = ports.into_iter().filter_map(|port| port.parse().ok()).collect();
+        self.check_ports(n, ports);
+    }
+
+    pub(super) fn check_ports(&mut self, n: usize, ports: Vec<u16>) {
+        let facts = &self.machines[n].facts;
+        for port in ports {
             if let Some(Listener { program, pid, is_quickstart }) = facts.taken_ports.get(&port) {
                 let remedy = if *is_quickstart {
                     "Run scripts/quickstart.sh stop there"

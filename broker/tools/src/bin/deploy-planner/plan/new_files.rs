@@ -161,7 +161,7 @@ impl Layout<'_> {
                 self.machines.iter().filter_map(|one| one.facts.resolved.get(other));
             is_wildcard(host)
                 || is_loopback(host)
-                || [other, theirs.tls_address(other).0].contains(&host)
+                || host == other
                 || addresses.any(|address| address == host)
         };
         let mut problems = Vec::new();
@@ -187,6 +187,9 @@ impl Layout<'_> {
         for problem in problems {
             self.refuse(n, problem);
         }
+        let settings = self.new_settings(n, Kafka);
+        let added = settings.added_listeners("listeners").into_iter();
+        self.check_ports(n, added.filter_map(|(.., port)| port.parse().ok()).collect());
     }
 
     /// Gives a broker the addresses and the names of the machines that remain.

@@ -1,9 +1,11 @@
 //! The stages of the move to TLS and ACLs, and the authorities that the machines trust.
 
+use proto::kafka::listener::protocol_of;
+
 use super::layout::Layout;
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Part, SERVICES, Service};
-use crate::settings::{Settings, join_address};
+use crate::settings::{Settings, is_loopback, join_address};
 
 pub(super) const REVOCATIONS_KEY: &str = "ssl.crl.location";
 
@@ -229,6 +231,21 @@ impl Layout<'_> {
         }
     }
 
+    /// The last stage keeps the listeners that the user has added. One without TLS would stay open.
+    fn check_open_listeners(&mut self, n: usize) {
+        let settings = self.settings(n, Kafka);
+        let map = settings.get("listener.security.protocol.map");
+        let open = settings.added_listeners("listeners").into_iter().find(|(name, host, _)| {
+            !is_loopback(host) && !protocol_of(name, map).to_ascii_uppercase().ends_with("SSL")
+        });
+        if let Some((name, ..)) = open.filter(|_| self.stage(n, Kafka) != Stage::Plain) {
+            let problem = format!(
+                "the listener {name} has no TLS, and --secure does not close it. Remove it, or give it TLS"
+            );
+            self.refuse(n, problem);
+        }
+    }
+
     pub(super) fn check_security(&mut self) {
         let own = self.servers().find_map(|(n, service)| {
             let key = read_stage(service, self.settings(n, service)).err()?;
@@ -248,6 +265,7 @@ impl Layout<'_> {
             _ => {}
         }
         if self.wish.is_secure && self.first_stage() != Stage::Closed {
+            self.remaining().into_iter().for_each(|n| self.check_open_listeners(n));
             let mut ids = self.cluster.into_iter().flat_map(|cluster| cluster.brokers.keys());
             if let Some(id) = ids.find(|id| !self.broker_ids.contains(&Some(**id))) {
                 self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/tls.md"));

@@ -73,6 +73,23 @@ const REFUSALS: &[(&str, Event)] = &[
         add_login_listener(world, "10.8.0.{n}:9094", "pi{n}:9094");
         world.replace_card(1);
     }),
+    ("advertises the listener SASL_SSL as router:9094", |world, _| {
+        add_login_listener(world, ":9094", "router:9094");
+        world.write(0, Kafka, "advertised.listeners", "SSL://router:9093,SASL_SSL://router:9094");
+        world.replace_card(1);
+    }),
+    ("port 9094 is taken by nginx", |world, _| {
+        add_login_listener(world, ":9094", "pi{n}:9094");
+        world.replace_card(1);
+        let holder =
+            crate::facts::Listener { program: "nginx".into(), pid: 7, is_quickstart: false };
+        world.facts(1).taken_ports.insert(9094, holder);
+    }),
+    ("the listener SASL_PLAINTEXT has no TLS", |world, wish| {
+        world.write(1, Kafka, "listeners", "PLAINTEXT://:9092,SSL://:9093,SASL_PLAINTEXT://:9095");
+        world.write(1, Kafka, "authorizer.dry.run", "true");
+        wish.is_secure = true;
+    }),
     ("list different members", |world, _| world.write(1, ZooKeeper, "server.3", "other:1:2")),
     ("its data is that of broker 2", |world, _| world.write(1, Kafka, "broker.id", "9")),
     ("different Kafka clusters", |world, _| {

@@ -19,8 +19,9 @@ pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka
         return;
     }
     for broker in serving {
-        let listed = cluster.list_groups(&broker, &[], &[]).await;
-        let groups = listed.into_iter().flatten().filter(uses_new_protocol);
+        // A broker that still loads groups lists the others.
+        let listed = broker.list_groups(&[], &[]).await;
+        let groups = listed.into_iter().flat_map(|listed| listed.groups).filter(uses_new_protocol);
         kafka.new_protocol_groups.extend(groups.map(|group| group.group_id.to_string()));
     }
     kafka.new_protocol_groups.sort();

@@ -9,7 +9,7 @@ use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::admin::{Keys, Resource};
+use proto_client::kafka_client::admin::{Keys, Resource, WithLogs};
 use proto_client::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
@@ -186,7 +186,7 @@ async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
         let Ok(broker) = cluster.connect_broker(*id).await else {
             continue;
         };
-        let Ok(answer) = broker.call(&Outlook::request(&broker)).await else {
+        let Ok(answer) = broker.describe_log_dirs(WithLogs::All, Outlook::question()).await else {
             continue;
         };
         // brokers before 3.2 refuse with an empty list and no error code

@@ -13,6 +13,8 @@ use proto::kafka::Str;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use proto::kafka::messages::metadata::MetadataResponse;
+use proto::kafka::types::Tags;
+use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::offsets::TopicPartition;
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::text::format_first_names;
@@ -41,8 +43,7 @@ pub(crate) struct Logs {
 pub(crate) async fn fetch_logs(broker: &Connection) -> Result<Logs, CallError> {
     let mut logs = Logs::default();
     if broker.version_of::<DescribeLogDirsRequest>().is_ok() {
-        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-        let dirs = broker.call(&request).await?.results;
+        let dirs = broker.describe_log_dirs(WithLogs::All, Tags::default()).await?.results;
         // A refusal has no directories. Before version 3 it has no error code either.
         logs.is_complete = !dirs.is_empty() && dirs.iter().all(|dir| dir.error_code.is_none());
         for topic in dirs.iter().flat_map(|dir| &dir.topics) {

@@ -2,13 +2,11 @@
 //! a tagged field, if the request has that tag too. Apache's broker skips the field.
 
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
-use proto::kafka::types::TaggedField;
-use proto_client::kafka_client::Connection;
+use proto::kafka::types::{TaggedField, Tags};
 use serde::{Deserialize, Serialize};
 
 /// Apache's tags count from 0.
 const TAG: u32 = 10_020;
-const FIRST_VERSION_WITH_TAGS: i16 = 2;
 
 /// Compacted topics do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,16 +25,11 @@ pub struct Outlook {
 }
 
 impl Outlook {
-    /// Returns a request for all logs of a broker, and for the outlooks if its version allows that.
-    pub fn request(broker: &Connection) -> DescribeLogDirsRequest {
-        let mut request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-        if broker
-            .version_of::<DescribeLogDirsRequest>()
-            .is_ok_and(|version| version >= FIRST_VERSION_WITH_TAGS)
-        {
-            request.unknown_tags.insert(TaggedField { tag: TAG, data: Vec::new().into() });
-        }
-        request
+    /// Returns the tags that ask a broker for its outlooks.
+    pub fn question() -> Tags {
+        let mut tags = Tags::default();
+        tags.insert(TaggedField { tag: TAG, data: Vec::new().into() });
+        tags
     }
 
     pub fn is_asked_in(request: &DescribeLogDirsRequest) -> bool {

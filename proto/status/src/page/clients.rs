@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::{ApiKey, ErrorCode};
 use proto_client::kafka_client::Connection;
+use proto_client::kafka_client::admin::WithLogs;
 use proto_runtime::format::text::{format_count, format_duration, format_first_names, format_list};
 use serde::{Deserialize, Serialize};
 
@@ -107,11 +108,8 @@ impl Report {
         if !version.is_ok_and(|version| version >= ApiKey::DescribeLogDirs.flexible_from()) {
             return Err(Absence::NoList);
         }
-        let request = DescribeLogDirsRequest {
-            topics: Some(Vec::new()),
-            unknown_tags: Inquiry::Clients.to_tags(),
-        };
-        let response = broker.call(&request).await.map_err(|_| Absence::Unreachable)?;
+        let answer = broker.describe_log_dirs(WithLogs::None, Inquiry::Clients.to_tags()).await;
+        let response = answer.map_err(|_| Absence::Unreachable)?;
         if response.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
             return Err(Absence::Refused);
         }

@@ -12,6 +12,7 @@ use broker_common::zk::paths;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use proto_client::kafka_client::Connection;
+use proto_client::kafka_client::admin::WithLogs;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::outlook::Outlook;
@@ -203,8 +204,8 @@ async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, 
     if connection.version_of::<DescribeLogDirsRequest>().is_err() {
         return Ok(Vec::new());
     }
-    let request = Outlook::request(&connection);
-    Ok(connection.call(&request).await.map_err(|_| None)?.results)
+    let answer = connection.describe_log_dirs(WithLogs::All, Outlook::question()).await;
+    Ok(answer.map_err(|_| None)?.results)
 }
 
 /// Adds the sizes of a directory's logs to their partitions.

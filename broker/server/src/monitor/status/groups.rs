@@ -9,8 +9,8 @@ use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
 use proto::kafka::Str;
 use proto::kafka::internal::consumer_protocol::{ConsumerProtocolAssignment, PROTOCOL_TYPE};
 use proto::kafka::internal::from_versioned_or_later;
-use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
-use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
+use proto::kafka::messages::describe_groups::DescribedGroup;
+use proto::kafka::messages::list_groups::ListedGroup;
 use proto_client::kafka_client::offsets::fetch_committed;
 use proto_status::findings::{Finding, Level, group_protocols};
 use proto_status::page::kafka::Cluster;
@@ -160,24 +160,21 @@ async fn describe(
     groups: &mut Vec<Group>,
 ) -> Option<bool> {
     let connection = asker.connect(coordinator).await?;
-    let mut request = DescribeGroupsRequest::default();
     let mut is_whole = true;
-    let mut listed = connection.call(&ListGroupsRequest::default()).await.ok()?;
+    let mut listed = connection.list_groups(&[], &[]).await.ok()?;
     // The limits cut the groups without members first.
     listed.groups.sort_by_key(|group| matches!(group.group_state.as_str(), "Empty" | "Dead"));
-    match name {
-        Some(name) => request.groups.push(name),
+    let names = match name {
+        Some(name) => vec![name],
         None => {
             is_whole = listed.error_code.is_none() && listed.groups.len() <= MAX_GROUPS;
-            request
-                .groups
-                .extend(listed.groups.iter().take(MAX_GROUPS).map(|group| group.group_id.clone()));
+            listed.groups.iter().take(MAX_GROUPS).map(|group| group.group_id.clone()).collect()
         }
-    }
-    if request.groups.is_empty() {
+    };
+    if names.is_empty() {
         return Some(is_whole);
     }
-    for described in connection.call(&request).await.ok()?.groups {
+    for described in connection.describe_groups(names).await.ok()? {
         if described.error_code.is_some() {
             is_whole = false;
         } else if described.group_state.as_str() != "Dead" {

@@ -1,6 +1,6 @@
 //! Inquiries to the registered brokers of this cluster. Their addresses come from the metadata alone.
 
-use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
+use proto_client::kafka_client::admin::WithLogs;
 use proto_runtime::join_bounded::join_bounded;
 use proto_status::page::inquiry::{Inquiry, Reply};
 use tokio::time::timeout;
@@ -27,8 +27,7 @@ async fn inquire_one(asker: &Asker, id: i32, inquiry: &Inquiry) -> Option<Reply>
     if id == asker.broker.id {
         return inquiry::reply(&asker.broker, inquiry).await;
     }
-    let request =
-        DescribeLogDirsRequest { topics: Some(Vec::new()), unknown_tags: inquiry.to_tags() };
-    let response = asker.connect(id).await?.call(&request).await.ok()?;
+    let broker = asker.connect(id).await?;
+    let response = broker.describe_log_dirs(WithLogs::None, inquiry.to_tags()).await.ok()?;
     Reply::from_tags(&response.unknown_tags)
 }

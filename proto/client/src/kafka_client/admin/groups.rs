@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_share_group_offsets as alter;
 use proto::kafka::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use proto::kafka::messages::delete_groups::DeleteGroupsRequest;
 use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
-use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
+use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
-use proto::kafka::{ErrorCode, Str};
 
 use super::AdminError;
 use super::retry::Patience;
@@ -28,14 +28,9 @@ impl Cluster {
         states: &[String],
         types: &[String],
     ) -> Result<Vec<ListedGroup>, AdminError> {
-        let request = ListGroupsRequest {
-            states_filter: states.iter().map(Str::from).collect(),
-            types_filter: types.iter().map(Str::from).collect(),
-            ..ListGroupsRequest::default()
-        };
         let mut patience = Patience(self.retry_timeout);
         loop {
-            let response = broker.call(&request).await?;
+            let response = broker.list_groups(states, types).await?;
             match response.error_code {
                 ErrorCode::NONE => return Ok(response.groups),
                 error if error.is_retriable() && patience.pause().await => {}

@@ -1,6 +1,7 @@
 //! Requests that describe and change a cluster, as methods of [`Cluster`](super::Cluster) (Java: `KafkaAdminClient`).
 //! Each tool gives an [`AdminError`] the words that its original prints.
 
+mod broker;
 mod configs;
 mod groups;
 pub mod retry;
@@ -8,6 +9,7 @@ mod topics;
 
 use proto::kafka::{ErrorCode, Refusal};
 
+pub use self::broker::WithLogs;
 pub use self::configs::{Keys, Resource};
 pub use self::topics::election_request;
 use super::CallError;

@@ -6,11 +6,12 @@ use proto::kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicResult, CreateTopicsRequest,
 };
 use proto::kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use proto::kafka::types::Tags;
 use proto::kafka::{ErrorCode, Str};
 
-use super::AdminError;
+use super::{AdminError, WithLogs};
 use crate::kafka_client::offsets::{TopicPartition, group_by_topic};
 use crate::kafka_client::{CallError, Cluster};
 
@@ -82,8 +83,8 @@ impl Cluster {
         &mut self,
         broker: i32,
     ) -> Result<Vec<DescribeLogDirsResult>, AdminError> {
-        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-        let response = self.connect_broker(broker).await?.call(&request).await?;
+        let broker = self.connect_broker(broker).await?;
+        let response = broker.describe_log_dirs(WithLogs::All, Tags::default()).await?;
         response.error_code.check(None)?;
         Ok(response.results)
     }

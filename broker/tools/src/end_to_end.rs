@@ -141,9 +141,9 @@ async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure
         ..CreatableTopic::default()
     };
     let made = cluster.create_topic(wanted, 30_000, false).await?;
-    if let Some(topic) = made.filter(|topic| topic.error_code.is_some()) {
-        println!("Creation of topic {} failed", topic.name);
-        return Err(Failure::from_code(topic.error_code, topic.error_message.as_ref()));
+    if made.error_code.is_some() {
+        println!("Creation of topic {} failed", made.name);
+        return Err(Failure::from_code(made.error_code, made.error_message.as_ref()));
     }
     let begun = Instant::now();
     while begun.elapsed() < RECORD_TIMEOUT {

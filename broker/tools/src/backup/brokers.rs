@@ -336,8 +336,7 @@ impl Brokers {
         topic: CreatableTopic,
         validate_only: bool,
     ) -> Result<CreatableTopicResult, BackupError> {
-        let result = self.cluster.create_topic(topic, BROKER_TIMEOUT_MS, validate_only).await?;
-        result.ok_or(BackupError::Code(NO_ANSWER))
+        Ok(self.cluster.create_topic(topic, BROKER_TIMEOUT_MS, validate_only).await?)
     }
 
     /// Returns the id and epoch of an idempotent producer.

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
-use proto::kafka::{ErrorCode, Refusal, Str};
+use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::membership::partitions_of;
 use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
@@ -157,8 +157,7 @@ struct Description {
 }
 
 async fn describe_classic(cluster: &mut Cluster, id: &str) -> Result<Description, Failure> {
-    let unanswered = Refusal::from(ErrorCode::UNKNOWN_SERVER_ERROR);
-    let group = cluster.describe_group(id).await?.ok_or(unanswered)?;
+    let group = cluster.describe_group(id).await?;
     group.error_code.check(None)?;
     Ok(Description { group, coordinator: describe_coordinator(cluster, id).await? })
 }

@@ -139,7 +139,7 @@ struct Reset<'a> {
 
 impl Reset<'_> {
     async fn members(&mut self) -> Result<Vec<DescribedGroupMember>, Failure> {
-        let group = self.cluster.describe_group(self.id).await?.unwrap_or_default();
+        let group = self.cluster.describe_group(self.id).await?;
         match group.error_code {
             ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => Ok(group.members),
             code => Err(Failure(format_exception(code))),

@@ -11,7 +11,7 @@ use proto::kafka::messages::alter_partition_reassignments::{
 use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use proto::kafka::{ErrorCode, Refusal};
 use proto_client::kafka_client::Cluster;
-use proto_client::kafka_client::admin::{AdminError, Resource};
+use proto_client::kafka_client::admin::{AdminError, Resource, UNANSWERED};
 
 use super::plan::{Replicas, plural_suffix};
 use super::{Changes, End, Entity};
@@ -68,6 +68,10 @@ pub(super) async fn send_reassignments(
     let called = cluster.call_controller(&request, |r| moved(r.error_code));
     let response = called.await?;
     response.error_code.check(response.error_message)?;
+    let asked: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    if response.responses.iter().map(|topic| topic.partitions.len()).sum::<usize>() < asked {
+        return Err(UNANSWERED.into());
+    }
     let mut refused = Vec::new();
     for topic in response.responses {
         for one in topic.partitions {

@@ -62,12 +62,11 @@ impl Bootstrap {
             return Err(Failure::new(text));
         }
         let wanted = new_topic(name.clone(), options)?;
-        if let Some(topic) = self.cluster.create_topic(wanted, TIMEOUT_MS, false).await? {
-            match topic.error_code {
-                ErrorCode::NONE => println!("Created topic {name}."),
-                ErrorCode::TOPIC_ALREADY_EXISTS if options.if_not_exists => {}
-                error => return Err(Failure::from_code(error, topic.error_message.as_ref())),
-            }
+        let topic = self.cluster.create_topic(wanted, TIMEOUT_MS, false).await?;
+        match topic.error_code {
+            ErrorCode::NONE => println!("Created topic {name}."),
+            ErrorCode::TOPIC_ALREADY_EXISTS if options.if_not_exists => {}
+            error => return Err(Failure::from_code(error, topic.error_message.as_ref())),
         }
         Ok(())
     }

@@ -255,6 +255,9 @@ pub(super) async fn group_page(
         }
     }
     let mut page = Page::titled(title);
+    if found.is_partial {
+        page.notes.push("The coordinator has not returned the offsets of this group.".to_owned());
+    }
     page.facts = vec![
         ("State", group.state_cell()),
         ("Lag", Cell::number(group.lag(ends, None))),

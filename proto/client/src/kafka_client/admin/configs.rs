@@ -5,11 +5,12 @@ use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
 use proto::kafka::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
+    AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig,
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use proto::kafka::types::Tags;
 
+use super::UNANSWERED;
 use crate::kafka_client::{CallError, Cluster, Connection};
 
 /// Operations of IncrementalAlterConfigs.
@@ -69,7 +70,16 @@ impl Cluster {
             ..Default::default()
         };
         let owner = self.connect_owner(resource, names.first().map_or("", AsRef::as_ref)).await?;
-        Ok(owner.call(&request).await?.results)
+        let mut results = owner.call(&request).await?.results;
+        if let (Some(name), true) = (names.first(), results.is_empty()) {
+            let resource_name = name.as_ref().into();
+            results.push(DescribeConfigsResult {
+                resource_name,
+                error_code: UNANSWERED,
+                ..Default::default()
+            });
+        }
+        Ok(results)
     }
 
     /// Sets values, and deletes each key that has no value. The request carries `tags` if its version allows that.
@@ -99,6 +109,13 @@ impl Cluster {
         if owner.version_of::<IncrementalAlterConfigsRequest>()? > 0 {
             request.unknown_tags = tags;
         }
-        owner.call(&request).await
+        let mut response = owner.call(&request).await?;
+        if response.responses.is_empty() {
+            response.responses.push(AlterConfigsResourceResponse {
+                error_code: UNANSWERED,
+                ..Default::default()
+            });
+        }
+        Ok(response)
     }
 }

@@ -13,8 +13,8 @@ use proto::kafka::messages::offset_delete::{
 };
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
 
-use super::AdminError;
 use super::retry::Patience;
+use super::{AdminError, UNANSWERED};
 use crate::kafka_client::offsets::{
     Committer, TopicPartition, commit, fetch_committed, group_by_topic, list_offsets,
 };
@@ -46,14 +46,11 @@ impl Cluster {
     }
 
     /// Returns the coordinator's entry for a group, which may have an error code.
-    pub async fn describe_group(
-        &mut self,
-        group: &str,
-    ) -> Result<Option<DescribedGroup>, AdminError> {
+    pub async fn describe_group(&mut self, group: &str) -> Result<DescribedGroup, AdminError> {
         let request = DescribeGroupsRequest { groups: vec![group.into()], ..Default::default() };
         let response =
             self.call_coordinator(group, &request, |r| r.groups.first().map(|g| g.error_code));
-        Ok(response.await?.groups.into_iter().next())
+        Ok(response.await?.groups.into_iter().next().ok_or(UNANSWERED)?)
     }
 
     /// Describes a group with `group.protocol=consumer`. Returns `None` for any other group.
@@ -217,7 +214,7 @@ impl Cluster {
             .call_coordinator(group, &request, |r| r.results.first().map(|g| g.error_code))
             .await?;
         let result = response.results.first();
-        Ok(result.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |r| r.error_code))
+        Ok(result.map_or(UNANSWERED, |r| r.error_code))
     }
 
     /// Error of the whole, and of each partition.

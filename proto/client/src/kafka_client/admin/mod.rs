@@ -5,6 +5,8 @@ mod broker;
 mod configs;
 mod groups;
 pub mod retry;
+#[cfg(test)]
+mod tests;
 mod topics;
 
 use proto::kafka::{ErrorCode, Refusal};
@@ -13,6 +15,9 @@ pub use self::broker::WithLogs;
 pub use self::configs::{Keys, Resource};
 pub use self::topics::election_request;
 use super::CallError;
+
+/// The result for an entry that an answer leaves out. Java's client fails too.
+pub const UNANSWERED: ErrorCode = ErrorCode::UNKNOWN_SERVER_ERROR;
 
 /// A request without an answer, or the error in its answer.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions
 use proto::kafka::types::Tags;
 use proto::kafka::{ErrorCode, Str};
 
-use super::{AdminError, WithLogs};
+use super::{AdminError, UNANSWERED, WithLogs};
 use crate::kafka_client::offsets::{TopicPartition, group_by_topic};
 use crate::kafka_client::{CallError, Cluster};
 
@@ -51,14 +51,19 @@ impl Cluster {
         topic: CreatableTopic,
         timeout_ms: i32,
         validate_only: bool,
-    ) -> Result<Option<CreatableTopicResult>, CallError> {
+    ) -> Result<CreatableTopicResult, CallError> {
+        let unanswered = CreatableTopicResult {
+            name: topic.name.clone(),
+            error_code: UNANSWERED,
+            ..Default::default()
+        };
         let topics = vec![topic];
         let request =
             CreateTopicsRequest { topics, timeout_ms, validate_only, ..Default::default() };
         let response = self.call_controller(&request, |response| {
             response.topics.iter().any(|topic| topic.error_code == ErrorCode::NOT_CONTROLLER)
         });
-        Ok(response.await?.topics.pop())
+        Ok(response.await?.topics.pop().unwrap_or(unanswered))
     }
 
     /// Returns a request that deletes topics, in the form that the controller reads.

@@ -45,6 +45,17 @@ pub enum Setting {
 }
 
 impl TlsError {
+    /// Whether the content of a store is at fault, and not the access to its file.
+    pub fn is_in_store(&self) -> bool {
+        match self {
+            Self::KeyStore(error) | Self::TrustStore(error) => {
+                matches!(error, ReadError::Content { .. })
+            }
+            Self::NoUsableKey { .. } | Self::NothingTrusted { .. } => true,
+            _ => false,
+        }
+    }
+
     /// The settings that may be wrong. The first one that a configuration has is the one to change.
     pub fn suspects(&self) -> &'static [Setting] {
         use Setting::*;

@@ -189,7 +189,12 @@ pub(super) async fn inspect_ensemble(
     });
     let connector = match connector.transpose() {
         Ok(connector) => connector,
-        Err(error) => return refused(error.to_string()),
+        Err(error) => {
+            return Ensemble {
+                is_certificate_refused: error.is_in_store(),
+                ..refused(error.to_string())
+            };
+        }
     };
     let tls = connector.as_deref();
     let targets = client_ports(file, tls.is_some());

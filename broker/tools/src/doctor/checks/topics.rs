@@ -31,7 +31,10 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
             let command = "the broker runs: correct its certificate, or the stores in the file of --command-config";
             Rule::BrokerDown.error(format!("not asked: {why}"), command)
         }
-        Unanswered::Refused(why) => Rule::BrokerDown.error(format!("not asked: {why}"), with_keys),
+        Unanswered::Refused(why) => {
+            let command = format!("correct the client's keys and stores, and run: {with_keys}");
+            Rule::BrokerDown.error(format!("not asked: {why}"), command)
+        }
         Unanswered::Open(why) => {
             let sentence = format!("a broker accepts connections, and does not answer: {why}");
             let command = "read its log: it may wait for ZooKeeper, or refuse this client's certificate or protocol";

@@ -281,7 +281,7 @@ fn no_myid_error(set: &Settings, files: &MemberFiles<'_>) -> ConfigError {
     };
     ConfigError::invalid(format!(
         "{}: myid file is missing: {why} write the N of this server's line server.N into the file {} \
-         (zkServer-initialize.sh --myid=N does it).",
+         (zkServer-initialize.sh --myid=N does it). If this server has had data, first check that its disk is mounted.",
         set.describe_key("dataDir"),
         myid.display()
     ))

@@ -324,7 +324,7 @@ fn members_make_an_ensemble() {
     let error = of(&format!("{two}{limits}"), "").unwrap_err();
     let part =
         "zoo.cfg, line 1: dataDir=/data: myid file is missing: there is no /data/myid: write";
-    assert!(error.starts_with(part), "{error}");
+    assert!(error.starts_with(part) && error.contains("its disk is mounted"), "{error}");
     let error = of(&format!("{two}{limits}"), "3").unwrap_err();
     let part = "My id 3 not in the peer list: /data/myid says 3, and the servers are 1, 2";
     assert!(error.contains(part), "{error}");

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests, and prints the time of each stage.
 #
-#   scripts/test.sh                 every stage: 20 minutes from a clean clone on two cores
+#   scripts/test.sh                 every stage; README.md has the time
 #   scripts/test.sh all             the same with further versions of Apache's programs, mixtures and seeds: hours
 #   scripts/test.sh quick           unit tests and a real process of each service: two minutes after a build
 #   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel in an emulator: an hour

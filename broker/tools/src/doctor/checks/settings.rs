@@ -18,7 +18,11 @@ pub(in crate::doctor) const FACTORS: [(&str, Level, &str); 5] = [
     ("min.insync.replicas", Level::Warning, "no topic has that many replicas in sync"),
     (OFFSETS_FACTOR, Level::Error, "consumer groups wait"),
     ("transaction.state.log.replication.factor", Level::Warning, "no transaction can work"),
-    ("transaction.state.log.min.isr", Level::Warning, "no transaction can work"),
+    (
+        "transaction.state.log.min.isr",
+        Level::Warning,
+        "the transaction log has fewer replicas in sync",
+    ),
 ];
 /// Fewer files may be a part of a cluster's.
 const MIN_COUNTED_FILES: usize = 3;

@@ -86,7 +86,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
             kafka(f).settings =
                 [(2, [("transaction.state.log.min.isr".into(), "4".into())].into())].into()
         },
-        "no transaction can work",
+        "the transaction log has fewer replicas in sync",
     ),
     (
         "advertised",

@@ -1,4 +1,4 @@
-# Three ZooKeeper servers and three brokers on one machine. docs/containers.md says how to build the images.
+# Three ZooKeeper servers and three brokers on one machine. docs/reference/containers.md says how to build the images.
 #
 #   docker compose -f conf/compose.yaml up -d --wait
 #

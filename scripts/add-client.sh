@@ -61,7 +61,7 @@ declare -A setting
 while IFS='=' read -r key value; do setting[$key]=$value; done < <(call 0 print_secured_lines)
 [ "${setting[ssl.keystore.location]:-}" = /opt/kafka/config/tls/server.pem ] && [ -n "${setting[authorizer.class.name]:-}" ] &&
   [[ ,${setting[advertised.listeners]:-} =~ ,SSL://([^,]+) ]] ||
-  fail "${names[0]} has not been secured by deploy.sh --secure. For other clusters see docs/acls.md"
+  fail "${names[0]} has not been secured by deploy.sh --secure. For other clusters see docs/reference/acls.md"
 address=${BASH_REMATCH[1]}
 [ "${setting[authorizer.dry.run]:-}" != true ] ||
   echo "The move to TLS is not complete: ACLs are not enforced until deploy.sh --secure has closed the other ports." >&2

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 20 minutes, and
-# writes docs/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. Nothing else
+# writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. Nothing else
 # should run on the machine.
 #
 #   scripts/bench.sh [OPTION]...

@@ -61,8 +61,10 @@ build() {
 
 # What people read, with the folders that its links name.
 documents() { # folder
+  local part
   install -D -m 644 -t "$1" README.md SECURITY.md LICENSE "$work/NOTICE"
-  install -D -m 644 -t "$1/docs" docs/*
+  install -D -m 644 -t "$1/docs" docs/*.png
+  for part in guide reference design; do install -D -m 644 -t "$1/docs/$part" "docs/$part"/*; done
   mkdir -p "$1/conf"
   cp -r conf/{cluster,monitoring,compose.yaml} "$1/conf/"
 }
@@ -70,22 +72,23 @@ documents() { # folder
 manual_name() { # file in docs/
   local page
   page=$(basename "$1" .md)
-  case $page in
-    reference) echo "$name" ;;
-    zookeeper | kafka) echo "$page" ;;
+  case ${1#docs/} in
+    guide/start.md) echo "$name" ;;
+    reference/backup.md) echo "$name-backup-tools" ;;
+    reference/zookeeper.md | reference/kafka.md) echo "$page" ;;
     *) echo "$name-$page" ;;
   esac
 }
 
-# Makes a manual page of each file in docs/. Links lose their targets there, so each page lists the others.
+# Makes a manual page of each page of the guide and the reference. Links lose their targets there, so each page lists the others.
 manual() { # folder
   local file page about pages=()
   mkdir -p "$1"
-  for file in docs/*.md; do pages+=("$(manual_name "$file")"); done
-  for file in docs/*.md; do
+  for file in docs/{guide,reference}/*.md; do pages+=("$(manual_name "$file")"); done
+  for file in docs/{guide,reference}/*.md; do
     page=$(manual_name "$file")
     case $page in
-      "$name") about='scripts, variables and limits of ZooKeeper and Kafka' ;;
+      "$name") about='start a cluster of ZooKeeper and Kafka' ;;
       zookeeper) about='ZooKeeper server' ;;
       kafka) about='Kafka broker' ;;
       *) about=$(sed -n '1s/^# //p' "$file") ;;

@@ -356,7 +356,7 @@ fn run_without_tool(argument: &str) -> i32 {
             eprintln!("kafka-tools has no {other}; it has: {}", names.join(", "));
             if other.contains('.') {
                 eprintln!(
-                    "Other classes of Kafka's run on its jars: see kafka-run-class.sh in docs/reference.md"
+                    "Other classes of Kafka's run on its jars: see kafka-run-class.sh in docs/reference/tools.md"
                 );
             }
             1

@@ -19,9 +19,9 @@ use crate::report::Report;
 use crate::summary::{Bound, GOALS, GROUP_GOALS, HEADLINES};
 
 /// Paths in the repository.
-pub const CSV: &str = "docs/performance.csv";
-const CHART: &str = "docs/performance.svg";
-const MANUAL: &str = "docs/performance.md";
+pub const CSV: &str = "docs/reference/performance.csv";
+const CHART: &str = "docs/reference/performance.svg";
+const MANUAL: &str = "docs/reference/performance.md";
 const METHOD: &str = "integration-tests/benchmarks.md";
 
 const GOALS_HEADER: &str =

@@ -1,4 +1,4 @@
-"""Operations on servers, and the accidents of docs/troubleshoot.md with their remedies. The clients and the other lanes continue."""
+"""Operations on servers, and the accidents of docs/reference/recovery.md with their remedies. The clients and the other lanes continue."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Losses of a whole service, with the steps of docs/backup.md and docs/troubleshoot.md. Each stops the clients, as those pages say."""
+"""Losses of a whole service, with the steps of docs/guide/backup.md and docs/reference/recovery.md. Each stops the clients, as those pages say."""
 
 import json
 import re

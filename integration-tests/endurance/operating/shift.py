@@ -136,7 +136,7 @@ def inspect(site):
 
 
 def remove_spare_copies(site, plan):
-    """Moves away the two kinds of copies that docs/troubleshoot.md announces. The ledger does not count their records as stored."""
+    """Moves away the two kinds of copies that docs/reference/recovery.md announces. The ledger does not count their records as stored."""
     patterns = [f"{topic}-[0-9]/set-aside/*" for topic in [audit.COMPACTED, *cluster.INTERNAL_TOPICS]]
     patterns += ["*-stray"] if plan.disaster == "lose_zookeeper" else []
     for pattern in patterns:

@@ -9,7 +9,7 @@ installed_version() { # package
 print_system() {
   local version
   if ! command -v dpkg > /dev/null || [ ! -d /run/systemd/system ] || ! command -v ss > /dev/null; then
-    echo "problem=it needs dpkg, ss and a running systemd, as Debian and Raspberry Pi OS have. For other systems see docs/install.md"
+    echo "problem=it needs dpkg, ss and a running systemd, as Debian and Raspberry Pi OS have. For other systems see docs/reference/install.md"
     return
   fi
   # A step of an interrupted run may still be at work.
@@ -18,7 +18,7 @@ print_system() {
   [[ $(uname -m) != armv6* ]] || echo "problem=its processor is an ARMv6, and the programs need a Raspberry Pi 2 or later"
   version=$(getconf GNU_LIBC_VERSION)
   dpkg --compare-versions "${version#* }" ge 2.31 || echo "problem=it has $version, and the programs need 2.31 (Debian 11) or later"
-  [ -z "$(installed_version zookeeperd)" ] || echo "problem=Debian's package zookeeperd conflicts with ours. See docs/migrate.md"
+  [ -z "$(installed_version zookeeperd)" ] || echo "problem=Debian's package zookeeperd conflicts with ours. See docs/reference/migration.md"
   echo "version=$(installed_version $package)"
   echo "checksum=$(cat "$state/package.sha256" 2> /dev/null)"
 }

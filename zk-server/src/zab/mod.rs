@@ -30,7 +30,7 @@
 //!
 //! # Differences from Apache's
 //!
-//! The packets are Apache's, so both kinds of server share one ensemble. `docs/guarantees.md` names the tests of each promise.
+//! The packets are Apache's, so both kinds of server share one ensemble. `docs/design/evidence.md` names the tests of each promise.
 //!
 //! - A follower that is synchronised again loses its acknowledgements of uncommitted proposals, because its log may be cut.
 //!   Apache's leader still counts them, and can lose an acknowledged write when two servers then lose power.

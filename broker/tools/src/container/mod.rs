@@ -1,5 +1,5 @@
 //! The entry point of the container image: writes `server.properties` from variables, and becomes the broker. Any other
-//! command runs in its place. `docs/containers.md` lists the variables.
+//! command runs in its place. `docs/reference/containers.md` lists the variables.
 #![allow(clippy::disallowed_methods, reason = "a driver: sets the process up")]
 
 mod aliases;

@@ -58,7 +58,7 @@ pub(super) fn check_strays(facts: &Facts) -> Vec<Finding> {
                 Some(0) => (Level::Note, "move it out of log.dirs: it has no records"),
                 _ => (
                     Level::Warning,
-                    "if its topic misses records, follow \"A folder belongs to another topic\" in docs/troubleshoot.md. \
+                    "if its topic misses records, follow \"A folder belongs to another topic\" in docs/reference/recovery.md. \
                      Otherwise move it out of log.dirs",
                 ),
             };

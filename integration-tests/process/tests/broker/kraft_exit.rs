@@ -1,4 +1,4 @@
-//! The steps of "Move to KRaft" in `docs/migrate.md`: two of our brokers are replaced by Apache's 3.9 and migrated to
+//! The steps of "Move to KRaft" in `docs/reference/migration.md`: two of our brokers are replaced by Apache's 3.9 and migrated to
 //! KRaft, with our zk-server as their ZooKeeper. The first migration is reverted. `scripts/test.sh all` finalizes a second one.
 #![allow(
     clippy::disallowed_methods,

@@ -2,12 +2,18 @@
 //! promises to list. Reads files only.
 #![allow(clippy::disallowed_methods, reason = "reads the repository")]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use bench::pages;
 use bench::report::Report;
+use broker_common::config::def::VersionSpan;
 use proto::kafka::ApiKey;
+
+const OWN_KEYS: &str = "docs/reference/keys.md";
+const PROMISES: &str = "docs/reference/promises.md";
+const EVIDENCE: &str = "docs/design/evidence.md";
 
 /// First folders of paths that are given from the root.
 const FOLDERS: [&str; 7] =
@@ -116,7 +122,7 @@ fn pages() -> Vec<Page> {
                 if folder != root && !skipped {
                     folders.push(path);
                 }
-            } else if name.ends_with(".md") {
+            } else if name.ends_with(".md") && !path.is_symlink() {
                 let text = fs::read_to_string(&path).expect("UTF-8");
                 let path = path.strip_prefix(&root).expect("below the root");
                 let path = path.display().to_string();
@@ -183,7 +189,7 @@ fn expanded(path: &str) -> Vec<String> {
 #[test]
 fn readme_lists_each_page_of_the_manual() {
     let readme = read("README.md");
-    let manual = pages().into_iter().filter(|page| page.folder() == "docs");
+    let manual = pages().into_iter().filter(|page| page.path.starts_with("docs/"));
     none(
         manual
             .filter(|page| !readme.contains(&format!("]({})", page.path)))
@@ -300,7 +306,7 @@ fn keys_that_pages_name_exist() {
 
 #[test]
 fn scripts_and_their_variables_are_explained() {
-    let page = read("docs/reference.md") + &read("scripts/README.md");
+    let page = read("docs/reference/tools.md") + &read("scripts/README.md");
     let variables = format!("{page}{}", read("integration-tests/README.md"));
     let mut complaints = Vec::new();
     for entry in fs::read_dir(root().join("scripts")).expect("a readable folder") {
@@ -337,7 +343,7 @@ const REFUSING: [&str; 2] = ["kraft::", "sasl::"];
 #[test]
 fn requests_that_are_refused_are_listed() {
     let table = read("broker/server/src/handlers/mod.rs");
-    let page = read("docs/reference.md");
+    let page = read("docs/reference/limits.md");
     let refused = page.split("\n## ").find(|part| part.starts_with("What is refused\n"));
     let refused = spans(refused.expect("a chapter on what is refused"));
     none(
@@ -352,11 +358,11 @@ fn requests_that_are_refused_are_listed() {
                 let is_served = !REFUSING.iter().any(|refusing| handler.starts_with(refusing));
                 match (is_served, refused.iter().any(|span| span == name)) {
                     (true, true) => {
-                        Some(format!("docs/reference.md refuses {name}, which is served"))
+                        Some(format!("docs/reference/limits.md refuses {name}, which is served"))
                     }
-                    (false, false) => {
-                        Some(format!("docs/reference.md does not list {name}, which is refused"))
-                    }
+                    (false, false) => Some(format!(
+                        "docs/reference/limits.md does not list {name}, which is refused"
+                    )),
                     _ => None,
                 }
             })
@@ -407,22 +413,103 @@ fn advisories_name_tests_that_exist() {
     none(complaints);
 }
 
+/// Returns the cells of each row of the tables whose header contains `header`.
+fn rows<'a>(page: &'a str, header: &str) -> Vec<Vec<&'a str>> {
+    let has_header = |block: &&str| block.lines().next().is_some_and(|line| line.contains(header));
+    let tables = page.split("\n\n").filter(has_header);
+    let lines = tables.flat_map(|table| table.lines().skip(2));
+    let rows: Vec<Vec<&str>> =
+        lines.map(|line| line.trim_matches('|').split(" | ").map(str::trim).collect()).collect();
+
+    assert!(!rows.is_empty(), "no table has the header {header}");
+    rows
+}
+
 #[test]
-fn guarantees_name_tests_that_exist() {
-    let crates = ["zk-server", "broker", "integration-tests"];
+fn design_pages_name_tests_that_exist() {
+    let crates = ["proto", "zk-server", "broker", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
-    let page = read("docs/guarantees.md");
-    let tables = page.split("\n\n").filter(|block| block.contains("| test |\n"));
-    let rows = tables.flat_map(str::lines).filter(|line| line.starts_with("| "));
-    let cells = rows.filter_map(|row| row.rsplit('|').nth(1).map(str::trim));
+
     let mut complaints = Vec::new();
-    for cell in cells.filter(|cell| !["test", "---"].contains(cell)) {
-        for name in cell.split(", ").map(|name| name.trim_matches('`')) {
-            let (test, rule) = (format!("fn {name}("), format!("\"{name}\""));
-            if !sources.contains(&test) && !sources.contains(&rule) {
-                complaints.push(format!("docs/guarantees.md: no test or rule {name}"));
+    for path in [EVIDENCE, "docs/design/differences.md"] {
+        for row in rows(&read(path), "| test |") {
+            let tests = row.last().expect("a cell");
+            for name in tests.split(", ").map(|name| name.trim_matches('`')) {
+                let is_test = sources.contains(&format!("fn {name}("));
+                let is_rule = sources.contains(&format!("\"{name}\""));
+                if !is_test && !is_rule {
+                    complaints.push(format!("{path}: no test or rule {name}"));
+                }
             }
         }
+    }
+    none(complaints);
+}
+
+#[test]
+fn each_promise_has_evidence() {
+    let names = |path: &str, header: &str| -> BTreeSet<String> {
+        rows(&read(path), header).iter().map(|row| row[0].to_owned()).collect()
+    };
+    let promised = names(PROMISES, "| name | promise |");
+    let shown = names(EVIDENCE, "| name of the promise |");
+
+    let mut complaints = Vec::new();
+    for name in promised.difference(&shown) {
+        complaints.push(format!("add a row with the tests of \"{name}\" to {EVIDENCE}"));
+    }
+    for name in shown.difference(&promised) {
+        complaints.push(format!("{EVIDENCE} names \"{name}\", which is no promise of {PROMISES}"));
+    }
+    none(complaints);
+}
+
+/// A key that Apache's servers do not have.
+struct OwnKey {
+    name: &'static str,
+    file: &'static str,
+    /// empty if the key has no default
+    default: &'static str,
+}
+
+fn own_keys() -> Vec<OwnKey> {
+    let mut keys = Vec::new();
+    for key in zk_server::config::keys::all().filter(|key| key.since == "none") {
+        keys.push(OwnKey { name: key.name, file: "zoo.cfg", default: key.default });
+    }
+    for key in broker_common::config::keys::broker_keys() {
+        if key.age == VersionSpan::Ours {
+            let default = key.default.unwrap_or_default();
+            keys.push(OwnKey { name: key.name, file: "server.properties", default });
+        }
+    }
+    keys
+}
+
+#[test]
+fn table_of_our_own_keys_matches_the_code() {
+    let page = read(OWN_KEYS);
+    let mut unmatched = rows(&page, "| key | file | default |");
+
+    let mut complaints = Vec::new();
+    for OwnKey { name, file, default } in own_keys() {
+        let is_its_row = |row: &Vec<&str>| spans(row[0]) == [name] && spans(row[1]) == [file];
+        let Some(position) = unmatched.iter().position(is_its_row) else {
+            complaints.push(format!(
+                "add this row to the table \"Our own keys\" in {OWN_KEYS}:\n\
+                 | `{name}` | `{file}` | `{default}` | One sentence, with a link to the details. |"
+            ));
+            continue;
+        };
+
+        let row = unmatched.remove(position);
+        if !default.is_empty() && !row[2].starts_with(&format!("`{default}`")) {
+            complaints.push(format!("{OWN_KEYS}: the default of {name} is `{default}`"));
+        }
+    }
+
+    for row in unmatched {
+        complaints.push(format!("{OWN_KEYS}: {} is no key of our own in {}", row[0], row[1]));
     }
     none(complaints);
 }

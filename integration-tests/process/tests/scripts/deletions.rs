@@ -1,4 +1,4 @@
-//! Scripts that remove or overwrite files, run where those files are the user's. `docs/deletions.md` lists them.
+//! Scripts that remove or overwrite files, run where those files are the user's. `docs/design/deletions.md` lists them.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs;

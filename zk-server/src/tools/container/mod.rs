@@ -1,5 +1,5 @@
 //! The entry point of the container image: writes `zoo.cfg` and `myid` from variables, and becomes the server. Any other
-//! command runs in its place. `docs/containers.md` lists the variables.
+//! command runs in its place. `docs/reference/containers.md` lists the variables.
 
 mod folders;
 mod keys;

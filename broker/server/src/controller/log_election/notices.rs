@@ -59,7 +59,7 @@ impl Notices {
                             "{sentence} Start each broker with its own disk. If a disk is lost for good, start its broker once \
                              with lost.partitions.start.empty=true. Apache's brokers and earlier versions do not report their \
                              logs ({}): start this version on their log.dirs, or follow \"A partition waits in a mixed \
-                             cluster\" in docs/troubleshoot.md",
+                             cluster\" in docs/reference/recovery.md",
                             name_brokers(silent)
                         ),
                         None => warn!(

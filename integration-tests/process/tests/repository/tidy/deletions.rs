@@ -1,11 +1,11 @@
-//! Keeps `docs/deletions.md` true: it lists every place that removes, truncates or overwrites users' data.
+//! Keeps `docs/design/deletions.md` true: it lists every place that removes, truncates or overwrites users' data.
 
 use std::collections::BTreeSet;
 use std::fs;
 
 use super::{all_sources, files, none, root};
 
-const PAGE: &str = "docs/deletions.md";
+const PAGE: &str = "docs/design/deletions.md";
 
 /// Calls that remove, truncate or replace a file, and the calls of the logs that lead to them.
 const RUST_CALLS: [&str; 16] = [

@@ -1,4 +1,4 @@
-//! The later days of a cluster, as `docs/cluster.md` has them, under a producer.
+//! The later days of a cluster, as the guide has them, under a producer.
 
 use std::fs;
 

@@ -255,7 +255,7 @@ fn cluster_start_and_stop() {
     assert!(output.lines().any(|line| line == "test"), "{output}");
 }
 
-/// The order of docs/cluster.md, with a first server that waits for the others.
+/// The order of docs/reference/install.md, with a first server that waits for the others.
 #[test]
 fn cluster_of_the_manual_has_no_finding_and_no_warning() {
     if let Some(why) = unavailable() {

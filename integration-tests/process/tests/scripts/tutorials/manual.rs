@@ -1,4 +1,4 @@
-//! The commands of docs/install.md, as the page has them, on a machine of namespaces.
+//! The commands of docs/reference/install.md, as the page has them, on a machine of namespaces.
 
 use harness::machine::Machine;
 use harness::netns::{Net, unavailable};
@@ -31,7 +31,7 @@ fn one_machine_of_the_manual_has_no_finding_and_no_warning() {
         run(machine.shell(&line), b"")
     };
 
-    let page = std::fs::read_to_string(repo_root().join("docs/install.md")).unwrap();
+    let page = std::fs::read_to_string(repo_root().join("docs/reference/install.md")).unwrap();
     let lines = ["From source", "Send a record"].map(|heading| commands(&page, heading)).concat();
     let mut output = String::new();
     for line in lines.iter().filter(|line| !line.contains("install.sh")) {

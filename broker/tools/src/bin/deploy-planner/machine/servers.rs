@@ -262,7 +262,7 @@ impl Found {
                 && !kept.contains(option)
             {
                 let name = option.split('=').next().unwrap_or_default();
-                found.push(format!("{service} runs with {name}, which its unit would not have. Replace this server by hand: docs/migrate.md"));
+                found.push(format!("{service} runs with {name}, which its unit would not have. Replace this server by hand: docs/reference/migration.md"));
             }
         }
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._+-:=[]@".contains(c);

@@ -241,7 +241,7 @@ impl Layout<'_> {
             if !topics.is_empty() {
                 self.notes.push(format!(
                     "{} had the only replica of partitions of these topics: {topics}. They have no leader until you restore \
-                     its disk, or set {START_EMPTY_KEY}=true there. See \"Missing logs\" in docs/troubleshoot.md.",
+                     its disk, or set {START_EMPTY_KEY}=true there. See \"Missing logs\" in docs/reference/recovery.md.",
                     self.name(n)
                 ));
             }
@@ -315,7 +315,7 @@ impl Layout<'_> {
         let empty = self.select(|n| voters.contains(&n) && self.has_lost_znodes(n));
         if !empty.is_empty() && 2 * empty.len() >= voters.len() {
             self.problems.push(format!(
-                "{} have no znodes, and would outvote {}. Follow \"From one machine to three\" in docs/migrate.md",
+                "{} have no znodes, and would outvote {}. Follow \"From one machine to three\" in docs/reference/migration.md",
                 Vec::from_iter(empty.iter().map(|n| self.name(*n))).join(" "),
                 self.name(founder)
             ));
@@ -337,7 +337,7 @@ impl Layout<'_> {
         if zookeeper.has("reconfigEnabled", "true")
             || zookeeper.0.keys().any(|key| key.starts_with("group."))
         {
-            self.refuse(n, "its ensemble has reconfigEnabled or groups. Follow \"Add and remove members\" in docs/zookeeper.md");
+            self.refuse(n, "its ensemble has reconfigEnabled or groups. Follow \"Add and remove members\" in docs/reference/zookeeper.md");
         }
         let (host, _) = self.settings(n, Kafka).tls_address(self.name(n));
         if is_loopback(host) {
@@ -408,14 +408,14 @@ impl Layout<'_> {
             }
             if server.way_back.is_none() || self.is_new(n, service) {
                 self.refuse(n, format!(
-                    "deploy.sh finds neither a unit nor the scripts of Apache's {service}. Go back by hand: docs/migrate.md"
+                    "deploy.sh finds neither a unit nor the scripts of Apache's {service}. Go back by hand: docs/reference/migration.md"
                 ));
             }
         }
         if self.uses_revocations() {
             self.notes.push("Apache's brokers accept the certificates of removed clients. These clients still have no ACLs.".into());
         }
-        self.notes.push("Apache's brokers do not serve share groups or group.protocol=consumer. See docs/groups.md.".into());
+        self.notes.push("Apache's brokers do not serve share groups or group.protocol=consumer. See docs/reference/groups.md.".into());
     }
 
     /// A part of a running cluster must give its replicas and its vote away first.

@@ -253,10 +253,10 @@ impl Layout<'_> {
         });
         match own {
             Some((n, own)) if self.wish.is_secure => self.refuse(n, format!(
-                "{own}, which --secure does not change. Follow docs/tls.md and docs/acls.md, or leave out --secure"
+                "{own}, which --secure does not change. Follow docs/reference/tls.md and docs/reference/acls.md, or leave out --secure"
             )),
             Some((n, own)) if self.is_resized() => self.refuse(n, format!(
-                "{own}, so deploy.sh cannot change the members. Follow \"Add and remove members\" in docs/zookeeper.md"
+                "{own}, so deploy.sh cannot change the members. Follow \"Add and remove members\" in docs/reference/zookeeper.md"
             )),
             Some((n, own)) if self.founder.is_some() && self.has_new_server() => self.refuse(n, format!(
                 "{own}, which deploy.sh cannot repeat on a new machine. Copy both configuration files and the keys there"
@@ -268,7 +268,7 @@ impl Layout<'_> {
             self.remaining().into_iter().for_each(|n| self.check_open_listeners(n));
             let mut ids = self.cluster.into_iter().flat_map(|cluster| cluster.brokers.keys());
             if let Some(id) = ids.find(|id| !self.broker_ids.contains(&Some(**id))) {
-                self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/tls.md"));
+                self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/reference/tls.md"));
             }
         }
         let is_stuck = |n: usize| {
@@ -338,7 +338,7 @@ impl Layout<'_> {
             if let Some(file) =
                 settings.get(REVOCATIONS_KEY).filter(|file| *file != Kafka.tls_file("revoked.pem"))
             {
-                self.refuse(n, format!("{file} is your own list of revoked certificates. Follow docs/certificates.md"));
+                self.refuse(n, format!("{file} is your own list of revoked certificates. Follow docs/reference/certificates.md"));
             }
         }
     }

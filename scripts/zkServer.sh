@@ -2,6 +2,7 @@
 # Starts, stops and asks the ZooKeeper server, as Apache's script of this name:
 #   zkServer.sh [--config DIR] {start|start-foreground|stop|version|restart|status|print-cmd} [CONFIG FILE]
 # and, which is ours: zkServer.sh --check [CONFIG FILE] reads the configuration as a start does, and starts nothing.
+# zkServer.sh scrub [CONFIG FILE], ours too, lets the running server check its snapshots and logs now.
 # Environment: ZOOCFGDIR, ZOOCFG, ZOO_LOG_DIR, ZOO_LOG_FILE, ZOOPIDFILE, ZOO_DATADIR_AUTOCREATE_DISABLE,
 # SERVER_JVMFLAGS, JVMFLAGS (-Dname=value counts). JMXPORT and its kin have no effect: JMX needs a JVM.
 script=$0
@@ -15,6 +16,7 @@ fi
 usage() {
   echo "Usage: $script [--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}" >&2
   echo "       $script [--config <conf-dir>] --check [--json] [file]: reads the configuration as a start does, and starts nothing" >&2
+  echo "       $script [--config <conf-dir>] scrub [file]: lets the running server check its snapshots and logs now" >&2
 }
 
 command=$1
@@ -42,7 +44,7 @@ fi
 echo "Using config: $ZOOCFG" >&2
 
 case $command in
-  start | start-foreground | stop | restart | status | print-cmd | --check | check) ;;
+  start | start-foreground | stop | restart | status | print-cmd | scrub | --check | check) ;;
   version | --version)
     program=$(zoo_binary zk-server) || exit 1
     exec "$program" --version
@@ -380,6 +382,7 @@ status() {
 
 case $command in
   --check | check) exec "$program" "${options[@]}" --check "${json[@]}" "$ZOOCFG" ;;
+  scrub) exec "$program" --scrub "$data_dir" ;;
   start) start ;;
   stop) stop ;;
   status) status ;;

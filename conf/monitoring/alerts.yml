@@ -34,6 +34,36 @@ groups:
           summary: "The disk of {{ $labels.job }} at {{ $labels.instance }} is almost full"
           action: "Remove other files from that disk, or keep less: `retention.bytes` of the topics that `kafka-log-dirs.sh --bootstrap-server HOST:9092 --describe` shows as the largest, autopurge.purgeInterval=24 in zoo.cfg. Remove nothing in the data folders by hand."
 
+      - alert: DataDamaged
+        expr: scrub_damaged_files > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} at {{ $labels.instance }} has damaged data that it has not repaired"
+          action: "The status page and the log of that server name the data, and the reason why the repair waits. Do not restart the server before that is solved."
+
+      - alert: DataRepaired
+        expr: delta(scrub_recent_repairs[1d]) > 0
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.job }} at {{ $labels.instance }} has repaired damaged data"
+          action: "The events on its status page name the data. Check that your backup is recent."
+
+      - alert: DiskFailing
+        expr: scrub_recent_repairs >= 2
+        labels: { severity: warning }
+        annotations:
+          summary: "Data of {{ $labels.job }} at {{ $labels.instance }} needed {{ $value }} repairs within 90 days"
+          action: "Take a backup, and replace this card or disk."
+
+      - alert: ScrubOverdue
+        expr: time() - (scrub_last_pass_seconds > 0) > 60 * 86400
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} at {{ $labels.instance }} has not checked its files for 60 days"
+          action: "Look at its log and at the interval of the scrub in its configuration. `zkServer.sh scrub` checks ZooKeeper's files now."
+
       - alert: CertificateEnds
         expr: tls_certificate_days_left < 30 or kafka_server_tls_certificate_days_left < 30
         for: 10m

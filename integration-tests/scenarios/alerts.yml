@@ -53,6 +53,21 @@ tests:
           - { labels: 'ALERTS{alertname="DiskAlmostFull",alertstate="firing",instance="pi1",job="zookeeper",severity="critical"}', value: 1 }
           - { labels: 'ALERTS{alertname="DiskAlmostFull",alertstate="firing",instance="pi2",job="kafka",severity="critical"}', value: 1 }
 
+  # one server cannot repair a file, and another repairs for the second time
+  - interval: 1m
+    input_series:
+      - { series: 'scrub_damaged_files{job="zookeeper",instance="pi1"}', values: "1x60" }
+      - { series: 'scrub_recent_repairs{job="zookeeper",instance="pi1"}', values: "1x60" }
+      - { series: 'scrub_damaged_files{job="zookeeper",instance="pi2"}', values: "0x20 1 0x39" }
+      - { series: 'scrub_recent_repairs{job="zookeeper",instance="pi2"}', values: "1x21 2x39" }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="DataDamaged",alertstate="firing",instance="pi1",job="zookeeper",severity="critical"}', value: 1 }
+          - { labels: 'ALERTS{alertname="DataRepaired",alertstate="firing",instance="pi2",job="zookeeper",severity="info"}', value: 1 }
+          - { labels: 'ALERTS{alertname="DiskFailing",alertstate="firing",instance="pi2",job="zookeeper",severity="warning"}', value: 1 }
+
   # certificates have 30 days left, and then 29
   - interval: 1m
     input_series:

@@ -7,5 +7,6 @@ pub mod findings;
 pub mod history;
 pub mod http;
 pub mod page;
+pub mod scrub;
 pub mod tool;
 pub mod why;

@@ -157,6 +157,10 @@ pub struct Files {
     pub last_processed_zxid: bool,
     /// `diskMinFreeBytes`; `None`: by the size of the disk
     pub disk_min_free: Option<u64>,
+    /// `None`: no pass starts by itself
+    pub scrub_interval_ms: Option<u64>,
+    /// `None`: no limit
+    pub scrub_bytes_per_second: Option<u64>,
     pub retain: u32,
     /// 0: no purge
     pub purge_interval_ms: u64,
@@ -567,6 +571,8 @@ fn read_files(set: &mut Settings) -> Files {
         compression,
         last_processed_zxid: set.bool("serializeLastProcessedZxid.enabled"),
         disk_min_free: u64::try_from(set.long("diskMinFreeBytes")).ok(),
+        scrub_interval_ms: over_0(set.long("scrub.interval.ms")),
+        scrub_bytes_per_second: over_0(set.long("scrub.bytes.per.second")),
         retain: u32::try_from(retain).unwrap_or(3).max(3),
         purge_interval_ms: u64::try_from(purge).unwrap_or(0),
     }

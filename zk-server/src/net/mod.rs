@@ -69,6 +69,7 @@ pub struct Net {
     pub secure: Option<secure::Secure>,
     pub admin_port: Option<u16>,
     pub startup: Startup,
+    pub scrub: crate::threads::scrub::ScrubState,
     pub open_files: proto_runtime::process::limits::OpenFiles,
     pub descriptors: Arc<proto_runtime::process::limits::Descriptors>,
     /// the mask of `stmk`; it has no effect, as in Java without trace logging

@@ -31,6 +31,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Makes a file that must not exist yet, for reading and writing.
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>>;
+    /// Opens a file for reads that reach the device, and leave the page cache as it is.
+    fn open_uncached(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.open(path, Access::Read)
+    }
     /// The plain files of a folder, in no order.
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>>;
     /// Whether a file or folder of this name exists.

@@ -16,6 +16,8 @@
 //! | [`damaged_snapshots`] | what is left when snapshots are damaged | |
 //! | [`logs_alone`] | whether logs without a snapshot are the whole history | |
 //! | [`refill`] | a damaged member, until its leader gives it a snapshot | |
+//! | [`scrub`] | checking the files of a running server, and replacing damaged ones | |
+//! | [`uncached`] | reads that pass the page cache by | |
 //! | [`reserve`] | room that killed servers have reserved | |
 //! | [`lock`] | one server for each folder | |
 //! | [`cut`] | giving up the end of the log, with a copy kept | `FileTxnLog.truncate` |
@@ -53,6 +55,7 @@ mod refill;
 mod reserve;
 mod restoring;
 pub mod scan;
+pub mod scrub;
 pub mod snapshot;
 pub mod snapshot_upload;
 #[cfg(test)]
@@ -60,6 +63,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 pub mod txnlog;
+mod uncached;
 
 pub use disk::{Disk, DiskFile};
 pub use error::StoreError;

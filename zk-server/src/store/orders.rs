@@ -21,6 +21,7 @@ use super::recover::Recovered;
 use super::refill;
 use super::restoring::{DatabaseSettings, Restoring};
 use super::scan;
+use super::scrub;
 use super::snapshot::{Snapshots, Written};
 use super::snapshot_upload::SnapshotUpload;
 use super::txnlog::{MAX_BATCH_RECORDS, Synced};
@@ -169,6 +170,20 @@ impl SyncedLog {
         self.last.store(last, Ordering::Release);
     }
 
+    /// Returns the last transaction that is synced.
+    pub fn last_zxid(&self) -> Zxid {
+        Zxid(self.last.load(Ordering::Acquire))
+    }
+
+    /// Returns the folders, for a scrub.
+    pub fn folders(&self) -> scrub::Folders {
+        scrub::Folders {
+            disk: self.disk.clone(),
+            log_dir: self.log_dir.clone(),
+            snap_dir: self.snap_dir.clone(),
+        }
+    }
+
     /// Removes files that no start needs, as [`purge::purge`] does.
     pub fn purge(&self, retain: usize, each: &mut dyn FnMut(&Named)) -> Result<(), StoreError> {
         let removed = purge::purge(&*self.disk, &self.log_dir, &self.snap_dir, retain, each);
@@ -183,7 +198,7 @@ impl SyncedLog {
             snap_dir: self.snap_dir.clone(),
             link,
             after,
-            last: Zxid(self.last.load(Ordering::Acquire)),
+            last: self.last_zxid(),
             bytes,
         }
     }

@@ -103,6 +103,8 @@ pub struct LogReader {
     buf: Vec<u8>,
     buf_at: u64,
     buf_len: usize,
+    /// a longer record is damaged, and is not read into memory
+    pub(super) max_record_bytes: usize,
 }
 
 impl LogReader {
@@ -124,6 +126,7 @@ impl LogReader {
             buf: Vec::new(),
             buf_at: 0,
             buf_len: 0,
+            max_record_bytes: usize::MAX,
         })
     }
 
@@ -202,6 +205,9 @@ impl LogReader {
         }
         if len < HEADER_LEN {
             return Ok(Err("the record is too short for a transaction"));
+        }
+        if len > self.max_record_bytes {
+            return Ok(Err("the record is too long for a transaction"));
         }
         let body = self.bytes_at(offset + PREFIX_LEN as u64, len + 1)?;
         if body[len] != END_MARK {

@@ -14,6 +14,7 @@ use nix::unistd::{AccessFlags, access};
 use proto_runtime::process::disk_space::Volume;
 
 use super::disk::{Access, DirEntry, Disk, DiskFile};
+use super::uncached::UncachedFile;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RealDisk;
@@ -30,6 +31,10 @@ impl Disk for RealDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(access == Access::ReadWrite).open(path)?;
         Ok(Box::new(RealFile(file)))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        Ok(Box::new(UncachedFile::open(path)?))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {

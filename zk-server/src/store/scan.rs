@@ -43,6 +43,8 @@ pub struct LogScan<'d> {
     gaps: Vec<(Zxid, Zxid)>,
     skipped: u64,
     torn: Vec<PathBuf>,
+    /// a longer record is damaged, and is not read into memory
+    pub(super) max_record_bytes: usize,
 }
 
 impl<'d> LogScan<'d> {
@@ -63,12 +65,18 @@ impl<'d> LogScan<'d> {
             gaps: Vec::new(),
             skipped: 0,
             torn: Vec::new(),
+            max_record_bytes: usize::MAX,
         }
     }
 
     /// The last transaction seen so far.
     pub fn last(&self) -> Zxid {
         self.last
+    }
+
+    /// Number of files that the scan has begun to read.
+    pub(super) fn opened_files(&self) -> usize {
+        self.next
     }
 
     /// Pairs of neighbours between which transactions of one epoch are missing.
@@ -100,7 +108,8 @@ impl<'d> LogScan<'d> {
                     Some(file) => {
                         self.next += 1;
                         match LogReader::open(self.disk, &file.path)? {
-                            Ok(reader) => {
+                            Ok(mut reader) => {
+                                reader.max_record_bytes = self.max_record_bytes;
                                 self.reader = Some(reader);
                                 continue;
                             }

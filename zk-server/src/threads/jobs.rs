@@ -1,7 +1,8 @@
 //! Work outside the log thread: snapshots, purges, and reading the log for learners. A job has a thread of its own.
 //! Snapshots are written one at a time.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -15,18 +16,35 @@ use crate::ids::{LinkId, Zxid};
 use crate::image::Image;
 use crate::store::names::Named;
 use crate::store::orders::DiskDone;
+use crate::store::scrub::{self, RepairError, StoredFile};
 use crate::store::snapshot::Written;
 use crate::store::{Job, Snapshots, StoreError, SyncedLog};
 
 /// Time that a learner waits for the log while the disk hangs. Then it gets a snapshot from memory.
 const READ_LIMIT: Duration = Duration::from_secs(5);
 
+/// Request to replace damaged files by a snapshot.
+#[derive(Debug)]
+pub(super) struct RepairOrder {
+    /// a committed state
+    pub(super) image: Image,
+    pub(super) damaged: Vec<StoredFile>,
+    pub(super) answer: mpsc::Sender<Result<Repaired, RepairError>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Repaired {
+    pub(super) snapshot: PathBuf,
+    /// the new names of the files that were set aside
+    pub(super) set_aside: Vec<PathBuf>,
+}
+
 /// Jobs that run.
 #[derive(Debug)]
 pub(super) struct Jobs {
     core: Arc<Core>,
     queue: Arc<LogQueue>,
-    log: SyncedLog,
+    pub(super) log: SyncedLog,
     pub(super) space: DiskSpace,
     purges: Purges,
     running: Mutex<Vec<JoinHandle<()>>>,
@@ -90,6 +108,47 @@ impl Jobs {
             Ok(thread) => self.running().push(thread),
             Err(error) => tracing::error!("cannot start a thread for the {name}: {error}"),
         }
+    }
+
+    /// Repairs on a thread of its own, after the running jobs. The log thread has just closed the log.
+    pub(super) fn repair(self: &Arc<Self>, order: RepairOrder, snapshots: Snapshots) {
+        let log_end = self.log.last_zxid();
+        // Two jobs must not write a snapshot of the same name at once.
+        self.finish_before("repair", move |jobs| {
+            let repaired = jobs.replace_damaged(&order, &snapshots, log_end);
+            // The receiver waits for as long as the process runs.
+            let _ = order.answer.send(repaired);
+        });
+    }
+
+    /// Runs `work` on a new thread, when all jobs that were started have ended.
+    fn finish_before(self: &Arc<Self>, name: &str, work: impl FnOnce(&Self) + Send + 'static) {
+        let before = std::mem::take(&mut *self.running());
+        let jobs = self.clone();
+        self.run(name, move || {
+            join(before);
+            work(&jobs);
+        });
+    }
+
+    fn replace_damaged(
+        &self,
+        order: &RepairOrder,
+        snapshots: &Snapshots,
+        log_end: Zxid,
+    ) -> Result<Repaired, RepairError> {
+        let folders = self.log.folders();
+        let plan = scrub::plan_repair(&folders, &order.damaged, order.image.0.zxid(), log_end)?;
+        if !self.space.has_room_for_snapshot() {
+            return Err(snapshots.disk_full_error().into());
+        }
+
+        let begun = Instant::now();
+        let written = snapshots.write(&ThrottledImage(order.image.clone()))?;
+        note_snapshot(&written, begun, self);
+
+        let set_aside = plan.set_aside(&folders, &written)?;
+        Ok(Repaired { snapshot: written.path, set_aside })
     }
 
     /// Returns when all jobs that were started have ended.

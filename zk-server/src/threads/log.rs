@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::core::Core;
 use super::disk_space::DiskSpace;
 use super::disk_watchdog::Waiting;
-use super::jobs::Jobs;
+use super::jobs::{Jobs, RepairOrder};
 use crate::config::DynamicFiles;
 use crate::ids::Zxid;
 use crate::image::Image;
@@ -40,6 +40,8 @@ enum Order {
     },
     /// Write a snapshot for an operator.
     Snapshot(Image, SnapshotSender),
+    /// Close the log, and replace damaged files by a snapshot.
+    Repair(RepairOrder),
     /// Remove old snapshots and logs.
     Purge,
     /// Apply the limits of the files that are set aside; the server has run for `hours` since the last time.
@@ -173,6 +175,12 @@ impl LogQueue {
         self.push(Order::Snapshot(image, sender));
         self.wake();
         receiver
+    }
+
+    /// Queues a repair. The caller holds the lock of the core, so no order can replace the history before it.
+    pub(super) fn repair(&self, order: RepairOrder) {
+        self.push(Order::Repair(order));
+        self.wake();
     }
 
     /// Removes old snapshots and logs when the thread is free.
@@ -372,6 +380,12 @@ impl Files {
                     let snapshots = self.worker.store().snapshots().clone();
                     let job = Job::Snapshot { snapshots, image };
                     self.beside.jobs.begin(job, Some(sender));
+                }
+                Order::Repair(order) => {
+                    self.orders.push(DiskOrder::Roll);
+                    self.write(done)?;
+                    let snapshots = self.worker.store().snapshots().clone();
+                    self.beside.jobs.repair(order, snapshots);
                 }
                 Order::Purge => purge = true,
                 Order::Expire { hours } => {

@@ -26,6 +26,7 @@ mod oracle;
 mod overview;
 pub(crate) mod prepare;
 mod quorum_report;
+pub mod scrub;
 pub mod start;
 #[cfg(test)]
 mod tests;

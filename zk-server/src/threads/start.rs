@@ -22,6 +22,7 @@ use super::log::{LogQueue, LogSettings, LogThread, Purges};
 use super::member;
 use super::overview;
 use super::prepare::{self, RestoredState, unexpected_error};
+use super::scrub::{self, ScrubState};
 use crate::admin::{four_letter, http, monitor};
 use crate::config::{Config, DynamicFiles};
 use crate::core::Server;
@@ -119,6 +120,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         secure,
         admin_port: admin.as_ref().and_then(http::Port::number),
         startup,
+        scrub: ScrubState::read(&config.data_dir),
         open_files,
         descriptors,
         trace_mask: std::sync::atomic::AtomicI64::new(DEFAULT_TRACE_MASK),
@@ -176,6 +178,7 @@ async fn run(
     tokio::spawn(async move { timer.run_timer().await });
     tokio::spawn(clock::log_clock_jumps(clock));
     tokio::spawn(net.log.clone().expire_hourly());
+    scrub::start(net);
     let files = net.clone();
     tokio::spawn(async move {
         disk_watchdog::run_watchdog(files.log.clone(), &files.config.data_log_dir).await

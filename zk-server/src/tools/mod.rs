@@ -28,6 +28,7 @@ pub mod cli;
 pub mod container;
 pub mod doctor;
 mod options;
+pub mod scrub;
 pub mod snapshot;
 mod status_tool;
 pub mod txnlog;

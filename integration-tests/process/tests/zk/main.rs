@@ -32,6 +32,7 @@ mod quorum_sasl;
 mod quorum_tls;
 mod reconfig;
 mod sasl;
+mod scrub;
 mod store_java;
 mod sync;
 mod throttles;

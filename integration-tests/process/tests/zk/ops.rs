@@ -471,6 +471,7 @@ fn prometheus_has_the_names_of_java() {
             .keys()
             .filter(|name| !theirs.contains_key(*name) && !of_the_process(name))
             .filter(|name| !["disk_free_bytes", "disk_full"].contains(&name.as_str()))
+            .filter(|name| !name.starts_with("scrub_"))
             .collect();
         // Counters have the names of 3.10 too.
         let of_3_10 = theirs.iter().filter(|(_, family)| family.contains("TYPE=counter"));

@@ -48,6 +48,8 @@ pub struct Folder {
     pub snapshot_bytes: Option<u64>,
     /// files with znodes that another history has replaced, in a `dataDir`
     pub dropped_znodes: Vec<String>,
+    /// the state of the background check
+    pub scrub: Option<crate::scrub::Report>,
     /// time by which the last change of its entries is ahead of the clock
     pub changed_ahead_ms: Option<i64>,
 }

@@ -149,6 +149,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
             }
             folder.snapshot_bytes = storage::snapshot_bytes(path);
             folder.dropped_znodes = storage::dropped_znodes(path);
+            folder.scrub = crate::scrub::Report::read(path);
             folder.sync_ms = (key == log_key).then(|| storage::sync_ms(path)).flatten();
         }
         machine.folders.extend(folder);

@@ -57,6 +57,9 @@ rules! {
     Wear: Some("wear"), None;
     Volatile: Some("volatile"), None;
     FsErrors: Some("fs-errors"), None;
+    Damage: Some("damage"), Some("damage");
+    FailingDisk: Some("failing-disk"), Some("failing-disk");
+    Scrub: Some("scrub"), None;
     Power: Some("power"), None;
     OpenFiles: Some("files"), None;
     Swap: Some("swap"), None;

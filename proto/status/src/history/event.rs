@@ -41,6 +41,10 @@ pub enum Kind {
     Disk,
     /// committed records were cut from a log and kept, or their copy was removed
     SetAside,
+    /// stored data was found damaged, was repaired, or is lost
+    Damage,
+    /// a pass of the background check ended
+    Scrub,
     /// a kind of a later version
     #[serde(other)]
     Other,

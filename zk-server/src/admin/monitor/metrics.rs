@@ -108,11 +108,22 @@ pub struct Metrics {
     ack_ms: Vec<(String, Sum)>,
     /// of each learner: packets that wait for it, and how long
     packets: [Vec<(String, Sum)>; 2],
-    /// of a member of an ensemble, and of one with TLS
+    /// of a member of an ensemble, of one with TLS, and of the scrub
     member: Vec<(&'static str, Value)>,
     elections: ElectionMetrics,
     /// followers may serve observers
     observer_masters: bool,
+}
+
+fn scrub_gauges(net: &Net) -> [(&'static str, Value); 3] {
+    let report = net.scrub.report();
+    let repairs = report.recent_repairs(proto_runtime::process::clock::now_ms()).count();
+    let count = |count: usize| Value::Int(i64::try_from(count).unwrap_or(i64::MAX));
+    [
+        ("scrub_last_pass_seconds", Value::Int(report.last_pass_ms.unwrap_or(0) / 1000)),
+        ("scrub_damaged_files", count(report.damage.len())),
+        ("scrub_recent_repairs", count(repairs)),
+    ]
 }
 
 impl Metrics {
@@ -141,6 +152,7 @@ impl Metrics {
         let first = net.secure.iter().flat_map(Secure::client_days_left).min();
         member
             .extend(first.map(|(days, _)| ("tls_client_certificate_days_left", Value::Int(days))));
+        member.extend(scrub_gauges(net));
         Self {
             server: ServerStats::collect(net),
             core: core.unwrap_or_default(),

@@ -14,12 +14,13 @@ pub(crate) enum Action {
     FourLetterWord,
     SecureFourLetterWord,
     Why,
+    Scrub,
     Help,
     Version,
 }
 
 /// Each action with its option, the names of its values, and its help.
-const ACTIONS: [(Action, &str, &[&str], &str); 5] = [
+const ACTIONS: [(Action, &str, &[&str], &str); 6] = [
     (
         Action::Check,
         "check",
@@ -44,6 +45,12 @@ const ACTIONS: [(Action, &str, &[&str], &str); 5] = [
         "why",
         &["DATADIR", "DATALOGDIR", "NAME", "VALUE"],
         "Print the history of a session or znode as JSON, for zkWhy.sh",
+    ),
+    (
+        Action::Scrub,
+        "scrub",
+        &["DATADIR"],
+        "Let the server that runs in this folder check its snapshots and logs now",
     ),
 ];
 const SERVE: &str = "serve";

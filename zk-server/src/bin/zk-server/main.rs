@@ -121,6 +121,7 @@ fn server_main() -> ExitCode {
         }
         Action::Check => check::run(&values, flags),
         Action::Why => zk_server::tools::why::search_logs(&values),
+        Action::Scrub => zk_server::tools::scrub::run(&values),
         Action::Value => print_value(&values),
         Action::Serve => serve(&values, flags),
     }

@@ -151,6 +151,22 @@ pub(super) const KEYS: &[Key] = &[
          but at most 2 % of the disk; 0: none are, and a full disk ends the server, as Apache's",
     )
     .tested_by("nearly_full_disk_refuses_only_what_needs_more_room"),
+    Key::prop(
+        "scrub.interval.ms",
+        Long,
+        "2592000000",
+        "none",
+        "time between two background checks of the snapshots and logs; 0 or less: only zkServer.sh scrub starts one",
+    )
+    .tested_by("background_scrub_continues_at_its_place_and_repairs"),
+    Key::prop(
+        "scrub.bytes.per.second",
+        Long,
+        "8388608",
+        "none",
+        "speed at which that check reads; 0 or less: no limit",
+    )
+    .tested_by("slow_scrub_shows_its_progress"),
     Key::cfg(
         "autopurge.snapRetainCount",
         Int,

@@ -19,10 +19,12 @@ pub(super) struct Input {
     summed: usize,
     adler: Adler32,
     consumed: u64,
+    /// a longer field is damaged, and is not read into memory
+    max_field_bytes: usize,
 }
 
 impl Input {
-    pub(super) fn new(source: Box<dyn Read>) -> Self {
+    pub(super) fn new(source: Box<dyn Read>, max_field_bytes: usize) -> Self {
         Self {
             source,
             buf: vec![0; CHUNK],
@@ -31,6 +33,7 @@ impl Input {
             summed: 0,
             adler: Adler32::new(),
             consumed: 0,
+            max_field_bytes,
         }
     }
 
@@ -41,6 +44,10 @@ impl Input {
 
     /// The next `n` bytes, not consumed.
     pub(super) fn peek(&mut self, n: usize) -> io::Result<&[u8]> {
+        if n > self.max_field_bytes {
+            return Err(invalid_data("a length is too large"));
+        }
+
         while self.end - self.start < n {
             if self.end == self.buf.len() {
                 self.make_room();

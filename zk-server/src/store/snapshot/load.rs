@@ -43,7 +43,16 @@ pub struct Loaded {
 /// The sink gets the digest only where it can be checked: Java's fuzzy snapshots carry one of a
 /// later zxid, and a leader's first snapshot of an epoch one of an earlier.
 pub fn load(disk: &dyn Disk, path: &Path, sink: &mut dyn ImageSink) -> Result<Loaded, String> {
-    let mut input = Input::new(open_stream(disk, path).map_err(|e| e.to_string())?);
+    load_bounded(disk, path, sink, usize::MAX).map_err(|error| error.to_string())
+}
+
+fn load_bounded(
+    disk: &dyn Disk,
+    path: &Path,
+    sink: &mut dyn ImageSink,
+    max_node_bytes: usize,
+) -> io::Result<Loaded> {
+    let mut input = Input::new(open_stream(disk, path)?, max_node_bytes);
     let name = path.file_name().and_then(|n| n.to_str());
     // a tool may be given a renamed file
     let zxid = zxid_of(name.unwrap_or_default(), SNAPSHOT).unwrap_or(Zxid(-1));
@@ -52,13 +61,18 @@ pub fn load(disk: &dyn Disk, path: &Path, sink: &mut dyn ImageSink) -> Result<Lo
             Compression::None => "",
             _ => " of what it unpacks to",
         };
-        format!("{why} (offset {}{unpacked})", input.offset())
+        invalid_data(format!("{why} (offset {}{unpacked})", input.offset()))
     })
 }
 
 /// Checks form and seals without keeping anything.
 pub fn verify(disk: &dyn Disk, path: &Path) -> Result<Loaded, String> {
     load(disk, path, &mut Nothing)
+}
+
+/// Checks as [`verify`] does, but takes a node of more than `max_node_bytes` for damage.
+pub fn verify_bounded(disk: &dyn Disk, path: &Path, max_node_bytes: usize) -> io::Result<Loaded> {
+    load_bounded(disk, path, &mut Nothing, max_node_bytes)
 }
 
 struct Nothing;

@@ -25,7 +25,7 @@ use super::names::{self, Named, SNAPSHOT};
 use crate::ids::Zxid;
 use crate::image::ImageSource;
 
-pub use load::{Loaded, Trailer, load, verify};
+pub use load::{Loaded, Trailer, load, verify, verify_bounded};
 
 pub const MAGIC: &[u8; 4] = b"ZKSN";
 pub const VERSION: i32 = 2;

@@ -5,6 +5,7 @@ mod golden;
 mod logs_alone;
 mod order;
 mod pairing;
+mod scrub;
 
 use std::fs;
 use std::path::Path;

@@ -41,7 +41,7 @@ fn shell_command() -> Arg {
 
 fn zk_server() -> Command {
     let commands =
-        ["start", "start-foreground", "stop", "restart", "status", "version", "print-cmd"];
+        ["start", "start-foreground", "stop", "restart", "status", "version", "print-cmd", "scrub"];
     script(
         "zkServer.sh",
         "Controls the ZooKeeper server. ZOOCFGDIR and ZOOCFG name its configuration, and ZOO_LOG_DIR the folder of its log. \

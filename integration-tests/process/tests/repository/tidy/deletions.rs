@@ -47,7 +47,10 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",
+    "proto/status/src/scrub.rs",
     "scripts/zkServer.sh",
+    "zk-server/src/threads/scrub/mod.rs",
+    "zk-server/src/tools/scrub/mod.rs",
     // configuration that a container's start derives
     "broker/tools/src/container/mod.rs",
     "zk-server/src/tools/container/mod.rs",

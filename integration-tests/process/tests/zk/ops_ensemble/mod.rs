@@ -362,7 +362,8 @@ fn is_later(name: &str) -> bool {
 }
 
 /// Metrics that Java's servers do not have.
-const OWN: [&str; 4] = [
+const OWN: [&str; 5] = [
+    "scrub_",
     "disk_free_bytes",
     "disk_full",
     "tls_client_certificate_days_left",

@@ -40,6 +40,7 @@ const CHECKS: &[Check] = &[
     storage::check_sd_card_wear,
     machines::check_volatile_folders,
     machines::check_fs_errors,
+    storage::check_scrub,
     machines::check_power,
     machines::check_swap,
     machines::check_oom,

@@ -46,6 +46,28 @@ pub(super) fn check_dropped_znodes(facts: &Facts) -> Vec<Finding> {
     )
 }
 
+pub(super) fn check_scrub(facts: &Facts) -> Vec<Finding> {
+    let now_ms = proto_runtime::process::clock::now_ms();
+    let of_folder = |folder: &Folder| {
+        let Some(report) = &folder.scrub else {
+            return Vec::new();
+        };
+        let mut findings = report.findings(&folder.path, now_ms);
+        findings.extend(report.note(&folder.path, now_ms));
+        findings
+    };
+
+    findings_per_item(
+        facts,
+        |machine| machine.folders.iter().flat_map(of_folder).collect(),
+        |_, mut finding| {
+            // The doctor's sentences have no full stop.
+            finding.sentence = finding.sentence.trim_end_matches('.').to_owned();
+            Some(finding)
+        },
+    )
+}
+
 pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {

@@ -226,6 +226,10 @@ fn add_own_state(net: &Net, page: &mut Page) {
         let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
         page.findings.push(Rule::DiskFull.error(&sentence, shortage.command()));
     }
+    let scrub = net.scrub.report();
+    page.facts.extend(scrub.last_pass_ms.map(|ms| ("Last scrub", Cell::Time(ms))));
+    let folders = crate::threads::scrub::describe_folders(&net.config);
+    page.findings.extend(scrub.findings(&folders, proto_runtime::process::clock::now_ms()));
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
     let for_servers =
         net.core.ensemble().and_then(|ensemble| ensemble.quorum.certificate_days_left());

@@ -1,0 +1,172 @@
+//! Files that are damaged while the server runs: the scrub finds them, and a new snapshot replaces them.
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: damages files")]
+
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::process::Command;
+
+use harness::java_or_skip;
+use harness::proc::{BadDisk, Finished, binary, run, wait_until};
+use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
+use proto_status::scrub::Report;
+
+fn create(server: &ZkServer, path: &str) {
+    let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
+    assert_eq!(client.create(path, 0).unwrap(), 0);
+    client.close();
+}
+
+fn has(server: &ZkServer, path: &str) -> bool {
+    ZkClient::connect(server.addr(), 30_000).unwrap().synced(path).unwrap().is_some()
+}
+
+/// Returns the sorted names in `version-2` that begin with `prefix`.
+fn names(data_dir: &Path, prefix: &str) -> Vec<String> {
+    let entries = fs::read_dir(data_dir.join("version-2")).unwrap();
+    let all = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<String> = all.filter(|name| name.starts_with(prefix)).collect();
+    names.sort();
+    names
+}
+
+fn flip_bit(data_dir: &Path, name: &str) {
+    let path = data_dir.join("version-2").join(name);
+    let file = OpenOptions::new().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, 40).unwrap();
+    file.write_all_at(&[byte[0] ^ 0x10], 40).unwrap();
+}
+
+fn scrub(data_dir: &Path) -> Finished {
+    let mut command = Command::new(binary("zk-server"));
+    command.arg("--scrub").arg(data_dir);
+    run(command, b"")
+}
+
+#[test]
+fn repeated_repairs_keep_all_znodes_and_ask_for_a_new_card() {
+    let dir = tempfile::tempdir().unwrap();
+    let usb = dir.path().join("usb");
+    let config = ZkConfig::new(dir.path()).line(&format!("dataLogDir={}", usb.display()));
+    let data = config.data_dir();
+    let mut server = config.start_ours();
+    create(&server, "/first");
+
+    flip_bit(&usb, "log.1");
+    let first = scrub(&data);
+    assert!(!first.stderr.contains("replace this card"), "{first:?}");
+    assert!(first.success().contains("Repaired with a new snapshot: "));
+    assert_eq!(names(&usb, "damaged."), ["damaged.log.1"]);
+    server.process.kill();
+
+    let mut server = config.start_ours();
+    create(&server, "/second");
+    flip_bit(&data, &names(&data, "snapshot.")[0]);
+    let second = scrub(&data);
+    assert!(second.stderr.contains("replace this card"), "{second:?}");
+    second.success();
+
+    let mntr = server.four_letter("mntr");
+    assert!(mntr.contains("zk_scrub_recent_repairs\t2\n"), "{mntr}");
+    assert!(!mntr.contains("zk_scrub_last_pass_seconds\t0\n"), "{mntr}");
+    wait_until("the events in the history", || {
+        let history = fs::read_to_string(data.join(proto_status::history::FILE)).unwrap();
+        history.contains(" is damaged: ") && history.contains("replace this card")
+    });
+    server.process.kill();
+
+    let server = config.start_ours();
+    assert!(has(&server, "/first") && has(&server, "/second"));
+}
+
+#[test]
+fn unreadable_file_is_damage_and_stays_while_no_snapshot_can_be_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = BadDisk::new(dir.path());
+    let config = ZkConfig::new(dir.path());
+    let data = config.data_dir();
+    let server = config.start_ours_with(&disk.variables());
+    create(&server, "/first");
+
+    disk.fail(&["read EIO version-2/log.1", "write EIO writing.snapshot"]);
+    let failed = scrub(&data);
+    assert!(!failed.status.success());
+    assert!(failed.stderr.contains("log.1 is damaged: Input/output error"), "{failed:?}");
+    assert!(server.four_letter("mntr").contains("zk_scrub_damaged_files\t1\n"));
+    assert!(names(&data, "damaged.").is_empty());
+
+    disk.fail(&["read EIO version-2/log.1"]);
+    scrub(&data).success();
+    assert_eq!(names(&data, "damaged."), ["damaged.log.1", "damaged.snapshot.0"]);
+}
+
+#[test]
+fn background_scrub_continues_at_its_place_and_repairs() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path()).line("scrub.interval.ms=1000");
+    let data = config.data_dir();
+    let mut server = config.start_ours();
+    create(&server, "/first");
+    server.process.stop();
+
+    let interrupted = Report { place: Some("1".to_owned()), ..Report::default() };
+    interrupted.write(&data).unwrap();
+    let server = config.start_ours();
+    wait_until("a pass without snapshot.0", || server.process.log().contains("has read 1 file "));
+
+    flip_bit(&data, "snapshot.0");
+    wait_until("the repair", || names(&data, "damaged.") == ["damaged.snapshot.0"]);
+}
+
+#[test]
+fn slow_scrub_shows_its_progress() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path()).line("scrub.bytes.per.second=200");
+    let _server = config.start_ours();
+
+    let output = scrub(&config.data_dir()).success();
+    assert!(output.lines().count() >= 2, "{output}");
+    assert!(output.ends_with("The snapshots and logs are intact.\n"), "{output}");
+}
+
+#[test]
+fn follower_gets_the_transactions_of_a_log_that_its_leader_has_set_aside() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0).line("commitLogCount=1");
+    assert_eq!(ensemble.start_all_led_by_highest(&[Kind::Ours; 3]), 3);
+    ensemble.through(1, |client| client.create("/before", 0));
+    ensemble.wait_level();
+    ensemble.stop(1);
+    ensemble.through(3, |client| client.create("/meanwhile", 0));
+
+    let data = ensemble.member_dir(3).join("data");
+    flip_bit(&data, names(&data, "log.").last().unwrap());
+    assert!(scrub(&data).success().contains("Repaired"));
+
+    ensemble.start(1, Kind::Ours);
+    ensemble.kill(3);
+    ensemble.start(3, Kind::Ours);
+    ensemble.wait_serving();
+    for id in [1, 3] {
+        for path in ["/before", "/meanwhile"] {
+            assert!(ensemble.through(id, |client| client.synced(path)).is_some(), "{id}: {path}");
+        }
+    }
+}
+
+#[test]
+fn apaches_server_starts_from_repaired_files() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path());
+    let mut server = config.start_ours();
+    create(&server, "/before");
+    flip_bit(&config.data_dir(), "log.1");
+    assert!(scrub(&config.data_dir()).success().contains("Repaired"));
+    create(&server, "/after");
+    server.process.kill();
+
+    let server = config.start_java(java, "3.9.5");
+    assert!(has(&server, "/before") && has(&server, "/after"));
+}

@@ -1,0 +1,328 @@
+//! The thread that checks the snapshots and logs in the background, and has damaged ones replaced. `store/scrub/` judges the
+//! files.
+//!
+//! `zkServer.sh scrub` requests a pass with the file [`REQUEST_FILE`], and reads the progress from the report's file. So it
+//! needs no port and no login, and only a user who may write the data folder can start a pass.
+
+mod pace;
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::{Duration, Instant};
+
+use proto_runtime::format::text::{format_count, format_first_names, format_size};
+use proto_runtime::process::clock::now_ms;
+use proto_status::history::{self, Event, Kind};
+use proto_status::scrub::{Damage, Progress, Report};
+
+use super::jobs::{RepairOrder, Repaired};
+use crate::config::Config;
+use crate::core::io::Mode;
+use crate::ids::Zxid;
+use crate::net::Net;
+use crate::store::StoreError;
+use crate::store::scrub::{Meter, Pass, RepairError, StoredFile, Verdict};
+use pace::Pace;
+
+/// Name of the file in `dataDir` that requests a pass.
+pub const REQUEST_FILE: &str = "scrub.request";
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after a start, or after a pass that has failed, in which no pass begins by itself.
+const START_DELAY: Duration = Duration::from_secs(600);
+/// Time between two writes of the place of a pass.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// Time until a repair is tried again after an error of the disk. Each try may write a snapshot.
+const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
+/// Seconds for which a pass waits for the commit of the damaged log's last transactions.
+const COMMIT_WAIT_SECONDS: u32 = 5;
+/// A record of up to this size is never too long, because `jute.maxbuffer` may have been larger when it was written.
+const MIN_RECORD_LIMIT_BYTES: usize = 32 << 20;
+
+/// The report, which the page and the metrics read too, and the operators' requests.
+#[derive(Debug)]
+pub struct ScrubState {
+    data_dir: PathBuf,
+    request_file: PathBuf,
+    report: Mutex<Report>,
+    /// requests that no finished pass has answered
+    open_requests: AtomicU64,
+}
+
+impl ScrubState {
+    pub(super) fn read(data_dir: &Path) -> Self {
+        Self {
+            data_dir: data_dir.to_owned(),
+            request_file: data_dir.join(REQUEST_FILE),
+            report: Mutex::new(Report::read(data_dir).unwrap_or_default()),
+            open_requests: AtomicU64::new(0),
+        }
+    }
+
+    pub fn report(&self) -> Report {
+        self.update(|report| report.clone())
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
+        change(&mut self.report.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn save(&self) {
+        if let Err(error) = self.report().write(&self.data_dir) {
+            let folder = self.data_dir.display();
+            tracing::warn!("The state of the scrub cannot be written to {folder}: {error}");
+        }
+    }
+
+    fn take_request(&self) {
+        if self.request_file.exists() && std::fs::remove_file(&self.request_file).is_ok() {
+            self.open_requests.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn has_request(&self) -> bool {
+        self.open_requests.load(Ordering::Relaxed) > 0
+    }
+}
+
+/// Names the data folders in a sentence.
+pub fn describe_folders(config: &Config) -> String {
+    let data_dir = config.data_dir.display();
+    if config.data_log_dir == config.data_dir {
+        return data_dir.to_string();
+    }
+    format!("{data_dir} or {}", config.data_log_dir.display())
+}
+
+/// Starts the thread. It ends with the process, which may interrupt a pass or a repair at any point.
+pub(super) fn start(net: &Arc<Net>) {
+    let scrubber = Scrubber {
+        net: net.clone(),
+        damaged: Vec::new(),
+        has_passed: false,
+        idle_since: Instant::now(),
+        failed_repair: None,
+    };
+    let thread = std::thread::Builder::new().name("scrub".to_owned());
+    if let Err(error) = thread.spawn(move || scrubber.run()) {
+        tracing::error!("cannot start a thread for the scrub: {error}");
+    }
+}
+
+struct Scrubber {
+    net: Arc<Net>,
+    /// the files that wait for a repair
+    damaged: Vec<StoredFile>,
+    /// a pass has ended since the start of the server
+    has_passed: bool,
+    /// the start of the server, or the end of the last pass
+    idle_since: Instant,
+    /// the time of the last repair that the disk has refused
+    failed_repair: Option<Instant>,
+}
+
+impl Scrubber {
+    fn run(mut self) {
+        let net = self.net.clone();
+        loop {
+            std::thread::sleep(POLL_INTERVAL);
+            net.scrub.take_request();
+
+            let is_retry_due = self.failed_repair.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
+            if net.scrub.has_request() || self.is_pass_due() {
+                self.scrub();
+            } else if !self.damaged.is_empty() && is_retry_due && self.repair().is_ok() {
+                net.scrub.save();
+            }
+        }
+    }
+
+    fn is_pass_due(&self) -> bool {
+        let Some(interval_ms) = self.net.config.files.scrub_interval_ms else {
+            return false;
+        };
+        if self.idle_since.elapsed() < START_DELAY.min(Duration::from_millis(interval_ms)) {
+            return false;
+        }
+
+        // Damage from before the start has to be found again, or shown to be gone.
+        self.net.scrub.update(|report| {
+            let has_former_damage = !self.has_passed && !report.damage.is_empty();
+            has_former_damage || report.is_pass_due(now_ms(), interval_ms)
+        })
+    }
+
+    /// Runs a pass, and repairs what it has found.
+    fn scrub(&mut self) {
+        let net = self.net.clone();
+        // A request that arrives during this pass gets a whole pass of its own.
+        let requests = net.scrub.open_requests.load(Ordering::Relaxed);
+        if requests > 0 {
+            net.scrub.update(|report| report.place = None);
+        }
+
+        if let Err(error) = self.check_files() {
+            tracing::error!("The scrub cannot check the snapshots and logs: {error}");
+            net.scrub.update(|report| report.unchecked_files = 1);
+        }
+        self.idle_since = Instant::now();
+
+        if !self.damaged.is_empty() {
+            self.repair_after_pass();
+        }
+
+        net.scrub.open_requests.fetch_sub(requests, Ordering::Relaxed);
+        net.scrub.update(|report| report.requested_passes += u64::from(requests > 0));
+        net.scrub.save();
+    }
+
+    fn check_files(&mut self) -> Result<(), StoreError> {
+        let net = self.net.clone();
+        let Some(log) = net.log.jobs().map(|jobs| jobs.log.clone()) else {
+            return Err(StoreError::Datadir("the server is stopping".to_owned()));
+        };
+        let max_record_bytes = net.limits.longest_record.max(MIN_RECORD_LIMIT_BYTES);
+        let pass = Pass::new(log.folders(), log.last_zxid(), max_record_bytes)?;
+
+        let place = net.scrub.report().place;
+        let first = place.and_then(|place| i64::from_str_radix(&place, 16).ok());
+        let files = pass.files_from(Zxid(first.unwrap_or(0)));
+        let total_bytes = files.iter().map(|file| file.named.len).sum();
+        net.scrub.update(|report| {
+            report.progress = Progress { checked_bytes: 0, total_bytes };
+            report.unchecked_files = 0;
+        });
+
+        self.damaged.clear();
+        let meter: Arc<dyn Meter> = Arc::new(Pace::new(net.clone()));
+        let mut last_save = Instant::now();
+        let mut checked_bytes = 0;
+        for file in &files {
+            // After a restart, the pass has to find the damaged files again.
+            if self.damaged.is_empty() && last_save.elapsed() >= SAVE_INTERVAL {
+                net.scrub.update(|report| report.place = Some(format!("{:x}", file.named.zxid.0)));
+                net.scrub.save();
+                last_save = Instant::now();
+            }
+
+            self.note_verdict(file, pass.check(file, &meter));
+            checked_bytes += file.named.len;
+            net.scrub.update(|report| report.progress.checked_bytes = checked_bytes);
+        }
+
+        self.finish_pass(files.len());
+        Ok(())
+    }
+
+    fn note_verdict(&mut self, file: &StoredFile, verdict: Verdict) {
+        let subject = file.named.path.display().to_string();
+        match verdict {
+            Verdict::Intact => {}
+            Verdict::Unchecked(error) => {
+                tracing::warn!("The scrub cannot open {subject}: {error}");
+                self.net.scrub.update(|report| report.unchecked_files += 1);
+            }
+            Verdict::Damaged(reason) => {
+                let damage = Damage { subject, reason, found_ms: now_ms(), remedy: String::new() };
+                let sentence = damage.sentence();
+                tracing::error!("{sentence} The server replaces it by a new snapshot");
+                if self.net.scrub.update(|report| report.add_damage(damage)) {
+                    history::record(Event::new(Kind::Damage, &sentence));
+                }
+                self.damaged.push(file.clone());
+            }
+        }
+    }
+
+    fn finish_pass(&mut self, files: usize) {
+        self.has_passed = true;
+        let subjects = self.damaged_subjects();
+        let report = self.net.scrub.update(|report| {
+            report.last_pass_ms = Some(now_ms());
+            report.place = None;
+            report.damage.retain(|damage| subjects.contains(&damage.subject));
+            report.clone()
+        });
+
+        let sentence = format!(
+            "The scrub has read {} with {}: {} damaged, {} not checked",
+            format_count(files, "file"),
+            format_size(report.progress.total_bytes),
+            subjects.len(),
+            report.unchecked_files
+        );
+        tracing::info!("{sentence}");
+        history::record(Event::new(Kind::Scrub, &format!("{sentence}.")));
+    }
+
+    fn damaged_subjects(&self) -> Vec<String> {
+        self.damaged.iter().map(|file| file.named.path.display().to_string()).collect()
+    }
+
+    fn repair_after_pass(&mut self) {
+        let mut result = self.repair();
+        for _ in 0..COMMIT_WAIT_SECONDS {
+            if !matches!(result, Err(RepairError::Uncommitted)) {
+                break;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+            result = self.repair();
+        }
+
+        let Err(error) = result else {
+            return;
+        };
+        let remedy = format!(
+            "the repair waits, because {error}; keep the server running, and run zkServer.sh scrub when that is solved"
+        );
+        tracing::error!("Damaged files are not replaced yet: {remedy}");
+        self.net.scrub.update(|report| {
+            for damage in &mut report.damage {
+                damage.remedy.clone_from(&remedy);
+            }
+        });
+    }
+
+    fn repair(&mut self) -> Result<(), RepairError> {
+        let repaired = self.order_repair();
+        let has_disk_failed =
+            matches!(repaired, Err(RepairError::Store(_) | RepairError::BadSnapshot { .. }));
+        self.failed_repair = has_disk_failed.then(Instant::now);
+        let Repaired { snapshot, set_aside } = repaired?;
+
+        let subject = format_first_names(self.damaged_subjects().into_iter());
+        self.damaged.clear();
+        let report = self.net.scrub.update(|report| {
+            report.damage.clear();
+            report.add_repair(&subject, now_ms());
+            report.clone()
+        });
+
+        let sentence = format!("The new snapshot {} replaces {subject}", snapshot.display());
+        tracing::warn!("{sentence}");
+        history::record(Event::new(Kind::Damage, &format!("{sentence}.")));
+        for path in set_aside {
+            tracing::info!("Set aside as {}", path.display());
+        }
+
+        if let Some(finding) = report.failing_disk(&describe_folders(&self.net.config), now_ms()) {
+            tracing::error!("{}", finding.sentence);
+            history::record(Event::new(Kind::Damage, &finding.sentence));
+        }
+        Ok(())
+    }
+
+    /// Hands the present state to the log thread, and waits for the result.
+    fn order_repair(&self) -> Result<Repaired, RepairError> {
+        let (answer, result) = mpsc::channel();
+        self.net.core.with_server(move |server| {
+            // A server without a quorum has also applied transactions that a leader may still cut.
+            if server.mode() != Mode::ReadOnly {
+                let damaged = self.damaged.clone();
+                self.net.log.repair(RepairOrder { image: server.image(), damaged, answer });
+            }
+        });
+        result.recv().unwrap_or(Err(RepairError::NotServing))
+    }
+}

@@ -1,0 +1,68 @@
+//! Sets the speed of a pass, and publishes its progress.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::POLL_INTERVAL;
+use crate::net::Net;
+use crate::store::scrub::Meter;
+
+/// Time for which one read gives way to syncs of the log. A busy server is scrubbed too, only more slowly.
+const MAX_YIELD: Duration = Duration::from_millis(100);
+const YIELD_STEP: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+pub(super) struct Pace {
+    net: Arc<Net>,
+    last_poll: Mutex<Instant>,
+}
+
+impl Pace {
+    pub(super) fn new(net: Arc<Net>) -> Self {
+        Self { net, last_poll: Mutex::new(Instant::now()) }
+    }
+
+    /// Takes an operator's request, and writes the progress for a waiting operator.
+    fn poll(&self) {
+        let mut last_poll = self.last_poll.lock().unwrap_or_else(PoisonError::into_inner);
+        if last_poll.elapsed() < POLL_INTERVAL {
+            return;
+        }
+        *last_poll = Instant::now();
+
+        let state = &self.net.scrub;
+        state.take_request();
+        if state.has_request() {
+            state.save();
+        }
+    }
+}
+
+impl Meter for Pace {
+    fn on_read(&self, bytes: usize) {
+        self.net.scrub.update(|report| {
+            let progress = &mut report.progress;
+            progress.checked_bytes =
+                progress.total_bytes.min(progress.checked_bytes + bytes as u64);
+        });
+
+        let speed = self.net.config.files.scrub_bytes_per_second;
+        let micros = speed.map_or(0, |speed| bytes as u64 * 1_000_000 / speed);
+        let mut pause = Duration::from_micros(micros);
+        loop {
+            self.poll();
+            if pause.is_zero() {
+                break;
+            }
+            let step = pause.min(POLL_INTERVAL);
+            sleep(step);
+            pause -= step;
+        }
+
+        let begun = Instant::now();
+        while self.net.log.waiting.since().is_some() && begun.elapsed() < MAX_YIELD {
+            sleep(YIELD_STEP);
+        }
+    }
+}

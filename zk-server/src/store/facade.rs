@@ -257,6 +257,9 @@ impl Store {
     /// snapshot can mend them.
     pub(super) fn wait_for_refill(&mut self, error: &StoreError) -> Result<bool, StoreError> {
         self.damaged = refill::can_mend(&*self.disk, &self.snap_dir, error)?;
+        if self.damaged && error.is_missing_logs() {
+            self.pairing.note_missing_disk();
+        }
         if self.damaged && mutants::is_active(Mutant::VoteWhenDamaged) {
             refill::set_all_aside(&*self.disk, &self.log_dir, &self.snap_dir, names::DAMAGED)?;
         }
@@ -296,12 +299,16 @@ impl Store {
         let zxid = image.0.zxid();
         self.log.close()?;
         // Premise: the files that stay are the past of this state, which a purge may remove and a learner may get.
-        if self.damaged || self.may_have_other_history(image)? {
-            let prefix = if self.damaged { names::REFILLING } else { names::REPLACING };
+        if self.damaged {
+            // Only the bounds show that logs are missing, so they stay until the snapshot is whole.
+            let path = self.snapshots.write_named(&*image.0, names::REFILLING)?;
             self.pairing.lower()?;
-            let path = self.snapshots.write_named(&*image.0, prefix)?;
             refill::finish(&*self.disk, &self.log_dir, &path)?;
             self.damaged = false;
+        } else if self.may_have_other_history(image)? {
+            self.pairing.lower()?;
+            let path = self.snapshots.write_named(&*image.0, names::REPLACING)?;
+            refill::finish(&*self.disk, &self.log_dir, &path)?;
         } else if cut::has_newer(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?
             || self.log.last_zxid().is_some_and(|last| last > zxid)
         {

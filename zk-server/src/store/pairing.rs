@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::disk::{DirEntry, Disk, read_small, remove_durably, replace_small};
 use super::error::{Mismatch, StoreError};
-use super::names::{self, DAMAGED, LOG, SNAPSHOT};
+use super::names::{self, DAMAGED, LOG, REFILLING, SNAPSHOT};
 use crate::ids::Zxid;
 use crate::mutants::{self, Mutant};
 
@@ -27,6 +27,8 @@ struct Mark {
     log: Zxid,
     /// a transaction that is durable
     end: Zxid,
+    /// the id of a log disk that was missing when a leader refilled this member
+    former_id: Option<i64>,
 }
 
 impl Mark {
@@ -49,12 +51,17 @@ impl Mark {
             snapshot: Zxid(next("snapshot")?),
             log: Zxid(next("log")?),
             end: Zxid(next("end")?),
+            former_id: next("former"),
         })
     }
 
     fn text(&self) -> String {
-        let Self { id, snapshot, log, end } = self;
-        format!("{HEADER}\nid {id}\nsnapshot {}\nlog {}\nend {}\n", snapshot.0, log.0, end.0)
+        let Self { id, snapshot, log, end, former_id } = self;
+        let former = former_id.map_or_else(String::new, |id| format!("former {id}\n"));
+        format!(
+            "{HEADER}\nid {id}\nsnapshot {}\nlog {}\nend {}\n{former}",
+            snapshot.0, log.0, end.0
+        )
     }
 
     /// Returns the bounds that hold whatever is cut off the log.
@@ -70,6 +77,7 @@ pub(super) struct Pairing {
     log_dir: PathBuf,
     snap_dir: PathBuf,
     id: i64,
+    former_id: Option<i64>,
     /// the random step by which a cut changes the id
     id_step: i64,
     /// a cut has changed the id, so that a retry of it keeps the files that it has written
@@ -98,6 +106,7 @@ impl Pairing {
             log_dir,
             snap_dir,
             id,
+            former_id: None,
             id_step: id | 1,
             is_cutting: false,
             is_log_synced,
@@ -123,7 +132,21 @@ impl Pairing {
             let has_had_data = of_logs.is_some_and(|mark| mark.snapshot.max(log) > Zxid::ZERO);
             return self.refuse_if(snapshot == Zxid::NONE && has_had_data, Mismatch::NoSnapshots);
         };
-        self.refuse_if(of_logs.is_some_and(|other| other.id != mark.id), Mismatch::OtherServer)?;
+        self.former_id = mark.former_id;
+        let is_former_disk = of_logs.is_some_and(|other| Some(other.id) == mark.former_id);
+        let is_foreign = of_logs.is_some_and(|other| other.id != mark.id) && !is_former_disk;
+        self.refuse_if(is_foreign, Mismatch::OtherServer)?;
+
+        // A leader's snapshot is complete, and the recovery is about to set all other files aside.
+        if self.list(&self.snap_dir)?.iter().any(|entry| entry.name.starts_with(REFILLING)) {
+            self.id = mark.id;
+            return self.lower();
+        }
+        if is_former_disk {
+            self.id = mark.id;
+            return self.refuse_if(true, Mismatch::MissingLogs);
+        }
+
         // An operator has removed snapshots, or has restored older files.
         if snapshot < mark.snapshot {
             return Ok(());
@@ -150,6 +173,11 @@ impl Pairing {
         self.refuse_if(end < self.required_end, Mismatch::MissingLogs)
     }
 
+    /// Remembers the id of the missing log disk, so that the disk is not taken for another server's if it returns.
+    pub(super) fn note_missing_disk(&mut self) {
+        self.former_id = Some(self.id);
+    }
+
     /// Records the present files. All transactions up to `end` are synced.
     pub(super) fn raise(&mut self, end: Zxid) -> Result<(), StoreError> {
         self.is_cutting = false;
@@ -164,7 +192,7 @@ impl Pairing {
         if snapshot == Zxid::NONE {
             return Ok(());
         }
-        let mark = Mark { id: self.id, snapshot, log, end };
+        let mark = Mark { id: self.id, snapshot, log, end, former_id: self.former_id };
         self.write(if self.is_log_synced { mark } else { mark.without_log_bounds() })
     }
 
@@ -175,7 +203,8 @@ impl Pairing {
         if !std::mem::replace(&mut self.is_cutting, true) {
             self.id = self.id.wrapping_add(self.id_step);
         }
-        self.write(Mark { id: self.id, snapshot: Zxid::ZERO, ..mark.without_log_bounds() })
+        let lowered = Mark { snapshot: Zxid::ZERO, ..mark.without_log_bounds() };
+        self.write(Mark { id: self.id, former_id: self.former_id, ..lowered })
     }
 
     fn write(&mut self, mark: Mark) -> Result<(), StoreError> {

@@ -1,4 +1,4 @@
-//! A member of an ensemble whose files are damaged: it begins without data and without a vote, and a snapshot
+//! A member of an ensemble whose files are damaged, or whose logs are missing: it begins without data and without a vote, and a snapshot
 //! of the leader takes the place of everything.
 //!
 //! Nothing is changed until that snapshot is complete on the disk. A start in between thus finds the damage again, and needs
@@ -13,8 +13,8 @@ use std::path::Path;
 use super::cut;
 use super::disk::Disk;
 use super::epochs::{self, EpochFile, Epochs};
-use super::error::StoreError;
-use super::names::{self, DAMAGED, DROPPED, LOG, REFILLING, REPLACING, SNAPSHOT};
+use super::error::{Mismatch, StoreError};
+use super::names::{self, DAMAGED, DROPPED, INSTALLING, LOG, REFILLING, REPLACING, SNAPSHOT};
 
 impl StoreError {
     /// Whether the files hold something else than what was written. What else keeps a server from starting
@@ -28,6 +28,11 @@ impl StoreError {
                 | Self::Replay { .. }
         )
     }
+
+    /// Whether the disk of `dataLogDir` is absent, empty or an older copy.
+    pub(super) fn is_missing_logs(&self) -> bool {
+        matches!(self, Self::Unpaired { mismatch: Mismatch::MissingLogs, .. })
+    }
 }
 
 /// Whether a leader's snapshot can mend this. A server that does not know what it promised could help two
@@ -37,7 +42,16 @@ pub(super) fn can_mend(
     snap_dir: &Path,
     error: &StoreError,
 ) -> Result<bool, StoreError> {
-    Ok(error.is_damage() && epochs::read(disk, snap_dir, EpochFile::Accepted)?.is_some())
+    // A later start would finish an interrupted replacement, and so undo the refill.
+    let is_mendable = error.is_damage()
+        || error.is_missing_logs() && !has_unfinished_replacement(disk, snap_dir)?;
+    Ok(is_mendable && epochs::read(disk, snap_dir, EpochFile::Accepted)?.is_some())
+}
+
+fn has_unfinished_replacement(disk: &dyn Disk, snap_dir: &Path) -> Result<bool, StoreError> {
+    let entries = disk.list(snap_dir).map_err(StoreError::io("list", snap_dir))?;
+    let mut names = entries.iter().map(|entry| &entry.name);
+    Ok(names.any(|name| name.starts_with(INSTALLING) || name.starts_with(REPLACING)))
 }
 
 /// The epochs of a server whose transactions can't show any.

@@ -6,9 +6,10 @@ use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use harness::java_or_skip;
-use harness::proc::{binary, run, wait_until};
+use harness::proc::{binary, let_time_pass, run, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
 
 const JAVA: Kind = Kind::Java("3.9.5");
@@ -215,21 +216,36 @@ fn member_with_another_history_that_apaches_leader_needs_stops_no_client() {
     });
 }
 
-/// The message about a missing log disk tells a member's operator to move both folders away.
 #[test]
-fn member_without_its_log_disk_is_refilled_after_the_remedy() {
+fn member_without_its_log_disk_has_no_vote_until_a_quorum_refills_it() {
     let dir = tempfile::tempdir().unwrap();
     let mut ensemble = Ensemble::local(dir.path(), 3, 0);
     let usb = dir.path().join("usb");
+    let shelf = dir.path().join("shelf");
     ensemble.own_line(1, &format!("dataLogDir={}", usb.display()));
     ensemble.start_all(&[Kind::Ours; 3]);
+
+    // Only the members 1 and 3 have this znode, so 1 and 2 must not form a quorum.
+    ensemble.stop(2);
+    ensemble.wait_serving();
     create_all(&ensemble, 1, "old", 1);
     ensemble.stop(1);
-    fs::remove_dir_all(&usb).unwrap();
+    ensemble.stop(3);
+    fs::rename(&usb, &shelf).unwrap();
     ensemble.start(1, Kind::Ours);
-    assert!(!ensemble.take(1).wait().success());
-    assert!(ensemble.log(1).contains("move this folder away"));
-    fs::rename(ensemble.member_dir(1).join("data/version-2"), dir.path().join("away")).unwrap();
-    ensemble.start(1, Kind::Ours);
+    ensemble.start(2, Kind::Ours);
+    ensemble.wait_log(1, "Until then it has no vote");
+    let_time_pass(Duration::from_secs(2));
+    assert_eq!(ensemble.leader(), None);
+
+    ensemble.start(3, Kind::Ours);
     assert!(ensemble.through(1, |client| client.synced("/old-0")).is_some());
+    create_all(&ensemble, 1, "new", 1);
+
+    // The disk returns, and is older now.
+    ensemble.stop(1);
+    fs::remove_dir_all(&usb).unwrap();
+    fs::rename(&shelf, &usb).unwrap();
+    ensemble.start(1, Kind::Ours);
+    assert!(ensemble.through(1, |client| client.synced("/new-0")).is_some());
 }

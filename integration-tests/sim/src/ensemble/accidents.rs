@@ -16,10 +16,13 @@ const LOG_DIR: &str = "/logs/version-2";
 const YEAR_MS: i64 = 365 * 86_400_000;
 /// Number of refused starts after which the operator follows the server's message.
 const MAX_REFUSALS: u32 = 2;
+/// Time after which the operator follows the message of a member that waits for a refill.
+const MAX_REFILL_WAIT_US: u64 = 4 * SECOND;
 
 pub const IN_PAIR: &str = "accident of two machines";
 pub const IN_POWER_CUT: &str = "accident during a power cut of all";
 pub const REFUSED: &str = "server refused folders that do not belong together";
+const WITHOUT_LOGS: &str = "member without its logs waited for a refill";
 pub const LOST_DATA: &str = "server started with less than it had";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +94,11 @@ pub enum Step {
     Strike(usize),
     /// The server gets its own disks back.
     Return(usize),
+    /// The operator empties a member that no quorum has refilled since its start.
+    GiveUp {
+        server: usize,
+        life: u64,
+    },
     SetClock {
         server: usize,
         by_ms: i64,
@@ -193,6 +201,7 @@ impl World {
             }
             Step::Strike(index) => self.begin_accident(index),
             Step::Return(server) => self.return_disks(server),
+            Step::GiveUp { server, life } => self.give_up_refill(server, life),
             Step::SetClock { server, by_ms } => self.servers[server].wall_offset_ms += by_ms,
         }
     }
@@ -280,6 +289,17 @@ impl World {
         }
     }
 
+    fn give_up_refill(&mut self, server: usize, life: u64) {
+        let member = &self.servers[server];
+        if member.life != life || !member.refills || member.aftermath.away.is_some() {
+            return;
+        }
+
+        self.replace_disks(server, Disks::Both, Default::default());
+        self.servers[server].aftermath.may_refuse = false;
+        self.schedule(self.now + 100 * MS, Event::Start { server });
+    }
+
     fn set_clock(&mut self, server: usize, by_ms: i64, lasts: u64) {
         self.servers[server].wall_offset_ms += by_ms;
         self.schedule(self.now + lasts, Event::Accident(Step::SetClock { server, by_ms: -by_ms }));
@@ -339,12 +359,20 @@ impl World {
 
     /// Notes a start that has succeeded. The server's history ended at `had`, and ends at `has` now.
     pub(super) fn on_started(&mut self, index: usize, had: i64, has: i64) {
+        // A member that waits for a refill has no vote, so it need not be whole.
+        let is_without_logs = self.servers[index].refills && !self.plan.accidents.is_empty();
+        if is_without_logs {
+            self.coverage.happened(WITHOUT_LOGS);
+            let give_up = Step::GiveUp { server: index, life: self.servers[index].life };
+            self.schedule(self.now + MAX_REFILL_WAIT_US, Event::Accident(give_up));
+        }
+
         let aftermath = &mut self.servers[index].aftermath;
         (aftermath.may_refuse, aftermath.refusals) = (false, 0);
         if let Some(away) = &mut aftermath.away {
             away.has_started = true;
         }
-        if std::mem::take(&mut aftermath.is_struck) {
+        if std::mem::take(&mut aftermath.is_struck) && !is_without_logs {
             match aftermath.must_be_whole {
                 true => self.check_start_is_whole(index, had, has),
                 false => self.note_lost_data(index, had),
@@ -405,7 +433,7 @@ fn twice(plan: &mut Plan, rng: &mut Rng, (mishap, second): (Mishap, Option<Misha
 pub(super) const LOG_DISK_ABSENT: Scenario = Scenario {
     name: "the log disk is not mounted",
     issues: &[],
-    premise: &[REFUSED],
+    premise: &[WITHOUT_LOGS],
     build: |plan, rng| {
         plan.has_log_disk = true;
         twice(plan, rng, (Mishap::Absent, None), Disks::Logs);

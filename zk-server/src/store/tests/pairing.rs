@@ -141,6 +141,29 @@ fn removed_pairing_accepts_a_lost_disk_and_never_mixes_it_in_later() {
 }
 
 #[test]
+fn interrupted_refill_never_starts_from_the_older_snapshot() {
+    let machine = Machine::new();
+    mount(&machine.logs, &Image::new());
+    let data = machine.data.join("version-2");
+    fs::write(data.join("acceptedEpoch"), "1").unwrap();
+    let mut store = machine.open();
+    let error = store.recover(&mut Model::default()).unwrap_err();
+    assert!(store.wait_for_refill(&error).unwrap());
+
+    // A folder in its place makes the write of the snapshot fail.
+    let obstacle = data.join("writing.snapshot.9");
+    fs::create_dir(&obstacle).unwrap();
+    assert!(store.install_snapshot(&Model::at(9, 1).image()).is_err());
+    fs::remove_dir(obstacle).unwrap();
+    machine.assert_refused(Mismatch::MissingLogs);
+
+    store.snapshots().write_named(&Model::at(9, 1), names::REFILLING).unwrap();
+    for _ in 0..2 {
+        assert_eq!(machine.start().unwrap(), 9);
+    }
+}
+
+#[test]
 fn moved_and_restored_files_start() {
     let mut machine = Machine::new();
     let (data, logs) = (machine.data.join("version-2"), machine.logs.join("version-2"));

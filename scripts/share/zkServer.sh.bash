@@ -23,7 +23,7 @@ _zkServer.sh() {
 
     case "${cmd}" in
         zkServer.sh)
-            opts="--config --check --json --version start start-foreground stop restart status version print-cmd"
+            opts="--config --check --json --version start start-foreground stop restart status version print-cmd scrub"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -19,7 +19,7 @@ _zkServer.sh() {
 '--check[Read the configuration as a start does, and start nothing. Takes the place of COMMAND]' \
 '--json[After --check\: print the problems and the effective settings as JSON]' \
 '--version[Print the version]' \
-'::COMMAND -- Action on the server:(start start-foreground stop restart status version print-cmd)' \
+'::COMMAND -- Action on the server:(start start-foreground stop restart status version print-cmd scrub)' \
 '::FILE -- Configuration of the server (default\: zoo.cfg):_files' \
 && ret=0
 }

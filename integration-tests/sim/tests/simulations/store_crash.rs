@@ -16,7 +16,7 @@ use sim::disk::SimDisk;
 use zk_server::ids::Zxid;
 use zk_server::image::{Image, ImageNode, ImageSink, ImageSource, ZxidDigest};
 use zk_server::store::disk::{Access, Disk};
-use zk_server::store::{Recovered, Replay, Store, StoreConfig, StoreError};
+use zk_server::store::{Recovered, Replay, Store, StoreConfig, StoreError, scrub};
 
 /// A tree that only knows a fingerprint of everything applied to it.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -349,5 +349,66 @@ fn without_force_sync_nothing_is_synced_and_power_cuts_lose_it() {
         disk.power_cycle();
         let (_, state, _) = open(&disk).unwrap();
         assert_eq!(state.zxid == 1, force_sync);
+    }
+}
+
+/// Finds the damaged files, and replaces them by a snapshot of `state`.
+fn scrub(disk: &SimDisk, store: &Store, state: &State) -> Result<(), scrub::RepairError> {
+    let folders = scrub::Folders {
+        disk: Arc::new(disk.clone()),
+        log_dir: store.log_dir().to_owned(),
+        snap_dir: store.snap_dir().to_owned(),
+    };
+    let end = Zxid(state.zxid);
+    let pass = scrub::Pass::new(folders.clone(), end, 1 << 20)?;
+    let meter: Arc<dyn scrub::Meter> = Arc::new(());
+    let mut damaged = pass.files_from(Zxid(0));
+    damaged.retain(|file| matches!(pass.check(file, &meter), scrub::Verdict::Damaged(_)));
+
+    let plan = scrub::plan_repair(&folders, &damaged, end, end)?;
+    let written = store.snapshots().write(state)?;
+    plan.set_aside(&folders, &written).map(drop)
+}
+
+#[test]
+fn power_cut_during_a_repair_never_leads_to_an_older_state() {
+    let seed = seed();
+    println!("TEST_SEED={seed}");
+    for name in ["log.1", "log.4", "log.7", "snapshot.0", "snapshot.3"] {
+        for operations in 1.. {
+            let mut rng = Rng::new(seed);
+            let disk = SimDisk::new(seed);
+            disk.calm();
+            let (mut store, mut state, _) = open(&disk).unwrap();
+            for zxid in 1..=9 {
+                let record = record(&mut rng, zxid);
+                store.append(Zxid(zxid), &record).unwrap();
+                state = state.after(zxid, &record);
+                if zxid % 3 == 0 {
+                    store.roll().unwrap();
+                }
+                if zxid == 3 {
+                    store.snapshots().write(&state).unwrap();
+                }
+            }
+
+            // The bit is in the header of a log's first transaction, or in the tree of a snapshot.
+            let path = store.log_dir().join(name);
+            disk.flip_bit(&path, 28 + rng.below(20), rng.below(8) as u8);
+            disk.fail_power_after(operations);
+            let is_finished = scrub(&disk, &store, &state).is_ok() && disk.powered();
+            disk.power_cycle();
+            disk.calm();
+
+            let is_still_there = disk.exists(&path).unwrap();
+            match open(&disk) {
+                Ok((_, found, _)) => assert_eq!(found, state, "{name}, {operations} operations"),
+                Err(error) => assert!(is_still_there, "{name}, {operations} operations: {error}"),
+            }
+            if is_finished {
+                assert!(!is_still_there, "{name}");
+                break;
+            }
+        }
     }
 }

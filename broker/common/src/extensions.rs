@@ -11,6 +11,8 @@ pub enum Extension {
     Deletions = 10_002,
     /// In IncrementalAlterConfigs: a sentence for each key that is accepted, but has no effect on the running broker.
     ConfigNotes = 10_003,
+    /// In a partition of a Fetch response to another replica: lines of `key=value` about deleted and missing records.
+    FetchNotes = 10_040,
 }
 
 impl Extension {

@@ -26,6 +26,29 @@ const READ_BYTES: usize = 64 << 10;
 /// A larger size in a header is damage.
 const MAX_BATCH_BYTES: usize = 512 << 20;
 
+/// The reason why records have left their log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Cause {
+    /// The leader's log ended before them, or had other records.
+    #[default]
+    Truncation,
+    /// The leader's log started after them, and this replica's retention would have kept them.
+    LeadersStart,
+    /// A repair has replaced their damaged file.
+    Repair,
+}
+
+impl Cause {
+    /// Returns its line in a note. Earlier versions ignore that line.
+    fn line(self) -> &'static str {
+        match self {
+            Self::Truncation => "",
+            Self::LeadersStart => "cause=leaders-start\n",
+            Self::Repair => "cause=repair\n",
+        }
+    }
+}
+
 /// Description of a cut, written before the log changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Note {
@@ -35,6 +58,7 @@ pub struct Note {
     /// as this replica knew it; it may have been higher
     pub high_watermark: i64,
     pub time_ms: i64,
+    pub cause: Cause,
 }
 
 impl Note {
@@ -43,9 +67,10 @@ impl Note {
     }
 
     pub fn to_text(&self) -> String {
-        let Self { first_offset, end_offset, high_watermark, time_ms } = self;
+        let Self { first_offset, end_offset, high_watermark, time_ms, cause } = self;
+        let cause = cause.line();
         format!(
-            "version=1\nfirst.offset={first_offset}\nend.offset={end_offset}\nhigh.watermark={high_watermark}\ntime.ms={time_ms}\n"
+            "version=1\nfirst.offset={first_offset}\nend.offset={end_offset}\nhigh.watermark={high_watermark}\ntime.ms={time_ms}\n{cause}"
         )
     }
 
@@ -57,7 +82,10 @@ impl Note {
         if value("version")? != 1 || !text.ends_with('\n') {
             return None;
         }
+        let causes = [Cause::LeadersStart, Cause::Repair];
+        let cause = causes.into_iter().find(|cause| text.contains(cause.line()));
         Some(Self {
+            cause: cause.unwrap_or_default(),
             first_offset: value("first.offset")?,
             end_offset: value("end.offset")?,
             high_watermark: value("high.watermark")?,
@@ -91,10 +119,18 @@ impl Cut {
 
     /// Returns why the records were cut, as a clause.
     pub fn reason(&self) -> &'static str {
-        match self.number {
-            Some(_) => "the leader did not have them",
-            None => "a start found the log damaged",
+        if self.number.is_none() {
+            return "a start found the log damaged";
         }
+        match self.cause() {
+            Cause::Truncation => "the leader did not have them",
+            Cause::LeadersStart => "the leader had deleted them",
+            Cause::Repair => "a repair has replaced their damaged file",
+        }
+    }
+
+    pub fn cause(&self) -> Cause {
+        self.note.map(|note| note.cause).unwrap_or_default()
     }
 
     /// Returns `offsets 5 to 9`.

@@ -379,6 +379,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     broker.replicas.fetch_with(fetchers);
     isr_sender::start(&broker);
     crate::service::full_disk::start(&broker);
+    crate::service::repairs::start(&broker);
     crate::service::first_metadata::start(&broker);
     let recovering = broker.clone();
     tokio::spawn(async move { recovering.serve_deferred().await });

@@ -39,10 +39,8 @@ pub enum Decision {
 /// Decides on the offer of broker `id` for a partition in the state `now`. `live` has the registered brokers.
 pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[BrokerId]) -> Decision {
     if now.leader_epoch != offer.epoch() {
-        return match offer {
-            Withdrawal::Leader { epoch, .. } if now.leader_epoch > *epoch => Decision::Resend,
-            _ => Decision::Keep,
-        };
+        let has_missed_epoch = offer.is_of_leader() && now.leader_epoch > offer.epoch();
+        return if has_missed_epoch { Decision::Resend } else { Decision::Keep };
     }
     let isr: Vec<BrokerId> = now.isr.iter().copied().filter(|one| *one != id).collect();
     let may_lead = |one: &BrokerId| isr.contains(one) && live.contains(one);
@@ -51,6 +49,17 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
             let able: Vec<BrokerId> = successors.iter().copied().filter(may_lead).collect();
             let is_enough = now.leader == id && able.len() >= *min_isr;
             able.first().copied().filter(|_| is_enough)
+        }
+        Withdrawal::Damaged { successors, .. } => {
+            // A damaged replica still counts for new records, so the ISR stays as it is.
+            let successor = successors.iter().copied().find(may_lead);
+            return match successor {
+                Some(leader) if now.leader == id => {
+                    let leader_epoch = now.leader_epoch.next();
+                    Decision::Write(LeaderAndIsr { leader, leader_epoch, ..now.clone() })
+                }
+                _ => Decision::Keep,
+            };
         }
         Withdrawal::WithoutLog { .. } if now.leader == id => isr.iter().copied().find(may_lead),
         Withdrawal::Follower { .. } | Withdrawal::WithoutLog { .. } => {
@@ -106,8 +115,14 @@ pub async fn withdraw(
             }
         }
     }
-    if let Some(first) = written.first() {
-        let partitions = match written.len() {
+    let is_damaged =
+        |tp: &&TopicPartition| matches!(offers.get(*tp), Some(Withdrawal::Damaged { .. }));
+    let (damaged, full): (Vec<_>, Vec<_>) = written.iter().partition(is_damaged);
+    for partition in damaged {
+        warn!("Broker {id} lets an intact replica lead {partition} while it repairs its own");
+    }
+    if let Some(first) = full.first() {
+        let partitions = match full.len() {
             1 => first.to_string(),
             count => format!("{count} partitions ({first}, ...)"),
         };

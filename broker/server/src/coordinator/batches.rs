@@ -20,7 +20,12 @@ const DECOMPRESSED_MAX: usize = 256 << 20;
 const BATCH_MAX: usize = 64 << 20;
 
 /// Java ends there, and goes back to what was written before.
-pub(super) fn warn_of_damage(topic: &str, partition: i32, offset: i64, what: &RecordsError) {
+pub(super) fn warn_of_damage(
+    topic: &str,
+    partition: i32,
+    offset: i64,
+    what: &dyn std::fmt::Display,
+) {
     warn!(
         "{topic}-{partition} is damaged at offset {offset}: {what}. What was written there is left out, and what was \
          written before it applies"

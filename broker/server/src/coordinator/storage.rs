@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{Isolation, LogError};
+use broker_storage::log::{Isolation, LogError, RepairState};
 use broker_storage::metadata::MetadataCache;
 use broker_storage::shard::{Appended, CoordinatorAppend, ReadItem, ReadWait, Shards};
 use bytes::Bytes;
@@ -21,6 +21,10 @@ use super::batches::{self, warn_of_damage};
 use super::machine::Machine;
 use super::runtime::{Coordinator, CoordinatorLog, Done, LedPartition};
 use crate::replication::replica_manager::LeadershipListener;
+
+/// A load waits this long for a repair that needs an absent replica or free space.
+const MAX_REPAIR_WAIT: Duration = Duration::from_secs(60);
+const REPAIR_POLL: Duration = Duration::from_millis(50);
 
 /// Reads a coordinator's partitions when this broker begins to lead them.
 pub struct Loader<M: Machine> {
@@ -124,22 +128,43 @@ async fn load<M: Machine>(
     buffer: usize,
 ) -> Result<(), LoadError> {
     let name = TopicPartition::new(M::TOPIC, partition);
-    let offsets = shards.run_on(name.clone(), |hosted| Ok(hosted.log.offsets()));
-    let offsets = offsets.await.map_err(|_| LoadError::Gone)??;
-    let (mut next, mut largest) = (offsets.log_start, buffer);
-    // the offset after one whose batch has no known end: one warning for each damage, where it begins
-    let mut unreadable = -1;
+    let offsets =
+        shards.run_on(name.clone(), |hosted| Ok((hosted.log.first_offset(), hosted.log.offsets())));
+    let (mut next, offsets) = offsets.await.map_err(|_| LoadError::Gone)??;
+    let mut largest = buffer;
+    let mut repair_wait = Duration::ZERO;
     while next < offsets.log_end {
         let item = read_item(&name, next, buffer, Isolation::LogEnd);
         let read = shards.read(vec![item], None).await;
         let mut plans = read.map_err(|_| LoadError::Gone)?;
         let plan = match plans.pop().ok_or(LoadError::Gone)? {
-            Err(LogError::Records(e)) => {
-                if next != unreadable {
-                    warn_of_damage(M::TOPIC, partition, next, &e);
+            Err(LogError::Missing { missing, .. }) => {
+                // Without the missing records the coordinator would serve an older state. So it waits for their repair, unless
+                // that may never come: its groups or transactions would have no coordinator.
+                let is_stalled = match missing.state {
+                    RepairState::Pending | RepairState::Accepted => false,
+                    RepairState::Lost => true,
+                    RepairState::WaitsForReplica | RepairState::WaitsForRoom => {
+                        repair_wait >= MAX_REPAIR_WAIT
+                    }
+                };
+                if is_stalled {
+                    warn_of_damage(
+                        M::TOPIC,
+                        partition,
+                        next,
+                        &"no replica has supplied an intact copy",
+                    );
+                    next = missing.offsets.end.max(next + 1);
+                } else {
+                    tokio::time::sleep(REPAIR_POLL).await;
+                    repair_wait += REPAIR_POLL;
                 }
-                next += 1;
-                unreadable = next;
+                continue;
+            }
+            // The missing start of the log was given up meanwhile.
+            Err(LogError::OffsetOutOfRange { start, .. }) if next < start => {
+                next = start;
                 continue;
             }
             plan => plan?,

@@ -113,7 +113,7 @@ async fn delete(
             offset if offset < 0 => return Ok(Err(ErrorCode::OFFSET_OUT_OF_RANGE)),
             offset => offset,
         };
-        hosted.log.advance_log_start(to)?;
+        hosted.log.delete_on_request(to)?;
         if hosted.log.shared_start() < to {
             // the disk has no room to store the start, so the followers would keep the records
             return Ok(Err(ErrorCode::KAFKA_STORAGE_ERROR));

@@ -30,6 +30,8 @@ use tracing::{debug, warn};
 use super::access::DeniedNames;
 use super::records::{self, leader_of};
 use super::{Answer, Call, Handled};
+use crate::replication::fetch_notes::{FIRST_VERSION_WITH_NOTES, FetchNotes};
+use crate::replication::repair_source::REPAIR_REPLICA_ID;
 use crate::service::clients::Direction;
 
 /// From this version on a consumer may be sent to a follower, which serves it (`FetchParams.fetchOnlyLeader`). What a
@@ -51,8 +53,11 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     // it gets records that are not committed, and no quota counts for it
     let is_foreign = follower.is_some() && !call.authorize_on_cluster(&[Operation::ClusterAction]);
     call.account.follower = follower.is_some() && !is_foreign;
+    // A broker's user may replicate a topic without the right to read it.
+    let is_repair = request.replica_id == REPAIR_REPLICA_ID && call.is_from_broker();
     let denied = match follower {
         Some(_) => DeniedNames::default(),
+        None if is_repair => DeniedNames::default(),
         None => {
             let names = wanted.iter().filter_map(|one| one.topic.as_ref());
             call.denied_names(Operation::Read, ResourceType::Topic, names)
@@ -66,6 +71,8 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     };
     let fetch = Fetch {
         any_replica: follower.is_none() && call.api_version >= FROM_ANY_REPLICA,
+        has_notes: (follower.is_some() || is_repair)
+            && call.api_version >= FIRST_VERSION_WITH_NOTES,
         near,
         limits: Limits::new(&call, &request, follower.is_some()),
         follower: follower.map(|id| (id, BrokerEpoch(request.replica_state.replica_epoch))),
@@ -172,6 +179,8 @@ struct Fetch {
     follower: Option<(BrokerId, BrokerEpoch)>,
     /// consumers may read from followers
     any_replica: bool,
+    /// another replica fetches, and can read [`FetchNotes`]
+    has_notes: bool,
     near: Option<Arc<[BrokerId]>>,
     context: Context,
     image: Arc<ClusterImage>,
@@ -248,10 +257,17 @@ impl Fetch {
         };
         for (one, Found { result, is_idle }) in results {
             let offsets_per_byte = result.as_ref().map_or(0.0, |plan| plan.offsets_per_byte);
-            let answer = match result {
+            let notes = match &result {
+                Ok(plan) => FetchNotes::for_plan(plan, one.log_start_offset),
+                Err(error) => FetchNotes::for_error(error),
+            };
+            let mut answer = match result {
                 Ok(plan) => self.partition_data(&mut budget, &one, plan).await,
                 Err(e) => self.read_error_data(&one, &e),
             };
+            if self.has_notes {
+                answer.unknown_tags = notes.to_tags();
+            }
             let topic = one.topic.as_deref().unwrap_or_default();
             let ours = answer.error_code == ErrorCode::UNKNOWN_SERVER_ERROR;
             let bytes = answer.records.len() as u64;

@@ -4,7 +4,7 @@
 use std::os::unix::fs::FileExt;
 
 use broker_common::ids::LeaderEpoch;
-use broker_storage::log::{Disk, Isolation, Log, LogError};
+use broker_storage::log::{Disk, EpochEntry, Isolation, LeadersStart, Log, LogError};
 use broker_storage::partition::follower::{
     EpochEnd, OwnLog, Range, cut_by_epoch, cut_to_bounds, later_epoch,
 };
@@ -27,6 +27,15 @@ pub(super) enum Work {
         records: Bytes,
         high_watermark: i64,
         log_start: i64,
+        /// users have asked to delete the records below this offset
+        requested_start: i64,
+    },
+    /// changes no record: users have asked to delete those below this offset
+    NoteRequested(i64),
+    /// the leader is missing these offsets, and has no repair in sight
+    Skip {
+        offsets: std::ops::Range<i64>,
+        epochs: Vec<EpochEntry>,
     },
     /// changes nothing: the leader has sent this batch for an offset that the log has already
     Compare(i64, Box<BatchHeader>),
@@ -76,10 +85,11 @@ pub(super) fn apply(
         });
     }
     let (mut compared, mut comparison) = (true, None);
+    let has_room = partition.has_room();
     let log = &mut partition.log;
     // Premise: the leader was elected after all records of this log were written, so its log replaces them.
     let later_epoch = match work {
-        Work::Append { .. } | Work::CheckRoom => None,
+        Work::Append { .. } | Work::CheckRoom | Work::NoteRequested(_) => None,
         _ => later_epoch(log.last_record_epoch(), leader_epoch),
     };
     match work {
@@ -89,7 +99,11 @@ pub(super) fn apply(
         // the log was truncated or recreated meanwhile: the next fetch begins at its end
         Work::Append { from, .. } if log.log_end() != from => {}
         Work::Look | Work::CheckRoom => {}
-        Work::Append { from: _, records, high_watermark, log_start } => {
+        Work::NoteRequested(offset) => log.note_requested(offset),
+        Work::Skip { offsets, .. } if log.log_end() != offsets.start => {}
+        Work::Skip { offsets, epochs } => log.skip_missing(offsets.end, &epochs, now_ms)?,
+        Work::Append { from: _, records, high_watermark, log_start, requested_start } => {
+            log.note_requested(requested_start);
             partition.append_as_follower(
                 &records,
                 leader_epoch,
@@ -126,7 +140,13 @@ pub(super) fn apply(
             match cut_to_bounds(start, end, log.log_end()) {
                 Range::Keep => {}
                 Range::Cut(offset) => truncate(log, offset, now_ms)?,
-                Range::BeginAt(offset) => log.begin_at_leaders_start(offset, now_ms)?,
+                Range::BeginAt(offset) => {
+                    log.fall_behind_start(
+                        LeadersStart { offset, end_offset: end },
+                        has_room,
+                        now_ms,
+                    )?;
+                }
             }
         }
     }

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use super::apply::{Done, Work};
+use super::fetch_notes::FetchNotes;
 use super::fetch_session::{Changes, FetchSession};
 use super::fork_search::{Comparison, ForkSearch, SearchStep};
 use super::lag_diagnosis::LagSummary;
@@ -59,6 +60,8 @@ struct FollowedPartition {
     requested: Option<FetchPartition>,
     /// high watermark and log start of the leader
     seen: (i64, i64),
+    /// the log start in this leader's first answer
+    first_start: Option<i64>,
     failures: u32,
     paused: bool,
     has_room: bool,
@@ -87,6 +90,14 @@ impl FollowedPartition {
         Some(next)
     }
 
+    /// Returns the offset below which users have asked to delete records, as far as an answer shows it.
+    fn requested_start(&mut self, notes: &FetchNotes, leaders_start: i64) -> i64 {
+        // Apache's broker does not say why its log's start has risen. It finds lost segments only when it starts.
+        let has_risen_while_leading =
+            leaders_start > *self.first_start.get_or_insert(leaders_start);
+        notes.requested_start.unwrap_or(if has_risen_while_leading { leaders_start } else { 0 })
+    }
+
     /// Committed records that are not here, by the leader's last answer.
     fn lag(&self) -> Option<i64> {
         let end = self.follower.as_ref()?.log().end;
@@ -108,8 +119,8 @@ impl Step {
     pub(super) fn from_work(work: &Work) -> Self {
         match work {
             Work::Look => Self::Look,
-            Work::CheckRoom => Self::CheckRoom,
-            Work::Append { .. } => Self::Append,
+            Work::CheckRoom | Work::NoteRequested(_) => Self::CheckRoom,
+            Work::Append { .. } | Work::Skip { .. } => Self::Append,
             Work::Compare(offset, _) => Self::Compare(*offset),
             Work::CutAtFork(_)
             | Work::BeginAt(_)
@@ -189,6 +200,7 @@ impl Followers {
             search: None,
             requested: None,
             seen: (-1, -1),
+            first_start: None,
             failures: 0,
             paused: false,
             has_room: true,
@@ -447,6 +459,10 @@ impl Followers {
             return self.read_for_search(partition, asked, &data, now);
         }
         let follower = followed.follower.as_mut().filter(|f| f.expects_offset(asked))?;
+        let notes = FetchNotes::from_tags(&data.unknown_tags);
+        if let (Some(end), Some(epochs)) = (notes.missing_until, &notes.epochs_to_skip) {
+            return Some(Work::Skip { offsets: asked..end, epochs: epochs.clone() });
+        }
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -459,7 +475,7 @@ impl Followers {
                 }
                 follower.on_out_of_range();
                 self.pause(partition, &"out of range", now);
-                return None;
+                return notes.requested_start.map(Work::NoteRequested);
             }
             code => {
                 self.pause(partition, &format_args!("{code:?}"), now);
@@ -485,6 +501,7 @@ impl Followers {
             }
         };
         let seen = (data.high_watermark, data.log_start_offset);
+        let requested_start = followed.requested_start(&notes, data.log_start_offset);
         followed.is_missing_records |= !fetched.is_empty();
         if followed.has_room && records.is_empty() && followed.seen == seen {
             followed.failures = 0;
@@ -496,6 +513,7 @@ impl Followers {
             records,
             high_watermark: data.high_watermark,
             log_start: data.log_start_offset,
+            requested_start,
         })
     }
 
@@ -549,6 +567,11 @@ impl Followers {
                 // its log is looked at before anything is fetched for it again
                 followed.follower = None;
                 return self.delay_for_room(&partition, now);
+            }
+            Err(error @ LogError::Missing { .. }) => {
+                // The step is repeated when the damage is inspected or repaired.
+                followed.follower = None;
+                return self.pause(&partition, &error, now);
             }
             Err(error) if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
                 warn!(

@@ -40,6 +40,7 @@
 
 mod apply;
 pub mod fence;
+pub mod fetch_notes;
 mod fetch_session;
 pub(crate) mod fetcher;
 pub(crate) mod fetchers;
@@ -49,6 +50,7 @@ mod lag_diagnosis;
 mod log_dirs;
 pub mod missing_logs;
 mod offset_queries;
+pub mod repair_source;
 pub mod replica_manager;
 pub mod sim;
 pub(crate) mod strays;

@@ -1,4 +1,4 @@
-//! Collects the offers of replicas on a full disk to leave their ISRs, and has them written.
+//! Collects the offers of replicas on a full disk to leave their ISRs, and of damaged leaders to hand over, and has them written.
 #![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between rounds")]
 
 use std::sync::Arc;
@@ -31,7 +31,7 @@ async fn run(broker: Arc<Broker>) {
             continue;
         };
         let mut offers = broker.replicas.withdrawals_without_log();
-        if has_offers || broker.shards().has_full_dir() {
+        if has_offers || broker.shards().has_full_dir() || broker.shards().has_damage_handover() {
             offers.extend(broker.replicas.offer_withdrawals().await);
         }
         offers.retain(|(partition, offer)| may_apply(&broker, partition, offer));
@@ -59,5 +59,5 @@ fn may_apply(broker: &Broker, partition: &TopicPartition, offer: &Withdrawal) ->
     let known = topic.and_then(|topic| topic.partitions.get(&partition.partition));
     let is_in_isr =
         known.is_some_and(|known| known.isr.len() > 1 && known.isr.contains(&broker.id));
-    is_in_isr || matches!(offer, Withdrawal::Leader { .. })
+    is_in_isr || offer.is_of_leader()
 }

@@ -12,6 +12,7 @@
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
 //! | `full_disk` | replicas on a full disk leave their ISRs |
+//! | `repairs` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
@@ -38,6 +39,7 @@ mod isr_report;
 pub(crate) mod isr_sender;
 pub(crate) mod local_logs;
 mod metadata_report;
+pub(crate) mod repairs;
 pub(crate) mod share;
 pub(crate) mod shared_lease;
 pub(crate) mod stored_settings;

@@ -4,17 +4,18 @@
 use std::io;
 
 use broker_common::ids::LeaderEpoch;
+use broker_common::log_files::{Continuity, first_offset};
 use bytes::Bytes;
 use proto::records::{
     Batch, BatchHeader, Batches, EndTxnMarker, NO_TIMESTAMP, Origin, RecordsError, TimestampType,
     Validated,
 };
 
-use super::AbortedTxn;
 use super::decompression_memory::validate_within_memory;
 use super::error::LogError;
 use super::partition_log::Log;
 use super::read::LastWrite;
+use super::replay::aborted_entry;
 use super::segment::Content;
 
 /// Longest control record that is looked at.
@@ -34,21 +35,27 @@ pub struct AppendInfo {
     pub converted: Option<usize>,
 }
 
-/// The first offset of a wrapper is inside; its last one decides there.
-fn first_offset(header: &BatchHeader) -> i64 {
-    match header.magic {
-        2.. => header.offset,
-        _ => header.last_offset(),
-    }
-}
-
-/// The whole batches at the beginning of what a leader sent, with their checksums compared.
+/// Returns the intact batches at the beginning of what a leader has sent. It fails if the first one is damaged.
 pub fn valid_batch_prefix(records: &Bytes) -> Result<Bytes, RecordsError> {
+    let mut continuity = Continuity::new(0, i64::MAX);
     let mut batches = Batches::new(records);
-    for batch in &mut batches {
-        batch?.check_crc()?;
+    let mut end = 0;
+    while let Some(batch) = batches.next() {
+        let following = BatchHeader::parse(&records[batches.position()..]).ok().flatten();
+        let has_gap = batch.as_ref().is_ok_and(|batch| continuity.has_gap_before(&batch.header));
+        let judged = batch.and_then(|batch| {
+            let verdict = continuity.judge(&batch, following.as_ref());
+            verdict.map_err(|flaw| RecordsError::Corrupt(flaw.to_string()))
+        });
+        if end == 0 {
+            judged?;
+        } else if judged.is_err() || (has_gap && following.is_none()) {
+            // The next answer begins with that batch, and has the following one to confirm its offset.
+            break;
+        }
+        end = batches.position();
     }
-    Ok(records.slice(..batches.position()))
+    Ok(records.slice(..end))
 }
 
 /// The end-of-transaction marker in a control batch, with its timestamp.
@@ -253,24 +260,15 @@ impl Log {
         } else if let Some(epoch) = LeaderEpoch(header.leader_epoch).known() {
             self.epochs.assign(epoch, header.offset);
         }
-        let roll_at = if header.magic >= 2 {
-            header.offset
-        } else {
-            header.last_offset() - i64::from(i32::MAX)
-        };
+        // A new segment begins where the log ends, also before a gap. So a gap between two segments shows that one was lost.
+        let roll_at = header.last_offset() - i64::from(i32::MAX);
         self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;
         let interval = self.config.index_interval_bytes;
         self.active_segment().append(header, content, interval)?;
         self.log_end = header.next_offset();
-        if let Some(done) = self.producers.apply(header, marker, now_ms) {
-            if done.aborted {
-                self.active_segment().append_aborted(AbortedTxn {
-                    producer_id: done.producer_id,
-                    first_offset: done.first_offset,
-                    last_offset: done.last_offset,
-                    last_stable_offset: done.last_stable_offset,
-                })?;
-            }
+        if let Some(aborted) = self.producers.apply(header, marker, now_ms).and_then(aborted_entry)
+        {
+            self.active_segment().append_aborted(aborted)?;
         }
         Ok(())
     }

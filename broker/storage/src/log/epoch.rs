@@ -6,6 +6,7 @@
 //! partitions makes no thread wait for the disk.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -111,6 +112,13 @@ impl LeaderEpochs {
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         self.version += 1;
+    }
+
+    /// Returns the entries of the epochs that have written these offsets.
+    pub(super) fn entries_for(&self, offsets: &Range<i64>) -> &[EpochEntry] {
+        let begun = self.entries.partition_point(|entry| entry.start_offset <= offsets.start);
+        let end = self.entries.partition_point(|entry| entry.start_offset < offsets.end);
+        &self.entries[begun.saturating_sub(1).min(end)..end]
     }
 
     /// The epoch that wrote `offset`.

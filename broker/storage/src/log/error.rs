@@ -6,6 +6,7 @@ use broker_common::ids::{BrokerId, LeaderEpoch};
 use proto::kafka::ErrorCode;
 use proto::records::{Fault, RecordError, RecordsError};
 
+use super::damage::{MissingRecords, RepairState};
 use super::decompression_cost::Search;
 use super::file::NotCached;
 use super::scan::ScanError;
@@ -35,7 +36,17 @@ pub enum LogError {
     #[error(
         "Received request for offset {offset} for partition {partition}, but we only have log segments from {start} to {end}."
     )]
-    OffsetOutOfRange { partition: String, offset: i64, start: i64, end: i64 },
+    OffsetOutOfRange {
+        partition: String,
+        offset: i64,
+        start: i64,
+        end: i64,
+        /// Users have asked to delete the records below this offset.
+        requested_start: i64,
+    },
+    /// CORRUPT_MESSAGE if no replica has the records. Until that is known KAFKA_STORAGE_ERROR, with which clients retry.
+    #[error("This replica of {partition} is damaged at offset {}", missing.offsets.start)]
+    Missing { partition: String, missing: Box<MissingRecords> },
     /// A follower was given records that don't continue its log.
     #[error(
         "Unexpected offset in append to {partition}: {offset} is less than the next offset {next}"
@@ -124,6 +135,10 @@ impl LogError {
             Self::InvalidTxnState(_) => ErrorCode::INVALID_TXN_STATE,
             Self::CoordinatorFenced(_) => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
             Self::OffsetOutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
+            Self::Missing { missing, .. } if missing.state == RepairState::Lost => {
+                ErrorCode::CORRUPT_MESSAGE
+            }
+            Self::Missing { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::UnexpectedOffset { .. } | Self::DeferredSearch(_) => {
                 ErrorCode::UNKNOWN_SERVER_ERROR
             }

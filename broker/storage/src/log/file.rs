@@ -22,6 +22,10 @@ use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ResolveFlags, openat2, renameat
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use super::path_error::with_path_context;
+use super::sectors;
+
+#[cfg(test)]
+pub(super) mod crash;
 
 /// Whether a read may wait for the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +51,13 @@ impl NotCached {
     /// Returns the range that a read with [`Disk::Never`] did not find in memory.
     pub fn from_error(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
+    }
+
+    /// Adds the following `bytes` to the range in an error, if it has one.
+    pub(super) fn extend(error: &mut io::Error, bytes: usize) {
+        if let Some(range) = error.get_mut().and_then(|inner| inner.downcast_mut::<Self>()) {
+            range.len = range.len.saturating_add(bytes);
+        }
     }
 
     /// Brings the bytes into memory, with those around them.
@@ -314,16 +325,8 @@ impl DataFile {
             }
         }
         let file = self.handle()?;
-        let mut done = 0;
-        while done < out.len() {
-            match file.read_at(&mut out[done..], position + done as u64) {
-                Ok(0) => break,
-                Ok(n) => done += n,
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(with_path_context(&self.path, "read", e)),
-            }
-        }
-        Ok(done)
+        sectors::read_fully(&file, out, position)
+            .map_err(|e| with_path_context(&self.path, "read", e))
     }
 
     /// Reads without waiting for the disk. `Unsupported` where the system does not know what is in
@@ -380,6 +383,12 @@ impl DataFile {
         let copied = from
             .seek(SeekFrom::Start(range.start))
             .and_then(|_| io::copy(&mut from.take(len), &mut copy))
+            .or_else(|error| {
+                if !sectors::is_unreadable(&error) {
+                    return Err(error);
+                }
+                sectors::copy_readable(&file, range, &copy)
+            })
             .map_err(|e| with_path_context(to, "write", e))?;
         match copied == len {
             true => Ok(()),
@@ -417,6 +426,23 @@ impl DataFile {
 
     pub(super) fn exists(&self) -> bool {
         self.file.is_some() || self.path.exists()
+    }
+
+    /// Returns the length without the batches that are buffered.
+    pub(super) fn written_len(&self) -> u64 {
+        let piece = self.piece.as_ref().map_or(0, |(_, part)| part.len());
+        let batches: usize =
+            self.unwritten.iter().map(|(head, rest)| head.len() + rest.len()).sum();
+        self.len - (piece + batches) as u64
+    }
+
+    /// Returns the exact time of the last change, from the open file.
+    pub(super) fn modified_ns(&mut self, disk: Disk) -> io::Result<i128> {
+        if self.file.is_none() && disk == Disk::Never {
+            self.open_from_memory(0, 0)?;
+        }
+        let modified = self.handle()?.metadata()?.modified()?;
+        Ok(modified.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos() as i128))
     }
 
     /// Milliseconds since 1970 of the last change.
@@ -466,8 +492,6 @@ pub(super) fn can_exchange(dir: &Path) -> io::Result<bool> {
 /// Fails as a write to a full disk does, if the disk of a folder has fewer free bytes.
 pub(super) fn require_space(dir: &Path, bytes: u64) -> io::Result<()> {
     let (total, free) = volume_space(dir)?;
-    #[cfg(test)]
-    let free = if crash::is_disk_full() { 0 } else { free };
     // some file systems report no size
     if total == 0 || free >= bytes {
         return Ok(());
@@ -613,6 +637,10 @@ pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
 /// Bytes of the volume that a folder is on: all of them, and those that are free to this process.
 pub fn volume_space(dir: &Path) -> io::Result<(u64, u64)> {
     let volume = Volume::read(dir).map_err(|e| with_path_context(dir, "statvfs", e))?;
+    #[cfg(test)]
+    if crash::is_disk_full() {
+        return Ok((volume.total_bytes, 0));
+    }
     Ok((volume.total_bytes, volume.free_bytes))
 }
 
@@ -651,40 +679,4 @@ pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
     }
     names.sort();
     Ok(names)
-}
-
-/// Has the process of a test die at a rename: nothing is renamed from there on.
-#[cfg(test)]
-pub(super) mod crash {
-    use std::cell::Cell;
-    use std::io;
-
-    thread_local! {
-        static LEFT: Cell<Option<u32>> = const { Cell::new(None) };
-        static IS_DISK_FULL: Cell<bool> = const { Cell::new(false) };
-    }
-
-    /// Has checks of the free space find none.
-    pub(in crate::log) fn set_disk_full(is_full: bool) {
-        IS_DISK_FULL.set(is_full);
-    }
-
-    pub(super) fn is_disk_full() -> bool {
-        IS_DISK_FULL.get()
-    }
-
-    /// From now on; whether the one before was reached.
-    pub(in crate::log) fn at_rename(n: Option<u32>) -> bool {
-        LEFT.replace(n) == Some(0)
-    }
-
-    pub(super) fn step() -> io::Result<()> {
-        match LEFT.get() {
-            Some(0) => Err(io::Error::other("the process has died")),
-            left => {
-                LEFT.set(left.map(|n| n - 1));
-                Ok(())
-            }
-        }
-    }
 }

@@ -6,14 +6,14 @@
 use std::path::PathBuf;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::set_aside::partition_of;
-use proto_status::history::{self, Event, Kind, Partitions};
+use broker_common::set_aside::Cause;
 
 use super::error::LogError;
 use super::file;
 use super::partition_log::Log;
 use super::read::EpochEnd;
 use super::segment::file_name;
+use super::set_aside::Prepared;
 
 const SHARED_START_PREFIX: &str = "shared-start-";
 
@@ -21,8 +21,8 @@ const SHARED_START_PREFIX: &str = "shared-start-";
 pub(super) struct SharedStart {
     /// `None`: the log's own start
     pub(super) offset: Option<i64>,
-    /// the offsets that the log had before it began at its leader's start, until the next answer
-    dropped: Option<(i64, i64)>,
+    /// The log has begun at its leader's start, and has not had an answer since.
+    is_provisional: bool,
     /// the offsets that the log has last copied after they were committed without it
     copied: (i64, i64),
 }
@@ -49,12 +49,12 @@ pub(crate) struct StableSegment {
 impl Log {
     /// The offset below which all replicas have to delete their records.
     pub fn shared_start(&self) -> i64 {
-        self.shared.offset.map_or(self.log_start, |offset| offset.min(self.log_start))
+        self.shared.offset.unwrap_or(i64::MAX).min(self.first_offset())
     }
 
     /// Whether the limit of a disk has made this log start later than other replicas may.
     pub fn is_shortened(&self) -> bool {
-        self.shared_start() < self.log_start
+        self.shared_start() < self.first_offset()
     }
 
     /// Returns an end below this log's start, if a follower's last record is older than all epochs that this shortened log
@@ -90,47 +90,37 @@ impl Log {
     /// Removes everything, and continues at the first offset that the leader has.
     pub fn begin_at_leaders_start(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
+        // Premise: the leader has deleted the records below `offset`. All others are kept.
+        let aside = self.prepare_set_aside(offset, true, Cause::Truncation, now_ms)?;
+        self.begin_again_at(offset, aside, now_ms)
+    }
+
+    pub(super) fn begin_again_at(
+        &mut self,
+        offset: i64,
+        aside: Option<Prepared>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
         // That offset may be due to the limit of the leader's disk, which this log must never pass on. The next answer corrects
         // the shared start. A full disk may have room for it only after the cut.
         let shared = Some(self.shared_start()).filter(|shared| *shared < offset);
-        let dropped = (self.log_start, self.log_end.min(offset));
         self.store_shared_start(shared)?;
-        self.truncate_fully(offset, now_ms)?;
-        self.shared.dropped = self.shared.dropped.or(Some(dropped));
+        self.remove_all(offset, aside, now_ms)?;
+        self.shared.is_provisional = true;
         self.store_shared_start(shared).map(drop)
     }
 
-    /// Takes the shared start from a leader's answer. An old leader sends none, and has no limit.
-    pub(crate) fn follow_shared_start(&mut self, offset: i64) -> Result<(), LogError> {
-        let offset = match self.shared.dropped.take() {
-            Some(_) if offset < 0 => self.log_start,
-            Some((first, end)) if first.max(offset) < end => {
-                self.report_dropped(first.max(offset), end - 1);
-                offset
-            }
-            _ => offset,
-        };
-        self.advance_log_start(offset.min(self.high_watermark)).map(drop)
+    /// Returns the shared start by a leader's answer. An old leader sends none, and has no limit.
+    pub(super) fn shared_start_of_answer(&mut self, offset: i64) -> i64 {
+        let is_provisional = std::mem::take(&mut self.shared.is_provisional);
+        let offset = if is_provisional && offset < 0 { self.log_start } else { offset };
+        offset.min(self.high_watermark)
     }
 
     /// Notes that this follower has fetched the records from `first` on to catch up. Their files are new, but they are not.
     pub(crate) fn note_catch_up(&mut self, first: i64) {
         let (from, to) = self.shared.copied;
         self.shared.copied = (if to == first { from } else { first }, self.log_end);
-    }
-
-    fn report_dropped(&self, first: i64, last: i64) {
-        let sentence = format!(
-            "This replica of {} has dropped the offsets {first} to {last}, because log.dir.limit has deleted the following records \
-             on its leader. The log starts at offset {}.",
-            self.name, self.log_start
-        );
-        tracing::warn!("{sentence}");
-        let mut partitions = Partitions::default();
-        if let Some(one) = partition_of(&self.name) {
-            partitions.add(&one.topic, one.partition);
-        }
-        history::record(Event::new(Kind::Retention, &sentence).with_partitions(partitions));
     }
 
     /// Lists the segments below the last stable offset, oldest first.

@@ -14,6 +14,7 @@
 //!   while the flush ran.
 //! - Leader epochs and their first offsets both grow. A flush writes their file before the recovery point passes them, and
 //!   recovery reads the later ones from the batches.
+//! - The log has every record between its start and its end, or it knows which it is missing (`damage/`).
 //! - A truncation sets its records aside before it removes them (`set_aside.rs`).
 //! - After a failed write or fsync the log takes no append until it is opened again: the content of the disk is unknown.
 //!   A write that only finds the disk full is cut off, and appends resume when there is room (`room.rs`).
@@ -31,8 +32,8 @@
 //!   only entries past the recovery point, which are rebuilt. After a roll or a close the bytes are Java's.
 //! - After a kill, recovery reads headers and compares only the last checksum, since the kernel still has all that was
 //!   written. After a reboot or an unplugged disk it checks everything past the recovery point. So it keeps no torn batch.
-//! - Rebuilding the index of a flushed segment cuts nothing off, where Java's cuts at the first damaged batch. Readers of that
-//!   batch get an error, and the acknowledged records after it stay.
+//! - Rebuilding the index of a flushed segment cuts nothing off, where Java's cuts at the first damaged batch. That batch
+//!   is repaired, and the acknowledged records after it stay.
 //! - A full disk does not fail the log. So retention can still free space, and no restart is needed.
 //!
 //! The section "log" of `broker/ARCHITECTURE.md` covers the start, reads, compaction and the rejected alternatives.
@@ -42,6 +43,7 @@ pub(crate) mod checkpoint;
 mod cleaner;
 mod commit_note;
 mod config;
+mod damage;
 mod decompression_cost;
 mod decompression_memory;
 mod epoch;
@@ -51,17 +53,23 @@ mod index;
 mod known_producers;
 mod limit;
 mod load;
+mod output;
 mod partition_log;
 pub(crate) mod path_error;
 mod producer;
 mod read;
+mod recover;
+mod replay;
 mod retention;
 mod retention_report;
 mod room;
 mod scan;
+mod sectors;
 mod segment;
 mod set_aside;
 mod sole_isr;
+mod start;
+mod swap;
 #[cfg(test)]
 mod tests;
 mod truncate;
@@ -75,6 +83,11 @@ pub use cleaner::{
 };
 pub(crate) use commit_note::CheckpointStamp;
 pub use config::LogConfig;
+pub(crate) use damage::ReadLimits;
+pub use damage::{
+    DamageReport, DamagedRange, Findings, Inspection, MissingRecords, PeerAnswer, Repair,
+    RepairOutcome, RepairState, Repaired, describe_offsets,
+};
 pub use decompression_cost::{Search, is_slow_to_decompress};
 pub use decompression_memory::validate_within_memory;
 pub(crate) use decompression_memory::{cleaner_limit, read_within_memory};
@@ -88,4 +101,6 @@ pub use load::{LoadOptions, Observer};
 pub use partition_log::{FileToDelete, FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};
 pub use read::{EpochEnd, Isolation, LastWrite, ReadPlan, TimestampAndOffset};
 pub use retention_report::RetentionReport;
+pub use sectors::simulated as simulated_sectors;
 pub(crate) use set_aside::{copy_cuts, record_set_aside_event};
+pub use start::LeadersStart;

@@ -17,6 +17,7 @@ use proto_runtime::metrics::Latency;
 
 use super::EpochEntry;
 use super::config::LogConfig;
+use super::damage::LogDamage;
 use super::epoch::{EpochFile, EpochWrite, LeaderEpochs};
 use super::error::LogError;
 use super::file::{self, WriteBack};
@@ -27,6 +28,7 @@ use super::room::Room;
 use super::segment::{Segment, damaged_path, file_name};
 use super::set_aside::SetAsideState;
 use super::sole_isr::Alone;
+use super::start::RecordedStart;
 use crate::mutants::{self, Mutant};
 
 /// The offsets of a partition that others ask for.
@@ -88,6 +90,8 @@ pub struct Log {
     pub(super) cleaned_to: Option<i64>,
     pub(super) alone: Alone,
     pub(super) shared: SharedStart,
+    pub(super) start: RecordedStart,
+    pub(super) damage: LogDamage,
     /// a flush of everything below this offset was requested
     pub(super) flush_asked: i64,
     /// flushes that rolling and `flush.ms` asked for
@@ -434,6 +438,9 @@ impl Log {
             Err(error) => return next.remove().and(Err(error)),
         };
         self.flush_asked = base;
+        if base == self.log_end {
+            self.active_segment().write_end_note();
+        }
         let note = self.commit_note();
         self.segments.push_back(next);
         self.renew_commit_note(note);
@@ -598,6 +605,7 @@ impl Log {
         self.flush_times = other.flush_times.clone();
         self.alone = other.alone;
         self.set_aside = other.set_aside;
+        self.start.requested = other.start.requested;
         self.producers.count_as(&other.producers);
         for entry in other.epochs.entries() {
             // a leader that wrote nothing in its epoch has left an entry
@@ -608,7 +616,7 @@ impl Log {
         self.room.broker = other.room.broker;
         self.set_high_watermark(other.high_watermark);
         self.advance_log_start(other.log_start)?;
-        if !self.store_shared_start(other.shared.offset)? {
+        if !self.store_shared_start(other.is_shortened().then(|| other.shared_start()))? {
             return Err(io::Error::from(io::ErrorKind::StorageFull).into());
         }
         Ok(())

@@ -4,7 +4,7 @@
 //! **Nothing at or above the bound a reader is entitled to is ever in a plan.**
 
 use std::fs::File;
-use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use proto::records::{Compression, NO_TIMESTAMP};
 
 use super::AbortedTxn;
+use super::damage::{ReadLimits, Span};
 use super::decompression_cost::{Search, first_at, is_slow_to_decompress};
 use super::error::LogError;
 use super::file::Disk;
@@ -58,6 +59,8 @@ pub struct ReadPlan {
     pub diverging: Option<EpochEnd>,
     /// no bytes, since this replica is nearer to the reader
     pub nearest: Option<BrokerId>,
+    /// Users have asked to delete the records below this offset.
+    pub requested_start: i64,
     pub offsets: Offsets,
 }
 
@@ -95,7 +98,7 @@ pub struct TimestampAndOffset {
 }
 
 impl Log {
-    fn visible_end(&self, isolation: Isolation) -> i64 {
+    pub(super) fn visible_end(&self, isolation: Isolation) -> i64 {
         match isolation {
             Isolation::LogEnd => self.log_end,
             Isolation::HighWatermark => self.high_watermark,
@@ -103,19 +106,14 @@ impl Log {
         }
     }
 
-    fn out_of_range_error(&self, offset: i64) -> LogError {
+    pub(super) fn out_of_range_error(&self, offset: i64) -> LogError {
         LogError::OffsetOutOfRange {
             partition: self.name.clone(),
             offset,
-            start: self.log_start,
+            start: self.first_offset(),
             end: self.log_end,
+            requested_start: self.start.requested,
         }
-    }
-
-    /// Whether a read from this offset finds its batches without a look at the files.
-    pub fn remembers_position_of(&self, offset: i64) -> bool {
-        let first = self.segments.back().and_then(|active| active.first_recent_offset());
-        offset >= first.unwrap_or(self.log_end)
     }
 
     /// An answer without records.
@@ -135,6 +133,7 @@ impl Log {
             zstd: self.config.compression == Some(Compression::Zstd),
             diverging: None,
             nearest: None,
+            requested_start: self.start.requested,
             offsets: self.offsets(),
         }
     }
@@ -146,7 +145,7 @@ impl Log {
         offset: i64,
     ) -> Result<Option<EpochEnd>, LogError> {
         let end = self.end_offset_for_epoch(epoch);
-        let Some((found, end_offset)) = end.filter(|_| offset >= self.log_start) else {
+        let Some((found, end_offset)) = end.filter(|_| offset >= self.first_offset()) else {
             return Err(self.out_of_range_error(offset));
         };
         let end = EpochEnd { epoch: found, end_offset };
@@ -163,47 +162,83 @@ impl Log {
         min_one_batch: bool,
         disk: Disk,
     ) -> Result<ReadPlan, LogError> {
-        let mut plan = self.empty_plan(isolation);
+        let mut budget = max_bytes;
+        let limits = ReadLimits { offset, max_bytes, isolation, disk, budget: &mut budget };
+        self.read_within(limits, min_one_batch)
+    }
+
+    /// Plans a read whose checks share a budget with those of other partitions.
+    pub(crate) fn read_within(
+        &mut self,
+        mut limits: ReadLimits<'_>,
+        min_one_batch: bool,
+    ) -> Result<ReadPlan, LogError> {
+        let offset = limits.offset;
+        self.check_not_missing(offset)?;
         if offset < self.log_start || offset > self.log_end {
             return Err(self.out_of_range_error(offset));
         }
-        let bound = self.visible_end(isolation);
+
+        let bound = self.visible_end(limits.isolation);
         if offset >= bound {
-            return Ok(plan);
+            return Ok(self.empty_plan(limits.isolation));
         }
-        let Some(mut at) = self.segment_index_of(offset) else {
-            return Ok(plan);
+
+        for at in self.segment_index_of(offset).unwrap_or(0)..self.segments.len() {
+            if self.segments[at].base_offset >= bound {
+                break;
+            }
+            if let Some(span) = self.find_intact(at, &mut limits)? {
+                return self.plan_span(at, span, &limits, min_one_batch);
+            }
+        }
+        Ok(self.empty_plan(limits.isolation))
+    }
+
+    /// Plans to send intact batches of the segment `at`.
+    fn plan_span(
+        &mut self,
+        at: usize,
+        span: Span,
+        limits: &ReadLimits<'_>,
+        min_one_batch: bool,
+    ) -> Result<ReadPlan, LogError> {
+        let ReadLimits { offset, max_bytes, isolation, disk, .. } = *limits;
+        let first = span.first;
+        let bound = self.visible_end(isolation);
+
+        // The end is looked up only if the checked batches may reach it. Damage after them is then no obstacle.
+        let end = match span.checked {
+            Some(checked) if checked.next_offset <= bound => checked.position,
+            _ => self
+                .end_position(at, bound, disk)
+                .map_err(|error| self.classify_error(at, offset, error))?,
         };
-        while at < self.segments.len() && self.segments[at].base_offset < bound {
-            let segment = &mut self.segments[at];
-            let Some(first) = segment.locate(offset, disk)? else {
-                at += 1;
-                continue;
-            };
-            let end = self.end_position(at, bound, disk)?;
-            let wanted = if min_one_batch { max_bytes.max(first.size) } else { max_bytes };
-            plan.position = first.position;
-            plan.len = (end.saturating_sub(first.position)).min(wanted as u64) as usize;
-            plan.first_entry_incomplete = wanted < first.size;
-            plan.first_batch_len = first.size;
-            let next = self.segments.get(at + 1);
-            plan.more_segments = next.is_some_and(|next| next.base_offset < bound);
-            let offsets = next.map_or(bound, |next| next.base_offset.min(bound)) - offset;
-            plan.offsets_per_byte =
-                offsets as f32 / end.saturating_sub(first.position).max(1) as f32;
-            let segment = &mut self.segments[at];
-            plan.in_memory = segment.is_in_recent_appends(first.position);
-            if plan.len > 0 {
-                plan.file = Some(segment.handle()?);
-            }
-            if let Some(aborted) = &mut plan.aborted {
-                let upper = segment.offset_at_or_after(plan.position + plan.len as u64, disk)?;
-                let upper = upper.or_else(|| self.segments.get(at + 1).map(|s| s.base_offset));
-                let found =
-                    self.aborted_between(at, offset, upper.unwrap_or(self.log_end), disk)?;
-                *aborted = found;
-            }
-            break;
+        let available = end.saturating_sub(first.position);
+        let wanted = if min_one_batch { max_bytes.max(first.size) } else { max_bytes };
+
+        let mut plan = self.empty_plan(isolation);
+        plan.position = first.position;
+        plan.len = available.min(wanted as u64) as usize;
+        plan.first_entry_incomplete = wanted < first.size;
+        plan.first_batch_len = first.size;
+
+        let segment_end = self.end_of_segment(at).min(bound);
+        let end_offset = span.checked.map_or(segment_end, |checked| checked.next_offset.min(bound));
+        plan.more_segments = end_offset < bound && (plan.len < wanted || segment_end < bound);
+        plan.offsets_per_byte = (end_offset - offset) as f32 / available.max(1) as f32;
+
+        let segment = &mut self.segments[at];
+        plan.in_memory = segment.is_in_recent_appends(first.position);
+        if plan.len > 0 {
+            plan.file = Some(segment.handle()?);
+        }
+
+        if let Some(aborted) = &mut plan.aborted {
+            let upper = segment.offset_at_or_after(plan.position + plan.len as u64, disk);
+            let upper = upper.map_err(|error| self.classify_error(at, offset, error.into()))?;
+            let offsets = offset..upper.unwrap_or(self.end_of_segment(at));
+            *aborted = self.aborted_between(at, offsets, span.may_have_transactions, disk)?;
         }
         Ok(plan)
     }
@@ -223,13 +258,21 @@ impl Log {
     fn aborted_between(
         &mut self,
         at: usize,
-        from: i64,
-        to: i64,
+        offsets: Range<i64>,
+        must_be_complete: bool,
         disk: Disk,
-    ) -> io::Result<Vec<AbortedTxn>> {
+    ) -> Result<Vec<AbortedTxn>, LogError> {
         let mut out = Vec::new();
-        for segment in self.segments.range_mut(at..) {
-            if segment.collect_aborted(from, to, disk, &mut out)? {
+        for index in at..self.segments.len() {
+            if must_be_complete {
+                self.check_markers_known(index, offsets.start)?;
+            }
+
+            let segment = &mut self.segments[index];
+            let is_complete = segment.collect_aborted(offsets.start, offsets.end, disk, &mut out);
+            if is_complete
+                .map_err(|error| self.classify_error(index, offsets.start, error.into()))?
+            {
                 break;
             }
         }
@@ -237,9 +280,8 @@ impl Log {
     }
 
     pub fn earliest_offset(&self) -> TimestampAndOffset {
-        let first = self.epochs.entries().iter().rfind(|e| e.start_offset <= self.log_start);
-        let leader_epoch = first.map(|e| e.epoch);
-        TimestampAndOffset { timestamp: NO_TIMESTAMP, offset: self.log_start, leader_epoch }
+        let offset = self.first_offset();
+        TimestampAndOffset { timestamp: NO_TIMESTAMP, offset, leader_epoch: self.epoch_for(offset) }
     }
 
     /// The end of what a reader with this isolation sees.
@@ -285,12 +327,22 @@ impl Log {
                 let found =
                     self.search_segment(i, timestamp, from, self.log_start, scratch, disk)?;
                 // its newest record may have gone by compaction
-                if found.is_some() {
-                    return Ok(found);
+                if let Some(found) = found {
+                    return Ok(Some(self.before_missing(found)));
                 }
             }
         }
         Ok(None)
+    }
+
+    /// Moves the result of a search by time to the start of a hole that ends there. The first such record may be missing.
+    fn before_missing(&self, found: TimestampAndOffset) -> TimestampAndOffset {
+        let Err(LogError::Missing { missing, .. }) = self.check_not_missing(found.offset - 1)
+        else {
+            return found;
+        };
+        let offset = missing.offsets.start.max(self.first_offset());
+        TimestampAndOffset { offset, leader_epoch: self.epoch_for(offset), ..found }
     }
 
     /// Searches one segment for the first record with at least this timestamp.
@@ -362,6 +414,7 @@ impl Log {
                 times.iter().rposition(|(_, modified)| *modified <= timestamp).map_or(0, |i| i + 1)
             }
         };
+        times[0].0 = self.first_offset();
         let mut found: Vec<i64> = times[..count].iter().rev().take(max).map(|t| t.0).collect();
         found.sort_by(|a, b| b.cmp(a));
         Ok(found)

@@ -52,8 +52,10 @@ impl Log {
                 offset,
                 start,
                 end,
+                requested_start: self.start.requested,
             });
         }
+        self.shorten_lost_start(offset)?;
         if self.shared.offset.is_some_and(|shared| shared < offset) {
             self.store_shared_start((offset < self.log_start).then_some(offset))?;
             self.epochs.truncate_from_start(self.shared_start());
@@ -146,7 +148,18 @@ impl Log {
 
     pub(super) fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
         let newest = self.segments[i].largest_timestamp(Disk::Wait);
-        self.poison_on_error(newest)
+        let newest = self.poison_on_error(newest)?;
+        if !self.segments[i].damage().is_present() {
+            return Ok(newest);
+        }
+
+        // The missing records go with this segment, and may be as new as the next one.
+        let Some(next) = self.segments.get_mut(i + 1).filter(|next| next.size() > 0) else {
+            let last = self.segments.get(i + 1).unwrap_or(&self.segments[i]);
+            return Ok(newest.max(last.modified_ms()));
+        };
+        let next_newest = next.largest_timestamp(Disk::Wait);
+        Ok(newest.max(self.poison_on_error(next_newest)?))
     }
 
     /// Judges the oldest segment by the rules of [`Self::delete_old_segments`].
@@ -197,7 +210,10 @@ impl Log {
         let Some(next) = self.segments.get(count) else {
             return Ok(0);
         };
-        self.raise_own_start(next.base_offset.min(self.high_watermark));
+        let start = next.base_offset.min(self.high_watermark);
+        self.record_start(start)?;
+        self.damage.lost_start = None;
+        self.raise_own_start(start);
         let old: Vec<Segment> = self.segments.drain(..count).collect();
         for segment in old {
             let base = segment.base_offset;
@@ -233,6 +249,8 @@ impl Log {
 
     /// Marks a segment's files, to be removed later.
     pub(super) fn schedule_deletion(&mut self, segment: Segment) -> io::Result<()> {
+        self.forget_damage_of(&segment);
+
         let delay = self.config.file_delete_delay_ms;
         for path in segment.mark_deleted()? {
             self.files_to_delete.push(FileToDelete::new(path, delay));

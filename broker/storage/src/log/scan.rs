@@ -1,13 +1,20 @@
 //! Walks the batches of a segment's data file. Reads in chunks, so that small batches cost no
 //! system call each, and skips over large ones when only headers are wanted.
 
+use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 
+use broker_common::log_files::{Continuity, Flaw};
 use proto::records::{Batch, BatchHeader, RecordsError, V2_OVERHEAD};
 
 use super::file::{DataFile, Disk};
+use super::sectors::{DirectFile, SECTOR_BYTES, read_around_damage};
 
 const CHUNK: usize = 8 * 1024;
+
+/// A larger batch is read only if a header follows it. A damaged size could otherwise fill the memory.
+const MAX_UNCONFIRMED_BATCH_BYTES: usize = 8 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ScanError {
@@ -18,27 +25,102 @@ pub(super) enum ScanError {
     Records(#[from] RecordsError),
 }
 
+/// The result of judging the bytes at a scanner's position.
+#[derive(Debug)]
+pub(super) enum Step {
+    Intact(Judged),
+    /// The scanner stays where the flaw begins.
+    Flawed(Flaw),
+    End,
+}
+
+/// A batch whose records and offsets are intact.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Judged {
+    pub(super) position: u64,
+    pub(super) header: BatchHeader,
+    /// The next header, which is not judged yet.
+    pub(super) following: Option<BatchHeader>,
+    pub(super) has_gap_before: bool,
+    /// The epoch that the log has recorded, if the batch has a wrong one.
+    pub(super) right_epoch: Option<i32>,
+}
+
+impl Judged {
+    pub(super) fn end_position(&self) -> u64 {
+        self.position + self.header.size as u64
+    }
+}
+
+/// Where a scanner gets its bytes.
+enum Source<'a> {
+    Cached(&'a mut DataFile, Disk),
+    Direct(&'a mut DirectFile),
+}
+
 pub(super) struct Scanner<'a> {
-    file: &'a mut DataFile,
-    disk: Disk,
+    source: Source<'a>,
     position: u64,
     end: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
     /// bytes per read, if the caller needs all bytes
     piece: Option<usize>,
+    /// Positions of the sectors that were read as zeros.
+    unreadable: BTreeSet<u64>,
+}
+
+impl Source<'_> {
+    fn read(
+        &mut self,
+        out: &mut [u8],
+        position: u64,
+        unreadable: &mut BTreeSet<u64>,
+    ) -> io::Result<usize> {
+        let read = |out: &mut [u8], at| match self {
+            Self::Cached(file, disk) => file.read_at(out, at, *disk),
+            Self::Direct(file) => file.read_at(out, at),
+        };
+        read_around_damage(out, position, read, |sector| {
+            unreadable.insert(sector);
+        })
+    }
 }
 
 impl<'a> Scanner<'a> {
     /// Batches from `position`, where one must begin, to the file's end.
     pub(super) fn new(file: &'a mut DataFile, position: u64, disk: Disk) -> Self {
         let end = file.len();
-        Self { file, disk, position, end, chunk: Vec::new(), chunk_at: 0, piece: None }
+        Self::from_source(Source::Cached(file, disk), position, end)
+    }
+
+    /// All batches of a file, as its disk has them.
+    pub(super) fn direct(file: &'a mut DirectFile) -> Self {
+        let end = file.len();
+        Self::from_source(Source::Direct(file), 0, end)
+    }
+
+    fn from_source(source: Source<'a>, position: u64, end: u64) -> Self {
+        Self {
+            source,
+            position,
+            end,
+            chunk: Vec::new(),
+            chunk_at: 0,
+            piece: None,
+            unreadable: BTreeSet::new(),
+        }
     }
 
     /// Reads `bytes` at a time, for a caller that needs all bytes.
     pub(super) fn with_read_size(mut self, bytes: usize) -> Self {
         self.piece = Some(bytes);
+        self
+    }
+
+    /// Ignores the bytes from `end` on.
+    pub(super) fn up_to(mut self, end: u64) -> Self {
+        self.end = self.end.min(end);
         self
     }
 
@@ -51,16 +133,35 @@ impl<'a> Scanner<'a> {
         self.position
     }
 
+    /// Returns whether a read has failed for any of these bytes.
+    pub(super) fn is_unreadable(&self, bytes: Range<u64>) -> bool {
+        let first_sector = bytes.start - bytes.start % SECTOR_BYTES;
+        self.unreadable.range(first_sector..).next().is_some_and(|sector| *sector < bytes.end)
+    }
+
+    /// Returns the bytes of the chunk from `position` on.
+    fn buffered_from(&self, position: u64) -> &[u8] {
+        let start = position.checked_sub(self.chunk_at).and_then(|at| usize::try_from(at).ok());
+        start.and_then(|start| self.chunk.get(start..)).unwrap_or_default()
+    }
+
+    /// Returns at least `need` bytes from the position on, unless the file ends before. A read asks for `read` bytes.
     fn fill_buffer(&mut self, need: usize, read: usize) -> io::Result<&[u8]> {
-        let from = self.position.wrapping_sub(self.chunk_at);
-        if self.position < self.chunk_at || from + need as u64 > self.chunk.len() as u64 {
-            let want = (self.end - self.position).min(need.max(read) as u64) as usize;
-            self.chunk.resize(want, 0);
-            let got = self.file.read_at(&mut self.chunk, self.position, self.disk)?;
-            self.chunk.truncate(got);
+        let kept = self.buffered_from(self.position).len();
+        if kept < need {
+            // The bytes that are there already are not read again.
+            self.chunk.drain(..self.chunk.len() - kept);
             self.chunk_at = self.position;
+
+            let left = self.end.saturating_sub(self.position);
+            let wanted = left.min(need.max(read) as u64) as usize;
+            self.chunk.resize(wanted.max(kept), 0);
+            let from = self.position + kept as u64;
+            let result = self.source.read(&mut self.chunk[kept..], from, &mut self.unreadable);
+            self.chunk.truncate(kept + result.as_ref().map_or(0, |count| *count));
+            result?;
         }
-        Ok(&self.chunk[(self.position - self.chunk_at) as usize..])
+        Ok(self.buffered_from(self.position))
     }
 
     /// The next batch's header and position; `None` at the end or where the rest is not a whole batch.
@@ -81,23 +182,116 @@ impl<'a> Scanner<'a> {
         Ok(Some((at, header)))
     }
 
-    /// As `next_header`, but what is no batch is passed over, up to the next sound one. Offsets are
-    /// `base` or more.
+    /// Returns the header at a position, if one is there. The chunk stays as it is.
+    fn peek_header(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
+        let len = self.end.saturating_sub(position).min(V2_OVERHEAD as u64) as usize;
+        if let Some(bytes) = self.buffered_from(position).get(..len) {
+            return Ok(BatchHeader::parse(bytes).ok().flatten());
+        }
+
+        let mut bytes = [0; V2_OVERHEAD];
+        let count = self.source.read(&mut bytes[..len], position, &mut self.unreadable)?;
+        Ok(BatchHeader::parse(&bytes[..count]).ok().flatten())
+    }
+
+    /// Judges the next batch. `needs_checksum` gets its header and the following one, and decides whether its records are read.
+    pub(super) fn judge_next(
+        &mut self,
+        continuity: &mut Continuity<'_>,
+        needs_checksum: impl FnOnce(&BatchHeader, Option<&BatchHeader>) -> bool,
+    ) -> io::Result<Step> {
+        let position = self.position;
+        if position >= self.end {
+            return Ok(Step::End);
+        }
+        let header = match self.next_header() {
+            Ok(Some((_, header))) => header,
+            Ok(None) | Err(ScanError::Records(_)) => {
+                return Ok(self.stop_at(position..position + V2_OVERHEAD as u64, Flaw::NoBatch));
+            }
+            Err(ScanError::Io(error)) => return Err(error),
+        };
+
+        let bytes = position..self.position;
+        let following = self.peek_header(bytes.end)?;
+        let is_size_confirmed =
+            bytes.end == self.end || following.is_some_and(|next| next.offset > header.offset);
+        if header.size > MAX_UNCONFIRMED_BATCH_BYTES && !is_size_confirmed {
+            return Ok(self.stop_at(bytes, Flaw::NoBatch));
+        }
+
+        let mut judged = Judged {
+            position,
+            header,
+            following,
+            has_gap_before: continuity.has_gap_before(&header),
+            right_epoch: None,
+        };
+        let is_read = needs_checksum(&header, following.as_ref());
+        if is_read && self.batch(&judged)?.is_none() {
+            return Ok(self.stop_at(bytes, Flaw::Missing));
+        }
+        let read_bytes = if is_read { header.size } else { V2_OVERHEAD.min(header.size) };
+        if self.is_unreadable(position..position + read_bytes as u64) {
+            return Ok(self.stop_at(bytes, Flaw::Unreadable));
+        }
+
+        let verdict = if is_read {
+            let batch = Batch { header, bytes: &self.buffered_from(position)[..header.size] };
+            continuity.judge(&batch, following.as_ref())
+        } else {
+            continuity.judge_header(&header, following.as_ref())
+        };
+        match verdict {
+            Ok(()) => {}
+            Err(Flaw::Epoch) => judged.right_epoch = continuity.recorded_epoch(header.offset),
+            Err(flaw) => return Ok(self.stop_at(bytes, flaw)),
+        }
+        Ok(Step::Intact(judged))
+    }
+
+    fn stop_at(&mut self, bytes: Range<u64>, flaw: Flaw) -> Step {
+        self.position = bytes.start;
+        if self.is_unreadable(bytes) {
+            return Step::Flawed(Flaw::Unreadable);
+        }
+        Step::Flawed(flaw)
+    }
+
+    /// Returns the bytes of the batch that was just judged, or `None` if the file has lost them. They are not read twice.
+    pub(super) fn batch(&mut self, judged: &Judged) -> io::Result<Option<Batch<'_>>> {
+        let header = judged.header;
+        self.position = judged.position;
+        self.fill_buffer(header.size, self.piece.unwrap_or(16 * CHUNK))?;
+        self.position = judged.end_position();
+        let bytes = self.buffered_from(judged.position).get(..header.size);
+        Ok(bytes.map(|bytes| Batch { header, bytes }))
+    }
+
+    /// Returns the next batch whose header is intact, and passes over damage. Only the markers of transactions are read whole.
+    pub(super) fn next_past_damage(
+        &mut self,
+        continuity: &mut Continuity<'_>,
+    ) -> io::Result<Option<Judged>> {
+        loop {
+            match self.judge_next(continuity, |header, _| header.is_control())? {
+                Step::Intact(judged) => return Ok(Some(judged)),
+                Step::End => return Ok(None),
+                Step::Flawed(_) => {}
+            }
+            if !self.seek_valid_after(self.position, continuity.next_offset())? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Returns the position and the header of the next such batch, whose offsets are `base` or more.
     pub(super) fn next_header_past_damage(
         &mut self,
         base: i64,
     ) -> io::Result<Option<(u64, BatchHeader)>> {
-        loop {
-            let at = self.position;
-            match self.next_header() {
-                Ok(Some(found)) => return Ok(Some(found)),
-                Ok(None) | Err(ScanError::Records(_)) => {}
-                Err(ScanError::Io(e)) => return Err(e),
-            }
-            if !self.seek_valid_after(at, base)? {
-                return Ok(None);
-            }
-        }
+        let judged = self.next_past_damage(&mut Continuity::new(base, i64::MAX))?;
+        Ok(judged.map(|judged| (judged.position, judged.header)))
     }
 
     /// Seeks to the first valid batch after the damage at `position` whose offsets are at least `least`. Returns whether it
@@ -106,11 +300,14 @@ impl<'a> Scanner<'a> {
         self.position = position;
         // Mostly the size is right, and other batches may lie in the records.
         let by_size = match self.next_header() {
-            Ok(Some(_)) if self.position == self.end => return Ok(false),
             Ok(Some(_)) => Some(self.position),
             Ok(None) | Err(ScanError::Records(_)) => None,
             Err(ScanError::Io(e)) => return Err(e),
         };
+        if by_size == Some(self.end) {
+            return Ok(false);
+        }
+
         for at in by_size.into_iter().chain(position + 1..self.end) {
             if self.is_valid_batch(at, least)? {
                 self.position = at;
@@ -125,7 +322,7 @@ impl<'a> Scanner<'a> {
         let offsets = least..=least.saturating_add(i64::from(i32::MAX));
         let need = (self.end - at).min(V2_OVERHEAD as u64) as usize;
         // This is asked of every byte of what may be a gigabyte of zeros, so the first bytes rule out most.
-        let may_begin = match *self.fill_buffer(need, CHUNK)? {
+        let may_begin = match *self.fill_buffer(need, self.piece.unwrap_or(CHUNK))? {
             [a, b, c, d, e, f, g, h, s, t, u, v, ..] => {
                 offsets.contains(&i64::from_be_bytes([a, b, c, d, e, f, g, h]))
                     && i32::from_be_bytes([s, t, u, v]) > 0
@@ -135,23 +332,9 @@ impl<'a> Scanner<'a> {
         if !may_begin {
             return Ok(false);
         }
-        let found = self.next_header().and_then(|found| {
-            // A checksum costs a read of the whole batch, so it comes last.
-            let near = found.is_some_and(|(_, header)| {
-                offsets.contains(&header.offset) && offsets.contains(&header.last_offset())
-            });
-            if !near {
-                return Ok(false);
-            }
-            self.position = at;
-            let batch = self.next_batch()?;
-            Ok(batch.is_some_and(|(_, batch)| batch.check_crc().is_ok()))
-        });
-        match found {
-            Err(ScanError::Records(_)) => Ok(false),
-            Err(ScanError::Io(e)) => Err(e),
-            Ok(sound) => Ok(sound),
-        }
+
+        let mut alone = Continuity::new(least, offsets.end().saturating_add(1));
+        Ok(matches!(self.judge_next(&mut alone, |_, _| true)?, Step::Intact(_)))
     }
 
     /// The next batch with its bytes.
@@ -163,8 +346,7 @@ impl<'a> Scanner<'a> {
         let size = header.size;
         self.fill_buffer(size, self.piece.unwrap_or(16 * CHUNK))?;
         self.position = at + size as u64;
-        let start = (at - self.chunk_at) as usize;
-        let bytes = self.chunk.get(start..start + size);
+        let bytes = self.buffered_from(at).get(..size);
         Ok(bytes.map(|bytes| (at, Batch { header, bytes })))
     }
 }

@@ -8,17 +8,25 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use broker_common::log_files::{Continuity, first_offset};
 use broker_common::set_aside::DAMAGED;
 use bytes::Bytes;
 use proto::records::{BatchHeader, NO_TIMESTAMP, V2_OVERHEAD};
 
 use super::AbortedTxn;
 use super::cleaner::SealedSegment;
+use super::damage::{CheckedRange, SegmentDamage};
 use super::file::{self, DataFile, Disk, WriteBack};
 use super::index::{OffsetIndex, TimeIndex, TxnIndex};
 use super::read::LastWrite;
 use super::scan::{ScanError, Scanner};
+use super::sectors::is_unreadable;
+
+mod holes;
+
+pub(super) use holes::IntactPart;
 
 /// Positions of the newest batches are remembered, so that consumers at the tail cost no read.
 const MAX_RECENT_POSITIONS: usize = 32;
@@ -27,6 +35,10 @@ const MAX_RECENT_POSITIONS: usize = 32;
 /// others.
 pub(super) const CLEANED: &str = ".cleaned";
 pub(super) const SWAP: &str = ".swap";
+/// At the end of the names of a segment that a repair is writing. A start removes such files.
+pub(super) const REPAIRED: &str = ".tmp";
+
+static NEXT_SERIAL: AtomicU64 = AtomicU64::new(0);
 
 /// The bytes of a batch.
 #[derive(Debug)]
@@ -46,9 +58,24 @@ pub(super) struct BatchPosition {
     pub(super) size: usize,
 }
 
+impl BatchPosition {
+    pub(super) fn new(position: u64, header: &BatchHeader) -> Self {
+        Self {
+            first_offset: first_offset(header),
+            last_offset: header.last_offset(),
+            position,
+            size: header.size,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) base_offset: i64,
+    /// Tells the segment from one that has taken its place.
+    pub(super) serial: u64,
+    damage: Option<Box<SegmentDamage>>,
+    pub(super) checked: Option<Box<CheckedRange>>,
     log: DataFile,
     offsets: OffsetIndex,
     times: TimeIndex,
@@ -90,6 +117,9 @@ impl Segment {
         };
         Ok(Self {
             base_offset,
+            serial: NEXT_SERIAL.fetch_add(1, Ordering::Relaxed),
+            damage: None,
+            checked: None,
             log: DataFile::at_path(path(".log"))?,
             offsets: OffsetIndex::at_path(path(".index"), base_offset)?,
             times: TimeIndex::at_path(path(".timeindex"), base_offset)?,
@@ -104,7 +134,17 @@ impl Segment {
 
     /// Creates an empty segment next to the segments that it will replace.
     pub(super) fn create_cleaned(dir: &Path, base_offset: i64, now_ms: i64) -> io::Result<Self> {
-        let open = || Self::open_as(dir, base_offset, CLEANED, now_ms);
+        Self::create_as(dir, base_offset, CLEANED, now_ms)
+    }
+
+    /// Creates an empty segment whose files have this at the end of their names.
+    pub(super) fn create_as(
+        dir: &Path,
+        base_offset: i64,
+        end: &str,
+        now_ms: i64,
+    ) -> io::Result<Self> {
+        let open = || Self::open_as(dir, base_offset, end, now_ms);
         // what was interrupted
         open()?.remove()?;
         open()
@@ -171,6 +211,13 @@ impl Segment {
 
     /// Whether the indexes are there and can be right; if not, the segment is to be recovered.
     pub(super) fn are_indexes_sane(&mut self) -> io::Result<bool> {
+        match self.check_indexes() {
+            Err(error) if is_unreadable(&error) => Ok(false),
+            checked => checked,
+        }
+    }
+
+    fn check_indexes(&mut self) -> io::Result<bool> {
         let size = self.log.len();
         let sane = self.offsets.is_sane(size)?
             && self.times.is_sane()?
@@ -268,12 +315,7 @@ impl Segment {
         if self.recent.len() == MAX_RECENT_POSITIONS {
             self.recent.pop_front();
         }
-        self.recent.push_back(BatchPosition {
-            first_offset: header.offset,
-            last_offset: header.last_offset(),
-            position,
-            size: header.size,
-        });
+        self.recent.push_back(BatchPosition::new(position, header));
         Ok(())
     }
 
@@ -341,12 +383,11 @@ impl Segment {
             let n = self.recent.partition_point(|b| b.last_offset < offset);
             return Ok(self.recent.get(n).copied());
         }
-        Ok(self.locate_header(offset, disk)?.map(|(position, h)| BatchPosition {
-            first_offset: h.offset,
-            last_offset: h.last_offset(),
-            position,
-            size: h.size,
-        }))
+        if let Some(hole) = self.locate_hole(offset) {
+            return Ok(Some(hole));
+        }
+        let found = self.locate_header(offset, disk)?;
+        Ok(found.map(|(position, header)| BatchPosition::new(position, &header)))
     }
 
     fn locate_header(
@@ -354,7 +395,8 @@ impl Segment {
         offset: i64,
         disk: Disk,
     ) -> Result<Option<(u64, BatchHeader)>, ScanError> {
-        let mut start = self.offsets.lookup(offset, disk)?;
+        let after_holes = self.intact_part(offset, i64::MAX).bytes.start;
+        let mut start = self.offsets.lookup(offset, disk)?.max(after_holes);
         loop {
             let mut scanner = Scanner::new(&mut self.log, start, disk);
             while let Some((position, header)) = scanner.next_header()? {
@@ -370,7 +412,12 @@ impl Segment {
             let Some(behind) = self.offsets.offset_at_or_after(end + 1, disk)? else {
                 return Ok(None);
             };
-            start = self.offsets.lookup(behind, disk)?;
+            let next_start = self.offsets.lookup(behind, disk)?;
+            // A damaged index may lead back.
+            if next_start <= start {
+                return Ok(None);
+            }
+            start = next_start;
         }
     }
 
@@ -405,13 +452,13 @@ impl Segment {
     pub(super) fn next_offset(&mut self) -> io::Result<Option<i64>> {
         let last = self.offsets.last(Disk::Wait)?;
         let start = last.map_or(0, |(_, position)| position);
-        let (mut next, mut end) = (self.base_offset, start);
+        let mut continuity = Continuity::new(self.base_offset, i64::MAX);
+        let mut end = start;
         let mut scanner = Scanner::new(&mut self.log, start, Disk::Wait);
-        while let Some((position, header)) = scanner.next_header_past_damage(next)? {
-            next = header.next_offset();
-            end = position + header.size as u64;
+        while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
+            end = judged.end_position();
         }
-        Ok((end == self.log.len()).then_some(next))
+        Ok((end == self.log.len()).then_some(continuity.next_offset()))
     }
 
     /// Clears the indexes, so that `reindex` can rebuild them.
@@ -484,7 +531,11 @@ impl Segment {
     }
 
     pub(super) fn scan(&mut self, position: u64) -> Scanner<'_> {
-        Scanner::new(&mut self.log, position, Disk::Wait)
+        self.scan_with(position, Disk::Wait)
+    }
+
+    pub(super) fn scan_with(&mut self, position: u64, disk: Disk) -> Scanner<'_> {
+        Scanner::new(&mut self.log, position, disk)
     }
 
     /// Removes every batch that holds or follows `offset`; returns where the log ends then. `head` is a copy of the data that
@@ -509,6 +560,7 @@ impl Segment {
             self.rolling_timestamp = None;
         }
         self.recent.retain(|b| b.last_offset < offset);
+        self.forget_damage_from(offset);
         self.bytes_since_index = 0;
         self.reload_newest_timestamp()?;
         Ok(cut.map_or(offset, |cut| cut.first_offset.min(offset)))

@@ -7,7 +7,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use broker_common::set_aside::{self, FOLDER, NOTE_FILE, Note};
+use broker_common::set_aside::{self, Cause, FOLDER, NOTE_FILE, Note};
 use proto_runtime::format::text::format_size;
 use proto_status::history::{self, Event, Kind, Partitions};
 
@@ -34,9 +34,9 @@ pub(super) struct SetAsideState {
 /// The parts of a log that a truncation removes.
 struct Scope {
     first_offset: i64,
-    /// index of the first segment that is removed as a whole
-    first_whole: usize,
-    /// position from which the segment before that one is removed
+    /// indexes of the segments that are removed as a whole
+    whole: Range<usize>,
+    /// position from which the segment before those is removed
     tail_position: Option<u64>,
 }
 
@@ -53,6 +53,10 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     pub(super) fn head(&self) -> Option<&Path> {
         self.head.as_deref()
     }
@@ -88,6 +92,7 @@ impl Log {
         &mut self,
         offset: i64,
         is_full_cut: bool,
+        cause: Cause,
         now_ms: i64,
     ) -> Result<Option<Prepared>, LogError> {
         // Premise: records below the log's start are deleted, and the copy of a move has only records of its original.
@@ -106,6 +111,7 @@ impl Log {
             end_offset: self.log_end,
             high_watermark: self.high_watermark,
             time_ms: now_ms,
+            cause,
         };
         let error = match self.write_cut(&scope, note) {
             Ok(prepared) => return Ok(Some(prepared)),
@@ -134,16 +140,43 @@ impl Log {
         }
     }
 
+    /// Prepares to keep whole segments. Returns `None` if they have no bytes, or if the disk refuses the cut. The log is unchanged.
+    pub(super) fn prepare_whole_segments(
+        &mut self,
+        whole: Range<usize>,
+        note: Note,
+    ) -> Option<Prepared> {
+        let has_bytes = self.segments.range(whole.clone()).any(|segment| segment.size() > 0);
+        if !has_bytes || self.set_aside.is_off {
+            return None;
+        }
+
+        let scope = Scope { first_offset: note.first_offset, whole, tail_position: None };
+        match self.write_cut(&scope, note) {
+            Ok(prepared) => Some(prepared),
+            Err(error) => {
+                remove_unfinished_cut(&self.dir);
+                let last = note.end_offset - 1;
+                tracing::warn!(
+                    "[{}] The offsets {} to {last} are not set aside: {error}",
+                    self.name,
+                    note.first_offset
+                );
+                None
+            }
+        }
+    }
+
     fn find_scope(&mut self, offset: i64, is_full_cut: bool) -> io::Result<Scope> {
         let index = self.segment_index_of(offset);
         let Some(index) = index.filter(|_| !is_full_cut) else {
-            let first_whole = index.unwrap_or(0);
-            return Ok(Scope { first_offset: offset, first_whole, tail_position: None });
+            let whole = index.unwrap_or(0)..self.segments.len();
+            return Ok(Scope { first_offset: offset, whole, tail_position: None });
         };
         let batch = self.segments[index].locate(offset, Disk::Wait).map_err(to_io_error)?;
         Ok(Scope {
             first_offset: batch.map_or(offset, |batch| batch.first_offset.min(offset)),
-            first_whole: index + 1,
+            whole: index + 1..self.segments.len(),
             tail_position: batch.map(|batch| batch.position),
         })
     }
@@ -158,9 +191,9 @@ impl Log {
         file::create_dir(&unfinished)?;
         let mut written = vec![unfinished.join(NOTE_FILE)];
         let mut prepared = Prepared { dir, note, head: None, whole: Vec::new(), bytes: 0 };
-        let mut first_moved = scope.first_whole;
+        let mut first_moved = scope.whole.start;
         if let Some(position) = scope.tail_position {
-            let segment = &mut self.segments[scope.first_whole - 1];
+            let segment = &mut self.segments[scope.whole.start - 1];
             let name = file_name(segment.base_offset, ".log");
             let copied = choose_part(segment.size(), position, &unfinished)?;
             file::require_space(&self.dir, copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
@@ -172,7 +205,7 @@ impl Log {
             prepared.bytes += segment.size() - position;
             written.push(unfinished.join(name));
         }
-        for segment in self.segments.range(scope.first_whole..).filter(|one| one.size() > 0) {
+        for segment in self.segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
             // A rename over this empty file needs no room in the folder.
             file::write_plain(&unfinished.join(file_name(segment.base_offset, ".log")), &[])?;
             prepared.whole.push(segment.base_offset);
@@ -180,7 +213,8 @@ impl Log {
         }
         file::write_plain(&written[0], note.to_text().as_bytes())?;
         let first_unflushed = self.segment_index_of(self.recovery_point).unwrap_or(0);
-        for segment in self.segments.range_mut(first_moved.max(first_unflushed)..) {
+        let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
+        for segment in self.segments.range_mut(unflushed) {
             // a sync of the log that fails has lost data, for want of room too
             file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
         }
@@ -211,8 +245,12 @@ impl Log {
             tracing::info!("[{name}] The uncommitted {offsets} are set aside in {place}");
             return Ok(());
         }
+        let what = match note.cause {
+            Cause::LeadersStart => "has deleted records that this replica's retention would keep",
+            Cause::Truncation | Cause::Repair => "does not have committed records of this replica",
+        };
         let sentence = format!(
-            "The leader of {name} does not have committed records of this replica. The {offsets} are set aside in {place}. \
+            "The leader of {name} {what}. The {offsets} are set aside in {place}. \
              kafka-doctor.sh prints the command that reads them back."
         );
         tracing::warn!("{sentence}");

@@ -16,6 +16,7 @@ mod compaction;
 mod damage;
 mod decompression_cost;
 mod files;
+mod healing;
 mod kills;
 mod producers;
 mod retention;
@@ -64,6 +65,13 @@ fn append(log: &mut Log, values: &[Vec<u8>], timestamp: i64) -> AppendInfo {
         .unwrap();
     log.set_high_watermark(log.log_end());
     info
+}
+
+/// Inspects the suspect segments, as a broker does soon after a read or a start has met a flaw.
+fn inspect_suspects(log: &mut Log) {
+    while let Some(inspection) = log.next_inspection() {
+        log.apply_findings(inspection.run(&mut |_| true).unwrap());
+    }
 }
 
 /// Every record from `from` on, read as a consumer would, in steps of `step` bytes.

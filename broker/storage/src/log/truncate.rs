@@ -3,8 +3,12 @@
 
 use std::io;
 
+use broker_common::set_aside::Cause;
+
 use super::error::LogError;
+use super::file::Disk;
 use super::partition_log::Log;
+use super::read::Isolation;
 use super::segment::{Segment, to_io_error};
 use super::set_aside::Prepared;
 
@@ -21,10 +25,22 @@ impl Log {
             self.truncate_fully(offset, now_ms)?;
             return Ok(true);
         }
+        self.check_cut_is_known(offset)?;
+
         // Premise: the records are of no use to the partition. Only the caller's leader says so, so they are kept.
-        let aside = self.prepare_set_aside(offset, false, now_ms)?;
+        let aside = self.prepare_set_aside(offset, false, Cause::Truncation, now_ms)?;
         self.remove_from(offset, aside, now_ms)?;
         Ok(true)
+    }
+
+    /// Fails if damage that is not inspected yet hides where an offset lies. A cut there could leave a gap.
+    fn check_cut_is_known(&mut self, offset: i64) -> Result<(), LogError> {
+        match self.read(offset.max(self.log_start), 1, Isolation::LogEnd, false, Disk::Wait) {
+            Err(LogError::Missing { partition, missing }) if missing.offsets.is_empty() => {
+                Err(LogError::Missing { partition, missing })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Removes the records of an append that has found no room.
@@ -75,6 +91,7 @@ impl Log {
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
         self.log_start = self.log_start.min(offset);
+        self.damage.on_truncated(offset);
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.epochs.truncate_from_end(offset);
         // Records of an earlier epoch may follow: by the file they must not belong to the one that is cut off.
@@ -87,7 +104,11 @@ impl Log {
         self.finish_set_aside(aside)
     }
 
-    fn remove_segment(&mut self, segment: Segment, aside: Option<&Prepared>) -> io::Result<()> {
+    pub(super) fn remove_segment(
+        &mut self,
+        segment: Segment,
+        aside: Option<&Prepared>,
+    ) -> io::Result<()> {
         aside.map_or(Ok(()), |aside| aside.take(&segment))?;
         self.schedule_deletion(segment)
     }
@@ -96,7 +117,19 @@ impl Log {
     pub fn truncate_fully(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         // Premise: the leader has deleted the records below `offset`. All others are kept.
-        let aside = self.prepare_set_aside(offset, true, now_ms)?;
+        let aside = self.prepare_set_aside(offset, true, Cause::Truncation, now_ms)?;
+        self.remove_all(offset, aside, now_ms)
+    }
+
+    /// Removes all segments, or moves them into a cut. The log continues at `offset`.
+    pub(super) fn remove_all(
+        &mut self,
+        offset: i64,
+        aside: Option<Prepared>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.record_start(offset)?;
+        self.damage.on_emptied(offset);
         tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
         self.lineage.truncations += 1;
         self.dir_changed = true;

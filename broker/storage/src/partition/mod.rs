@@ -11,7 +11,7 @@ use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 /// It is neither 0 nor 1, which operators may set.
 pub const NO_ROOM_MAX_BYTES: i32 = 7;
 
-/// Offer of a replica without room to leave the ISR. It holds for the leader epoch that it names.
+/// Offer of a replica to leave the ISR or its leadership. It holds for the leader epoch that it names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Withdrawal {
     Leader {
@@ -21,6 +21,12 @@ pub enum Withdrawal {
         /// number of them that have to be in the ISR
         min_isr: usize,
     },
+    /// a leader with damage, which stays in the ISR
+    Damaged {
+        epoch: LeaderEpoch,
+        /// followers that have the leader's whole log and the records that it is missing
+        successors: Vec<BrokerId>,
+    },
     /// a follower that has dropped records
     Follower { epoch: LeaderEpoch },
     /// a replica whose log could not be created
@@ -28,9 +34,15 @@ pub enum Withdrawal {
 }
 
 impl Withdrawal {
+    pub fn is_of_leader(&self) -> bool {
+        matches!(self, Self::Leader { .. } | Self::Damaged { .. })
+    }
+
     pub fn epoch(&self) -> LeaderEpoch {
-        let (Self::Leader { epoch, .. } | Self::Follower { epoch } | Self::WithoutLog { epoch }) =
-            self;
+        let (Self::Leader { epoch, .. }
+        | Self::Damaged { epoch, .. }
+        | Self::Follower { epoch }
+        | Self::WithoutLog { epoch }) = self;
         *epoch
     }
 }

@@ -1,7 +1,7 @@
 //! Threads that compact logs, the dirtiest first. Mirrors Java's `LogCleaner` and `LogCleanerManager`.
 //!
 //! They read and write files by themselves. A log's shard only describes it and takes new segments in, so that appends
-//! and reads go on meanwhile. A log that cannot be compacted is set aside until the next start.
+//! and reads go on meanwhile. A log that cannot be compacted is set aside until its repair or the next start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -144,6 +144,11 @@ pub(super) struct Cleaner {
 impl Cleaner {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets a log be compacted again after a repair.
+    pub(super) fn retry(&self, partition: &TopicPartition) {
+        self.lock().aside.remove(partition);
     }
 
     /// Whether this thread should continue.
@@ -351,12 +356,21 @@ impl Thread {
     fn clean(&self, partition: &TopicPartition) -> bool {
         let asked = self.shards.blocking_run_on(partition, |hosted| {
             let log = &hosted.log;
-            Ok(hosted.may_compact().then(|| (log.summary(), log.last_of_producers())))
+            Ok(hosted
+                .may_compact()
+                .then(|| (log.summary(), log.last_of_producers(), log.has_damage())))
         });
         // it has gone, or its directory, its role or its settings have
-        let Ok(Some((survey, producers))) = asked else {
+        let Ok(Some((survey, producers, has_damage))) = asked else {
             return true;
         };
+        if has_damage {
+            // Compaction would make the missing records look as if it had removed them.
+            self.mark_uncleanable(partition, Some(&survey), "it is damaged");
+            self.retry_if_whole(partition);
+            return true;
+        }
+
         let begun = Instant::now();
         let mut done_to = 0;
         let clock = self.shards.clock().read(now_ms());
@@ -460,13 +474,30 @@ impl Thread {
             CleanError::Io(e) if file::is_full(&e) => {
                 tracing::warn!("{partition} cannot be compacted until there is room: {e}");
             }
+            CleanError::Damaged { segment, .. } => {
+                // The mark comes first, because the end of a repair removes it.
+                self.mark_uncleanable(partition, Some(survey), &why.to_string());
+                let _ = self.shards.blocking_run_on(partition, move |hosted| {
+                    hosted.log.suspect_offset(segment);
+                    Ok(())
+                });
+            }
             why => self.mark_uncleanable(partition, Some(survey), &why.to_string()),
+        }
+    }
+
+    /// Removes the mark of a log whose repair has ended just before it was marked.
+    fn retry_if_whole(&self, partition: &TopicPartition) {
+        let has_damage =
+            self.shards.blocking_run_on(partition, |hosted| Ok(hosted.log.has_damage()));
+        if matches!(has_damage, Ok(false)) {
+            self.cleaner().retry(partition);
         }
     }
 
     fn mark_uncleanable(&self, partition: &TopicPartition, survey: Option<&LogSummary>, why: &str) {
         tracing::warn!(
-            "{partition} cannot be compacted, and keeps all its records until the next start of this broker: {why}"
+            "{partition} cannot be compacted, and keeps all its records until it is repaired or this broker starts again: {why}"
         );
         let aside = Uncleanable {
             dir: survey.map_or_else(PathBuf::new, |survey| parent(&survey.dir)),

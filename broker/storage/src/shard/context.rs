@@ -13,6 +13,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::cleaner::Cleaner;
 use super::clock_watch::ClockWatch;
+use super::damage::DamageBoard;
 use super::limit::Limiter;
 use super::recovery::Recovery;
 use super::space::FullDirs;
@@ -54,6 +55,7 @@ pub(super) struct ShardContext {
     pub(super) throttles: Throttles,
     pub(super) cleaner: Cleaner,
     pub(super) limiter: Limiter,
+    pub(super) damage: DamageBoard,
     pub(super) recovery: Recovery,
     pub(super) full: Arc<FullDirs>,
     /// truncations set their records aside
@@ -86,6 +88,7 @@ impl ShardContext {
             throttles,
             cleaner: Cleaner::default(),
             limiter: Limiter::default(),
+            damage: DamageBoard::default(),
             recovery: Recovery::default(),
             full: Arc::default(),
             keeps_cuts: AtomicBool::new(true),

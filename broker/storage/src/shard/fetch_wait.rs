@@ -7,7 +7,7 @@ use broker_common::ids::BrokerId;
 use super::command::{Command, ReadItem, Tries};
 use super::partition::Partition;
 use super::subscription::{Found, PendingShard, StandingRead};
-use super::worker::{Worker, not_here_error};
+use super::worker::{MAX_CHECKED_BYTES, Worker, not_here_error};
 use crate::log::{Isolation, Log, LogError, ReadPlan};
 
 /// Reads that a fetch does on its connection's thread: its own, and those that it completes. Other connections wait meanwhile.
@@ -118,6 +118,7 @@ impl Worker {
         tries: Tries,
     ) {
         let (mut cold, mut again) = (Vec::new(), Vec::new());
+        let mut budget = MAX_CHECKED_BYTES;
         for mut read in reads.drain(..) {
             let Some(partition) = self.partitions.get_mut(&read.item.partition) else {
                 let found =
@@ -125,7 +126,7 @@ impl Worker {
                 read.deliver(found, &mut self.ready_fetches);
                 continue;
             };
-            let result = partition.read(&mut read.item, tries.disk_access());
+            let result = partition.read(&mut read.item, tries.disk_access(), &mut budget);
             // the position of a follower may have committed records
             if partition.should_wake_waiters() {
                 self.to_wake.push(partition.name.clone());

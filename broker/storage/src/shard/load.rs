@@ -404,11 +404,13 @@ pub(super) fn load_one(
         whole: job.whole,
         now_ms: now_ms(),
     };
-    let mut log = Log::load_observed(&job.dir, options, observer)?;
-    if log.log_end() < job.recovery_point {
+    let mut log = Log::load_observed(&job.dir, options, job.cleaned_to, observer)?;
+
+    // Unless the machine has lost power, the log still has all that was committed.
+    let committed = if job.clean || job.whole { job.high_watermark } else { 0 };
+    if log.log_end() < job.recovery_point.max(committed) {
         super::inventory::note_shrunk_log(job.log_dir(), &job.partition);
     }
-    log.set_cleaned_to(job.cleaned_to);
     log.set_sole_isr_epoch(job.sole_isr_epoch);
     let description = format!(
         "{} with {} segments, log-start-offset {} and log-end-offset {}",

@@ -20,7 +20,7 @@
 //! full, `room` a partition on one, `cleaner` compaction, `retention` which logs may delete records, `clock_watch` the time by
 //! which they do, `inventory` which logs each disk has had, `folders` what a folder contains, `retirement` folders that are
 //! deleted or set aside, `high_watermarks` where those are stored, `limit` the limit for a disk,
-//! `sim` a shard for simulators.
+//! `damage` partitions that need a repair, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"
@@ -34,6 +34,7 @@ mod command;
 mod commit_wait;
 mod context;
 mod control;
+mod damage;
 mod dirs;
 mod each_partition;
 mod fetch_wait;
@@ -74,6 +75,7 @@ pub use command::{
     ReadItem, ReadResults, ReadWait, WhenAppended,
 };
 pub use context::{IsrEvent, RequestedIsrChange};
+pub use damage::{DamageBoard, DamageCounts};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
 pub use folders::StoredLog;
 pub use inventory::{DirFacts, Holding, Inventory, Mark, Survey};

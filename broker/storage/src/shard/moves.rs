@@ -424,6 +424,8 @@ impl Shared {
                 }
                 // nothing is assigned to this broker yet
                 Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
+                // The copy would not know what it is missing, so the move waits for the repair.
+                Err(LogError::Missing { .. }) => self.pause(id, partition)?,
                 Err(error) => return Err(MoveError::Source(error)),
             }
         }
@@ -439,7 +441,7 @@ impl Shared {
             let asked = self.shards.blocking_run_on(partition, |hosted| {
                 let log = &hosted.log;
                 let (config, dir) = (log.config().clone(), log.dir().to_owned());
-                Ok((log.log_start(), log.cleaned_to(), config, dir))
+                Ok((log.first_offset(), log.cleaned_to(), config, dir))
             });
             let is_there = || self.dirs.usable_dir_of(partition).is_some();
             match asked {

@@ -14,11 +14,13 @@ use tracing::warn;
 use super::command::{AppendCondition, AppendItem, OffsetQuery, OffsetsFound, ReadItem};
 use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
+use super::damage::Handover;
 use super::fetch_wait::StandingReads;
 use super::room::ReplicaRoom;
 use super::subscription::StandingRead;
 use crate::log::{
-    AppendInfo, Disk, Isolation, LastWrite, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
+    AppendInfo, Disk, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
+    ProducerTxnStatus, ReadLimits, ReadPlan,
 };
 use crate::mutants::{self, Mutant};
 use crate::partition::Assignment;
@@ -69,6 +71,7 @@ pub struct Partition {
     /// the same of its directory's lack of room
     pub(super) lack_reported: bool,
     pub(super) room: ReplicaRoom,
+    pub(super) handover: Option<Box<Handover>>,
     /// since its last role, the controller has assigned another topic of this name
     pub(super) is_of_former_topic: bool,
     shortage_logged_ms: Option<i64>,
@@ -92,6 +95,7 @@ impl Partition {
             failure_reported: false,
             lack_reported: false,
             room: ReplicaRoom::default(),
+            handover: None,
             is_of_former_topic: false,
             shortage_logged_ms: None,
             last_write: None,
@@ -131,6 +135,9 @@ impl Partition {
                 }
             }
         }
+        if assigned.replicas == [assigned.leader] {
+            self.log.give_up_lost_start()?;
+        }
         if assigned.isr == [assigned.leader] && assigned.replicas.len() > 1 {
             self.log.mark_sole_isr(epoch)?;
         }
@@ -153,6 +160,7 @@ impl Partition {
         self.role = Role::Follower { leader, epoch };
         self.is_of_former_topic = false;
         self.room.on_new_epoch();
+        self.end_handover();
         self.mark_changed(); // waiting requests must go elsewhere
     }
 
@@ -385,8 +393,8 @@ impl Partition {
             self.log.set_high_watermark(high_watermark);
             self.newly_committed = true;
         }
-        // Premise: the leader of the current epoch has deleted these records, and they are committed here.
-        self.log.follow_shared_start(log_start)?;
+        let leaders_start = LeadersStart { offset: log_start, end_offset: high_watermark };
+        self.log.follow_start(leaders_start, self.has_room(), now_ms)?;
         self.context.limiter.count_append(records.len());
         Ok(end)
     }
@@ -425,8 +433,17 @@ impl Partition {
         }
     }
 
-    pub(super) fn read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
-        let mut plan = self.plan_read(item, disk)?;
+    /// Plans a read. `budget` has the bytes that the reads of one command may still check.
+    pub(super) fn read(
+        &mut self,
+        item: &mut ReadItem,
+        disk: Disk,
+        budget: &mut usize,
+    ) -> Result<ReadPlan, LogError> {
+        let planned = self.plan_read(item, disk, budget);
+        self.publish_damage();
+
+        let mut plan = planned?;
         if item.follower.is_some() {
             // a follower deletes all records below the start that it is sent
             plan.offsets.log_start = self.log.shared_start();
@@ -434,7 +451,12 @@ impl Partition {
         Ok(plan)
     }
 
-    fn plan_read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
+    fn plan_read(
+        &mut self,
+        item: &mut ReadItem,
+        disk: Disk,
+        budget: &mut usize,
+    ) -> Result<ReadPlan, LogError> {
         // a consumer without a leader epoch would wait for good at a follower that drops records
         let is_consumer = item.isolation != Isolation::LogEnd;
         let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());
@@ -465,8 +487,9 @@ impl Partition {
                 return Ok(self.log.empty_plan(item.isolation));
             }
         }
-        let mut plan =
-            self.log.read(item.offset, item.max_bytes, item.isolation, item.min_one_batch, disk)?;
+        let ReadItem { offset, max_bytes, isolation, .. } = *item;
+        let limits = ReadLimits { offset, max_bytes, isolation, disk, budget };
+        let mut plan = self.log.read_within(limits, item.min_one_batch)?;
         if let Some(last_write) = self.last_write.as_ref().filter(|_| !is_consumer) {
             plan.copy = last_write.bytes_of(&plan);
         }

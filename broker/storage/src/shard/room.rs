@@ -19,6 +19,8 @@ pub(super) struct ReplicaRoom {
     has_failed_write: bool,
     /// as leader: ZooKeeper may name a successor already, and that one would not get further records
     is_handing_over: bool,
+    /// the reason for that is damage, and not a full disk
+    is_handover_for_damage: bool,
     /// as follower that is behind for want of room: the time of its leader's last answer
     behind_at_ms: Option<i64>,
 }
@@ -46,6 +48,10 @@ impl Partition {
     }
 
     pub(super) fn check_room_for_producers(&self) -> Result<(), LogError> {
+        if self.room.is_handing_over && self.room.is_handover_for_damage {
+            return Err(LogError::NotHere { partition: self.name.to_string() });
+        }
+
         let full = &self.context.full;
         match self.room.is_handing_over || full.contains_log(self.log.dir()) {
             true => Err(full.error()),
@@ -91,8 +97,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Returns the offer of a replica without room to leave the ISR. After its offer a leader takes no producer's records
-    /// until the next epoch, or until [`Self::cancel_handover`].
+    /// Returns the offer of a replica without room to leave the ISR, or of a damaged leader to hand over. After its offer a
+    /// leader takes no producer's records until the next epoch, or until [`Self::cancel_handover`].
     pub fn offer_withdrawal(&mut self) -> Option<Withdrawal> {
         let has_room = self.has_room();
         self.record_idle_followers();
@@ -102,14 +108,20 @@ impl Partition {
                 let min_isr = self.min_isr();
                 let heard_ms = self.context.now_ms() - MAX_PEER_SILENCE_MS;
                 let mut successors = leader.successors(self.log.log_end(), heard_ms);
-                if has_room || successors.len() < min_isr {
+                if has_room {
+                    successors.retain(|replica| self.wants_to_hand_over_to(*replica));
+                } else if successors.len() < min_isr {
                     successors.clear();
                 }
                 // an offer without successors finds out whether the last one was written
                 if successors.is_empty() && !self.room.is_handing_over {
                     return None;
                 }
-                Withdrawal::Leader { epoch: leader.epoch(), successors, min_isr }
+                if has_room && !successors.is_empty() {
+                    Withdrawal::Damaged { epoch: leader.epoch(), successors }
+                } else {
+                    Withdrawal::Leader { epoch: leader.epoch(), successors, min_isr }
+                }
             }
             Role::Follower { epoch, .. } => {
                 let behind_at_ms = self.room.behind_at_ms.filter(|_| !has_room)?;
@@ -119,6 +131,9 @@ impl Partition {
             }
             Role::Unknown => return None,
         };
+        if !self.room.is_handing_over {
+            self.room.is_handover_for_damage = has_room;
+        }
         self.room.is_handing_over = true;
         Some(offer)
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use broker_common::clock::Clock;
-use broker_common::set_aside::{self, Cut, FOLDER, KEPT_FILE};
+use broker_common::set_aside::{self, Cause, Cut, FOLDER, KEPT_FILE};
 use proto_runtime::format::text::format_size;
 
 use super::manager::Dirs;
@@ -75,7 +75,7 @@ fn choose(
             // Premise: no record of the cut is known to be committed.
             chosen.push((one, "the disk is full"));
         } else if !one.is_newest {
-            // Premise: the cut is uncommitted, or its partition has a newer committed one.
+            // Premise: the cut is not the newest truncation of committed records in its partition.
             let size = one.cut.bytes + CUT_OVERHEAD_BYTES;
             match bytes + size > max_bytes {
                 true => chosen.push((one, "log.set.aside.bytes is exceeded")),
@@ -121,13 +121,15 @@ impl Expiry {
             // left by a crash, if it is there
             let _ = file::remove_dir(&folder.join(FOLDER).join(REMOVED));
             let cuts = set_aside::list_truncations(&folder)?;
-            let newest_ms = cuts.iter().rfind(|cut| cut.is_committed()).map(|cut| cut.time_ms);
+            // Other cuts may be as large as a log, and must give way to the records that replace them.
+            let is_precious = |cut: &Cut| cut.is_committed() && cut.cause() == Cause::Truncation;
+            let newest_ms = cuts.iter().rfind(|cut| is_precious(cut)).map(|cut| cut.time_ms);
             for cut in cuts {
                 let is_recent = |newest: i64| newest.abs_diff(cut.time_ms) <= SAME_INCIDENT_MS;
                 candidates.push(Candidate {
                     partition: partition.to_string(),
                     age_ms: self.update_age(&cut, known, uptime_ms),
-                    is_newest: cut.is_committed() && newest_ms.is_some_and(is_recent),
+                    is_newest: is_precious(&cut) && newest_ms.is_some_and(is_recent),
                     cut,
                 });
             }
@@ -227,7 +229,13 @@ mod tests {
         let folder = dir.join(partition).join(FOLDER).join(number);
         file::create_dir(&folder).unwrap();
         let (high_watermark, time_ms) = (is_committed.into(), (hour * HOUR_MS) as i64);
-        let note = Note { first_offset: 0, end_offset: 1, high_watermark, time_ms };
+        let note = Note {
+            first_offset: 0,
+            end_offset: 1,
+            high_watermark,
+            time_ms,
+            cause: Cause::Truncation,
+        };
         file::write_plain(&folder.join(NOTE_FILE), note.to_text().as_bytes()).unwrap();
         file::write_plain(&folder.join("0.log"), &[0; 1000]).unwrap();
     }

@@ -21,6 +21,7 @@ use super::command::{
     ReadItem, ReadResults, ReadWait, Tries, WhenAppended,
 };
 use super::context::{IsrEvent, ShardContext};
+use super::damage::DamageBoard;
 use super::partition::Partition;
 use super::recovery::Recovery;
 use super::routes::Routes;
@@ -221,6 +222,11 @@ impl Shards {
     /// A number that changes whenever a replica may have lost or regained its room.
     pub fn room_generation(&self) -> u64 {
         self.context.full.generation()
+    }
+
+    /// The partitions that need a repair.
+    pub fn damage(&self) -> &DamageBoard {
+        &self.context.damage
     }
 
     /// The logs that are not ready yet.

@@ -19,6 +19,7 @@ use super::command::{
 };
 use super::context::{IsrEvent, ShardContext};
 use super::control::Event;
+use super::damage::DamageBoard;
 use super::flusher::DiskTask;
 use super::partition::Partition;
 use super::subscription::{Round, Slot};
@@ -120,6 +121,11 @@ impl SimShard {
     /// Whether a write has found no room since this was last asked.
     pub fn take_found_no_room(&mut self) -> bool {
         std::mem::take(&mut self.found_no_room)
+    }
+
+    /// The partitions that need a repair.
+    pub fn damage(&self) -> &DamageBoard {
+        &self.context.damage
     }
 
     pub fn room_generation(&self) -> u64 {

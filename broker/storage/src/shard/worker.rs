@@ -28,6 +28,10 @@ use crate::threads::ThreadSlot;
 /// A larger decompression buffer is given back after use.
 const SCRATCH_KEPT: usize = 1 << 20;
 
+/// Bytes that the reads of one command check, apart from each partition's first batch. A fetch of many partitions plans far more
+/// than its answer can hold.
+pub(super) const MAX_CHECKED_BYTES: usize = 8 << 20;
+
 pub(super) struct Worker {
     pub(super) partitions: HashMap<TopicPartition, Partition>,
     pub(super) waiting_appends: WaitingAppends,
@@ -115,6 +119,7 @@ impl Worker {
                 let _ = reply.send(self.open(partition, &dir, *options));
             }
             Command::Evict { partition, reply } => {
+                self.context.damage.remove(&partition);
                 let evicted = self.partitions.remove(&partition);
                 let log = evicted.map(|mut evicted| {
                     evicted.clear_role();
@@ -204,11 +209,12 @@ impl Worker {
         items: &mut [ReadItem],
         disk: Disk,
     ) -> Result<ReadResults, Vec<NotCached>> {
+        let mut budget = MAX_CHECKED_BYTES;
         let read = |item: &mut ReadItem| {
             let Some(partition) = self.partitions.get_mut(&item.partition) else {
                 return Err(not_here_error(&item.partition));
             };
-            let plan = partition.read(item, disk);
+            let plan = partition.read(item, disk, &mut budget);
             // its follower may have had what others wait for
             if item.follower.is_some() && partition.should_wake_waiters() {
                 self.to_wake.push(item.partition.clone());
@@ -227,6 +233,7 @@ impl Worker {
         let pause_ms = if late_ms > every_ms { late_ms } else { 0 };
         self.context.report_pause(pause_ms);
         for partition in self.partitions.values_mut() {
+            partition.log.age_checks();
             if partition.check_followers(pause_ms) && partition.should_wake_waiters() {
                 self.to_wake.push(partition.name.clone());
             }
@@ -331,7 +338,8 @@ impl Worker {
         if let Some(broker) = self.context.full.broker() {
             log.tolerate_full_disk(broker);
         }
-        let hosted = Partition::new(partition.clone(), log, self.context.clone());
+        let mut hosted = Partition::new(partition.clone(), log, self.context.clone());
+        hosted.publish_damage();
         self.partitions.insert(partition, hosted);
     }
 
@@ -456,6 +464,7 @@ pub(super) fn finish_operation(
     to_wake: &mut Vec<TopicPartition>,
 ) {
     report_failure(hosted, events);
+    hosted.publish_damage();
     let rolled = hosted.log.take_flush_jobs().into_iter();
     let urgent = hosted.sync_due();
     let jobs = rolled.map(|job| (job, false));

@@ -370,7 +370,13 @@ mod tests {
         std::fs::create_dir_all(&folder).unwrap();
         batches.iter_mut().zip(first_offset..).for_each(|(one, at)| set_base_offset(one, at));
         let end_offset = first_offset + batches.len() as i64;
-        let note = Note { first_offset, end_offset, high_watermark: end_offset, time_ms: 0 };
+        let note = Note {
+            first_offset,
+            end_offset,
+            high_watermark: end_offset,
+            time_ms: 0,
+            cause: Default::default(),
+        };
         std::fs::write(folder.join(NOTE_FILE), note.to_text()).unwrap();
         std::fs::write(folder.join("0.log"), batches.concat()).unwrap();
         set_aside::read_cut(&folder).unwrap()

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use broker_common::clock::AgeClock;
-use bytes::Bytes;
+use broker_common::log_files::{Continuity, Flaw};
 use proto::records::{Batch, BatchHeader, Counts, Filter, Filtered, Record, RecordsError};
 
 use super::candidate::{DirtyRange, LogSummary, SealedSegment, Times, group_segments};
@@ -19,17 +19,12 @@ use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
 use crate::log::append::marker_of;
 use crate::log::file::{self, Disk};
-use crate::log::scan::ScanError;
-use crate::log::segment::{CLEANED, Content, Segment};
+use crate::log::output::Output;
+use crate::log::scan::{Scanner, Step};
+use crate::log::segment::{CLEANED, Segment};
 
 /// Keys that wait for their places in the map. They take memory in addition to the map.
 const MAX_STAGED_KEYS: usize = 4096;
-
-/// Bytes written between two syncs. One large fsync would delay those of appends.
-const SYNC_EACH: u64 = 8 << 20;
-
-/// Positions in a segment are 31 bits in Java's indexes.
-const MAX_SEGMENT_BYTES: u64 = i32::MAX as u64;
 
 /// The last thing that an idempotent producer has left in a log: it stays, so that the producer can go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -308,10 +303,10 @@ impl<A: CleanerHost> Round<'_, A> {
             let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
             let scanner = segment.scan_from(first, Disk::Wait)?;
             let mut batches = scanner.with_read_size(means.buffer);
+            let mut continuity = Continuity::new(sealed.base_offset, survey.end_of(at));
             loop {
                 let position = batches.position();
-                let found = batches.next_batch();
-                let Some(batch) = verified_batch(sealed, position, found)? else {
+                let Some(batch) = verified_batch(sealed, &mut batches, &mut continuity)? else {
                     break;
                 };
                 let header = batch.header;
@@ -383,11 +378,12 @@ impl<A: CleanerHost> Round<'_, A> {
             modified = segment.modified_ms();
             let keeps_tombstones = self.job.clock.correct(modified) > self.legacy_horizon;
             let mut batches = segment.scan(0).with_read_size(self.means.buffer);
+            let segment_end = replaces.get(at + 1).map_or(end, |next| next.base_offset);
+            let mut continuity = Continuity::new(sealed.base_offset, segment_end);
             loop {
                 let position = batches.position();
-                let found = batches.next_batch();
                 // The disk may return other bytes than in the first pass, and a rewritten batch gets a valid checksum.
-                let Some(batch) = verified_batch(sealed, position, found)? else {
+                let Some(batch) = verified_batch(sealed, &mut batches, &mut continuity)? else {
                     break;
                 };
                 let size = batch.header.size;
@@ -409,13 +405,22 @@ impl<A: CleanerHost> Round<'_, A> {
                     }
                     Filtered::Nothing => {}
                 }
-                if output.bytes.len() >= self.means.buffer {
+                if output.buffered_bytes() >= self.means.buffer {
                     self.write(&mut output)?;
                 }
             }
+
+            // The new segment would make a lost one look as if compaction had removed its records.
+            if continuity.next_offset() < segment_end && segment.has_end_note() {
+                return Err(damage_error(sealed, sealed.size, Flaw::Missing));
+            }
         }
         self.write(&mut output)?;
-        Ok(CleanedSegment { replaces: replaces.to_vec(), segment: output.finish(modified)?, end })
+
+        // An old format has no batch without records, so such a segment may end early.
+        let has_no_lawful_gap = output.next_offset() == Some(end);
+        let segment = output.finish(modified, has_no_lawful_gap)?;
+        Ok(CleanedSegment { replaces: replaces.to_vec(), segment, end })
     }
 
     fn write(&mut self, output: &mut Output) -> Result<(), CleanError> {
@@ -506,90 +511,18 @@ struct Place {
     is_last: bool,
 }
 
-/// The batch that was found at `position`, with a right checksum; none at the segment's end.
+/// Returns the next batch if it is intact, or `None` at the segment's end.
 fn verified_batch<'a>(
     sealed: &SealedSegment,
-    position: u64,
-    found: Result<Option<(u64, Batch<'a>)>, ScanError>,
+    scanner: &'a mut Scanner<'_>,
+    continuity: &mut Continuity<'_>,
 ) -> Result<Option<Batch<'a>>, CleanError> {
-    match found {
-        Ok(Some((_, batch))) => {
-            batch.check_crc().map_err(|why| damage_error(sealed, position, why))?;
-            Ok(Some(batch))
-        }
-        Ok(None) if position == sealed.size => Ok(None),
-        Ok(None) => Err(damage_error(sealed, position, "the rest is not a whole batch")),
-        Err(ScanError::Io(e)) => Err(e.into()),
-        Err(ScanError::Records(why)) => Err(damage_error(sealed, position, why)),
-    }
-}
-
-/// A segment that is written.
-struct Output {
-    segment: Segment,
-    interval: u64,
-    bytes: Vec<u8>,
-    batches: Vec<(BatchHeader, Range<usize>)>,
-    /// transactions that readers have to know, in the order of their markers
-    aborted: Vec<AbortedTxn>,
-    unsynced: u64,
-}
-
-impl Output {
-    fn new(segment: Segment, interval: u64) -> Self {
-        Self {
-            segment,
-            interval,
-            bytes: Vec::new(),
-            batches: Vec::new(),
-            aborted: Vec::new(),
-            unsynced: 0,
-        }
-    }
-
-    fn push_batch(&mut self, header: BatchHeader, bytes: &[u8]) {
-        let from = self.bytes.len();
-        self.bytes.extend_from_slice(bytes);
-        self.batches.push((header, from..self.bytes.len()));
-    }
-
-    /// Writes what was taken; gives its size.
-    fn write(&mut self) -> io::Result<usize> {
-        let bytes = Bytes::from(std::mem::take(&mut self.bytes));
-        if self.segment.size() + bytes.len() as u64 > MAX_SEGMENT_BYTES {
-            return Err(io::Error::other("the new segment has more than 2 GB"));
-        }
-        for (header, part) in self.batches.drain(..) {
-            let piece = Content::Piece(&bytes, part);
-            self.segment.append(&header, piece, self.interval)?;
-        }
-        self.segment.write_buffered()?;
-        if let Some(range) = self.segment.take_write_back() {
-            range.start();
-        }
-        for txn in self.aborted.drain(..) {
-            self.segment.append_aborted(txn)?;
-        }
-        self.unsynced += bytes.len() as u64;
-        if self.unsynced >= SYNC_EACH {
-            file::sync(&*self.segment.handle()?)?;
-            self.unsynced = 0;
-        }
-        let written = bytes.len();
-        // The segment no longer refers to the buffer, so this takes it back without a copy.
-        self.bytes = bytes.into();
-        self.bytes.clear();
-        Ok(written)
-    }
-
-    /// Everything is on stable storage. The file is as old as what it replaces: retention may go by that.
-    fn finish(mut self, modified_ms: i64) -> io::Result<Segment> {
-        self.segment.seal()?;
-        self.segment.set_modified(modified_ms)?;
-        for file in self.segment.files_to_sync()? {
-            file::sync(&file)?;
-        }
-        self.segment.close_handles();
-        Ok(self.segment)
-    }
+    let position = scanner.position();
+    let flaw = match scanner.judge_next(continuity, |_, _| true)? {
+        Step::Intact(judged) => return Ok(scanner.batch(&judged)?),
+        Step::End if position == sealed.size => return Ok(None),
+        Step::End => Flaw::Missing,
+        Step::Flawed(flaw) => flaw,
+    };
+    Err(damage_error(sealed, position, flaw))
 }

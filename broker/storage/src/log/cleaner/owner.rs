@@ -2,14 +2,13 @@
 //! `replaceSegments` of Java's `LocalLog`.
 
 use std::collections::HashMap;
-use std::io;
 use std::ops::Range;
 
 use super::candidate::{LogSummary, SealedSegment};
 use super::clean::{CleanedSegment, LastOf};
 use crate::log::error::LogError;
 use crate::log::partition_log::Log;
-use crate::log::segment::{SWAP, Segment};
+use crate::log::segment::Segment;
 
 impl Log {
     /// Describes the log for the cleaner's choice of what to compact.
@@ -92,7 +91,7 @@ impl Log {
         let Some(replaced) = self.replaced_range(survey, &cleaned) else {
             return Ok(false);
         };
-        let done = self.swap_segments(replaced, cleaned);
+        let done = self.swap_segments(replaced, cleaned.segment, None);
         self.poison_on_error(done)?;
         Ok(true)
     }
@@ -102,7 +101,8 @@ impl Log {
         survey: &LogSummary,
         cleaned: &CleanedSegment,
     ) -> Option<Range<usize>> {
-        if survey.lineage != self.lineage {
+        // Damage that was found meanwhile must stay visible.
+        if survey.lineage != self.lineage || self.has_damage() {
             return None;
         }
         let base = cleaned.segment.base_offset;
@@ -123,22 +123,6 @@ impl Log {
             |was: &SealedSegment| self.segments.iter().any(|is| is_same_segment(is, was));
         let mut named = survey.segments.iter().filter(|s| s.base_offset >= from);
         survey.lineage == self.lineage && named.all(is_there)
-    }
-
-    /// A crash between two of these steps leaves the old log or the new one: `load.rs` continues from what it finds.
-    fn swap_segments(&mut self, replaced: Range<usize>, cleaned: CleanedSegment) -> io::Result<()> {
-        let mut segment = cleaned.segment;
-        let base = segment.base_offset;
-        self.dir_changed = true;
-        segment.rename(SWAP)?;
-        let at = replaced.start;
-        let old: Vec<_> = self.segments.drain(replaced).collect();
-        let bases: Vec<i64> = old.iter().map(|s| s.base_offset).collect();
-        let scheduled = old.into_iter().try_for_each(|old| self.schedule_deletion(old));
-        let done = scheduled.and_then(|()| segment.rename(""));
-        self.segments.insert(at, segment);
-        done?;
-        self.producers.remove_snapshots(|offset| offset != base && bases.contains(&offset))
     }
 }
 

@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use proto::kafka::ErrorCode;
-
 use super::*;
 
 /// In a batch's header.
@@ -36,6 +34,7 @@ fn load(dir: &Path, clean: bool, recovery_point: i64) -> Log {
     let options = LoadOptions { clean, recovery_point, ..options(config()) };
     let mut log = Log::load(dir, options).unwrap();
     log.set_high_watermark(log.log_end());
+    inspect_suspects(&mut log);
     log
 }
 
@@ -94,13 +93,16 @@ fn readers_meet_a_damaged_header_and_continue_behind_it() {
         std::fs::write(&data, bytes).unwrap();
         load(dir.path(), true, 20)
     };
-    // beyond the file, where a segment's end looks the same
-    assert_eq!(offsets(&mut with_size(1 << 30), 1), Vec::from_iter(2..20));
-    // no size at all: consumers report damage to their program, and ask for ever after an error of the disk
-    let mut log = with_size(0);
-    let read = log.read(1, 1000, Isolation::HighWatermark, true, Disk::Wait);
-    assert_eq!(read.unwrap_err().code(), ErrorCode::CORRUPT_MESSAGE);
-    assert_eq!(offsets(&mut log, 2), Vec::from_iter(2..20));
+    // A size beyond the file looks like the segment's end.
+    for size in [1 << 30, 0] {
+        let mut log = with_size(size);
+        let read = log.read(1, 1000, Isolation::HighWatermark, true, Disk::Wait);
+        assert!(matches!(read, Err(LogError::Missing { .. })), "{read:?}");
+
+        inspect_suspects(&mut log);
+        assert_eq!(log.damage_report().ranges[0].offsets, 1..2);
+        assert_eq!(offsets(&mut log, 2), Vec::from_iter(2..20));
+    }
 }
 
 #[test]

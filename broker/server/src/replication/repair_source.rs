@@ -1,0 +1,162 @@
+//! Fetches records for a repair from any other replica, Apache's included.
+//!
+//! The request is that of Kafka's debugging consumer. Followers serve it too, it gets only committed records, and it does not
+//! change what a leader knows about its followers.
+#![allow(clippy::disallowed_methods, reason = "a driver: waits between tries")]
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use broker_storage::log::PeerAnswer;
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use proto_client::kafka_client::{CallError, Connection, Options};
+use tracing::{debug, warn};
+
+use super::fetch_notes::FetchNotes;
+use super::fetcher::Peers;
+
+/// The replica id of Kafka's debugging consumer.
+pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
+
+/// The last version of Fetch that names topics. A topic of Kafka 2.7 has no id.
+const MAX_FETCH_VERSION: i16 = 12;
+const FETCH_BYTES: i32 = 1 << 20;
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A replica that is inspecting its own segment, or has just got its role, can answer a moment later.
+const MAX_TRIES: u32 = 4;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Interprets the answer of a replica to a repair's fetch. `None`: the offset is out of its range, and it has not said more.
+pub fn read_answer(data: &PartitionData) -> Option<PeerAnswer> {
+    if let Some(until) = FetchNotes::from_tags(&data.unknown_tags).missing_until {
+        return Some(PeerAnswer::Lacks { until });
+    }
+
+    let records = data.records.bytes().filter(|bytes| !bytes.is_empty());
+    match (data.error_code, records) {
+        (ErrorCode::NONE, Some(bytes)) => Some(PeerAnswer::Records(bytes.clone())),
+        (ErrorCode::CORRUPT_MESSAGE, _) => Some(PeerAnswer::Damaged),
+        (ErrorCode::OFFSET_OUT_OF_RANGE, _) => None,
+        _ => Some(PeerAnswer::Unavailable),
+    }
+}
+
+/// The connections of one round of repairs.
+pub(crate) struct RepairSources {
+    own_id: BrokerId,
+    peers: Arc<dyn Peers>,
+    /// `None`: the broker has not answered in this round.
+    connections: BTreeMap<BrokerId, Option<Connection>>,
+}
+
+impl RepairSources {
+    pub(crate) fn new(own_id: BrokerId, peers: Arc<dyn Peers>) -> Self {
+        Self { own_id, peers, connections: BTreeMap::new() }
+    }
+
+    /// Asks a replica for the records at the start of a range.
+    pub(crate) async fn ask(
+        &mut self,
+        broker: BrokerId,
+        partition: &TopicPartition,
+        wanted: &Range<i64>,
+    ) -> PeerAnswer {
+        let Some(connection) = self.connection_to(broker).await else {
+            return PeerAnswer::Unavailable;
+        };
+
+        for _ in 0..MAX_TRIES {
+            match ask_once(&connection, broker, partition, wanted).await {
+                Ok(PeerAnswer::Unavailable) => tokio::time::sleep(RETRY_PAUSE).await,
+                Ok(answer) => return answer,
+                Err(error) => {
+                    debug!("Broker {broker} does not answer a repair of {partition}: {error}");
+                    self.connections.insert(broker, None);
+                    break;
+                }
+            }
+        }
+        PeerAnswer::Unavailable
+    }
+
+    async fn connection_to(&mut self, broker: BrokerId) -> Option<Connection> {
+        if let Some(known) = self.connections.get(&broker) {
+            return known.clone();
+        }
+
+        let (host, port) = self.peers.address_of(broker)?;
+        let options = Options {
+            client_id: format!("broker-{}-repair", self.own_id).as_str().into(),
+            connect_timeout: TIMEOUT,
+            request_timeout: TIMEOUT,
+            security: self.peers.config().peer_security.clone(),
+            ..Options::default()
+        };
+        let connected = Connection::connect(&host, port, options).await;
+        if let Err(error) = &connected {
+            debug!("A repair cannot reach broker {broker}: {error}");
+        }
+        self.connections.entry(broker).or_insert(connected.ok()).clone()
+    }
+}
+
+async fn ask_once(
+    connection: &Connection,
+    broker: BrokerId,
+    partition: &TopicPartition,
+    wanted: &Range<i64>,
+) -> Result<PeerAnswer, CallError> {
+    let data = fetch(connection, partition, wanted.start, FETCH_BYTES).await?;
+    if data.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+        warn!(
+            "Broker {broker} refuses the records of {partition} to a repair: give the brokers' user the right to read that topic"
+        );
+    }
+    if let Some(answer) = read_answer(&data) {
+        return Ok(answer);
+    }
+
+    // Apache's broker names the start of its log only in an answer without an error.
+    let probe = fetch(connection, partition, wanted.end, 1).await?;
+    let has_later_start =
+        probe.error_code == ErrorCode::NONE && probe.log_start_offset > wanted.start;
+    let until = if has_later_start { probe.log_start_offset } else { wanted.end };
+    Ok(PeerAnswer::Lacks { until })
+}
+
+async fn fetch(
+    connection: &Connection,
+    partition: &TopicPartition,
+    offset: i64,
+    max_bytes: i32,
+) -> Result<PartitionData, CallError> {
+    let wanted = FetchPartition {
+        partition: partition.partition,
+        fetch_offset: offset,
+        partition_max_bytes: max_bytes,
+        ..FetchPartition::default()
+    };
+    let topic = FetchTopic {
+        topic: (*partition.topic).into(),
+        partitions: vec![wanted],
+        ..FetchTopic::default()
+    };
+    let request = FetchRequest {
+        replica_id: REPAIR_REPLICA_ID,
+        max_bytes,
+        topics: vec![topic],
+        ..FetchRequest::default()
+    };
+
+    let version = connection.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
+    let response = connection.call_with_version(version, &request).await?;
+    let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+    // A throttled answer has no partitions.
+    Ok(data.unwrap_or_default())
+}

@@ -1,0 +1,319 @@
+//! Checks the batches that a read is about to serve.
+//!
+//! A connection sends records straight from the file, and most clients of librdkafka compare no checksums. So the log reads
+//! the batches first. It spares only those that it has appended in the last seconds, or has checked in the last minute.
+
+use std::ops::Range;
+
+use broker_common::log_files::{Continuity, first_offset};
+use proto::records::BatchHeader;
+
+use super::DamagedRange;
+use crate::log::error::LogError;
+use crate::log::file::{Disk, NotCached};
+use crate::log::partition_log::Log;
+use crate::log::read::Isolation;
+use crate::log::scan::{ScanError, Step};
+use crate::log::sectors::is_unreadable;
+use crate::log::segment::BatchPosition;
+
+/// Calls of [`Log::age_checks`] after which checked batches are checked again. Their pages may have left the memory by then.
+const MAX_CHECK_AGE_TICKS: u64 = 16;
+
+/// Bytes of one read. They fit into a core's cache, where the checksum then finds them.
+const READ_BYTES: usize = 128 << 10;
+
+/// Bytes between an index entry and the batch that a read asks for, with the default `index.interval.bytes`.
+const INDEX_SLACK_BYTES: usize = 8 << 10;
+
+/// Consecutive batches of a segment that were found intact.
+#[derive(Debug, Clone)]
+pub(in crate::log) struct CheckedRange {
+    offsets: Range<i64>,
+    end_position: u64,
+    has_transactions: bool,
+    /// The file's modification time before the check.
+    modified_ns: i128,
+    tick: u64,
+}
+
+impl CheckedRange {
+    fn span_from(&self, first: BatchPosition) -> Span {
+        let end = CheckedEnd { position: self.end_position, next_offset: self.offsets.end };
+        Span { first, checked: Some(end), may_have_transactions: self.has_transactions }
+    }
+}
+
+/// The offset and the limits of one read.
+#[derive(Debug)]
+pub(crate) struct ReadLimits<'a> {
+    pub(crate) offset: i64,
+    pub(crate) max_bytes: usize,
+    pub(crate) isolation: Isolation,
+    pub(crate) disk: Disk,
+    /// Bytes that the read may check beyond its first batch. The read subtracts what it uses.
+    pub(crate) budget: &'a mut usize,
+}
+
+/// The end of the batches that are known to be intact.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::log) struct CheckedEnd {
+    pub(in crate::log) position: u64,
+    pub(in crate::log) next_offset: i64,
+}
+
+/// The bytes of a segment that a read may serve.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::log) struct Span {
+    pub(in crate::log) first: BatchPosition,
+    /// `None`: all further batches were appended a moment ago.
+    pub(in crate::log) checked: Option<CheckedEnd>,
+    pub(in crate::log) may_have_transactions: bool,
+}
+
+/// The intact batches that a walk has passed.
+#[derive(Debug, Clone, Copy)]
+struct Walked {
+    first: BatchPosition,
+    last: BatchPosition,
+    has_transactions: bool,
+}
+
+/// The reason why a check has ended without a batch.
+#[derive(Debug)]
+enum NoSpan {
+    /// The segment's batches end at this offset, before the one that was asked for.
+    EndsAt(i64),
+    Flawed,
+    Failed(std::io::Error),
+}
+
+impl From<std::io::Error> for NoSpan {
+    fn from(error: std::io::Error) -> Self {
+        if is_unreadable(&error) || error.kind() == std::io::ErrorKind::UnexpectedEof {
+            return Self::Flawed;
+        }
+        Self::Failed(error)
+    }
+}
+
+impl From<ScanError> for NoSpan {
+    fn from(error: ScanError) -> Self {
+        match error {
+            ScanError::Io(error) => error.into(),
+            ScanError::Records(_) => Self::Flawed,
+        }
+    }
+}
+
+impl Log {
+    /// Lets some seconds pass for the batches that reads do not check. The owner calls it at a fixed interval.
+    pub(crate) fn age_checks(&mut self) {
+        self.damage.ticks += 1;
+        self.damage.ends_at_ticks = [self.damage.ends_at_ticks[1], self.log_end];
+    }
+
+    /// Has reads check all present batches, as if these had left the memory.
+    pub fn forget_checks(&mut self) {
+        self.damage.ends_at_ticks = [self.log_end; 2];
+        self.segments.iter_mut().for_each(|segment| segment.checked = None);
+    }
+
+    /// Returns whether a read from this offset finds its batches without a look at the files.
+    pub fn remembers_position_of(&self, offset: i64) -> bool {
+        let first_recent = self.segments.back().and_then(|active| active.first_recent_offset());
+        let first_fresh = first_recent.unwrap_or(self.log_end).max(self.damage.ends_at_ticks[0]);
+        offset >= first_fresh.min(self.log_end)
+    }
+
+    /// Fails if an offset lies in a known hole.
+    pub(in crate::log) fn check_not_missing(&self, offset: i64) -> Result<(), LogError> {
+        let contains = |range: &&DamagedRange| range.offsets.contains(&offset);
+        if let Some(range) = self.damage.lost_start.as_ref().filter(contains) {
+            return Err(self.missing_error(range));
+        }
+
+        let Some(index) = self.segment_index_of(offset) else {
+            return Ok(());
+        };
+        let holes = &self.segments[index].damage().holes;
+        match holes.iter().map(|hole| &hole.range).find(contains) {
+            Some(range) if offset >= self.log_start => Err(self.missing_error(range)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the intact batches of a segment from an offset on, or `None` if the reader continues in the next segment.
+    pub(in crate::log) fn find_intact(
+        &mut self,
+        index: usize,
+        limits: &mut ReadLimits<'_>,
+    ) -> Result<Option<Span>, LogError> {
+        // A lawful gap may lead to a hole at the start of this segment.
+        let offset = limits.offset.max(self.segments[index].base_offset);
+        self.check_not_missing(offset)?;
+
+        match self.check_span(index, offset, limits) {
+            Ok(span) => Ok(Some(span)),
+            Err(NoSpan::EndsAt(end)) if self.may_pass_end(index, end) => Ok(None),
+            Err(NoSpan::EndsAt(_) | NoSpan::Flawed) => Err(self.suspect_error(index, offset)),
+            Err(NoSpan::Failed(mut error)) => {
+                // One trip to the disk is to bring all that this read will check.
+                let wanted = limits.max_bytes.min(*limits.budget);
+                NotCached::extend(&mut error, wanted + INDEX_SLACK_BYTES);
+                Err(error.into())
+            }
+        }
+    }
+
+    fn may_pass_end(&self, index: usize, end_offset: i64) -> bool {
+        let is_closed = index + 1 < self.segments.len();
+        end_offset == self.end_of_segment(index)
+            || (is_closed && self.is_gap_lawful(index, end_offset))
+    }
+
+    /// Marks a segment as suspect, and returns the error for the read that has met its flaw.
+    pub(in crate::log) fn suspect_error(&mut self, index: usize, offset: i64) -> LogError {
+        self.suspect(index);
+        self.uninspected_error(offset)
+    }
+
+    /// Turns the failure of a look at a segment or its indexes into a suspicion, if damage has caused it.
+    pub(in crate::log) fn classify_error(
+        &mut self,
+        index: usize,
+        offset: i64,
+        error: ScanError,
+    ) -> LogError {
+        match NoSpan::from(error) {
+            NoSpan::Failed(error) => error.into(),
+            _ => self.suspect_error(index, offset),
+        }
+    }
+
+    fn check_span(
+        &mut self,
+        index: usize,
+        offset: i64,
+        limits: &mut ReadLimits<'_>,
+    ) -> Result<Span, NoSpan> {
+        let is_active = index + 1 == self.segments.len();
+        if is_active && self.remembers_position_of(offset) {
+            let first = self.segments[index].locate(offset, limits.disk)?;
+            let first = first.ok_or(NoSpan::EndsAt(offset))?;
+            return Ok(Span { first, checked: None, may_have_transactions: true });
+        }
+
+        let ticks = self.damage.ticks;
+        let bound = self.visible_end(limits.isolation);
+        let segment = &mut self.segments[index];
+        let modified_ns = segment.modified_ns(limits.disk)?;
+        segment.checked.take_if(|checked| {
+            checked.modified_ns != modified_ns || ticks - checked.tick > MAX_CHECK_AGE_TICKS
+        });
+
+        let checked = segment.checked.clone().filter(|checked| checked.offsets.contains(&offset));
+        if let Some(checked) = &checked {
+            let first = segment.locate(offset, limits.disk)?.ok_or(NoSpan::Flawed)?;
+            let has_all = first.position + limits.max_bytes as u64 <= checked.end_position
+                || checked.end_position == segment.size()
+                || checked.offsets.end >= bound;
+            if has_all || *limits.budget == 0 {
+                return Ok(checked.span_from(first));
+            }
+        }
+
+        let known_end = checked.map_or(offset, |checked| checked.offsets.end);
+        let Walked { first, last, has_transactions } =
+            self.walk(index, offset, known_end, limits)?;
+        let end_position = last.position + last.size as u64;
+
+        let mut range = CheckedRange {
+            offsets: offset..last.last_offset + 1,
+            end_position,
+            has_transactions,
+            modified_ns,
+            tick: ticks,
+        };
+        let segment = &mut self.segments[index];
+        let is_continued = |former: &mut Box<CheckedRange>| {
+            former.offsets.start <= offset
+                && (offset..=range.offsets.end).contains(&former.offsets.end)
+        };
+        if let Some(former) = segment.checked.take_if(is_continued) {
+            range.offsets.start = former.offsets.start;
+            range.has_transactions |= former.has_transactions;
+            range.tick = former.tick;
+        }
+        Ok(segment.checked.insert(Box::new(range)).span_from(first))
+    }
+
+    /// Judges the batches that a read touches, up to the first flaw. The checksums below `known_end` are known to be right.
+    fn walk(
+        &mut self,
+        index: usize,
+        offset: i64,
+        known_end: i64,
+        limits: &mut ReadLimits<'_>,
+    ) -> Result<Walked, NoSpan> {
+        let bound = self.visible_end(limits.isolation);
+        let end_offset = self.end_of_segment(index);
+        let segment = &mut self.segments[index];
+        let part = segment.intact_part(offset, end_offset);
+
+        // The walk begins before the wanted batch, because only its predecessor can confirm its offset.
+        let indexed = segment.lookup(offset - 1, limits.disk)?;
+        let start = indexed.max(part.bytes.start);
+        if start >= part.bytes.end && start > part.bytes.start {
+            return Err(NoSpan::Flawed);
+        }
+
+        let mut continuity = Continuity::new(part.offsets.start, part.offsets.end)
+            .with_epochs(self.epochs.entries());
+        let read_size = (limits.max_bytes.min(*limits.budget) + INDEX_SLACK_BYTES).min(READ_BYTES);
+        let scanner = segment.scan_with(start, limits.disk).up_to(part.bytes.end);
+        let mut scanner = scanner.with_read_size(read_size);
+        let needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
+            // A batch that the reader skips needs none, if its successor confirms where it ends.
+            let is_continued =
+                following.is_some_and(|next| first_offset(next) == header.next_offset());
+            header.last_offset() >= known_end || !is_continued
+        };
+
+        let mut found: Option<Walked> = None;
+        loop {
+            let judged = match scanner.judge_next(&mut continuity, needs_checksum) {
+                Ok(Step::Intact(judged)) => judged,
+                // The reader gets the batches so far. Its next read begins at the obstacle.
+                _ if found.is_some() => break,
+                Ok(Step::End) => return Err(NoSpan::EndsAt(continuity.next_offset())),
+                Ok(Step::Flawed(_)) => return Err(NoSpan::Flawed),
+                Err(error) => return Err(error.into()),
+            };
+
+            let batch = BatchPosition::new(judged.position, &judged.header);
+            if batch.last_offset < offset {
+                continue;
+            }
+            let is_index_wrong =
+                batch.position == start && start > part.bytes.start && judged.header.magic >= 2;
+            if (is_index_wrong && batch.first_offset > offset) || judged.right_epoch.is_some() {
+                return found.ok_or(NoSpan::Flawed);
+            }
+
+            let first = found.map_or(batch, |walked| walked.first);
+            let has_transactions = judged.header.is_transactional()
+                || found.is_some_and(|walked| walked.has_transactions);
+            found = Some(Walked { first, last: batch, has_transactions });
+            if batch.last_offset >= known_end {
+                *limits.budget = limits.budget.saturating_sub(batch.size);
+            }
+
+            let has_enough = judged.end_position() - first.position >= limits.max_bytes as u64;
+            if has_enough || batch.last_offset + 1 >= bound || *limits.budget == 0 {
+                break;
+            }
+        }
+        found.ok_or(NoSpan::Flawed)
+    }
+}

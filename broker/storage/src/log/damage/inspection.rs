@@ -1,0 +1,236 @@
+//! Reads a whole segment with its indexes from the disk, away from the log's owner, and finds all its damage.
+
+use std::io;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use broker_common::log_files::{Continuity, EpochEntry, Flaw, first_offset};
+use proto::records::BatchHeader;
+
+use super::indexes::IndexCheck;
+use super::{DamagedRange, Hole, RepairState};
+use crate::log::append::marker_of;
+use crate::log::partition_log::{Lineage, Log};
+use crate::log::scan::{Scanner, Step};
+use crate::log::sectors::{self, DirectFile};
+use crate::log::segment::file_name;
+
+const READ_BYTES: usize = 1 << 20;
+
+/// Bytes of the next segment that are searched for signs of compaction.
+const MAX_EVIDENCE_BYTES: u64 = 4 << 20;
+
+/// A segment to be read.
+#[derive(Debug)]
+pub struct Inspection {
+    dir: PathBuf,
+    serial: u64,
+    lineage: Lineage,
+    /// From the segment's base offset to that of the next one.
+    offsets: Range<i64>,
+    size: u64,
+    log_start: i64,
+    epochs: Vec<EpochEntry>,
+    /// The indexes of the active segment are still being written.
+    is_closed: bool,
+    is_suspect: bool,
+}
+
+/// The result of an [`Inspection`].
+#[derive(Debug)]
+pub struct Findings {
+    pub(super) serial: u64,
+    pub(super) lineage: Lineage,
+    /// The last one may be a lawful gap before the next segment.
+    pub(super) holes: Vec<Hole>,
+    /// The file has fewer bytes than the log has written or found.
+    pub(super) is_file_short: bool,
+    pub(super) rewrite_reason: Option<&'static str>,
+    pub(super) has_wrong_txn_index: bool,
+    pub(super) shows_compaction: bool,
+}
+
+impl Log {
+    /// Returns the inspection of the first segment whose base offset is at least `offset`.
+    pub fn inspection_from(&self, offset: i64) -> Option<Inspection> {
+        let index = self.segments.partition_point(|segment| segment.base_offset < offset);
+        (index < self.segments.len()).then(|| self.inspection_of(index))
+    }
+
+    /// Returns the inspection of the first suspect segment.
+    pub fn next_inspection(&self) -> Option<Inspection> {
+        let index = self.segments.iter().position(|segment| segment.damage().is_suspect)?;
+        Some(self.inspection_of(index))
+    }
+
+    fn inspection_of(&self, index: usize) -> Inspection {
+        let segment = &self.segments[index];
+        let is_closed = index + 1 < self.segments.len();
+        // A batch that is staged is not in the file yet.
+        let end_offset = if is_closed { self.end_of_segment(index) } else { self.room.written_end };
+        let offsets = segment.base_offset..end_offset.max(segment.base_offset);
+        Inspection {
+            dir: self.dir.clone(),
+            serial: segment.serial,
+            lineage: self.lineage.clone(),
+            epochs: self.epochs.entries_for(&offsets).to_vec(),
+            offsets,
+            size: segment.written_size(),
+            log_start: self.log_start,
+            is_closed,
+            is_suspect: segment.damage().is_suspect,
+        }
+    }
+}
+
+/// Returns whether compaction has removed records from a batch, and left others.
+fn is_thinned(header: &BatchHeader) -> bool {
+    header.magic >= 2 && header.count > 0 && header.count <= header.last_offset_delta
+}
+
+impl Inspection {
+    pub fn base_offset(&self) -> i64 {
+        self.offsets.start
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.size
+    }
+
+    fn path(&self, base_offset: i64, suffix: &str) -> PathBuf {
+        self.dir.join(file_name(base_offset, suffix))
+    }
+
+    /// Reads the segment. `pace` gets the bytes since its last call, and ends the inspection by returning false. An error
+    /// says nothing about the segment.
+    pub fn run(self, pace: &mut dyn FnMut(u64) -> bool) -> io::Result<Findings> {
+        if self.is_suspect {
+            // The flaw may have been in the memory alone.
+            for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
+                sectors::evict(&self.path(self.offsets.start, suffix));
+            }
+        }
+
+        let mut data = DirectFile::open(&self.path(self.offsets.start, ".log"))?;
+        let len = data.as_ref().map_or(0, DirectFile::len);
+        let mut findings = Findings {
+            serial: self.serial,
+            lineage: self.lineage.clone(),
+            holes: Vec::new(),
+            is_file_short: len < self.size,
+            rewrite_reason: None,
+            has_wrong_txn_index: false,
+            shows_compaction: false,
+        };
+
+        let mut indexes = IndexCheck::open(&self.dir, self.offsets.start, self.log_start)?;
+        let mut continuity =
+            Continuity::new(self.offsets.start, self.offsets.end).with_epochs(&self.epochs);
+        let mut tail = (0, Flaw::Missing);
+        if let Some(data) = &mut data {
+            let mut scanner = Scanner::direct(data).up_to(self.size).with_read_size(READ_BYTES);
+            tail = self.walk(&mut scanner, &mut continuity, &mut indexes, &mut findings, pace)?;
+        }
+
+        let (position, flaw) = tail;
+        let offsets = continuity.next_offset()..self.offsets.end;
+        if position < self.size || !offsets.is_empty() {
+            findings.holes.push(new_hole(offsets, position..self.size, flaw));
+        }
+
+        // Indexes are judged by the batches, so they are judged only if those are intact.
+        let is_intact = findings.holes.iter().all(|hole| hole.bytes.is_empty());
+        if self.is_closed && is_intact && !findings.is_file_short {
+            let verdict = indexes.finish()?;
+            findings.has_wrong_txn_index = verdict.is_txn_index_wrong;
+            findings.rewrite_reason = findings.rewrite_reason.or(verdict.reason());
+        } else if is_intact && self.is_suspect && indexes.has_wrong_entry() {
+            findings.rewrite_reason = Some("its offset index is wrong");
+        }
+
+        if !findings.holes.is_empty() && !findings.shows_compaction && self.is_closed {
+            findings.shows_compaction = self.is_next_segment_compacted()?;
+        }
+        Ok(findings)
+    }
+
+    /// Judges all batches. Returns the position after the last intact one, and the flaw of what follows it.
+    fn walk(
+        &self,
+        scanner: &mut Scanner<'_>,
+        continuity: &mut Continuity<'_>,
+        indexes: &mut IndexCheck,
+        findings: &mut Findings,
+        pace: &mut dyn FnMut(u64) -> bool,
+    ) -> io::Result<(u64, Flaw)> {
+        let mut open_hole: Option<(u64, Flaw)> = None;
+        let mut paced = 0;
+        loop {
+            let position = scanner.position();
+            if position - paced >= READ_BYTES as u64 {
+                if !pace(position - paced) {
+                    return Err(io::ErrorKind::Interrupted.into());
+                }
+                paced = position;
+            }
+
+            let next_offset = continuity.next_offset();
+            let judged = match scanner.judge_next(continuity, |_, _| true)? {
+                Step::Intact(judged) => judged,
+                Step::Flawed(flaw) => {
+                    let hole = *open_hole.get_or_insert((position, flaw));
+                    if scanner.seek_valid_after(position, next_offset)? {
+                        continue;
+                    }
+                    return Ok(hole);
+                }
+                Step::End => {
+                    pace(position - paced);
+                    return Ok(open_hole.unwrap_or((position, Flaw::Missing)));
+                }
+            };
+
+            let header = judged.header;
+            if let Some((start, flaw)) = open_hole.take() {
+                let offsets = next_offset..first_offset(&header);
+                findings.holes.push(new_hole(offsets, start..position, flaw));
+            } else if judged.has_gap_before && first_offset(&header) > self.log_start {
+                findings.shows_compaction = true;
+            }
+            findings.shows_compaction |= is_thinned(&header);
+            if judged.right_epoch.is_some() {
+                findings.rewrite_reason = Some("a batch has a wrong leader epoch");
+            }
+
+            let batch = scanner.batch(&judged)?;
+            let marker = batch.and_then(|batch| marker_of(&batch).ok()?);
+            indexes.check_batch(position, &header, marker.map(|(marker, _)| marker))?;
+        }
+    }
+
+    /// Compaction begins at a log's start, so its signs in the next segment show that it has passed this one.
+    fn is_next_segment_compacted(&self) -> io::Result<bool> {
+        let base = self.offsets.end;
+        let Some(mut data) = DirectFile::open(&self.path(base, ".log"))? else {
+            return Ok(false);
+        };
+
+        let mut scanner = Scanner::direct(&mut data).with_read_size(READ_BYTES);
+        let mut continuity = Continuity::new(base, i64::MAX);
+        while scanner.position() < MAX_EVIDENCE_BYTES {
+            let Step::Intact(judged) = scanner.judge_next(&mut continuity, |_, _| true)? else {
+                break;
+            };
+            // Only a following batch confirms an offset after a gap.
+            let is_confirmed_gap = judged.has_gap_before && judged.following.is_some();
+            if is_confirmed_gap || is_thinned(&judged.header) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+fn new_hole(offsets: Range<i64>, bytes: Range<u64>, flaw: Flaw) -> Hole {
+    Hole { range: DamagedRange { offsets, flaw, state: RepairState::Pending }, bytes }
+}

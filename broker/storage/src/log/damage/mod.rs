@@ -1,0 +1,537 @@
+//! The parts of a log that are damaged or missing, and their repair.
+//!
+//! **A log either has every record between its start and its end, or it knows which it is missing.** It never serves a batch
+//! that is not intact, and never lets a reader pass missing offsets in silence.
+//!
+//! 1. A start, a read or a compaction meets a flaw, and marks the segment as *suspect*. That is cheap, and stops no other read.
+//! 2. Another thread inspects the whole segment (`inspection.rs`). The scrubber does the same for segments without a suspicion.
+//! 3. The log records the findings as *holes*. A read in a hole fails, and a read after it begins where it ends (`checked_read.rs`).
+//! 4. A repair asks the other replicas for the holes (`search.rs`), and writes a new segment (`rebuild.rs`). The log swaps it in as
+//!    it does after a compaction, and sets the damaged file aside (`install.rs`).
+//!
+//! Holes are not stored, because the files themselves show them. An empty file names each segment that has some, so that the
+//! next start inspects it again.
+
+mod checked_read;
+mod indexes;
+mod inspection;
+mod install;
+mod rebuild;
+mod repair;
+mod search;
+mod transactions;
+
+use std::ops::Range;
+
+use broker_common::log_files::{EpochEntry, Flaw};
+use broker_common::set_aside::partition_of;
+use proto_status::history::{self, Event, Kind, Partitions};
+
+use super::error::LogError;
+use super::file;
+use super::partition_log::Log;
+use super::segment::Segment;
+
+pub(crate) use checked_read::ReadLimits;
+pub(super) use checked_read::{CheckedRange, Span};
+pub use inspection::{Findings, Inspection};
+pub use repair::{Repair, RepairOutcome, Repaired};
+pub use search::PeerAnswer;
+
+const MARKER_PREFIX: &str = "damaged-segment-";
+
+/// The progress of the repair of a range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RepairState {
+    /// The other replicas have not been asked yet.
+    Pending,
+    /// A replica that may have the records does not answer.
+    WaitsForReplica,
+    /// The disk has no room for the repair.
+    WaitsForRoom,
+    /// Every replica has answered, and none has the records.
+    Lost,
+    /// The operator has given the records up. The next repair removes the range.
+    Accepted,
+}
+
+/// Offsets that a replica cannot serve.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DamagedRange {
+    pub offsets: Range<i64>,
+    pub flaw: Flaw,
+    pub state: RepairState,
+}
+
+/// All known damage of a log.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DamageReport {
+    pub ranges: Vec<DamagedRange>,
+    /// Whether a segment waits for its inspection, or has to be written again although none of its records is missing.
+    pub has_open_work: bool,
+}
+
+/// The reason why a read has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissingRecords {
+    /// Empty until the segment is inspected.
+    pub offsets: Range<i64>,
+    pub state: RepairState,
+    /// Set if a follower may continue after the range. It has the leader epochs of the range.
+    pub epochs_to_skip: Option<Vec<EpochEntry>>,
+}
+
+/// A damaged range with its place in a segment's file. A missing file has no bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Hole {
+    pub(super) range: DamagedRange,
+    pub(super) bytes: Range<u64>,
+}
+
+/// The damage of one segment, and of the offsets between it and the next one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct SegmentDamage {
+    /// In the order of their offsets.
+    pub(super) holes: Vec<Hole>,
+    is_suspect: bool,
+    /// An index or a leader epoch is wrong. The segment itself has all that their repair needs.
+    needs_rewrite: bool,
+    has_wrong_txn_index: bool,
+    /// The batches show that the log was compacted, whatever its settings are now.
+    shows_compaction: bool,
+    /// The folder has the marker of this segment.
+    is_marked: bool,
+}
+
+impl SegmentDamage {
+    pub(super) const NONE: Self = Self {
+        holes: Vec::new(),
+        is_suspect: false,
+        needs_rewrite: false,
+        has_wrong_txn_index: false,
+        shows_compaction: false,
+        is_marked: false,
+    };
+
+    pub(super) fn mark_suspect(&mut self) {
+        self.is_suspect = true;
+    }
+
+    fn needs_repair(&self) -> bool {
+        self.needs_rewrite || !self.holes.is_empty()
+    }
+
+    pub(super) fn is_present(&self) -> bool {
+        self.is_suspect || self.needs_repair()
+    }
+}
+
+/// The state of a log that concerns damage, apart from that of its segments.
+#[derive(Debug)]
+pub(super) struct LogDamage {
+    /// The offsets before the first segment, if its predecessors were lost.
+    pub(super) lost_start: Option<DamagedRange>,
+    /// Set when there is new work, until the log's owner has noticed it.
+    has_news: bool,
+    /// The state of the producers was read from the batches from this offset on, so damage there may have spoiled it.
+    pub(super) replayed_from: i64,
+    /// The base offset of the first repaired segment that such a replay has covered.
+    replay_due_from: Option<i64>,
+    /// The last repair has found that the next one must replace the compacted part of the log.
+    is_prefix_due: bool,
+    /// The number of calls of [`Log::age_checks`].
+    ticks: u64,
+    /// The log's end at the last two of these calls, the older one first.
+    ends_at_ticks: [i64; 2],
+}
+
+impl Default for LogDamage {
+    fn default() -> Self {
+        Self {
+            lost_start: None,
+            has_news: false,
+            replayed_from: i64::MAX,
+            replay_due_from: None,
+            is_prefix_due: false,
+            ticks: 0,
+            ends_at_ticks: [0; 2],
+        }
+    }
+}
+
+impl LogDamage {
+    pub(super) fn on_truncated(&mut self, log_end: i64) {
+        self.ends_at_ticks = self.ends_at_ticks.map(|end| end.min(log_end));
+    }
+
+    /// The log has lost all its segments, and continues at `log_end`.
+    pub(super) fn on_emptied(&mut self, log_end: i64) {
+        *self = Self { ends_at_ticks: [log_end; 2], ..Self::default() };
+    }
+
+    pub(super) fn set_lost_start(&mut self, offsets: Range<i64>) {
+        self.lost_start =
+            Some(DamagedRange { offsets, flaw: Flaw::Missing, state: RepairState::Pending });
+        self.has_news = true;
+    }
+}
+
+/// Returns `offsets 5 to 9` or `offset 5`.
+pub fn describe_offsets(offsets: &Range<i64>) -> String {
+    if offsets.end - offsets.start == 1 {
+        return format!("offset {}", offsets.start);
+    }
+    format!("offsets {} to {}", offsets.start, offsets.end - 1)
+}
+
+/// Returns the first few of these ranges as text.
+fn describe_ranges(ranges: &[Range<i64>]) -> String {
+    const MAX_NAMED_RANGES: usize = 5;
+    let named: Vec<String> = ranges.iter().take(MAX_NAMED_RANGES).map(describe_offsets).collect();
+    match ranges.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more ranges", named.join(", ")),
+    }
+}
+
+impl Log {
+    /// Returns whether any part of the log is damaged or suspect.
+    pub fn has_damage(&self) -> bool {
+        self.damage.lost_start.is_some()
+            || self.segments.iter().any(|segment| segment.damage().is_present())
+    }
+
+    /// Returns whether damage has appeared since the last call.
+    pub(crate) fn take_damage_news(&mut self) -> bool {
+        std::mem::take(&mut self.damage.has_news)
+    }
+
+    pub fn damage_report(&self) -> DamageReport {
+        let mut report = DamageReport::default();
+        report.ranges.extend(self.damage.lost_start.clone());
+
+        for segment in &self.segments {
+            let damage = segment.damage();
+            let known_ranges = report.ranges.len();
+            let visible = damage.holes.iter().filter_map(|hole| self.visible_part(&hole.range));
+            report.ranges.extend(visible);
+
+            let has_only_other_work = damage.needs_repair() && report.ranges.len() == known_ranges;
+            report.has_open_work |= damage.is_suspect || has_only_other_work;
+        }
+        report
+    }
+
+    /// Returns the part of a segment's range that no deletion has removed, if there is one.
+    fn visible_part(&self, range: &DamagedRange) -> Option<DamagedRange> {
+        let offsets = range.offsets.start.max(self.log_start)..range.offsets.end;
+        (!offsets.is_empty()).then(|| DamagedRange { offsets, ..range.clone() })
+    }
+
+    /// Has the segment with this offset inspected.
+    pub fn suspect_offset(&mut self, offset: i64) {
+        if let Some(index) = self.segment_index_of(offset) {
+            self.suspect(index);
+        }
+    }
+
+    pub(super) fn suspect(&mut self, index: usize) {
+        let damage = self.segments[index].damage_mut();
+        self.damage.has_news |= !damage.is_suspect;
+        damage.is_suspect = true;
+        self.segments[index].checked = None;
+    }
+
+    /// Returns the offset at which the next segment begins, or the log's end.
+    pub(super) fn end_of_segment(&self, index: usize) -> i64 {
+        self.segments.get(index + 1).map_or(self.log_end, |next| next.base_offset)
+    }
+
+    /// Returns whether compaction may have removed this offset, as far as settings and checkpoints show.
+    pub(super) fn may_be_compacted(&self, offset: i64) -> bool {
+        self.config.compact
+            || self.config.unknown.is_some()
+            || self.cleaned_to.is_some_and(|to| offset < to)
+    }
+
+    /// Returns whether a segment may end at `end_offset`, before the next one begins.
+    ///
+    /// Apache's cleaner and its followers leave such gaps. This broker leaves none, and notes that on each segment.
+    pub(super) fn is_gap_lawful(&self, index: usize, end_offset: i64) -> bool {
+        let segment = &self.segments[index];
+        if self.end_of_segment(index) <= self.log_start {
+            return true;
+        }
+        let is_compacted = self.may_be_compacted(end_offset) || segment.damage().shows_compaction;
+        is_compacted && !segment.has_end_note()
+    }
+
+    /// Finds the segments that have to be inspected after a start. `names` are the files in the log's folder.
+    pub(super) fn find_suspects(&mut self, names: &[String]) -> Result<(), LogError> {
+        let marked = names.iter().filter_map(|name| name.strip_prefix(MARKER_PREFIX)?.parse().ok());
+        for base in marked {
+            let Ok(index) = self.segments.binary_search_by_key(&base, |one| one.base_offset) else {
+                self.remove_marker(base);
+                continue;
+            };
+            self.segments[index].damage_mut().is_marked = true;
+            self.suspect(index);
+        }
+
+        for index in 0..self.segments.len() - 1 {
+            let end = self.segments[index].next_offset()?;
+            self.segments[index].close_handles();
+            let next_base = self.end_of_segment(index);
+            let fits = end.is_some_and(|end| {
+                end == next_base || (end < next_base && self.is_gap_lawful(index, end))
+            });
+            if !fits {
+                self.suspect(index);
+            }
+        }
+
+        // An earlier start may have read the state of the producers across this damage.
+        let first_suspect = self.segments.iter().find(|segment| segment.damage().is_suspect);
+        if let Some(segment) = first_suspect {
+            self.damage.replayed_from = self.damage.replayed_from.min(segment.base_offset);
+            self.damage.has_news = true;
+        }
+
+        self.damage.ends_at_ticks = [self.log_end; 2];
+        Ok(())
+    }
+
+    /// Records the result of an inspection, and returns the number of new findings. Findings about a segment that has changed
+    /// meanwhile are dropped.
+    pub(crate) fn apply_findings(&mut self, findings: Findings) -> usize {
+        let is_inspected = |segment: &Segment| segment.serial == findings.serial;
+        let Some(index) = self.segments.iter().position(is_inspected) else {
+            return 0;
+        };
+        if findings.lineage != self.lineage {
+            return 0;
+        }
+
+        let former = self.segments[index].damage().clone();
+        let damage = self.segments[index].damage_mut();
+        // The inspection has not seen what was appended since it began. A reader that meets a flaw there suspects it again.
+        damage.is_suspect = false;
+        damage.needs_rewrite = findings.rewrite_reason.is_some();
+        damage.has_wrong_txn_index = findings.has_wrong_txn_index;
+        damage.shows_compaction = findings.shows_compaction;
+
+        let mut holes = findings.holes;
+        let is_lawful = |hole: &mut Hole| {
+            let is_closed = index + 1 < self.segments.len();
+            let may_be_gap = is_closed && hole.bytes.is_empty() && !findings.is_file_short;
+            may_be_gap && self.is_gap_lawful(index, hole.range.offsets.start)
+        };
+        if holes.last_mut().is_some_and(is_lawful) {
+            holes.pop();
+        }
+
+        let mut count = 0;
+        for hole in &mut holes {
+            let is_same = |known: &&Hole| known.range.offsets == hole.range.offsets;
+            if let Some(known) = former.holes.iter().find(is_same) {
+                hole.range.flaw = known.range.flaw;
+                hole.range.state = known.range.state;
+                continue;
+            }
+            self.report_hole(index, hole);
+            count += 1;
+        }
+
+        let new_reason = if former.needs_rewrite { None } else { findings.rewrite_reason };
+        if let Some(reason) = new_reason {
+            let base = self.segments[index].base_offset;
+            self.report_damage(&format!(
+                "Segment {base} of {} is damaged: {reason}. No record is lost, and the broker writes the segment again.",
+                self.name
+            ));
+            count += 1;
+        }
+
+        self.segments[index].damage_mut().holes = holes;
+        self.segments[index].checked = None;
+        self.update_marker(index);
+        self.damage.has_news |= count > 0;
+        count
+    }
+
+    fn report_hole(&self, index: usize, hole: &Hole) {
+        let name = &self.name;
+        let flaw = hole.range.flaw;
+        let path = self.segments[index].data_path().display();
+        let place = format!("{path}, byte {}", hole.bytes.start);
+        let sentence = match self.visible_part(&hole.range) {
+            Some(range) => format!(
+                "This replica of {name} is missing the {}: {flaw} ({place}). The broker asks the other replicas for them.",
+                describe_offsets(&range.offsets)
+            ),
+            None => format!(
+                "This replica of {name} is damaged: {flaw} ({place}). No record is lost, and the broker writes the segment again."
+            ),
+        };
+        self.report_damage(&sentence);
+    }
+
+    /// Logs a sentence about damage as a warning, and adds it to the history.
+    pub(super) fn report_damage(&self, sentence: &str) {
+        tracing::warn!("{sentence}");
+        self.record_damage_event(sentence);
+    }
+
+    fn record_damage_event(&self, sentence: &str) {
+        let mut partitions = Partitions::default();
+        if let Some(one) = partition_of(&self.name) {
+            partitions.add(&one.topic, one.partition);
+        }
+        history::record(Event::new(Kind::Damage, sentence).with_partitions(partitions));
+    }
+
+    /// Creates or removes the marker of a segment. Without it the damage is found again by the next read or scrub.
+    fn update_marker(&mut self, index: usize) {
+        let base = self.segments[index].base_offset;
+        let damage = self.segments[index].damage();
+        let is_needed = damage.needs_repair();
+        if is_needed == damage.is_marked {
+            return self.segments[index].drop_empty_damage();
+        }
+
+        if is_needed {
+            let path = self.dir.join(format!("{MARKER_PREFIX}{base}"));
+            if let Err(error) = file::write_plain(&path, b"") {
+                return tracing::debug!("[{}] {error}", self.name);
+            }
+        } else {
+            self.remove_marker(base);
+        }
+        self.segments[index].damage_mut().is_marked = is_needed;
+        self.segments[index].drop_empty_damage();
+    }
+
+    /// Removes the marker of a segment that has left the log.
+    pub(super) fn forget_damage_of(&self, segment: &Segment) {
+        if segment.damage().is_marked {
+            self.remove_marker(segment.base_offset);
+        }
+    }
+
+    fn remove_marker(&self, base: i64) {
+        let path = self.dir.join(format!("{MARKER_PREFIX}{base}"));
+        if let Err(error) = file::remove_if_exists(&path) {
+            tracing::debug!("[{}] {error}", self.name);
+        }
+    }
+
+    /// Returns all damaged ranges, for a change of their states.
+    fn ranges_mut(&mut self) -> impl Iterator<Item = &mut DamagedRange> {
+        let holes = self.segments.iter_mut().flat_map(|segment| segment.holes_mut());
+        self.damage.lost_start.iter_mut().chain(holes.map(|hole| &mut hole.range))
+    }
+
+    /// Gives up the ranges that no replica has supplied, and returns them.
+    pub fn accept_loss(&mut self) -> Vec<Range<i64>> {
+        let mut accepted = Vec::new();
+        for range in self.ranges_mut() {
+            if matches!(range.state, RepairState::Lost | RepairState::WaitsForReplica) {
+                range.state = RepairState::Accepted;
+                accepted.push(range.offsets.clone());
+            }
+        }
+
+        if !accepted.is_empty() {
+            self.damage.has_news = true;
+            self.report_damage(&format!(
+                "The operator has accepted the loss of the {} of {}. Consumers continue after them.",
+                describe_ranges(&accepted),
+                self.name
+            ));
+        }
+        accepted
+    }
+
+    /// Fails if the markers of aborted transactions may be missing from the index of this segment. A reader of committed
+    /// records would get the earlier batches of those transactions.
+    pub(super) fn check_markers_known(
+        &self,
+        index: usize,
+        read_offset: i64,
+    ) -> Result<(), LogError> {
+        let damage = self.segments[index].damage();
+        let was_reindexed = self.end_of_segment(index) > self.damage.replayed_from;
+        let hides_markers = |range: &DamagedRange| {
+            let is_unindexed = was_reindexed || range.flaw == Flaw::Missing;
+            is_unindexed && range.offsets.start > read_offset && range.state != RepairState::Lost
+        };
+        let has_hidden_markers = damage.holes.iter().map(|hole| &hole.range).any(hides_markers);
+        if has_hidden_markers || damage.is_suspect || damage.has_wrong_txn_index {
+            return Err(self.uninspected_error(read_offset));
+        }
+        Ok(())
+    }
+
+    /// Returns the error for a read that has met damage of unknown extent.
+    fn uninspected_error(&self, offset: i64) -> LogError {
+        let state = RepairState::Pending;
+        self.missing_error(&DamagedRange { offsets: offset..offset, flaw: Flaw::NoBatch, state })
+    }
+
+    /// Returns the error for a read in a damaged range.
+    pub(super) fn missing_error(&self, range: &DamagedRange) -> LogError {
+        // A follower that waited for the repair could not join the ISR, and producers would wait with it. But it must not
+        // confirm uncommitted records that it never had.
+        let is_stalled = !matches!(range.state, RepairState::Pending | RepairState::Accepted);
+        let may_skip = is_stalled && range.offsets.end <= self.high_watermark;
+        let epochs_to_skip = may_skip.then(|| self.epochs.entries_for(&range.offsets).to_vec());
+
+        let missing =
+            MissingRecords { offsets: range.offsets.clone(), state: range.state, epochs_to_skip };
+        LogError::Missing { partition: self.name.clone(), missing: Box::new(missing) }
+    }
+
+    /// Continues a follower's log after offsets that its leader is missing. They become a hole of this log too.
+    pub fn skip_missing(
+        &mut self,
+        end_offset: i64,
+        epochs: &[EpochEntry],
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.check_usable()?;
+        self.check_room()?;
+        let offsets = self.log_end..end_offset;
+        if offsets.is_empty() {
+            return Ok(());
+        }
+
+        // The note shows a later start that the gap is not due to compaction.
+        let index = self.segments.len() - 1;
+        self.segments[index].write_end_note();
+        for entry in epochs {
+            self.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
+        }
+        let rolled = self.roll(end_offset, now_ms);
+        if self.segments.len() - 1 > index {
+            self.log_end = end_offset;
+            self.room.written_end = end_offset;
+            self.damage.replayed_from = self.damage.replayed_from.min(offsets.start);
+            self.add_gap(index, offsets);
+        }
+        self.check_append_result(rolled, now_ms)
+    }
+
+    fn add_gap(&mut self, index: usize, offsets: Range<i64>) {
+        self.report_damage(&format!(
+            "This replica of {} continues without the {}, which its leader is missing. The broker asks the other replicas for them.",
+            self.name,
+            describe_offsets(&offsets)
+        ));
+
+        let size = self.segments[index].size();
+        let range = DamagedRange { offsets, flaw: Flaw::Missing, state: RepairState::Pending };
+        self.segments[index].damage_mut().holes.push(Hole { range, bytes: size..size });
+        self.update_marker(index);
+        self.damage.has_news = true;
+    }
+}

@@ -1,0 +1,442 @@
+//! Recovery of the segments whose indexes or ends a start cannot trust. Mirrors `recoverLog` of Java's `LogLoader`.
+//!
+//! A crash can take any part of what was not flushed, so the log ends at the first flaw there. A flaw in what is known to have
+//! been written is damage instead. The batches after it stay, and the segment becomes suspect.
+
+use std::io;
+
+use broker_common::ids::LeaderEpoch;
+use broker_common::log_files::{Continuity, EpochEntry, Flaw};
+use proto::records::{BatchHeader, EndTxnMarker};
+
+use super::append::marker_of;
+use super::checkpoint::PARTITION_METADATA;
+use super::error::LogError;
+use super::file;
+use super::load::Observer;
+use super::partition_log::Log;
+use super::scan::{Judged, Step};
+use super::segment::Segment;
+
+/// Batches that are checked before they are entered into the indexes, and their bytes.
+const MAX_BATCHES_PER_CHECK: usize = 1024;
+const MAX_BYTES_PER_CHECK: u64 = 4 << 20;
+
+/// The recovery of a segment of this size is worth a line in the log.
+const LOGGED_RECOVERY_BYTES: u64 = 16 << 20;
+
+/// The inputs that all segments of one start share.
+pub(super) struct Recovery<'a> {
+    /// The file of leader epochs. It is right below the recovery point.
+    pub(super) stored_epochs: &'a [EpochEntry],
+    pub(super) now_ms: i64,
+    pub(super) observer: Observer<'a>,
+}
+
+/// The part of a segment that is known to have reached its file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Written {
+    /// All of it is on the disk.
+    Flushed,
+    /// All but an interrupted last write, because the machine has not restarted.
+    Cached,
+    /// Only the part below the recovery point.
+    Unflushed,
+}
+
+/// Where a segment's sound batches end.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SoundEnd {
+    position: u64,
+    offset: i64,
+    /// The flaw of the bytes from there on.
+    flaw: Option<Flaw>,
+    /// A gap was confirmed by the batch after it.
+    has_gaps: bool,
+}
+
+/// An intact batch, with its marker and that marker's timestamp.
+struct Checked {
+    judged: Judged,
+    marker: Option<(EndTxnMarker, i64)>,
+}
+
+/// Returns the next intact batches from `position` on, and the step that ends them if they are the last ones.
+fn read_intact(
+    segment: &mut Segment,
+    position: u64,
+    continuity: &mut Continuity<'_>,
+    written: Written,
+) -> io::Result<(Vec<Checked>, Option<Step>)> {
+    // In the page cache only the last batch may be torn. A read checks the others before it serves them.
+    let needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
+        written != Written::Cached || following.is_none() || header.is_control()
+    };
+
+    let mut scanner = segment.scan(position);
+    let mut found = Vec::new();
+    while found.len() < MAX_BATCHES_PER_CHECK && scanner.position() < position + MAX_BYTES_PER_CHECK
+    {
+        let judged = match scanner.judge_next(continuity, needs_checksum)? {
+            Step::Intact(judged) => judged,
+            last => return Ok((found, Some(last))),
+        };
+        let batch = if judged.header.is_control() { scanner.batch(&judged)? } else { None };
+        let marker = batch.and_then(|batch| marker_of(&batch).ok()?);
+        found.push(Checked { judged, marker });
+    }
+    Ok((found, None))
+}
+
+impl Log {
+    /// Reads a segment from its start, checks the batches and rebuilds the indexes. Returns where the sound batches end.
+    /// `next_base` is the base offset of the following segment.
+    pub(super) fn recover_segment(
+        &mut self,
+        segment: &mut Segment,
+        written: Written,
+        next_base: Option<i64>,
+        recovery: &Recovery<'_>,
+    ) -> Result<SoundEnd, LogError> {
+        let base = segment.base_offset;
+        // a power cut may have brought back snapshots that were removed
+        if written != Written::Cached || self.producers.map_end_offset() != base {
+            self.producers.forget_all();
+            self.rebuild_producers(self.log_start, base, false, recovery.now_ms)?;
+        }
+        self.damage.replayed_from = self.damage.replayed_from.min(base);
+        segment.reset_indexes()?;
+
+        let max_end = base + i64::from(i32::MAX) + 1;
+        let mut continuity = Continuity::new(base, max_end).with_epochs(recovery.stored_epochs);
+        let mut end = SoundEnd { position: 0, offset: base, flaw: None, has_gaps: false };
+        let mut position = 0;
+        loop {
+            let (found, mut last_step) = read_intact(segment, position, &mut continuity, written)?;
+            let begin = position;
+            for Checked { judged, marker } in found {
+                if self.is_unconfirmed(&judged, &end, next_base) {
+                    last_step = Some(Step::Flawed(Flaw::Offset));
+                    break;
+                }
+                self.recover_batch(segment, &judged, marker)?;
+                end.has_gaps |= judged.has_gap_before && judged.position == end.position;
+                position = judged.end_position();
+                end.position = position;
+                end.flaw = None;
+                end.offset = judged.header.next_offset();
+            }
+            if !(recovery.observer)(position - begin) {
+                return Err(io::Error::other("its recovery was called off").into());
+            }
+
+            let flaw = match last_step {
+                None | Some(Step::Intact(_)) => continue,
+                Some(Step::End) => break,
+                Some(Step::Flawed(flaw)) => flaw,
+            };
+            tracing::warn!(
+                "[{}] Invalid batch in segment {base} at byte {position}: {flaw}",
+                self.name
+            );
+            end.flaw.get_or_insert(flaw);
+
+            // No crash explains a read error, or a flaw in what was written before it.
+            let is_damage = written != Written::Unflushed
+                || end.offset < self.recovery_point
+                || flaw == Flaw::Unreadable;
+            let mut scanner = segment.scan(position);
+            if !is_damage || !scanner.seek_valid_after(position, end.offset)? {
+                break;
+            }
+            position = scanner.position();
+            segment.damage_mut().mark_suspect();
+        }
+
+        if written != Written::Cached {
+            // So that the next segment's recovery need not read this one again.
+            self.producers.take_snapshot()?;
+        }
+        Ok(end)
+    }
+
+    /// Returns whether a segment's last batch follows a gap that nothing explains. No later batch shows a damaged offset there.
+    fn is_unconfirmed(&self, judged: &Judged, end: &SoundEnd, next_base: Option<i64>) -> bool {
+        let is_directly_after_gap = judged.has_gap_before && judged.position == end.position;
+        if !is_directly_after_gap || judged.following.is_some() {
+            return false;
+        }
+
+        let next_offset = judged.header.next_offset();
+        match next_base {
+            Some(next_base) => next_offset > next_base,
+            None => {
+                let may_have_gaps = end.has_gaps || self.may_be_compacted(end.offset);
+                !may_have_gaps && next_offset != self.recovery_point
+            }
+        }
+    }
+
+    /// Enters a sound batch into the indexes, and what it says of epochs and producers.
+    fn recover_batch(
+        &mut self,
+        segment: &mut Segment,
+        judged: &Judged,
+        marker: Option<(EndTxnMarker, i64)>,
+    ) -> io::Result<()> {
+        let header = &judged.header;
+        segment.reindex(header, judged.position, self.config.index_interval_bytes)?;
+        if header.magic < 2 {
+            return Ok(());
+        }
+
+        self.epochs.recover(self.believed_epoch(judged), header.offset);
+        let completed = self.producers.apply(header, marker, 0);
+        if let Some(aborted) = completed.and_then(super::replay::aborted_entry) {
+            segment.append_aborted(aborted)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the leader epoch of a batch, unless the stored epochs or its neighbours show that it is damaged.
+    fn believed_epoch(&self, judged: &Judged) -> LeaderEpoch {
+        let epoch = judged.header.leader_epoch;
+        if judged.header.offset < self.recovery_point {
+            return LeaderEpoch(judged.right_epoch.unwrap_or(epoch));
+        }
+
+        // The next batch has an earlier epoch, which fits the batches before this one.
+        let latest = self.epochs.latest().map_or(0, |entry| entry.epoch.get());
+        let following = judged.following.map(|header| header.leader_epoch);
+        LeaderEpoch(following.filter(|next| (latest..epoch).contains(next)).unwrap_or(epoch))
+    }
+
+    /// Cuts off what follows a segment's sound batches, and returns how much that was. Anything more than an interrupted
+    /// write is saved in a separate file.
+    fn cut_damaged_tail(&self, segment: &mut Segment, end: SoundEnd) -> Result<u64, LogError> {
+        let cut = segment.size() - end.position;
+        // Premise: the bytes are of an interrupted write, so they were never flushed and no sound batch follows.
+        let is_loss = cut > 0
+            && (end.offset < self.recovery_point
+                || end.flaw == Some(Flaw::Offset)
+                || segment.scan(end.position).seek_valid_after(end.position, end.offset)?);
+        if is_loss {
+            let kept = segment.save_tail_copy(end.position)?;
+            tracing::error!(
+                "[{}] Segment {} is damaged at byte {}: the log ends there, and the {cut} bytes that followed are kept in {}",
+                self.name,
+                segment.base_offset,
+                end.position,
+                kept.display()
+            );
+        }
+        segment.truncate_data(end.position)?;
+        Ok(cut)
+    }
+
+    /// Makes a recovered segment the log's last one with records. The log then ends with its sound batches.
+    fn end_log_with(
+        &mut self,
+        mut segment: Segment,
+        end: SoundEnd,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let base = segment.base_offset;
+        let is_unreadable = end.position < segment.size() && end.flaw == Some(Flaw::Unreadable);
+        if !is_unreadable {
+            let cut = self.cut_damaged_tail(&mut segment, end)?;
+            if cut > 0 {
+                tracing::warn!(
+                    "[{}] Segment {base} ended in {cut} bytes that are not a whole batch or follow a damaged one; the log now ends at offset {}",
+                    self.name,
+                    end.offset
+                );
+            }
+            self.segments.push_back(segment);
+            return Ok(());
+        }
+
+        // The disk may read these bytes again one day, and no copy has them. So their file is not cut.
+        self.check_disk_works(&segment, end)?;
+        tracing::error!(
+            "[{}] The end of segment {base} cannot be read: the log continues at offset {} in a new file",
+            self.name,
+            end.offset
+        );
+        if end.position == 0 {
+            segment.keep_as_damaged()?;
+        } else {
+            segment.finish_reindex()?;
+            segment.damage_mut().mark_suspect();
+            self.segments.push_back(segment);
+        }
+        self.segments.push_back(Segment::open(&self.dir, end.offset, now_ms)?);
+        Ok(())
+    }
+
+    /// Fails unless something in the log's folder can be read. A disk that reads nothing has failed, and its logs stay as they are.
+    fn check_disk_works(&self, segment: &Segment, end: SoundEnd) -> io::Result<()> {
+        let mut works = end.position > 0;
+        for name in [PARTITION_METADATA, super::epoch::FILE] {
+            works |= file::read_if_exists(&self.dir.join(name))?.is_some();
+        }
+        if works {
+            return Ok(());
+        }
+
+        let error = io::Error::from_raw_os_error(nix::libc::EIO);
+        Err(super::path_error::with_path_context(segment.data_path(), "read", error))
+    }
+
+    pub(super) fn recover_unflushed(
+        &mut self,
+        whole: bool,
+        recovery: &Recovery<'_>,
+    ) -> Result<(), LogError> {
+        let written = if whole { Written::Cached } else { Written::Unflushed };
+        let mut rest =
+            self.segments.split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
+        if let Some(first) = rest.front() {
+            // What the file has of these is older than their records, or of a leader's that were cut off.
+            self.epochs.truncate_from_end(first.base_offset);
+        }
+
+        let total = rest.len();
+        while let Some(mut segment) = rest.pop_front() {
+            let done = total - rest.len() - 1;
+            // for thousands of small logs the count is enough, and the loader logs that
+            if segment.size() >= LOGGED_RECOVERY_BYTES || total > 1 {
+                tracing::info!(
+                    "[{}] Recovering unflushed segment {}. {done}/{total} recovered.",
+                    self.name,
+                    segment.base_offset
+                );
+            }
+            if done > 0 {
+                self.producers.set_map_end_offset(segment.base_offset);
+                self.producers.take_snapshot()?;
+            }
+
+            let next_base = rest.front().map(|next| next.base_offset);
+            let end = self.recover_segment(&mut segment, written, next_base, recovery)?;
+            let Some(next_base) = next_base else {
+                segment.finish_active_reindex()?;
+                return self.end_log_with(segment, end, recovery.now_ms);
+            };
+            segment.finish_reindex()?;
+
+            let has_later_records = rest.iter().any(|later| later.size() > 0);
+            let is_torn = end.position < segment.size() && end.flaw != Some(Flaw::Unreadable);
+            let has_lost_end = end.position == segment.size()
+                && self.has_lost_end(&end, next_base, has_later_records);
+            if whole || !(is_torn || has_lost_end) {
+                self.segments.push_back(segment);
+                continue;
+            }
+
+            // The later segments go first: after a crash in between, the damage still shows where the log ends.
+            rest.drain(..).rev().try_for_each(|later| self.remove_behind_gap(later))?;
+            if has_lost_end {
+                tracing::warn!(
+                    "[{}] The offsets {} to {} had not reached the disk; the log now ends before them",
+                    self.name,
+                    end.offset,
+                    next_base - 1
+                );
+            }
+            return self.end_log_with(segment, end, recovery.now_ms);
+        }
+        Ok(())
+    }
+
+    /// Returns whether a power cut explains that a segment ends before the next one begins. A later file may reach the disk first.
+    fn has_lost_end(&self, end: &SoundEnd, next_base: i64, has_later_records: bool) -> bool {
+        let is_unflushed = end.offset >= self.recovery_point.max(self.cleaned_to.unwrap_or(0));
+        let is_deleted = next_base <= self.log_start;
+
+        // Without checkpoints, nothing shows how far Apache's cleaner has come.
+        let may_be_lawful = self.recovery_point == 0
+            && has_later_records
+            && (end.has_gaps || self.may_be_compacted(end.offset));
+        end.offset < next_base && is_unflushed && !is_deleted && !may_be_lawful
+    }
+
+    fn remove_behind_gap(&self, segment: Segment) -> io::Result<()> {
+        // Premise: the segment is empty. Any other one is kept.
+        if segment.size() == 0 {
+            return segment.remove();
+        }
+        let base = segment.base_offset;
+        let kept = segment.keep_as_damaged()?;
+        tracing::warn!(
+            "[{}] Removing segment {base}, which follows the gap; its batches are kept in {}",
+            self.name,
+            kept.display()
+        );
+        Ok(())
+    }
+
+    /// Returns the end of the last segment. That segment is recovered if it does not end as its broker has left it.
+    fn recover_last_segment(
+        &mut self,
+        mut last: Segment,
+        clean: bool,
+        recovery: &Recovery<'_>,
+    ) -> Result<i64, LogError> {
+        let end = last.next_offset()?;
+        let is_checkpointed = clean && self.recovery_point > last.base_offset;
+        if let Some(end) = end.filter(|end| !is_checkpointed || *end <= self.recovery_point) {
+            self.segments.push_back(last);
+            return Ok(end);
+        }
+
+        // Nothing may be appended after bytes that are no batch, or after a damaged offset.
+        if end.is_none() {
+            tracing::error!(
+                "[{}] Segment {} does not end in a whole batch; recovering it",
+                self.name,
+                last.base_offset
+            );
+        }
+        let sound = self.recover_segment(&mut last, Written::Flushed, None, recovery)?;
+        last.finish_reindex()?;
+        self.end_log_with(last, sound, recovery.now_ms)?;
+        Ok(sound.offset)
+    }
+
+    /// The log's end; makes the one segment that a log must have.
+    pub(super) fn recover_log_end(
+        &mut self,
+        clean: bool,
+        recovery: &Recovery<'_>,
+    ) -> Result<i64, LogError> {
+        if let Some(last) = self.segments.pop_back() {
+            let end = self.recover_last_segment(last, clean, recovery)?;
+            if end >= self.log_start {
+                return Ok(end);
+            }
+            if clean {
+                // Nothing was lost, so it is the checkpoint that is wrong.
+                tracing::warn!(
+                    "[{}] The log ends at {end}, before its start {} in log-start-offset-checkpoint, which cannot be right: the log starts at its first segment",
+                    self.name,
+                    self.log_start
+                );
+                self.log_start = self.segments[0].base_offset;
+                return Ok(end);
+            }
+            tracing::warn!(
+                "[{}] Removing all segments, since the log ends at {end}, before its start {} in log-start-offset-checkpoint (were files deleted by hand?); their batches are kept in files that end in .damaged",
+                self.name,
+                self.log_start
+            );
+            // Premise: the records below the checkpointed start are deleted. The checkpoint may be wrong, so they are kept.
+            for segment in self.segments.drain(..) {
+                segment.keep_as_damaged()?;
+            }
+            self.epochs.clear();
+        }
+        self.segments.push_back(Segment::open(&self.dir, self.log_start, recovery.now_ms)?);
+        Ok(self.log_start)
+    }
+}

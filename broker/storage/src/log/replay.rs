@@ -1,0 +1,127 @@
+//! Reads the state of a log's producers from its snapshots and batches. Mirrors `rebuildProducerState` of Java's `UnifiedLog`.
+
+use std::io;
+use std::ops::Range;
+
+use broker_common::log_files::Continuity;
+
+use super::AbortedTxn;
+use super::append::marker_of;
+use super::error::LogError;
+use super::file::Disk;
+use super::partition_log::Log;
+use super::producer::CompletedTxn;
+
+/// Returns the entry of a transaction in the index of aborted ones.
+pub(super) fn aborted_entry(txn: CompletedTxn) -> Option<AbortedTxn> {
+    txn.aborted.then_some(AbortedTxn {
+        producer_id: txn.producer_id,
+        first_offset: txn.first_offset,
+        last_offset: txn.last_offset,
+        last_stable_offset: txn.last_stable_offset,
+    })
+}
+
+impl Log {
+    /// Brings the producer state to `end`: from the newest snapshot, then from the log. Writes
+    /// snapshots at the last two segments and at the end, where Java looks for them.
+    pub(super) fn rebuild_producers(
+        &mut self,
+        start: i64,
+        end: i64,
+        clean: bool,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let bases: Vec<i64> = self.segments.iter().rev().take(2).map(|s| s.base_offset).collect();
+        if !self.producers.has_snapshot() && clean {
+            // A clean log without snapshots has no idempotent producers.
+            for offset in bases.into_iter().rev().chain([end]) {
+                self.producers.set_map_end_offset(offset);
+                self.producers.take_snapshot()?;
+            }
+            return Ok(());
+        }
+
+        let was_empty = self.producers.is_empty() && self.producers.map_end_offset() >= end;
+        self.producers.truncate_and_reload(start, end)?;
+        // the snapshot may have one that has expired since, with a transaction that has ended behind it
+        let has_no_producer = was_empty && self.producers.is_empty();
+        if end > self.producers.map_end_offset() && !has_no_producer {
+            let from = self.segment_index_of(self.producers.map_end_offset()).unwrap_or(0);
+            for index in from..self.segments.len() {
+                let base = self.segments[index].base_offset;
+                if base >= end {
+                    break;
+                }
+                let at = base.max(self.producers.map_end_offset()).max(start);
+                self.producers.set_map_end_offset(at);
+                if bases.contains(&base) {
+                    self.producers.take_snapshot()?;
+                }
+                self.replay_segment(index, at..end, now_ms)?;
+            }
+        }
+
+        let expiration_ms = self.config.producer_id_expiration_ms;
+        self.producers.init_last_seen(now_ms, expiration_ms);
+        self.producers.set_map_end_offset(end);
+        self.producers.take_snapshot()?;
+        Ok(())
+    }
+
+    /// Enters the batches of a segment with these offsets into the producer state. Returns the transactions that they abort.
+    fn replay_segment(
+        &mut self,
+        index: usize,
+        offsets: Range<i64>,
+        now_ms: i64,
+    ) -> io::Result<Vec<AbortedTxn>> {
+        self.damage.replayed_from = self.damage.replayed_from.min(offsets.start);
+
+        let segment = &mut self.segments[index];
+        let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
+        let mut scanner = segment.scan_from(offsets.start, Disk::Wait)?;
+        let mut aborted = Vec::new();
+        while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
+            let header = judged.header;
+            if header.offset >= offsets.end {
+                break;
+            }
+            if header.last_offset() < offsets.start || !header.has_producer_id() {
+                continue;
+            }
+
+            let batch = if header.is_control() { scanner.batch(&judged)? } else { None };
+            let marker = batch.and_then(|batch| marker_of(&batch).ok()?);
+            aborted.extend(self.producers.apply(&header, marker, now_ms).and_then(aborted_entry));
+        }
+        Ok(aborted)
+    }
+
+    /// Reads the producer state again from the segment `first` on, and corrects the indexes of aborted transactions.
+    pub(super) fn replay_transactions(
+        &mut self,
+        first: usize,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.producers.forget_all();
+        let base = self.segments[first].base_offset;
+        self.rebuild_producers(self.log_start.min(base), base, false, now_ms)?;
+
+        for index in first..self.segments.len() {
+            let offsets = self.segments[index].base_offset..self.end_of_segment(index);
+            let aborted = self.replay_segment(index, offsets.clone(), now_ms)?;
+            self.segments[index].replace_aborted(&aborted)?;
+            self.producers.set_map_end_offset(offsets.end);
+            if index + 1 < self.segments.len() {
+                self.segments[index].close_handles();
+                self.producers.take_snapshot()?;
+            }
+        }
+
+        let expiration_ms = self.config.producer_id_expiration_ms;
+        self.producers.init_last_seen(now_ms, expiration_ms);
+        self.producers.on_high_watermark(self.high_watermark);
+        Ok(())
+    }
+}

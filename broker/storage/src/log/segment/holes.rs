@@ -1,0 +1,137 @@
+//! The holes of a segment, the intact parts between them, and the operations that only their repair needs.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use super::{BatchPosition, Segment};
+use crate::log::AbortedTxn;
+use crate::log::damage::{Hole, SegmentDamage};
+use crate::log::file::{self, Disk};
+use crate::log::index::TxnIndex;
+
+/// The extended attribute of a segment that reaches up to the next one. Another format needs another name.
+const END_NOTE: &str = "user.end";
+
+static NO_DAMAGE: SegmentDamage = SegmentDamage::NONE;
+
+/// The batches of a segment between two holes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::log) struct IntactPart {
+    pub(in crate::log) offsets: Range<i64>,
+    pub(in crate::log) bytes: Range<u64>,
+}
+
+impl Segment {
+    pub(in crate::log) fn damage(&self) -> &SegmentDamage {
+        self.damage.as_deref().unwrap_or(&NO_DAMAGE)
+    }
+
+    pub(in crate::log) fn damage_mut(&mut self) -> &mut SegmentDamage {
+        self.damage.get_or_insert_with(|| Box::new(SegmentDamage::NONE))
+    }
+
+    pub(in crate::log) fn holes_mut(&mut self) -> &mut [Hole] {
+        self.damage.as_mut().map_or(&mut [], |damage| &mut damage.holes)
+    }
+
+    /// Gives back the memory of a record of damage that says nothing.
+    pub(in crate::log) fn drop_empty_damage(&mut self) {
+        self.damage.take_if(|damage| **damage == SegmentDamage::NONE);
+    }
+
+    /// Forgets what is known about the batches that a truncation at this offset has removed.
+    pub(super) fn forget_damage_from(&mut self, offset: i64) {
+        self.checked = None;
+        let size = self.size();
+        if let Some(damage) = &mut self.damage {
+            damage.holes.retain(|hole| hole.range.offsets.end <= offset && hole.bytes.end <= size);
+        }
+    }
+
+    /// Returns the part before the hole with this number, or after the last hole. The segment reaches up to `end_offset`.
+    pub(in crate::log) fn part_before_hole(&self, number: usize, end_offset: i64) -> IntactPart {
+        let holes = &self.damage().holes;
+        let mut part = IntactPart { offsets: self.base_offset..end_offset, bytes: 0..self.size() };
+        if let Some(previous) = holes[..number].last() {
+            part.offsets.start = previous.range.offsets.end;
+            part.bytes.start = previous.bytes.end;
+        }
+        if let Some(next) = holes.get(number) {
+            part.offsets.end = next.range.offsets.start;
+            part.bytes.end = next.bytes.start;
+        }
+        part
+    }
+
+    /// Returns the part that has an offset, or that precedes its hole.
+    pub(in crate::log) fn intact_part(&self, offset: i64, end_offset: i64) -> IntactPart {
+        let passed = self.damage().holes.partition_point(|hole| hole.range.offsets.end <= offset);
+        self.part_before_hole(passed, end_offset)
+    }
+
+    /// Returns the hole with this offset as if it were a batch.
+    pub(super) fn locate_hole(&self, offset: i64) -> Option<BatchPosition> {
+        let holes = &self.damage().holes;
+        let hole = holes.iter().find(|hole| hole.range.offsets.contains(&offset))?;
+        Some(BatchPosition {
+            first_offset: hole.range.offsets.start,
+            last_offset: hole.range.offsets.end - 1,
+            position: hole.bytes.start,
+            size: (hole.bytes.end - hole.bytes.start) as usize,
+        })
+    }
+
+    /// Returns the position of the last index entry at or below an offset.
+    pub(in crate::log) fn lookup(&mut self, offset: i64, disk: Disk) -> io::Result<u64> {
+        self.offsets.lookup(offset, disk)
+    }
+
+    pub(in crate::log) fn data_path(&self) -> &Path {
+        self.log.path()
+    }
+
+    pub(in crate::log) fn written_size(&self) -> u64 {
+        self.log.written_len()
+    }
+
+    pub(in crate::log) fn modified_ns(&mut self, disk: Disk) -> io::Result<i128> {
+        self.log.modified_ns(disk)
+    }
+
+    /// Notes that no lawful gap follows this segment. Without the note, a gap in a compacted log counts as lawful.
+    pub(in crate::log) fn write_end_note(&self) {
+        // Some file systems have no extended attributes.
+        let _ = file::set_attribute(self.log.path(), END_NOTE, b"1");
+    }
+
+    pub(in crate::log) fn has_end_note(&self) -> bool {
+        file::attribute::<1>(self.log.path(), END_NOTE).is_some()
+    }
+
+    pub(in crate::log) fn append_zeros(&mut self, len: usize) -> io::Result<()> {
+        self.log.append([&vec![0; len], &[]])
+    }
+
+    /// Replaces the index of aborted transactions as a whole, unless it has these entries.
+    pub(in crate::log) fn replace_aborted(&mut self, aborted: &[AbortedTxn]) -> io::Result<()> {
+        let mut present = Vec::new();
+        let read = self.collect_aborted(i64::MIN, i64::MAX, Disk::Wait, &mut present);
+        if read.is_ok() && present == aborted {
+            return Ok(());
+        }
+
+        let path = self.txns.file().path().to_owned();
+        let bytes: Vec<u8> = aborted.iter().flat_map(|txn| txn.to_bytes()).collect();
+        file::write_atomically(&path, &bytes)?;
+        self.txns = TxnIndex::at_path(path)?;
+        Ok(())
+    }
+
+    /// Removes a segment that has never been part of its log. The next start removes what stays.
+    pub(in crate::log) fn discard(self) {
+        if let Err(error) = self.remove() {
+            tracing::warn!("{error}; it stays until the next start");
+        }
+    }
+}

@@ -1,0 +1,261 @@
+//! The start of a log: its record on the disk, and the rises that a follower accepts from its leader.
+//!
+//! **A start that rises without retention, a limit or a request is damage.** Before the log deletes segments, it puts the new
+//! start into the name of an empty file, which needs no free block. A log without that file has its start in the first entry of
+//! its leader epochs, where Apache's broker keeps it too.
+//!
+//! **A follower sets aside what its leader has deleted, unless its own retention or a user's request explains that.**
+
+use std::ops::Range;
+
+use broker_common::log_files::EpochEntry;
+use broker_common::set_aside::{Cause, Note};
+
+use super::damage::describe_offsets;
+use super::error::LogError;
+use super::file;
+use super::partition_log::Log;
+
+const MARKER_PREFIX: &str = "log-start-";
+
+/// The leader's clock may be ahead of this broker's by this time, and by one part in ten of the retention.
+const MAX_CLOCK_SKEW_MS: i64 = 60_000;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct RecordedStart {
+    /// The offset in the name of the marker file.
+    marker: Option<i64>,
+    /// Users have asked to delete the records below this offset. A restart forgets it, which only sets more aside.
+    pub(super) requested: i64,
+}
+
+impl RecordedStart {
+    /// Finds the marker among the names of a log's files.
+    pub(super) fn find(names: &[String]) -> Self {
+        let offsets =
+            names.iter().filter_map(|name| name.strip_prefix(MARKER_PREFIX)?.parse().ok());
+        Self { marker: offsets.max(), requested: 0 }
+    }
+}
+
+/// The bounds of a leader's log, for a follower that is to delete what lies before them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LeadersStart {
+    /// Negative from an old leader, which does not send it.
+    pub offset: i64,
+    /// The leader's high watermark or its end.
+    pub end_offset: i64,
+}
+
+impl Log {
+    /// Returns the first offset that the log has, or is missing.
+    pub fn first_offset(&self) -> i64 {
+        self.damage.lost_start.as_ref().map_or(self.log_start, |lost| lost.offsets.start)
+    }
+
+    /// Deletes the records below an offset for a user.
+    pub fn delete_on_request(&mut self, offset: i64) -> Result<bool, LogError> {
+        let has_risen = self.advance_log_start(offset)?;
+        self.note_requested(offset);
+        Ok(has_risen)
+    }
+
+    /// Notes that users have asked to delete the records below an offset.
+    pub fn note_requested(&mut self, offset: i64) {
+        self.start.requested = self.start.requested.max(offset);
+    }
+
+    /// Records that the segments below an offset are deleted on purpose.
+    pub(super) fn record_start(&mut self, offset: i64) -> Result<(), LogError> {
+        let path = |offset: i64| self.dir.join(format!("{MARKER_PREFIX}{offset}"));
+        let has_moved = match self.start.marker {
+            Some(former) => file::rename_if_exists(&path(former), &path(offset)),
+            None => Ok(false),
+        };
+        let stored = match has_moved {
+            Ok(false) => file::write_plain(&path(offset), b""),
+            other => other.map(drop),
+        };
+
+        // A deletion has to free a full disk. After a crash the other replicas then show that the records are deleted.
+        if self.is_out_of_room(&stored) {
+            return Ok(());
+        }
+        self.poison_on_error(stored)?;
+        self.start.marker = Some(offset);
+        self.dir_changed = true;
+        Ok(())
+    }
+
+    /// Notices at a start that the oldest segments are gone. `checkpointed` is from `log-start-offset-checkpoint`.
+    pub(super) fn find_lost_start(&mut self, checkpointed: i64, first_epoch: Option<EpochEntry>) {
+        // A log that a limit has shortened keeps its epochs further back.
+        let is_shortened = self.shared.offset.is_some();
+        let by_epochs =
+            if is_shortened { None } else { first_epoch.map(|entry| entry.start_offset) };
+
+        // Apache's broker moves only the epochs, and this one may have moved only the marker.
+        let Some(recorded) = self.start.marker.max(by_epochs) else {
+            return;
+        };
+        let offsets = recorded.max(checkpointed)..self.segments[0].base_offset;
+        if offsets.is_empty() {
+            return;
+        }
+
+        self.report_damage(&format!(
+            "This replica of {} is missing the {}: its oldest segment files are gone from {}. The broker asks the other replicas for them.",
+            self.name,
+            describe_offsets(&offsets),
+            self.dir.display()
+        ));
+        self.damage.set_lost_start(offsets);
+    }
+
+    /// Forgets the missing offsets below `offset`, because all replicas delete them.
+    pub(super) fn shorten_lost_start(&mut self, offset: i64) -> Result<(), LogError> {
+        let Some(lost) = self.damage.lost_start.as_mut() else {
+            return Ok(());
+        };
+        if offset <= lost.offsets.start {
+            return Ok(());
+        }
+
+        let start = offset.min(lost.offsets.end);
+        lost.offsets.start = start;
+        self.damage.lost_start.take_if(|lost| lost.offsets.is_empty());
+        self.record_start(start)
+    }
+
+    /// Lets the log start with its first segment, which a repair has put before the former one.
+    pub(super) fn lower_start_to(&mut self, base_offset: i64) {
+        let Some(lost) = self.damage.lost_start.as_mut() else {
+            return;
+        };
+        self.log_start = base_offset.max(lost.offsets.start);
+        lost.offsets.end = self.log_start;
+        self.damage.lost_start.take_if(|lost| lost.offsets.is_empty());
+    }
+
+    /// Gives up the lost start of a log that has no other replica.
+    pub(crate) fn give_up_lost_start(&mut self) -> Result<(), LogError> {
+        match self.damage.lost_start.take() {
+            Some(lost) => self.give_up_start(&lost.offsets),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn give_up_start(&mut self, offsets: &Range<i64>) -> Result<(), LogError> {
+        self.report_damage(&format!(
+            "No other replica of {} has the {}, whose segment files are gone. The log starts at offset {}.",
+            self.name,
+            describe_offsets(offsets),
+            offsets.end
+        ));
+        self.epochs.truncate_from_start(self.shared_start());
+        self.record_start(offsets.end)
+    }
+
+    /// Takes the start that all replicas share from a leader's answer. `has_room`: the disk can afford a cut.
+    ///
+    /// Premise: the leader of the current epoch has deleted these records, and they are committed here.
+    pub(crate) fn follow_start(
+        &mut self,
+        leader: LeadersStart,
+        has_room: bool,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let offset = self.shared_start_of_answer(leader.offset);
+        if offset <= self.log_start || !has_room {
+            return self.advance_log_start(offset).map(drop);
+        }
+
+        let dropped = self.segment_index_of(offset).unwrap_or(0);
+        let kept = self.find_unexplained(dropped, leader, now_ms)?;
+        let note = self.note_for(&kept, now_ms);
+        let aside = self.prepare_whole_segments(kept.clone(), note);
+        self.advance_log_start(offset)?;
+        let Some(cut) = &aside else {
+            return Ok(());
+        };
+
+        self.delete_first(kept.start, now_ms, "log start offset")?;
+        self.record_start(self.segments[kept.len()].base_offset)?;
+        let moved = self.segments.range(..kept.len()).try_for_each(|segment| cut.take(segment));
+        self.poison_on_error(moved)?;
+        self.delete_first(kept.len(), now_ms, "log start offset")?;
+        self.finish_set_aside(aside)
+    }
+
+    /// Removes the whole log of a follower that ends before its leader's log starts.
+    pub fn fall_behind_start(
+        &mut self,
+        leader: LeadersStart,
+        has_room: bool,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.check_usable()?;
+        let mut aside = None;
+        if has_room && self.log_start < self.log_end {
+            let kept = self.find_unexplained(self.segments.len(), leader, now_ms)?;
+            let note = self.note_for(&kept, now_ms);
+            aside = self.prepare_whole_segments(kept, note);
+        }
+        self.begin_again_at(leader.offset, aside, now_ms)
+    }
+
+    fn note_for(&self, kept: &Range<usize>, now_ms: i64) -> Note {
+        let base_of =
+            |index: usize| self.segments.get(index).map_or(self.log_end, |one| one.base_offset);
+        Note {
+            first_offset: base_of(kept.start).max(self.log_start).max(self.start.requested),
+            end_offset: base_of(kept.end),
+            // The leader has deleted these offsets, so it had committed them.
+            high_watermark: base_of(kept.end),
+            time_ms: now_ms,
+            cause: Cause::LeadersStart,
+        }
+    }
+
+    /// Returns the indexes of those of the first `count` segments that this replica would not have deleted by itself.
+    fn find_unexplained(
+        &mut self,
+        count: usize,
+        leader: LeadersStart,
+        now_ms: i64,
+    ) -> Result<Range<usize>, LogError> {
+        if self.is_explained_by_size(leader) {
+            return Ok(count..count);
+        }
+
+        let retention_ms = self.config.retention_ms;
+        let is_aging = self.config.delete && retention_ms >= 0;
+        let min_age_ms = retention_ms - retention_ms / 10 - MAX_CLOCK_SKEW_MS.min(retention_ms / 2);
+        for index in 0..count {
+            let is_deleted = self.end_of_segment(index) <= self.log_start.max(self.start.requested);
+            let is_expired =
+                is_aging && now_ms.saturating_sub(self.newest_ms(index)?) >= min_age_ms;
+            if !is_deleted && !is_expired {
+                return Ok(index..count);
+            }
+        }
+        Ok(count..count)
+    }
+
+    /// Returns whether the leader's log is about as large as `retention.bytes` allows.
+    fn is_explained_by_size(&self, leader: LeadersStart) -> bool {
+        let Ok(max_bytes) = u64::try_from(self.config.retention_bytes) else {
+            return false;
+        };
+
+        let first = self.segment_index_of(leader.offset).unwrap_or(0);
+        let copied_bytes: u64 = self.segments.range(first..).map(|segment| segment.size()).sum();
+        let copied_bytes = if leader.offset < self.log_end { copied_bytes } else { 0 };
+
+        // The records that this replica has not copied yet are taken to be as large as its own.
+        let own_offsets = (self.log_end - self.first_segment()).max(1);
+        let uncopied_offsets = (leader.end_offset - self.log_end.max(leader.offset)).max(0);
+        let uncopied_bytes = self.size() as f64 * uncopied_offsets as f64 / own_offsets as f64;
+        self.config.delete && copied_bytes.saturating_add(uncopied_bytes as u64) >= max_bytes / 2
+    }
+}

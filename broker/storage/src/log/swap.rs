@@ -1,0 +1,147 @@
+//! Puts a new segment in the place of others, and ends at a start what a crash has interrupted. Mirrors `replaceSegments` of
+//! Java's `LocalLog`, and the handling of `.swap` files in its `LogLoader`.
+
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use broker_common::set_aside::DAMAGED;
+
+use super::file::{self, Disk};
+use super::partition_log::Log;
+use super::scan::{ScanError, Scanner};
+use super::segment::{SWAP, Segment, damaged_path};
+use super::set_aside::Prepared;
+
+impl Log {
+    /// Replaces the segments with these indexes, or moves them into a cut. A crash between two steps leaves the old segments or
+    /// the new one, because [`finish_swaps`] continues from what it finds.
+    pub(super) fn swap_segments(
+        &mut self,
+        replaced: Range<usize>,
+        mut segment: Segment,
+        aside: Option<&Prepared>,
+    ) -> io::Result<()> {
+        let base = segment.base_offset;
+        self.dir_changed = true;
+        segment.rename(SWAP)?;
+        if aside.is_some() {
+            // A move into another folder may reach the disk before a rename in this one.
+            file::sync_dir(&self.dir)?;
+        }
+
+        let at = replaced.start;
+        let old: Vec<_> = self.segments.drain(replaced).collect();
+        let bases: Vec<i64> = old.iter().map(|s| s.base_offset).collect();
+        let removed = old.into_iter().try_for_each(|old| self.remove_segment(old, aside));
+        let done = removed.and_then(|()| segment.rename(""));
+        self.segments.insert(at, segment);
+        done?;
+
+        self.producers.remove_snapshots(|offset| offset != base && bases.contains(&offset))
+    }
+}
+
+/// Base offset in a segment file's name.
+pub(super) fn base_offset_of(name: &str) -> Option<i64> {
+    name.split_once('.')?.0.parse().ok()
+}
+
+fn with_suffix_removed(path: &Path, suffix: &str) -> PathBuf {
+    let name = path.to_string_lossy();
+    PathBuf::from(name.strip_suffix(suffix).unwrap_or(&name))
+}
+
+/// Whether a broker gives this name to a file in the folder of a log.
+fn is_own(name: &str) -> bool {
+    let whole_files = [super::epoch::FILE, super::checkpoint::PARTITION_METADATA];
+    name.find('.') == Some(20) && base_offset_of(name).is_some()
+        || name.strip_suffix(".tmp").is_some_and(|stem| whole_files.contains(&stem))
+}
+
+/// Ends what a crash interrupted: deletions (`.deleted`), cleanings (`.cleaned`) and swaps (`.swap`)
+/// of compaction. Gives the names of the files that are there then.
+pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
+    let names = file::list(dir, false)?;
+    let interrupted = [".deleted", ".cleaned", ".swap", ".tmp"];
+    let is_left = |name: &String| is_own(name) && interrupted.iter().any(|end| name.ends_with(end));
+    if !names.iter().any(is_left) {
+        return Ok(names);
+    }
+    let first_cleaned =
+        names.iter().filter(|n| n.ends_with(".cleaned")).filter_map(|n| base_offset_of(n)).min();
+    for name in names.iter().filter(|name| is_own(name)) {
+        // Premise: a broker gave the file this name. It was deleted before, or its records are still in the segments that it was
+        // made of.
+        // A swap that follows an unfinished cleaning was never complete (KAFKA-6264).
+        let unfinished = name.ends_with(".swap")
+            && first_cleaned.is_some_and(|c| base_offset_of(name).is_some_and(|o| o >= c));
+        if name.ends_with(".deleted")
+            || name.ends_with(".cleaned")
+            || unfinished
+            || name.ends_with(".tmp")
+        {
+            file::remove_if_exists(&dir.join(name))?;
+        }
+    }
+    let names = file::list(dir, false)?;
+    let swaps: Vec<&String> = names.iter().filter(|n| is_own(n) && n.ends_with(".swap")).collect();
+    let logs: Vec<i64> = swaps
+        .iter()
+        .filter(|n| n.ends_with(".log.swap"))
+        .filter_map(|n| base_offset_of(n))
+        .collect();
+    if let (Some(first), Some(last)) = (logs.iter().min(), logs.iter().max()) {
+        // Premise: the new segments have all that compaction keeps of the old ones, so each ends in a whole batch.
+        let (mut end, mut are_whole) = (*last, true);
+        for base in &logs {
+            let (next, is_whole) = swap_file_end_offset(dir, *base)?;
+            end = if is_whole { next } else { next.max(base + 1) };
+            are_whole &= is_whole;
+        }
+        for name in names.iter().filter(|name| !name.ends_with(".swap") && !name.ends_with(DAMAGED))
+        {
+            let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base))
+            else {
+                continue;
+            };
+            if !are_whole && name.ends_with(".log") {
+                let path = dir.join(name);
+                let kept = damaged_path(&path, base, 0);
+                tracing::error!(
+                    "The segment that compaction has made of {} is damaged; the former records are kept in {}",
+                    path.display(),
+                    kept.display()
+                );
+                file::rename_if_exists(&path, &kept)?;
+            } else {
+                tracing::info!(
+                    "Removing {}, which compaction has replaced",
+                    dir.join(name).display()
+                );
+                file::remove_if_exists(&dir.join(name))?;
+            }
+        }
+    }
+    for name in swaps {
+        let path = dir.join(name);
+        file::rename_if_exists(&path, &with_suffix_removed(&path, ".swap"))?;
+    }
+    file::list(dir, false)
+}
+
+/// The offset after the last batch in a `.log.swap` file, and whether the file ends there.
+fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<(i64, bool)> {
+    let mut data = file::DataFile::at_path(dir.join(format!("{base:020}.log.swap")))?;
+    let mut scanner = Scanner::new(&mut data, 0, Disk::Wait);
+    let mut end = base;
+    loop {
+        match scanner.next_header() {
+            Ok(Some((_, header))) => end = header.next_offset(),
+            Ok(None) | Err(ScanError::Records(_)) => break,
+            Err(ScanError::Io(error)) => return Err(error),
+        }
+    }
+    let position = scanner.position();
+    Ok((end, position == data.len()))
+}

@@ -1,0 +1,494 @@
+//! Damaged replicas: they serve nothing wrong, know what they are missing, and heal each other.
+
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+use broker_common::ids::BrokerId;
+use broker_common::set_aside::{self, Cause};
+use proto::kafka::ErrorCode;
+use proto::records::{EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
+
+use super::*;
+
+mod random;
+mod starts;
+
+/// Offset and value of a record.
+type Row = (i64, Vec<u8>);
+
+/// The bytes of batches with consecutive offsets, as a leader has written them.
+#[derive(Default)]
+struct History {
+    batches: Vec<Vec<u8>>,
+    end: i64,
+    epoch: i32,
+}
+
+impl History {
+    /// Returns this many batches of two records.
+    fn plain(count: usize) -> Self {
+        let mut history = Self::default();
+        (0..count).for_each(|_| history.add_records(None));
+        history
+    }
+
+    fn add(&mut self, mut bytes: Vec<u8>, records: i64) {
+        set_base_offset(&mut bytes, self.end);
+        set_leader_epoch(&mut bytes, self.epoch);
+        self.batches.push(bytes);
+        self.end += records;
+    }
+
+    /// Adds two records, in a transaction if there is a producer.
+    fn add_records(&mut self, producer: Option<i64>) {
+        let mut options = BatchOptions::default();
+        if let Some(producer_id) = producer {
+            options = BatchOptions {
+                producer_id,
+                producer_epoch: 0,
+                base_sequence: 0,
+                transactional: true,
+                ..options
+            };
+        }
+        let mut builder = BatchBuilder::new(options);
+        for offset in self.end..self.end + 2 {
+            let value = format!("{offset:0100}");
+            builder.append(NOW + offset, Some(b"key"), Some(value.as_bytes()), std::iter::empty());
+        }
+        self.add(builder.build().unwrap(), 2);
+    }
+
+    fn add_marker(&mut self, producer_id: i64, commit: bool) {
+        let marker = EndTxnMarker { commit, coordinator_epoch: 0 };
+        self.add(control_batch(marker, NOW + self.end, producer_id, 0).unwrap(), 1);
+    }
+}
+
+struct Replica {
+    dir: tempfile::TempDir,
+    log: Log,
+}
+
+impl Replica {
+    fn new(history: &History, config: LogConfig) -> Self {
+        let (dir, log) = fresh(config);
+        let mut replica = Self { dir, log };
+        replica.catch_up(history);
+        replica
+    }
+
+    fn catch_up(&mut self, history: &History) {
+        for bytes in &history.batches {
+            if i64::from_be_bytes(*bytes.first_chunk().unwrap()) >= self.log.log_end() {
+                self.log.append_as_follower(&bytes.clone().into(), NOW).unwrap();
+            }
+        }
+        self.log.set_high_watermark(history.end);
+        self.log.forget_checks();
+    }
+
+    /// Stops cleanly, lets `damage` change the files, and starts again.
+    fn restart(&mut self, damage: impl FnOnce(&Self)) {
+        self.log.close(NOW).unwrap();
+        damage(self);
+        self.open_again(true, false);
+    }
+
+    fn open_again(&mut self, clean: bool, whole: bool) {
+        let offsets = self.log.offsets();
+        let is_checkpointed = offsets.log_start > self.log.first_segment();
+        let options = LoadOptions {
+            clean,
+            whole,
+            recovery_point: offsets.recovery_point,
+            log_start: if is_checkpointed { offsets.log_start } else { 0 },
+            ..options(self.log.config().clone())
+        };
+        let cleaned_to = self.log.cleaned_to();
+        self.log = Log::load_observed(self.dir.path(), options, cleaned_to, &|_| true).unwrap();
+        self.log.set_high_watermark(offsets.high_watermark);
+    }
+
+    fn base_of(&self, segment: usize) -> i64 {
+        self.log.segments[segment].base_offset
+    }
+
+    fn path(&self, segment: usize, suffix: &str) -> PathBuf {
+        self.dir.path().join(segment::file_name(self.base_of(segment), suffix))
+    }
+
+    fn remove_segment(&self, segment: usize) {
+        for suffix in [".log", ".index", ".timeindex", ".txnindex", ".snapshot"] {
+            file::remove_if_exists(&self.path(segment, suffix)).unwrap();
+        }
+    }
+
+    /// Flips a bit in the batch with this offset.
+    fn flip(&mut self, offset: i64, byte: u64) {
+        let index = self.log.segment_index_of(offset).unwrap();
+        let batch = self.log.segments[index].locate(offset, Disk::Wait).unwrap().unwrap();
+        flip_bit(&self.path(index, ".log"), batch.position + byte, 0);
+        self.log.forget_checks();
+    }
+
+    /// Reads as a consumer of committed records does, from an offset up to the end or the first error.
+    fn consume(&mut self, mut next: i64) -> (Vec<Row>, Option<LogError>) {
+        let mut rows = Vec::new();
+        loop {
+            let plan = match self.log.read(next, 700, Isolation::TxnCommitted, true, Disk::Wait) {
+                Ok(plan) if plan.len == 0 => return (rows, None),
+                Ok(plan) => plan,
+                Err(error) => return (rows, Some(error)),
+            };
+            let aborted = plan.aborted.as_deref().unwrap();
+            for batch in Batches::new(&send(&plan)) {
+                let batch = batch.unwrap();
+                let header = batch.header;
+                let is_aborted = aborted.iter().any(|txn| {
+                    txn.producer_id == header.producer_id
+                        && (txn.first_offset..txn.last_offset).contains(&header.offset)
+                });
+                if !is_aborted && !header.is_control() {
+                    let mut scratch = Vec::new();
+                    let records = batch.records(&mut scratch, 1 << 20).unwrap().map(Result::unwrap);
+                    let wanted = records.filter(|record| record.offset >= next);
+                    rows.extend(
+                        wanted.map(|one| (one.offset, one.value.unwrap_or_default().to_vec())),
+                    );
+                }
+                next = header.next_offset();
+            }
+        }
+    }
+
+    fn rows(&mut self) -> Vec<Row> {
+        let (rows, error) = self.consume(self.log.first_offset());
+        assert!(error.is_none(), "{error:?}");
+        rows
+    }
+
+    fn answer(&mut self, offset: i64) -> PeerAnswer {
+        inspect_suspects(&mut self.log);
+        match self.log.read(offset, 1000, Isolation::HighWatermark, true, Disk::Wait) {
+            Ok(plan) if plan.len > 0 => PeerAnswer::Records(send(&plan).into()),
+            Err(LogError::Missing { missing, .. }) if missing.offsets.is_empty() => {
+                self.answer(offset)
+            }
+            Err(LogError::Missing { missing, .. }) => {
+                PeerAnswer::Lacks { until: missing.offsets.end }
+            }
+            Err(LogError::OffsetOutOfRange { start, .. }) if offset < start => {
+                PeerAnswer::Lacks { until: start }
+            }
+            _ => PeerAnswer::Unavailable,
+        }
+    }
+
+    /// Inspects all segments, and returns the number of findings.
+    fn scrub(&mut self) -> usize {
+        let mut offset = 0;
+        let mut count = 0;
+        while let Some(inspection) = self.log.inspection_from(offset) {
+            offset = inspection.base_offset() + 1;
+            count += self.log.apply_findings(inspection.run(&mut |_| true).unwrap());
+        }
+        count
+    }
+
+    /// Runs a repair up to its end, without the swap. Returns it with the number of fetched bytes.
+    fn fetch_repair(
+        &mut self,
+        offset: i64,
+        peers: &mut [&mut Replica],
+    ) -> Option<(Repaired, usize)> {
+        let ids: Vec<BrokerId> = (0..peers.len() as i32).map(BrokerId).collect();
+        let mut repair = self.log.plan_repair(offset, &ids, NOW).unwrap()?;
+        let mut fetched = 0;
+        while let Some((peer, wanted)) = repair.question() {
+            let answer = peers[peer.get() as usize].answer(wanted.start);
+            if let PeerAnswer::Records(bytes) = &answer {
+                fetched += bytes.len();
+            }
+            repair.on_answer(answer);
+        }
+        Some((repair.finish(), fetched))
+    }
+
+    /// Tries each repair once, as a broker's round does. Returns the number of fetched bytes.
+    fn heal(&mut self, peers: &mut [&mut Replica]) -> usize {
+        let mut offset = 0;
+        let mut fetched = 0;
+        for _ in 0..100 {
+            inspect_suspects(&mut self.log);
+            let Some((repaired, bytes)) = self.fetch_repair(offset, peers) else {
+                self.log.take_files_to_delete().iter().for_each(FileToDelete::remove);
+                return fetched;
+            };
+            fetched += bytes;
+            if let RepairOutcome::Stalled { next_offset } =
+                self.log.finish_repair(repaired, NOW).unwrap()
+            {
+                offset = next_offset;
+            }
+        }
+        panic!("the repairs do not end: {:?}", self.log.damage_report());
+    }
+
+    fn damaged(&self) -> Vec<(Range<i64>, RepairState)> {
+        let ranges = self.log.damage_report().ranges;
+        ranges.into_iter().map(|range| (range.offsets, range.state)).collect()
+    }
+}
+
+/// Returns the bytes that a connection would send.
+fn send(plan: &ReadPlan) -> Vec<u8> {
+    let file = plan.file.as_ref().unwrap();
+    simulated_sectors::check(file, plan.position..plan.position + plan.len as u64).unwrap();
+    let mut bytes = vec![0; plan.len];
+    file.read_exact_at(&mut bytes, plan.position).unwrap();
+    bytes
+}
+
+fn flip_bit(path: &Path, position: u64, bit: u8) {
+    let file = OpenOptions::new().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, position).unwrap();
+    file.write_all_at(&[byte[0] ^ (1 << bit)], position).unwrap();
+}
+
+fn pair(history: &History) -> [Replica; 2] {
+    [(); 2].map(|()| Replica::new(history, config()))
+}
+
+#[test]
+fn flipped_bit_in_any_field_is_not_served_and_is_repaired() {
+    let history = History::plain(20);
+    let mut intact = Replica::new(&history, config());
+    let expected = intact.rows();
+    for byte in (0..61).chain([100]) {
+        let mut replica = Replica::new(&history, config());
+        replica.flip(18, byte);
+
+        let (rows, error) = replica.consume(0);
+        assert!(expected.starts_with(&rows) && rows.len() <= 18, "byte {byte}");
+        assert_eq!(error.unwrap().code(), ErrorCode::KAFKA_STORAGE_ERROR);
+
+        let fetched = replica.heal(&mut [&mut intact]);
+        assert!(fetched <= 1000, "byte {byte}: only the damaged range is fetched");
+        assert_eq!(replica.rows(), expected, "byte {byte}");
+        assert_eq!(replica.scrub(), 0, "byte {byte}");
+        let cuts = set_aside::list(replica.dir.path()).unwrap();
+        assert!(cuts.len() == 1 && cuts[0].cause() == Cause::Repair && cuts[0].bytes > 0);
+    }
+}
+
+#[test]
+fn lost_range_fails_its_readers_until_the_loss_is_accepted() {
+    let history = History::plain(20);
+    let [mut replica, mut peer] = pair(&history);
+    let mut expected = replica.rows();
+    replica.flip(18, 100);
+    peer.flip(18, 101);
+    replica.scrub();
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.damaged(), [(18..20, RepairState::Lost)]);
+
+    let (rows, error) = replica.consume(0);
+    assert_eq!(rows, expected[..18]);
+    assert_eq!(error.unwrap().code(), ErrorCode::CORRUPT_MESSAGE);
+    assert_eq!(replica.consume(20).0, expected[20..]);
+    append(&mut replica.log, &[b"new".to_vec()], NOW);
+
+    // A start knows the damage without a read.
+    replica.restart(|_| {});
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.log.accept_loss(), std::slice::from_ref(&(18..20)));
+    replica.heal(&mut [&mut peer]);
+
+    expected.drain(18..20);
+    expected.push((40, b"new".to_vec()));
+    replica.restart(|_| {});
+    assert_eq!(replica.rows(), expected);
+    assert_eq!(replica.scrub(), 0);
+}
+
+#[test]
+fn accepted_loss_of_an_abort_marker_hides_no_later_transaction() {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    history.add_marker(7, false);
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    let mut replica = Replica::new(&history, config());
+    let expected = replica.rows();
+
+    replica.flip(2, 65);
+    replica.scrub();
+    replica.heal(&mut []);
+    replica.log.accept_loss();
+    replica.heal(&mut []);
+
+    assert_eq!(replica.rows(), expected);
+    let plan = replica.log.read(2, 1, Isolation::LogEnd, true, Disk::Wait).unwrap();
+    assert!(Batches::new(&send(&plan)).next().unwrap().unwrap().header.is_control());
+}
+
+#[test]
+fn aborted_records_stay_hidden_while_their_marker_is_missing() {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    (0..8).for_each(|_| history.add_records(None));
+    history.add_marker(7, false);
+    (0..12).for_each(|_| history.add_records(None));
+    let [mut replica, mut peer] = pair(&history);
+    let expected = peer.rows();
+    assert_eq!(replica.log.segment_index_of(18), Some(1));
+
+    replica.restart(|replica| replica.remove_segment(1));
+    inspect_suspects(&mut replica.log);
+    let (rows, error) = replica.consume(0);
+    assert!(rows.is_empty() && error.is_some());
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), expected);
+}
+
+#[test]
+fn crash_at_any_rename_of_a_repair_leaves_a_log_that_heals() {
+    let history = History::plain(20);
+    let mut peer = Replica::new(&history, config());
+    let expected = peer.rows();
+    for rename in 0.. {
+        let mut replica = Replica::new(&history, config());
+        replica.log.flush(NOW).unwrap();
+        replica.flip(18, 100);
+        replica.scrub();
+        let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
+
+        file::crash::at_rename(Some(rename));
+        let finished = replica.log.finish_repair(repaired, NOW);
+        let has_crashed = file::crash::at_rename(None);
+
+        replica.open_again(false, false);
+        assert!(expected.starts_with(&replica.consume(0).0));
+        replica.heal(&mut [&mut peer]);
+        assert_eq!(replica.rows(), expected, "rename {rename}");
+        if !has_crashed {
+            assert_eq!(finished.unwrap(), RepairOutcome::Healed);
+            break;
+        }
+    }
+}
+
+#[test]
+fn damaged_index_is_written_again_without_another_replica() {
+    let mut history = History::default();
+    for _ in 0..6 {
+        history.add_records(Some(7));
+        history.add_records(None);
+        history.add_marker(7, false);
+    }
+    for (suffix, position) in [(".index", 7), (".timeindex", 6), (".txnindex", 9)] {
+        let mut replica = Replica::new(&history, config());
+        let expected = replica.rows();
+        let intact = std::fs::read(replica.path(0, suffix)).unwrap();
+        flip_bit(&replica.path(0, suffix), position, 2);
+
+        assert_eq!(replica.scrub(), 1, "{suffix}");
+        replica.heal(&mut []);
+        assert_eq!(std::fs::read(replica.path(0, suffix)).unwrap(), intact, "{suffix}");
+        assert_eq!(replica.rows(), expected);
+    }
+}
+
+#[test]
+fn follower_passes_a_hole_of_its_leader_and_knows_it() {
+    let history = History::plain(20);
+    let [mut leader, mut third] = pair(&history);
+    leader.flip(18, 100);
+    leader.scrub();
+    let Err(LogError::Missing { missing, .. }) = leader.log.check_not_missing(18) else { panic!() };
+    assert_eq!(missing.epochs_to_skip, None, "the repair has not been tried");
+    leader.heal(&mut []);
+    let Err(LogError::Missing { missing, .. }) = leader.log.check_not_missing(18) else { panic!() };
+
+    let mut follower = Replica::new(&History::plain(9), LogConfig { compact: true, ..config() });
+    follower.log.skip_missing(missing.offsets.end, &missing.epochs_to_skip.unwrap(), NOW).unwrap();
+    follower.catch_up(&history);
+    follower.restart(|_| {});
+    inspect_suspects(&mut follower.log);
+    assert_eq!(follower.damaged(), [(18..20, RepairState::Pending)]);
+
+    follower.heal(&mut [&mut leader, &mut third]);
+    assert_eq!(follower.rows(), third.rows());
+}
+
+#[test]
+fn gaps_of_an_earlier_compaction_are_not_damage() {
+    let mut history = History::default();
+    for _ in 0..20 {
+        history.add_records(None);
+        history.end += 5;
+    }
+    history.add_records(None);
+    history.add_records(None);
+    let mut replica = Replica::new(&history, config());
+    let expected = replica.rows();
+    assert_eq!(replica.scrub(), 0);
+
+    // Apache's follower names each segment after its first batch, and writes no note.
+    replica.restart(|replica| {
+        for index in 0..replica.log.segment_count() {
+            let bytes = std::fs::read(replica.path(index, ".log")).unwrap();
+            replica.remove_segment(index);
+            let base = i64::from_be_bytes(*bytes.first_chunk().unwrap());
+            std::fs::write(replica.dir.path().join(segment::file_name(base, ".log")), bytes)
+                .unwrap();
+        }
+    });
+    assert_eq!(replica.scrub(), 0);
+    assert!(!replica.log.has_damage());
+    assert_eq!(replica.rows(), expected);
+}
+
+/// The replica has removed a value and its tombstone. The other one still has both, and the value lies in the damaged range.
+#[test]
+fn repair_of_a_compacted_log_brings_back_no_deleted_value() {
+    let mut history = History::plain(20);
+    let compacted = LogConfig { compact: true, ..config() };
+    let mut peer = Replica::new(&history, compacted.clone());
+    let value = history.batches.remove(1);
+    let tombstone = history.batches.remove(12);
+    let mut replica = Replica::new(&history, compacted);
+    replica.log.set_cleaned_to(Some(replica.base_of(2)));
+
+    replica.flip(4, 100);
+    replica.scrub();
+    replica.heal(&mut [&mut peer]);
+
+    let offsets: Vec<i64> = replica.rows().iter().map(|row| row.0).collect();
+    let has = |batch: &[u8]| offsets.contains(&i64::from_be_bytes(*batch.first_chunk().unwrap()));
+    assert!(offsets.contains(&4) && has(&value) && has(&tombstone));
+    assert_eq!(replica.log.cleaned_to(), None, "the cleaner has to pass both again");
+}
+
+#[test]
+fn repair_that_finds_no_room_writes_nothing() {
+    let history = History::plain(20);
+    let [mut replica, mut peer] = pair(&history);
+    replica.flip(18, 100);
+    replica.scrub();
+
+    file::crash::set_disk_full(true);
+    replica.heal(&mut [&mut peer]);
+    file::crash::set_disk_full(false);
+    assert_eq!(replica.damaged(), [(18..20, RepairState::WaitsForRoom)]);
+    assert!(
+        file::list(replica.dir.path(), false).unwrap().iter().all(|name| !name.ends_with(".tmp"))
+    );
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}

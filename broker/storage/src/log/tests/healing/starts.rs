@@ -1,0 +1,116 @@
+//! The start of a log: segments that are lost there, and starts that a follower gets from its leader.
+
+use super::*;
+
+#[test]
+fn lost_oldest_segments_are_not_passed_on_and_come_back() {
+    let history = History::plain(30);
+    let [mut replica, mut peer] = pair(&history);
+    replica.restart(|replica| (0..2).for_each(|index| replica.remove_segment(index)));
+
+    assert!(replica.log.log_start() > 0);
+    assert_eq!(replica.log.shared_start(), 0);
+    assert_eq!(replica.log.earliest_offset().offset, 0);
+    assert_eq!(replica.consume(0).1.unwrap().code(), ErrorCode::KAFKA_STORAGE_ERROR);
+
+    replica.heal(&mut [&mut peer]);
+    replica.restart(|_| {});
+    assert_eq!(replica.rows(), peer.rows());
+    assert!(!replica.log.has_damage());
+}
+
+#[test]
+fn oldest_segments_that_no_replica_has_are_given_up() {
+    let history = History::plain(30);
+    let [mut replica, mut peer] = pair(&history);
+    let second = replica.base_of(1);
+    replica.restart(|replica| (0..2).for_each(|index| replica.remove_segment(index)));
+    peer.restart(|peer| peer.remove_segment(0));
+
+    replica.heal(&mut [&mut peer]);
+    replica.restart(|_| {});
+    assert!(!replica.log.has_damage());
+    assert_eq!(replica.rows()[0].0, second);
+}
+
+#[test]
+fn deleted_segments_are_not_missing_after_a_crash() {
+    let mut replica =
+        Replica::new(&History::plain(30), LogConfig { retention_bytes: 3000, ..config() });
+    replica.log.flush(NOW).unwrap();
+    assert!(replica.log.delete_old_segments(NOW).unwrap() > 0);
+
+    replica.open_again(false, false);
+    assert!(!replica.log.has_damage());
+
+    replica.restart(|replica| replica.remove_segment(0));
+    assert_eq!(replica.damaged().len(), 1);
+}
+
+#[test]
+fn repair_undoes_no_deletion_that_came_meanwhile() {
+    let history = History::plain(30);
+    let [mut replica, mut peer] = pair(&history);
+    replica.restart(|replica| replica.remove_segment(0));
+    let start = replica.log.log_start();
+    let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
+
+    replica.log.delete_on_request(start).unwrap();
+    replica.log.finish_repair(repaired, NOW).unwrap();
+    replica.restart(|_| {});
+    assert_eq!(replica.rows()[0].0, start);
+}
+
+#[test]
+fn empty_segment_that_overtook_its_predecessor_is_not_the_logs_end() {
+    for compact in [false, true] {
+        let mut replica = Replica::new(&History::plain(15), LogConfig { compact, ..config() });
+        let second = replica.base_of(1);
+        for index in [1, 2] {
+            std::fs::write(replica.path(index, ".log"), b"").unwrap();
+        }
+        replica.open_again(false, false);
+        assert_eq!(replica.log.log_end(), second);
+    }
+}
+
+#[test]
+fn follower_sets_aside_what_only_its_leader_would_delete() {
+    let history = History::plain(30);
+    let forever = LogConfig { retention_ms: -1, ..config() };
+    let cases = [
+        ("no explanation", forever.clone(), 0, true),
+        ("a request", forever.clone(), 1000, false),
+        ("a longer retention", LogConfig { retention_ms: 1 << 40, ..config() }, 0, true),
+        ("its own retention", LogConfig { retention_ms: 5000, ..config() }, 0, false),
+        ("its own size", LogConfig { retention_bytes: 4000, ..forever.clone() }, 0, false),
+        ("a larger size", LogConfig { retention_bytes: 1 << 30, ..forever }, 0, true),
+    ];
+    for (case, config, requested, is_kept) in cases {
+        for is_outrun in [false, true] {
+            let mut replica = Replica::new(&history, config.clone());
+            let now_ms = NOW + 10_000;
+            replica.log.note_requested(requested);
+            let offset = if is_outrun { 100 } else { replica.base_of(2) };
+            let leader = LeadersStart { offset, end_offset: offset + 36 };
+            if is_outrun {
+                replica.log.fall_behind_start(leader, true, now_ms).unwrap();
+            } else {
+                replica.log.follow_start(leader, true, now_ms).unwrap();
+            }
+            assert_eq!(replica.log.log_start(), offset);
+
+            let mut kept = 0;
+            for cut in set_aside::list(replica.dir.path()).unwrap() {
+                let mut batches = cut.batches();
+                while let Some(batch) = batches.next_batch().unwrap() {
+                    kept += i64::from(batch.header.count);
+                }
+            }
+            assert_eq!(kept, if is_kept { offset.min(history.end) } else { 0 }, "{case}");
+
+            replica.restart(|_| {});
+            assert!(!replica.log.has_damage(), "{case}");
+        }
+    }
+}

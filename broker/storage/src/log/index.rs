@@ -344,8 +344,10 @@ impl TxnIndex {
             return Ok(Vec::new());
         }
         let mut bytes = vec![0; self.file.len() as usize];
-        let got = self.file.read_at(&mut bytes, 0, disk)?;
-        Ok(AbortedTxn::parse_all(&bytes[..got]))
+        if self.file.read_at(&mut bytes, 0, disk)? < bytes.len() {
+            return Err(truncated_error());
+        }
+        Ok(AbortedTxn::parse_all(&bytes))
     }
 
     pub(super) fn is_sane(&mut self, base: i64) -> io::Result<bool> {

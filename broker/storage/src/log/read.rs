@@ -4,6 +4,7 @@
 //! **Nothing at or above the bound a reader is entitled to is ever in a plan.**
 
 use std::fs::File;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -235,12 +236,38 @@ impl Log {
         }
 
         if let Some(aborted) = &mut plan.aborted {
-            let upper = segment.offset_at_or_after(plan.position + plan.len as u64, disk);
-            let upper = upper.map_err(|error| self.classify_error(at, offset, error.into()))?;
-            let offsets = offset..upper.unwrap_or(self.end_of_segment(at));
+            let bytes = plan.position..plan.position + plan.len as u64;
+            let upper = self.offset_after(at, bytes, span, disk);
+            let offsets =
+                offset..upper.map_err(|error| self.classify_error(at, offset, error.into()))?;
             *aborted = self.aborted_between(at, offsets, span.may_have_transactions, disk)?;
         }
         Ok(plan)
+    }
+
+    /// Returns an offset that no whole batch in these bytes reaches.
+    fn offset_after(
+        &mut self,
+        at: usize,
+        bytes: Range<u64>,
+        span: Span,
+        disk: Disk,
+    ) -> io::Result<i64> {
+        let segment_end = self.end_of_segment(at);
+        let segment = &mut self.segments[at];
+        let indexed = segment.offset_at_or_after(bytes.end, disk)?.unwrap_or(segment_end);
+        let Some(checked) = span.checked else {
+            return Ok(indexed);
+        };
+
+        // An index entry has no checksum. If it were too low, the reader would take aborted records for committed ones.
+        let later_position = bytes.end + (bytes.end - bytes.start).max(span.first.size as u64);
+        let confirmed = if checked.position <= later_position {
+            checked.next_offset
+        } else {
+            segment.offset_at_or_after(later_position, disk)?.unwrap_or(segment_end)
+        };
+        Ok(indexed.max(confirmed))
     }
 
     /// Where in a segment the batches below `bound` end.

@@ -11,7 +11,7 @@ use super::indexes::IndexCheck;
 use super::{DamagedRange, Hole, RepairState};
 use crate::log::append::marker_of;
 use crate::log::partition_log::{Lineage, Log};
-use crate::log::scan::{Scanner, Step};
+use crate::log::scan::{Judged, Scanner, Step};
 use crate::log::sectors::{self, DirectFile};
 use crate::log::segment::file_name;
 
@@ -34,6 +34,7 @@ pub struct Inspection {
     /// The indexes of the active segment are still being written.
     is_closed: bool,
     is_suspect: bool,
+    may_be_compacted: bool,
 }
 
 /// The result of an [`Inspection`].
@@ -79,6 +80,7 @@ impl Log {
             log_start: self.log_start,
             is_closed,
             is_suspect: segment.damage().is_suspect,
+            may_be_compacted: self.may_be_compacted(segment.base_offset),
         }
     }
 }
@@ -164,6 +166,7 @@ impl Inspection {
         pace: &mut dyn FnMut(u64) -> bool,
     ) -> io::Result<(u64, Flaw)> {
         let mut open_hole: Option<(u64, Flaw)> = None;
+        let mut was_unconfirmed = false;
         let mut paced = 0;
         loop {
             let position = scanner.position();
@@ -174,7 +177,8 @@ impl Inspection {
                 paced = position;
             }
 
-            let next_offset = continuity.next_offset();
+            let before = *continuity;
+            let next_offset = before.next_offset();
             let judged = match scanner.judge_next(continuity, |_, _| true)? {
                 Step::Intact(judged) => judged,
                 Step::Flawed(flaw) => {
@@ -189,6 +193,14 @@ impl Inspection {
                     return Ok(open_hole.unwrap_or((position, Flaw::Missing)));
                 }
             };
+
+            if !was_unconfirmed && self.is_unconfirmed(&judged, open_hole.is_some()) {
+                *continuity = before;
+                open_hole.get_or_insert((position, Flaw::Offset));
+                was_unconfirmed = true;
+                continue;
+            }
+            was_unconfirmed = false;
 
             let header = judged.header;
             if let Some((start, flaw)) = open_hole.take() {
@@ -206,6 +218,18 @@ impl Inspection {
             let marker = batch.and_then(|batch| marker_of(&batch).ok()?);
             indexes.check_batch(position, &header, marker.map(|(marker, _)| marker))?;
         }
+    }
+
+    /// Returns whether a batch has damage on one side and a gap on the other. Its offset may then be damaged too.
+    fn is_unconfirmed(&self, judged: &Judged, follows_hole: bool) -> bool {
+        let following_offset = match judged.following {
+            Some(following) => Some(first_offset(&following)),
+            None if judged.end_position() == self.size => Some(self.offsets.end),
+            None => None,
+        };
+        let is_continued = following_offset == Some(judged.header.next_offset());
+        let touches_damage = follows_hole || following_offset.is_none();
+        touches_damage && judged.has_gap_before && !is_continued && !self.may_be_compacted
     }
 
     /// Compaction begins at a log's start, so its signs in the next segment show that it has passed this one.

@@ -158,7 +158,9 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
 
     for (number, replica) in replicas.iter_mut().enumerate() {
         assert_eq!(replica.log.damage_report(), DamageReport::default(), "{accidents:?}");
-        assert!(replica.rows() == expected, "replica {number}: {accidents:?}");
+        let rows = replica.rows();
+        let difference = rows.iter().zip(&expected).position(|(row, expected)| row != expected);
+        assert!(rows == expected, "replica {number}: row {difference:?} after {accidents:?}");
         replica.restart(|_| {});
         assert_eq!(replica.scrub(), 0, "replica {number}");
         assert!(replica.rows() == expected, "replica {number} after a restart");

@@ -88,6 +88,15 @@ fn read_intact(
     Ok((found, None))
 }
 
+fn has_unreadable_end(segment: &Segment, end: &SoundEnd) -> bool {
+    end.position < segment.size() && end.flaw == Some(Flaw::Unreadable)
+}
+
+fn read_error(segment: &Segment) -> io::Error {
+    let error = io::Error::from_raw_os_error(nix::libc::EIO);
+    super::path_error::with_path_context(segment.data_path(), "read", error)
+}
+
 impl Log {
     /// Reads a segment from its start, checks the batches and rebuilds the indexes. Returns where the sound batches end.
     /// `next_base` is the base offset of the following segment.
@@ -234,58 +243,43 @@ impl Log {
         Ok(cut)
     }
 
-    /// Makes a recovered segment the log's last one with records. The log then ends with its sound batches.
-    fn end_log_with(
-        &mut self,
-        mut segment: Segment,
-        end: SoundEnd,
-        now_ms: i64,
-    ) -> Result<(), LogError> {
-        let base = segment.base_offset;
-        let is_unreadable = end.position < segment.size() && end.flaw == Some(Flaw::Unreadable);
-        if !is_unreadable {
-            let cut = self.cut_damaged_tail(&mut segment, end)?;
-            if cut > 0 {
-                tracing::warn!(
-                    "[{}] Segment {base} ended in {cut} bytes that are not a whole batch or follow a damaged one; the log now ends at offset {}",
-                    self.name,
-                    end.offset
-                );
-            }
-            self.segments.push_back(segment);
-            return Ok(());
+    /// Makes a recovered segment the log's last one. The log then ends with its sound batches.
+    ///
+    /// Fails if the disk cannot read what follows them. Those bytes may be acknowledged records, whose offsets must not be
+    /// given out again.
+    fn end_log_with(&mut self, mut segment: Segment, end: SoundEnd) -> Result<(), LogError> {
+        if has_unreadable_end(&segment, &end) {
+            return Err(read_error(&segment).into());
         }
 
-        // The disk may read these bytes again one day, and no copy has them. So their file is not cut.
-        self.check_disk_works(&segment, end)?;
-        tracing::error!(
-            "[{}] The end of segment {base} cannot be read: the log continues at offset {} in a new file",
-            self.name,
-            end.offset
-        );
-        if end.position == 0 {
-            segment.keep_as_damaged()?;
-        } else {
-            segment.finish_reindex()?;
-            segment.damage_mut().mark_suspect();
-            self.segments.push_back(segment);
+        let base = segment.base_offset;
+        let cut = self.cut_damaged_tail(&mut segment, end)?;
+        if cut > 0 {
+            tracing::warn!(
+                "[{}] Segment {base} ended in {cut} bytes that are not a whole batch or follow a damaged one; the log now ends at offset {}",
+                self.name,
+                end.offset
+            );
         }
-        self.segments.push_back(Segment::open(&self.dir, end.offset, now_ms)?);
+        self.segments.push_back(segment);
         Ok(())
     }
 
-    /// Fails unless something in the log's folder can be read. A disk that reads nothing has failed, and its logs stay as they are.
-    fn check_disk_works(&self, segment: &Segment, end: SoundEnd) -> io::Result<()> {
-        let mut works = end.position > 0;
+    /// Continues a cleanly closed log in a new segment, at its checkpointed end. The unreadable end of `last` becomes a hole.
+    fn continue_after_unreadable(&mut self, mut last: Segment, now_ms: i64) -> io::Result<i64> {
+        // A disk that reads nothing has failed, and its logs stay as they are.
+        let mut works = false;
         for name in [PARTITION_METADATA, super::epoch::FILE] {
             works |= file::read_if_exists(&self.dir.join(name))?.is_some();
         }
-        if works {
-            return Ok(());
+        if !works {
+            return Err(read_error(&last));
         }
 
-        let error = io::Error::from_raw_os_error(nix::libc::EIO);
-        Err(super::path_error::with_path_context(segment.data_path(), "read", error))
+        last.damage_mut().mark_suspect();
+        self.segments.push_back(last);
+        self.segments.push_back(Segment::open(&self.dir, self.recovery_point, now_ms)?);
+        Ok(self.recovery_point)
     }
 
     pub(super) fn recover_unflushed(
@@ -321,7 +315,7 @@ impl Log {
             let end = self.recover_segment(&mut segment, written, next_base, recovery)?;
             let Some(next_base) = next_base else {
                 segment.finish_active_reindex()?;
-                return self.end_log_with(segment, end, recovery.now_ms);
+                return self.end_log_with(segment, end);
             };
             segment.finish_reindex()?;
 
@@ -344,7 +338,7 @@ impl Log {
                     next_base - 1
                 );
             }
-            return self.end_log_with(segment, end, recovery.now_ms);
+            return self.end_log_with(segment, end);
         }
         Ok(())
     }
@@ -400,7 +394,10 @@ impl Log {
         }
         let sound = self.recover_segment(&mut last, Written::Flushed, None, recovery)?;
         last.finish_reindex()?;
-        self.end_log_with(last, sound, recovery.now_ms)?;
+        if clean && self.recovery_point > sound.offset && has_unreadable_end(&last, &sound) {
+            return Ok(self.continue_after_unreadable(last, recovery.now_ms)?);
+        }
+        self.end_log_with(last, sound)?;
         Ok(sound.offset)
     }
 

@@ -46,7 +46,7 @@ pub(super) struct Target {
 enum Widening {
     Never,
     IfPeerHasCompacted,
-    /// This replica has compacted the range.
+    /// The choice of a replica that has compacted the range itself.
     IfPeerHasRecords,
 }
 

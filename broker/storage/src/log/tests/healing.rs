@@ -285,6 +285,25 @@ fn flipped_bit_in_any_field_is_not_served_and_is_repaired() {
 }
 
 #[test]
+fn unreadable_end_of_a_log_gives_out_no_offset_again() {
+    let history = History::plain(19);
+    let [mut replica, mut peer] = pair(&history);
+    let last = replica.path(replica.log.segments.len() - 1, ".log");
+    simulated_sectors::set_unreadable(&last, 0).unwrap();
+
+    // After a crash, nothing shows where the log has ended.
+    let after_crash = LoadOptions { clean: false, ..options(config()) };
+    assert!(Log::load(replica.dir.path(), after_crash).is_err());
+
+    replica.restart(|_| {});
+    assert_eq!(replica.log.log_end(), history.end);
+    replica.scrub();
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+    simulated_sectors::clear();
+}
+
+#[test]
 fn lost_range_fails_its_readers_until_the_loss_is_accepted() {
     let history = History::plain(20);
     let [mut replica, mut peer] = pair(&history);

@@ -104,6 +104,10 @@ pub enum Mutant {
     TrustClockStep,
     /// a log whose settings cannot be read deletes by the broker's defaults
     UnreadableMeansDefault,
+    /// a read sends batches without a look at their checksums
+    ServeUnchecked,
+    /// a log whose oldest segments are gone starts with the first one that is left
+    OverlookLostStart,
 }
 
 #[cfg(debug_assertions)]

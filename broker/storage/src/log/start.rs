@@ -15,6 +15,7 @@ use super::damage::describe_offsets;
 use super::error::LogError;
 use super::file;
 use super::partition_log::Log;
+use crate::mutants::{self, Mutant};
 
 const MARKER_PREFIX: &str = "log-start-";
 
@@ -99,7 +100,7 @@ impl Log {
             return;
         };
         let offsets = recorded.max(checkpointed)..self.segments[0].base_offset;
-        if offsets.is_empty() {
+        if offsets.is_empty() || mutants::is_active(Mutant::OverlookLostStart) {
             return;
         }
 

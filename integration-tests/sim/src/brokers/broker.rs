@@ -36,6 +36,7 @@ use super::lease::{SharedLease, Voucher};
 use super::local_logs::{SimLogs, describe_logs};
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
+use super::repairs::Healer;
 use super::replication::{Following, IsrSender, Parked};
 use super::retention::TopicSettings;
 use super::session::{Input, Member, Output, RETRY, Shared};
@@ -103,6 +104,7 @@ pub(super) struct Process {
     /// the connections over which others watch this one
     pub(super) watched_over: BTreeSet<u64>,
     pub(super) withdrawals: Withdrawals,
+    pub(super) healer: Healer,
     pub(super) started_at: u64,
     appended: Arc<Mutex<Vec<(Appender, TopicPartition, Appended)>>>,
     /// the senders of commands that wait for the controller here
@@ -228,6 +230,7 @@ impl World {
             watchers: BTreeMap::new(),
             watched_over: BTreeSet::new(),
             withdrawals: Withdrawals::default(),
+            healer: Healer::default(),
             started_at: self.now,
             appended: Arc::default(),
             commands: BTreeMap::new(),
@@ -245,6 +248,7 @@ impl World {
         let every = (self.plan.max_lag_ms * MS / 8).max(MS);
         self.schedule(self.now + every, Event::CheckFollowers { node: index, life });
         self.schedule(self.now + SECOND, Event::Checkpoint { node: index, life });
+        self.plan_repair_step(index, life);
         self.settle(index);
     }
 

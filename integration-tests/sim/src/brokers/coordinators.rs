@@ -14,7 +14,6 @@ use proto::records::Compression;
 
 use super::asks::{Answer, Asker};
 use super::broker::{Appender, Process, to_append};
-use super::disk::read_log;
 use super::plan::MS;
 use super::world::{Event, World};
 use super::zookeeper::MORNING_MS;
@@ -125,8 +124,9 @@ impl World {
             };
             return self.schedule(self.now + LOOKS_AGAIN, loaded);
         }
-        let range = offsets.log_start..offsets.log_end;
-        let bytes = read_log(&mut process.shard, &name, range.start, range.end);
+        let range = 0..offsets.log_end;
+        let bytes = self.read_log(node, &name, range.start, range.end);
+        let Some(process) = self.at(node) else { return };
         let (records, _) = batches::decode::<M>(&bytes, partition, range);
         let machine = &mut M::of(process).machine;
         machine.load(partition, epoch, records);

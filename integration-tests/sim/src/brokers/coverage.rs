@@ -3,6 +3,7 @@
 use super::accident_plan::AccidentKind;
 use super::faults::Kind;
 use super::invariants::INVARIANTS;
+use super::rot::{RULE, RotKind};
 use super::scenarios::SCENARIOS;
 use crate::Coverage;
 
@@ -22,10 +23,13 @@ const REQUIRED_EVENTS: &[&str] = &[
     "consumer group was classic",
     "controller elected",
     "controller resigned",
+    "damage during a repair",
+    "damaged leader offered to hand over",
     "death noticed before the session ended",
     "follower asked where an epoch ends",
     "groups loaded",
     "late acknowledgement refused",
+    "later segment outlasted an earlier one",
     "member continued at another coordinator",
     "member died",
     "member left",
@@ -36,7 +40,10 @@ const REQUIRED_EVENTS: &[&str] = &[
     "power cut took records",
     "queue continued at another coordinator",
     "record outside a transaction refused",
+    "repair waited",
+    "repair was sent a damaged batch",
     "replaced broker registered again",
+    "replica repaired",
     "request for a former run refused",
     "request of a former controller refused",
     "request refused without a lease",
@@ -54,9 +61,12 @@ const REQUIRED_EVENTS: &[&str] = &[
 /// Every fault, invariant, event and scenario.
 pub fn all() -> Coverage {
     let accidents = AccidentKind::ALL.iter().map(|kind| kind.name());
+    let rots = RotKind::ALL.iter().map(|kind| kind.name());
     Coverage {
-        faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name()).chain(accidents)),
-        checks: Coverage::names(INVARIANTS.iter().map(|&(name, _)| name)),
+        faults: Coverage::names(
+            Kind::ALL.iter().map(|kind| kind.name()).chain(accidents).chain(rots),
+        ),
+        checks: Coverage::names(INVARIANTS.iter().map(|&(name, _)| name).chain([RULE])),
         happened: Coverage::names(REQUIRED_EVENTS.iter().copied()),
         scenarios: Coverage::names(SCENARIOS.iter().map(|scenario| scenario.name)),
         ..Coverage::default()

@@ -4,17 +4,18 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::log_files::checkpoint::format_lines;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
-use broker_storage::shard::{DirFacts, Inventory, LogDirs, Partition, SimShard};
+use broker_storage::shard::{DirFacts, Inventory, LogDirs, Partition};
 use proto::records::Batches;
 
 use super::facts::Entry;
+use super::replication::bytes_of;
+use super::rot::{Rotten, batches_before_damage, next_damage};
 use super::world::{Event, World, id_of};
 
 pub(super) const META: &str = "meta.properties";
@@ -59,6 +60,12 @@ impl Volume {
 
     pub(super) fn has_folder(&self, partition: &TopicPartition) -> bool {
         self.folder(partition).is_dir()
+    }
+
+    /// Returns the offset below which the checkpoints show a log to be committed and on the disk.
+    pub(super) fn durable_end(&self, partition: &TopicPartition) -> i64 {
+        let checkpoint = self.checkpoints.get(partition);
+        checkpoint.map_or(0, |one| one.recovery_point.min(one.high_watermark))
     }
 
     /// Notes that the disk is next used in another boot.
@@ -109,31 +116,28 @@ pub(super) fn place() -> PathBuf {
     }
 }
 
-/// The batches between two offsets that retention has left.
-pub(super) fn read_log(
-    shard: &mut SimShard,
-    partition: &TopicPartition,
-    from: i64,
-    to: i64,
-) -> Vec<u8> {
-    let Some(log) = shard.log_mut(partition) else {
-        return Vec::new();
-    };
-    let (mut next, mut bytes) = (from.max(log.log_start()), Vec::new());
-    while next < to {
-        let plan = log.read(next, 1 << 20, Isolation::LogEnd, true, Disk::Wait);
-        let Ok(plan) = plan else { break };
-        let Some(file) = plan.file else { break };
-        let begin = bytes.len();
-        bytes.resize(begin + plan.len, 0);
-        if file.read_exact_at(&mut bytes[begin..], plan.position).is_err() {
-            bytes.truncate(begin);
-            break;
+/// The batches between two offsets that retention has left. Those of `rotten` are as they were before their damage.
+fn read_batches(log: &mut Log, rotten: &[Rotten], from: i64, to: i64) -> Vec<u8> {
+    let mut next = from.max(log.first_offset());
+    let mut bytes = Vec::new();
+    while next < to.min(log.log_end()) {
+        let (read, end) = match batches_before_damage(rotten, next) {
+            Some(batches) => (batches.to_vec(), i64::MAX),
+            None => {
+                let plan = log.read(next, 1 << 20, Isolation::LogEnd, true, Disk::Wait);
+                (plan.as_ref().map(bytes_of).unwrap_or_default(), next_damage(rotten, next))
+            }
+        };
+
+        let before = next;
+        for batch in
+            Batches::new(&read).map_while(Result::ok).take_while(|batch| batch.header.offset < end)
+        {
+            bytes.extend_from_slice(batch.bytes);
+            next = batch.header.next_offset();
         }
-        let batches = Batches::new(&bytes[begin..]).map_while(Result::ok);
-        match batches.last() {
-            Some(last) => next = last.header.next_offset(),
-            None => break,
+        if next == before {
+            break;
         }
     }
     bytes
@@ -161,6 +165,19 @@ pub(super) fn entries(bytes: &[u8], from: i64, to: i64) -> Vec<(i64, Entry)> {
 }
 
 impl World {
+    /// Returns the batches of a replica between two offsets.
+    pub(super) fn read_log(
+        &mut self,
+        node: usize,
+        partition: &TopicPartition,
+        from: i64,
+        to: i64,
+    ) -> Vec<u8> {
+        let rotten = self.rotten.get(partition).map_or(&[][..], Vec::as_slice);
+        let log = self.nodes[node].process.as_mut().and_then(|one| one.shard.log_mut(partition));
+        log.map(|log| read_batches(log, rotten, from, to)).unwrap_or_default()
+    }
+
     pub(super) fn log_config(&self, partition: &TopicPartition) -> LogConfig {
         let limits = &self.plan.limits;
         let is_data = &*partition.topic == self.plan.topic;
@@ -394,7 +411,13 @@ impl World {
         files.sort();
         let has = |path: &PathBuf, end| path.extension().is_some_and(|found| found == end);
         let mut is_lost = false;
-        for path in files.iter().filter(|path| has(path, "log")) {
+        let segments: Vec<&PathBuf> = files.iter().filter(|path| has(path, "log")).collect();
+        let base_of = |path: &PathBuf| path.file_stem()?.to_str()?.parse::<i64>().ok();
+        for (index, path) in segments.iter().enumerate() {
+            let end = segments.get(index + 1).and_then(|next| base_of(next));
+            if end.is_some_and(|end| end <= synced) {
+                continue;
+            }
             let Ok(bytes) = fs::read(path) else { continue };
             let batches = Batches::new(&bytes).map_while(Result::ok);
             let durable: usize = batches
@@ -402,7 +425,11 @@ impl World {
                 .map(|batch| batch.bytes.len())
                 .sum();
             let rest = bytes.len() - durable;
+            // Files reach a card in any order: a later one may be whole, and an earlier one may have no new byte.
+            let is_reordered = !self.plan.rots.is_empty() && self.rng.chance(60);
             let kept = match is_lost {
+                _ if is_reordered && self.rng.chance(50) => durable,
+                _ if is_reordered => bytes.len(),
                 // the names of new files need not be there either
                 true if durable == 0 => {
                     let _ = fs::remove_file(path);
@@ -410,6 +437,9 @@ impl World {
                 }
                 _ => durable + self.rng.below(rest + 1),
             };
+            if is_lost && is_reordered {
+                self.coverage.happened("later segment outlasted an earlier one");
+            }
             if kept < bytes.len() {
                 is_lost = true;
                 let cut = fs::OpenOptions::new().write(true).open(path);

@@ -18,6 +18,7 @@
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `shares` | the same around its delivery to a share group |
 //! | `disk`, `space`, `retention` | a broker's files; full disks; retention with its clock and its settings |
+//! | `rot`, `repairs` | damage in old segments; scrubs and repairs |
 //! | `accident_plan`, `accidents`, `restores`, `remedies` | wrong disks, ZooKeepers, clocks and settings; the operator's answer |
 //! | `copies`, `accident_facts` | the committed records that are left on the disks |
 //! | `clients`, `transactional`, `operator` | producers, consumers, members of groups; producers of transactions; topics |
@@ -51,10 +52,12 @@ mod operator;
 mod packets;
 pub mod plan;
 mod remedies;
+mod repairs;
 mod replication;
 mod requests;
 mod restores;
 mod retention;
+pub mod rot;
 pub mod scenarios;
 mod session;
 mod shares;

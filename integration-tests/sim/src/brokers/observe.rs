@@ -12,7 +12,7 @@ use proto::records::{Batches, EndTxnMarker};
 
 use super::asks::Answer;
 use super::broker::Process;
-use super::disk::{entries, read_log};
+use super::disk::entries;
 use super::facts::{Entry, Seen};
 use super::group_facts::GroupEvent;
 use super::net::Party;
@@ -50,8 +50,7 @@ impl World {
         }
         passed.sort();
         for (partition, from, to) in passed {
-            let Some(process) = self.at(node) else { return };
-            let bytes = read_log(&mut process.shard, &partition, from, to);
+            let bytes = self.read_log(node, &partition, from, to);
             let known = self.facts.committed.get(&partition).map_or(0, Vec::len) as i64;
             self.see(&Seen::Commits {
                 broker: node,
@@ -136,7 +135,7 @@ impl World {
     fn has_expired(&mut self, node: usize, partition: &TopicPartition, offset: i64) -> bool {
         let expires = self.plan.retention_ms.is_some();
         let log = self.at(node).and_then(|one| one.shard.log_mut(partition));
-        expires && log.is_some_and(|log| offset < log.log_start())
+        expires && log.is_some_and(|log| offset < log.first_offset())
     }
 
     fn records(
@@ -146,10 +145,7 @@ impl World {
         from: i64,
         to: i64,
     ) -> Vec<(i64, Entry)> {
-        let Some(process) = self.at(node) else {
-            return Vec::new();
-        };
-        let bytes = read_log(&mut process.shard, partition, from, to);
+        let bytes = self.read_log(node, partition, from, to);
         entries(&bytes, from, to)
     }
 
@@ -443,6 +439,7 @@ impl World {
     /// The cluster has to be whole by now: all replicas in sync, equal, and everything committed.
     pub(super) fn healed(&mut self) {
         self.look();
+        self.judge_healed();
         self.coverage.check("Heals");
         for (partition, state) in self.facts.states.clone() {
             if state.leader < 0 || state.isr.len() < self.replicas_of(&partition) {

@@ -9,6 +9,7 @@ use proto::java::properties::Properties;
 use super::accident_plan::{Accident, Habit};
 use super::faults::{Fault, Kind, Planned};
 use super::limits::Limits;
+use super::rot::Rot;
 use super::slow::Hardware;
 
 /// Times of the simulator are microseconds.
@@ -35,6 +36,12 @@ const SLOW_PERCENT: usize = 12;
 
 /// Selects those seeds. It spares the seeds that have failed on quick machines.
 const SLOW_SALT: u64 = 0x510D;
+
+/// Share of the remaining seeds whose old segments are damaged, in percent.
+const ROT_PERCENT: usize = 40;
+
+/// Selects those seeds.
+const ROT_SALT: u64 = 0x2075;
 
 /// The session timeout of a broker whose configuration names none.
 static DEFAULT_SESSION_MS: LazyLock<u64> = LazyLock::new(|| {
@@ -91,6 +98,7 @@ pub struct Plan {
     pub delivery_count_limit: u8,
     pub faults: Vec<Planned>,
     pub accidents: Vec<Accident>,
+    pub rots: Vec<Rot>,
     /// of the operator, after an accident
     pub habit: Habit,
     /// all faults end
@@ -131,6 +139,7 @@ impl Plan {
             delivery_count_limit: 5,
             faults: Vec::new(),
             accidents: Vec::new(),
+            rots: Vec::new(),
             habit: Habit::Careful,
             heal_at: 22 * SECOND,
             end_at: 36 * SECOND,
@@ -245,6 +254,9 @@ impl Plan {
             _ if Rng::new(seed ^ 0x859).chance(25) => plan.with_consumer_group().with_share_group(),
             _ => plan,
         };
+        if Rng::new(seed ^ ROT_SALT).chance(ROT_PERCENT) {
+            plan = plan.with_rot(2 * SECOND);
+        }
         // in some runs all comes at once
         let gap = *rng.pick(&[SECOND, 3 * SECOND, 6 * SECOND]);
         let mut at = 3 * SECOND;

@@ -7,11 +7,12 @@ use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use broker::controller::SubmittedIsrChange;
+use broker::replication::fetch_notes::FetchNotes;
 use broker::replication::sim::{Request, SimFetcher};
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
-use broker_storage::log::{Isolation, LogError, ReadPlan};
+use broker_storage::log::{Isolation, LogError, ReadPlan, simulated_sectors};
 use broker_storage::partition::NO_ROOM_MAX_BYTES;
 use broker_storage::partition::follower::LeaderFeatures;
 use broker_storage::partition::isr::{ConfirmedIsr, IsrChangeResult};
@@ -289,6 +290,7 @@ impl World {
     /// Answers a fetch, or parks it. Returns whether it is answered.
     fn answer_fetch(&mut self, node: usize, parked: Parked) -> bool {
         let now = self.now;
+        let has_notes = !self.plan.asks_epochs;
         let Some(process) = self.at(node) else {
             return true;
         };
@@ -303,7 +305,7 @@ impl World {
         let Parked { asker, fetch, .. } = parked;
         let found = fetch.context.order_results(fetch.wanted, found.unwrap_or_default());
         let answers = found.into_iter().map(|(wanted, found)| Answered {
-            data: data_of(wanted.partition, found.result),
+            data: data_of(wanted.partition, found.result, wanted.log_start_offset, has_notes),
             is_idle: found.is_idle,
             wanted,
         });
@@ -347,13 +349,13 @@ impl World {
     ) -> Result<Records, ErrorCode> {
         let process = self.at(node).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         // as with auto.offset.reset=earliest
-        let start = process.shard.log_mut(&partition).map_or(0, |log| log.log_start());
+        let start = process.shard.log_mut(&partition).map_or(0, |log| log.first_offset());
         let (offset, last_epoch) = match offset <= start {
             true => (start, -1),
             false => (offset, last_epoch),
         };
         let item = ReadItem {
-            partition,
+            partition: partition.clone(),
             offset,
             max_bytes: 4096,
             isolation,
@@ -367,6 +369,7 @@ impl World {
         let result = process.shard.read(&mut [item]).pop();
         let plan = result.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)?;
         let plan = plan.map_err(|e| e.code())?;
+        self.judge_served(node, &partition, offset, &plan);
         Ok(Records {
             diverges: plan.diverging.is_some(),
             bytes: bytes_of(&plan),
@@ -500,7 +503,10 @@ impl World {
 
 pub(super) fn bytes_of(plan: &ReadPlan) -> Vec<u8> {
     let mut bytes = vec![0; plan.len];
-    let read = plan.file.as_ref().map(|file| file.read_exact_at(&mut bytes, plan.position));
+    let read = plan.file.as_ref().map(|file| {
+        simulated_sectors::check(file, plan.position..plan.position + plan.len as u64)?;
+        file.read_exact_at(&mut bytes, plan.position)
+    });
     if read.is_none_or(|read| read.is_err()) {
         bytes.clear();
     }
@@ -511,7 +517,18 @@ fn topic_of(wanted: &Wanted) -> &str {
     wanted.topic.as_deref().unwrap_or_default()
 }
 
-fn data_of(partition_index: i32, result: Result<ReadPlan, LogError>) -> PartitionData {
+/// Returns the answer to a replica whose log starts at `readers_start`.
+pub(super) fn data_of(
+    partition_index: i32,
+    result: Result<ReadPlan, LogError>,
+    readers_start: i64,
+    has_notes: bool,
+) -> PartitionData {
+    let notes = match &result {
+        _ if !has_notes => FetchNotes::default(),
+        Ok(plan) => FetchNotes::for_plan(plan, readers_start),
+        Err(error) => FetchNotes::for_error(error),
+    };
     let plan = match result {
         Ok(plan) => plan,
         Err(e) => {
@@ -519,6 +536,7 @@ fn data_of(partition_index: i32, result: Result<ReadPlan, LogError>) -> Partitio
                 partition_index,
                 error_code: e.code(),
                 high_watermark: -1,
+                unknown_tags: notes.to_tags(),
                 ..PartitionData::default()
             };
         }
@@ -528,6 +546,7 @@ fn data_of(partition_index: i32, result: Result<ReadPlan, LogError>) -> Partitio
         high_watermark: plan.offsets.high_watermark,
         log_start_offset: plan.offsets.log_start,
         records: Bytes::from(bytes_of(&plan)).into(),
+        unknown_tags: notes.to_tags(),
         diverging_epoch: plan.diverging.map_or_else(Default::default, |end| EpochEndOffset {
             epoch: end.epoch.get(),
             end_offset: end.end_offset,

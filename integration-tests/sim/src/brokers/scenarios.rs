@@ -38,6 +38,14 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "cards rot while leaders move and machines fail",
+        issues: &["rotting-cards"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_rot(SECOND / 2);
+            often(plan, rng, &[Kind::Kill, Kind::Stop, Kind::PowerCut, Kind::Balance], 2 * SECOND);
+        },
+    },
+    Scenario {
         name: "a controller that was away goes on",
         issues: &["KAFKA-6082", "KAFKA-3083"],
         prepare: |plan, rng| {

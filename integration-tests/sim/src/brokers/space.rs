@@ -3,6 +3,7 @@
 use broker::controller::full_disk::withdraw;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_storage::partition::Withdrawal;
 
 use super::facts::Seen;
 use super::plan::{MS, SECOND};
@@ -64,7 +65,7 @@ impl World {
         self.apply_retention(node);
     }
 
-    fn plan_withdrawal(&mut self, node: usize) {
+    pub(super) fn plan_withdrawal(&mut self, node: usize) {
         let Some(process) = self.at(node) else { return };
         if !std::mem::replace(&mut process.withdrawals.is_planned, true) {
             let life = process.life;
@@ -81,6 +82,10 @@ impl World {
             return self.plan_withdrawal(node);
         }
         let offers = process.shard.withdrawals();
+        if offers.iter().any(|(_, offer)| matches!(offer, Withdrawal::Damaged { .. })) {
+            self.coverage.happened("damaged leader offered to hand over");
+        }
+        let Some(process) = self.at(node) else { return };
         let goes_on = is_filled || !offers.is_empty();
         let shared = process.shared.clone();
         process.withdrawals.task = shared.client().map(|client| {

@@ -26,6 +26,7 @@ use super::net::{Conn, ConnectOutcome, Message};
 use super::operator::operator;
 use super::packets::Loss;
 use super::plan::{MS, Plan, SECOND};
+use super::rot::{Rot, RottenSegments};
 use super::session::{Input, Output, Shared};
 use super::slow::Backlog;
 use super::space::Space;
@@ -130,6 +131,10 @@ pub(super) enum Event {
         node: usize,
         life: u64,
     },
+    RepairStep {
+        node: usize,
+        life: u64,
+    },
     /// a disk has done what it was asked
     Synced {
         node: usize,
@@ -176,6 +181,7 @@ pub(super) enum Event {
         turn: u64,
     },
     Fault(Fault),
+    Rot(Rot),
     Accident(Accident, Stage),
     /// the operator looks at a cluster that has had an accident
     Inspect,
@@ -211,6 +217,7 @@ impl Event {
             | Self::AskForIsrs { node, life }
             | Self::CheckFollowers { node, life }
             | Self::Checkpoint { node, life }
+            | Self::RepairStep { node, life }
             | Self::Synced { node, life, .. }
             | Self::Coordinator { node, life, .. }
             | Self::CoordinatorLoaded { node, life, .. }
@@ -265,6 +272,7 @@ pub struct World {
     /// the next new leader dies after this time
     pub(super) next_leader_dies: Option<u64>,
     pub(super) accidents: ClusterAccidents,
+    pub(super) rotten: RottenSegments,
     pub(super) facts: Facts,
     pub coverage: Coverage,
     fingerprint: Fingerprint,
@@ -337,6 +345,7 @@ impl World {
             backlog: Vec::new(),
             next_leader_dies: None,
             accidents: ClusterAccidents::default(),
+            rotten: RottenSegments::new(),
             facts: Facts::default(),
             coverage: Coverage::default(),
             fingerprint: Fingerprint::default(),
@@ -359,6 +368,7 @@ impl World {
             world.schedule(planned.at, Event::Fault(planned.fault));
         }
         world.plan_accidents();
+        world.plan_rot();
         world.schedule(world.plan.heal_at, Event::Heal);
         world.schedule(3 * SECOND, Event::Look);
         world
@@ -432,6 +442,7 @@ impl World {
                 self.log(|| format!("fault {fault:?}"));
                 self.inject(fault);
             }
+            Event::Rot(rot) if !self.is_healing => self.rot(rot),
             Event::Accident(accident, stage) => self.run_stage(accident, stage),
             Event::Inspect => self.inspect(),
             Event::OperatorsPause { over } => drop(over.send(())),
@@ -474,6 +485,7 @@ impl World {
                 self.checkpoint(node);
                 self.schedule(self.now + SECOND, Event::Checkpoint { node, life });
             }
+            Event::RepairStep { .. } => self.run_repair_step(node, life),
             Event::Synced { partition, job, .. } => self.disk_has_synced(node, &partition, &job),
             Event::Coordinator { which, .. } => self.coordinator_tick(node, which),
             Event::CoordinatorLoaded { which, partition, epoch, .. } => {

@@ -41,6 +41,22 @@ fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), pro
 }
 
 #[test]
+fn broker_that_serves_batches_unchecked() {
+    is_found(
+        Mutant::ServeUnchecked,
+        "rotting-cards",
+        &[sim::brokers::rot::RULE, "ReadIsCommitted"],
+    );
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn broker_that_takes_its_first_segment_for_its_start() {
+    let properties = [sim::brokers::rot::RULE, "InSyncHasAll", "CommitsAreKept"];
+    is_found(Mutant::OverlookLostStart, "rotting-cards", &properties);
+}
+
+#[test]
 #[ignore = "further seeds"]
 fn a_log_that_is_cut_to_the_high_watermark() {
     is_found(

@@ -85,6 +85,11 @@ fn share_group_survives_lost_answers_and_moving_coordinators() {
 }
 
 #[test]
+fn rotting_cards_serve_nothing_wrong_and_heal() {
+    exercise("rotting-cards", 3, &["replica repaired"], &[sim::brokers::rot::RULE]);
+}
+
+#[test]
 fn slow_machines_delay_requests_and_refuse_none() {
     let events = ["message waited on a narrow link", "request waited for a lease"];
     exercise("slow-machines", 4, &events, &["LeaseOutlastsLoad", "AcknowledgedIsCommitted"]);

@@ -16,6 +16,7 @@ use crate::log::read::Isolation;
 use crate::log::scan::{ScanError, Step};
 use crate::log::sectors::is_unreadable;
 use crate::log::segment::BatchPosition;
+use crate::mutants::{self, Mutant};
 
 /// Calls of [`Log::age_checks`] after which checked batches are checked again. Their pages may have left the memory by then.
 const MAX_CHECK_AGE_TICKS: u64 = 16;
@@ -277,7 +278,8 @@ impl Log {
             // A batch that the reader skips needs none, if its successor confirms where it ends.
             let is_continued =
                 following.is_some_and(|next| first_offset(next) == header.next_offset());
-            header.last_offset() >= known_end || !is_continued
+            let is_needed = header.last_offset() >= known_end || !is_continued;
+            is_needed && !mutants::is_active(Mutant::ServeUnchecked)
         };
 
         let mut found: Option<Walked> = None;

@@ -1,0 +1,207 @@
+//! A broker's scrubs and repairs, one step at a time, so that faults can happen between any two. Mirrors `service/repairs.rs`.
+
+use std::collections::BTreeMap;
+
+use broker::replication::repair_source::read_answer;
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use broker_storage::log::{Inspection, Isolation, PeerAnswer, Repair, RepairOutcome};
+use broker_storage::shard::ReadItem;
+
+use super::plan::MS;
+use super::replication::data_of;
+use super::rot::batches_before_damage;
+use super::world::{Event, World, id_of, node_of};
+
+/// The time between two steps of a broker.
+const STEP_INTERVAL: u64 = 40 * MS;
+
+/// While faults last, a broker scrubs one segment in this many steps. So readers find much of the damage first.
+const STEPS_PER_SCRUB: u64 = 25;
+
+#[derive(Default)]
+pub(super) struct Healer {
+    steps: u64,
+    repair: Option<(TopicPartition, Box<Repair>)>,
+    /// For each damaged partition, the offset at which its next repair begins.
+    offsets: BTreeMap<TopicPartition, i64>,
+    /// For each partition, the offset at which its scrub continues.
+    scrubbed: BTreeMap<TopicPartition, i64>,
+}
+
+impl Healer {
+    pub(super) fn is_repairing(&self) -> bool {
+        self.repair.is_some()
+    }
+}
+
+impl World {
+    pub(super) fn plan_repair_step(&mut self, node: usize, life: u64) {
+        if !self.plan.rots.is_empty() {
+            let interval = if self.is_healing { STEP_INTERVAL / 4 } else { STEP_INTERVAL };
+            self.schedule(self.now + interval, Event::RepairStep { node, life });
+        }
+    }
+
+    pub(super) fn run_repair_step(&mut self, node: usize, life: u64) {
+        self.plan_repair_step(node, life);
+        let is_healing = self.is_healing;
+        let Some(process) = self.at(node) else { return };
+        process.healer.steps += 1;
+        let steps = process.healer.steps;
+
+        if let Some((partition, repair)) = process.healer.repair.take() {
+            return self.continue_repair(node, partition, repair);
+        }
+
+        let damaged = process.shard.damage().take_partitions();
+        if !damaged.is_empty() {
+            let (partition, _) = damaged[steps as usize % damaged.len()].clone();
+            self.begin_repair(node, partition);
+        }
+        if steps % if is_healing { 2 } else { STEPS_PER_SCRUB } == 0 {
+            self.scrub_next(node);
+        }
+    }
+
+    /// Inspects one segment of each partition that was damaged anywhere.
+    fn scrub_next(&mut self, node: usize) {
+        for partition in self.rotten.keys().cloned().collect::<Vec<_>>() {
+            let Some(process) = self.at(node) else { return };
+            let offset = process.healer.scrubbed.remove(&partition).unwrap_or(0);
+            let log = process.shard.log_mut(&partition);
+            if let Some(inspection) = log.and_then(|log| log.inspection_from(offset)) {
+                process.healer.scrubbed.insert(partition.clone(), inspection.base_offset() + 1);
+                self.inspect_segment(node, &partition, inspection);
+            }
+        }
+    }
+
+    fn inspect_segment(&mut self, node: usize, partition: &TopicPartition, inspection: Inspection) {
+        let findings = match inspection.run(&mut |_bytes| true) {
+            Ok(findings) => findings,
+            Err(error) => return self.fail("LogsLoad", format!("broker {}: {error}", node + 1)),
+        };
+        let Some(process) = self.at(node) else { return };
+        let _ = process.shard.run_on(partition, move |hosted| {
+            hosted.apply_findings(findings);
+            Ok(())
+        });
+    }
+
+    fn begin_repair(&mut self, node: usize, partition: TopicPartition) {
+        let now_ms = self.clock_ms(node);
+        let peers: Vec<BrokerId> =
+            (0..self.nodes.len()).filter(|peer| *peer != node).map(id_of).collect();
+        let Some(process) = self.at(node) else { return };
+        if let Some(inspection) =
+            process.shard.log_mut(&partition).and_then(|log| log.next_inspection())
+        {
+            return self.inspect_segment(node, &partition, inspection);
+        }
+
+        let offset = process.healer.offsets.remove(&partition).unwrap_or(0);
+        let planned = process.shard.run_on(&partition, move |hosted| {
+            hosted.settle_damage();
+            hosted.plan_repair(offset, &peers, now_ms)
+        });
+        if let Ok(Some(repair)) = planned {
+            process.healer.repair = Some((partition, Box::new(repair)));
+        }
+    }
+
+    fn continue_repair(&mut self, node: usize, partition: TopicPartition, mut repair: Box<Repair>) {
+        let Some((peer, wanted)) = repair.question() else {
+            return self.finish_repair(node, partition, *repair);
+        };
+
+        let answer = self.ask_for_records(node, node_of(peer), &partition, wanted.start);
+        let is_useful = repair.is_useful(&answer);
+        repair.on_answer(answer);
+
+        let Some(process) = self.at(node) else { return };
+        process.healer.repair = Some((partition.clone(), repair));
+        if is_useful {
+            let _ = process.shard.run_on(&partition, move |hosted| {
+                hosted.ask_handover(peer);
+                Ok(())
+            });
+            self.plan_withdrawal(node);
+        }
+    }
+
+    fn finish_repair(&mut self, node: usize, partition: TopicPartition, repair: Repair) {
+        let now_ms = self.clock_ms(node);
+        let repaired = repair.finish();
+        let Some(process) = self.at(node) else { return };
+        let outcome =
+            process.shard.run_on(&partition, move |hosted| hosted.finish_repair(repaired, now_ms));
+        if let Ok(RepairOutcome::Stalled { next_offset }) = outcome {
+            process.healer.offsets.insert(partition.clone(), next_offset);
+        }
+
+        self.log(|| format!("broker {}: repair of {partition}: {outcome:?}", node + 1));
+        match outcome {
+            Ok(RepairOutcome::Healed) => self.coverage.happened("replica repaired"),
+            Ok(RepairOutcome::Stalled { .. }) => self.coverage.happened("repair waited"),
+            _ => {}
+        }
+    }
+
+    fn ask_for_records(
+        &mut self,
+        node: usize,
+        peer: usize,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> PeerAnswer {
+        let now = self.now;
+        let is_cut = self.cuts.is_cut(node, peer, now) || self.cuts.is_cut(peer, node, now);
+        if is_cut || now < self.nodes[peer].paused_until {
+            return PeerAnswer::Unavailable;
+        }
+
+        let item = ReadItem {
+            partition: partition.clone(),
+            offset,
+            max_bytes: 1024,
+            isolation: Isolation::HighWatermark,
+            leader_epoch: None,
+            last_fetched_epoch: None,
+            follower: None,
+            any_replica: true,
+            near: None,
+            min_one_batch: true,
+        };
+        let Some(result) = self.at(peer).and_then(|process| process.shard.read(&mut [item]).pop())
+        else {
+            return PeerAnswer::Unavailable;
+        };
+        if let Ok(plan) = &result {
+            self.judge_served(peer, partition, offset, plan);
+        }
+
+        let answer = read_answer(&data_of(partition.partition, result, 0, true));
+        match answer.unwrap_or(PeerAnswer::Lacks { until: i64::MAX }) {
+            PeerAnswer::Lacks { .. } if self.plan.asks_epochs => {
+                self.answer_as_apache(partition, offset)
+            }
+            answer => answer,
+        }
+    }
+
+    /// Apache's broker does not know its damage, and sends the damaged batch.
+    fn answer_as_apache(&mut self, partition: &TopicPartition, offset: i64) -> PeerAnswer {
+        let rotten = self.rotten.get(partition).map_or(&[][..], Vec::as_slice);
+        let Some(batches) = batches_before_damage(rotten, offset) else {
+            return PeerAnswer::Lacks { until: offset + 1 };
+        };
+
+        let mut bytes = batches.to_vec();
+        if let Some(byte) = bytes.get_mut(30) {
+            *byte ^= 1;
+        }
+        self.coverage.happened("repair was sent a damaged batch");
+        PeerAnswer::Records(bytes.into())
+    }
+}

@@ -165,7 +165,7 @@ fn small_replica_never_shortens_a_larger_one() {
     write_much(&addrs);
     wait_until("the warning", || small.log().contains("out of sync (broker 1) have not fetched"));
     let large = configs[1].start();
-    wait_until("its own warning", || large.log().contains("t-0 has dropped the offsets"));
+    wait_until("its own warning", || large.log().contains("this replica's retention would keep"));
     wait_for_isr(&addrs, "t", &[0, 1]);
 }
 

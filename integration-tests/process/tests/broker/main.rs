@@ -11,6 +11,7 @@ mod compaction;
 mod controller;
 mod cost;
 mod crash;
+mod damage;
 mod dark;
 mod diagnostics;
 mod dirs;

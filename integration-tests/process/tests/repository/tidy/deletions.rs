@@ -39,10 +39,12 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "zk-server/src/store/real.rs",
     // state that the logs determine
     "broker/server/src/share/partition.rs",
+    "broker/storage/src/log/load.rs",
     "broker/storage/src/log/producer.rs",
     // markers, notes and logs of the servers
     "broker/server/src/membership/session.rs",
     "broker/storage/src/log/checkpoint.rs",
+    "broker/storage/src/log/damage/mod.rs",
     "broker/storage/src/shard/clock_watch.rs",
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",

@@ -12,6 +12,7 @@ use harness::peers::recorded;
 use harness::proc::{Port, TEST_TIMEOUT, binary, run, skipped, wait_until};
 use harness::zk::{Load, ZkClient, ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
+use nix::unistd::{User, geteuid};
 use proto::jute::Jute;
 use proto::zk::acl::{Acl, Id, perms};
 use proto::zk::request::{
@@ -523,8 +524,10 @@ fn audited(server: &ZkServer) -> Vec<String> {
     request(OpCode::Delete, &|| DeleteRequest { path, version }.to_vec());
     request(OpCode::CloseSession, &Vec::new);
     let session = format!("{:x}", client.session);
+    // The server logs its own deletions with the user of its process, and root has made the recording.
+    let own_user = format!("user={}\t", User::from_uid(geteuid()).unwrap().unwrap().name);
     let lines = || {
-        let log = server.process.log();
+        let log = server.process.log().replace(&own_user, "user=root\t");
         let lines = log.lines().filter_map(|line| line.split_once("session=0x"));
         let lines = lines.filter(|(_, line)| line.contains("operation="));
         let lines = lines.map(|(_, line)| line.replace(&session, "SESSION"));

@@ -136,6 +136,11 @@ impl Cluster {
         self.members.keys().copied().collect()
     }
 
+    /// The zk-servers. Each has the number of the broker on its machine.
+    pub fn zookeeper(&mut self) -> &mut Ensemble {
+        &mut self.zookeeper
+    }
+
     /// Where each broker listens.
     pub fn addrs(&self) -> BTreeMap<i32, SocketAddr> {
         let members = self.members.iter();

@@ -48,6 +48,7 @@ mod slow_disk;
 mod start;
 mod strays;
 mod streams;
+mod three_machines;
 mod tls;
 mod tls_stores;
 mod tokens;

@@ -49,6 +49,12 @@ for case in tree.parse(sys.argv[1]).getroot().iter("testcase"):
 PYTHON
 }
 
+# deselect LIST...: prints pytest's options that leave out the tests of these lists. `a.b.Class::c` is `a/b.py::Class::c` there.
+deselect() {
+  (cd "$suites/$suite" && cat "$@") |
+    sed -E '/^#/d; s/ #.*//; s/\.([A-Z]\w*)::/::\1::/; s,\.,/,g; s/::/.py::/; s/^/--deselect=/'
+}
+
 # judge RESULTS [OPTION...]: compares with the lists next to the run script, prints the closing line, sets the exit status.
 judge() { python3 "$suites/lib/judge.py" "$suites/$suite" "$@"; }
 

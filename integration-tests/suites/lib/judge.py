@@ -5,7 +5,8 @@ usage: judge.py SUITE_FOLDER RESULTS [LIST]
 
 RESULTS has lines `PASS|FAIL|SKIP name`. `must-pass` lists the tests that have to pass: it may only grow. `missing` lists
 the others as `name # reason`, and so does LIST those that cannot pass this time. A test on no list is a failure as well.
-With --only, tests whose names begin otherwise have not been run.
+With --only, tests whose names begin otherwise have not been run. A test of `missing` counts as skipped if the suite has
+started it.
 """
 
 import pathlib
@@ -48,7 +49,8 @@ def main():
     for line in failed:
         print(f"FAILED: {line}")
     passed = sum(outcome == "PASS" for outcome in results.values())
-    print(f"{passed} passed, {len(failed)} failed, {len(missing)} skipped")
+    skipped = sum(outcome != "PASS" and name in missing for name, outcome in results.items())
+    print(f"{passed} passed, {len(failed)} failed, {skipped} skipped")
     sys.exit(1 if failed else 0)
 
 

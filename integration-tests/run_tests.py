@@ -2,6 +2,10 @@
 
 Each process test has a process and a log of its own. Most of them wait for timeouts of the servers, so a further one starts
 whenever a core is idle. Nothing is run again: a failure is final.
+
+The basic part starts every job except the clients' suites and the slow tests of long-tests.txt. A test that asks the harness
+for more than Rust and Python ends at once as deferred. The jobs that did run are recorded, and the extended part runs all
+others. So each job belongs to exactly one part, and a new test needs no entry in any list.
 """
 
 import argparse
@@ -26,6 +30,10 @@ POLL_S = 0.05
 SAMPLE_S = 0.4
 # These tests share the images that their process builds.
 ONE_PROCESS = "containers::"
+# The line that the harness writes in `defer_to_extended_run`.
+DEFERRED = re.compile(r"^DEFERRED: ", re.MULTILINE)
+# The file in the folder of logs that names the jobs of the last basic run.
+BASIC_RECORD = "basic.json"
 
 
 @dataclasses.dataclass
@@ -34,6 +42,9 @@ class Job:
     name: str
     command: list
     folder: pathlib.Path
+    # Whether it runs all unit tests of a crate. Those are never deferred.
+    is_whole_program: bool = False
+    is_deferred: bool = False
     process: subprocess.Popen = None
     started: float = 0
     ended: float = 0
@@ -41,12 +52,24 @@ class Job:
     counts: tuple = (0, 0, 0)
 
 
-def test_programs(messages):
-    """Yields name, folder and path of each test program in cargo's JSON messages."""
+def executables(messages):
+    """Yields those of cargo's JSON messages that name a program."""
     for line in messages.read_text().splitlines():
         message = json.loads(line) if line.startswith("{") else {}
+        if message.get("executable"):
+            yield message
+
+
+def build_time(messages):
+    """Returns the time of the newest program, which identifies the build."""
+    return max(os.stat(message["executable"]).st_mtime_ns for message in executables(messages))
+
+
+def test_programs(messages):
+    """Yields name, folder and path of each test program."""
+    for message in executables(messages):
         # The servers are among the executables too. Only the profile tells a test from them.
-        if message.get("executable") and message["profile"]["test"]:
+        if message["profile"]["test"]:
             yield message["target"]["name"], pathlib.Path(message["manifest_path"]).parent, message["executable"]
 
 
@@ -69,11 +92,12 @@ def find_jobs(options):
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)
         stage = {HERE / "process": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
-        if stage == "unit" or name == "sim":
-            if tests:
-                jobs.append(Job(stage, f"{folder.name}::{name}", [program, "--test-threads=2"], folder))
-            continue
         left_out = [] if options.all else list_tests(program, "--ignored")
+        if stage == "unit" or name == "sim":
+            command = [program, "--test-threads=2", "--include-ignored", "--exact", *(f"--skip={test}" for test in left_out)]
+            if len(tests) > len(left_out):
+                jobs.append(Job(stage, f"{folder.name}::{name}", command, folder, is_whole_program=True))
+            continue
         groups = {}
         for test in tests:
             if test not in left_out:
@@ -81,10 +105,53 @@ def find_jobs(options):
         for group, members in groups.items():
             command = [program, "--test-threads=1", "--include-ignored", "--exact", *members]
             jobs.append(Job(stage, f"{name}::{group}", command, folder))
-    jobs = [job for job in jobs if job.stage in options.stages and re.search(options.match, job.name)]
-    # A long job at the end would leave the cores idle.
-    long = [line for line in (HERE / "long-tests.txt").read_text().splitlines() if line and not line.startswith("#")]
-    return sorted(jobs, key=lambda job: long.index(job.name) if job.name in long else len(long))
+    return [job for job in jobs if job.stage in options.stages and re.search(options.match, job.name)]
+
+
+def read_long_tests():
+    """Returns the names in each section of long-tests.txt."""
+    sections = {}
+    for line in (HERE / "long-tests.txt").read_text().splitlines():
+        if line.startswith("["):
+            names = sections.setdefault(line.strip("[]"), [])
+        elif line and not line.startswith("#"):
+            names.append(line)
+    return sections
+
+
+def position(job, names):
+    """Returns the index of the job, or of its module, among the names. Any other job comes after them all."""
+    for index, name in enumerate(names):
+        if job.name == name or name.endswith("::") and job.name.startswith(name):
+            return index
+    return len(names)
+
+
+def read_basic_record(options):
+    """Returns the names of the jobs that the basic part has run with this build."""
+    path = options.logs / BASIC_RECORD
+    record = json.loads(path.read_text()) if path.exists() else {}
+    if record.get("build") != build_time(options.messages):
+        print("The basic tests have not run with this build, so they run too.")
+        return set()
+    return set(record["jobs"])
+
+
+def write_basic_record(jobs, options):
+    record = {"build": build_time(options.messages), "jobs": [job.name for job in jobs]}
+    (options.logs / BASIC_RECORD).write_text(json.dumps(record, indent=0))
+
+
+def choose_jobs(jobs, options):
+    """Returns the jobs to start in this part. The long ones come first, because at the end they would leave cores idle."""
+    long = read_long_tests()
+    slow = long["extended"]
+    if options.part == "basic":
+        jobs = [job for job in jobs if job.stage != "clients" and position(job, slow) == len(slow)]
+    elif options.part == "extended":
+        done = read_basic_record(options)
+        jobs = [job for job in jobs if job.name not in done]
+    return sorted(jobs, key=lambda job: position(job, slow + long["basic"]))
 
 
 class IdleCores:
@@ -115,9 +182,14 @@ def log_of(job, options):
 
 
 def start(job, options):
+    # A test may run this script itself.
+    env = {name: value for name, value in os.environ.items() if name != "TEST_BASIC"}
+    if options.part == "basic" and not job.is_whole_program:
+        env["TEST_BASIC"] = "1"
+
     with log_of(job, options).open("wb") as log:
         job.process = subprocess.Popen(
-            job.command, cwd=job.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=os.setpgrp
+            job.command, cwd=job.folder, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=os.setpgrp
         )
     job.started = time.monotonic()
 
@@ -138,7 +210,7 @@ def count_results(text):
     return tuple(sum(column) for column in zip([0, 0, 0], *rows))
 
 
-def finish(job, options):
+def finish(job, progress, options):
     """Reports a job if it has ended, and returns whether it has."""
     limit = LIMIT_OF_ALL_S if options.all else LIMIT_S
     is_late = time.monotonic() - job.started > limit
@@ -151,11 +223,15 @@ def finish(job, options):
     job.ended, job.cpu = time.monotonic(), usage.ru_utime + usage.ru_stime
     kill(job)
     text = log_of(job, options).read_text(errors="replace")
+    if options.part == "basic" and not job.is_whole_program and DEFERRED.search(text):
+        job.is_deferred = True
+        return True
+
     passed, failed, skipped = count_results(text)
     if job.process.returncode != 0 or passed + skipped == 0:
         failed = max(failed, 1)
     job.counts = (passed, failed, skipped)
-    print(f"{'FAILED' if failed else 'ok':6} {job.ended - job.started:6.1f} s {job.cpu:6.1f} s of a core  {job.name}")
+    print(f"{progress:>9} {'FAILED' if failed else 'ok':6} {job.ended - job.started:6.1f} s {job.cpu:6.1f} s of a core  {job.name}")
     if failed:
         print("\n".join(text.splitlines()[-200:]))
         print(f"{job.name} {f'took more than {limit} s' if is_late else 'failed'}; its log is {log_of(job, options)}")
@@ -168,7 +244,10 @@ def run(jobs, options):
     waiting, running, idle = list(jobs), [], IdleCores()
     try:
         while waiting or running:
-            running = [job for job in running if not finish(job, options)]
+            for job in list(running):
+                ended = len(jobs) - len(waiting) - len(running)
+                if finish(job, f"{ended + 1}/{len(jobs)}", options):
+                    running.remove(job)
             has_room = idle.sample() >= 0.5 or len(running) < (options.jobs or cores + 1)
             if waiting and has_room and len(running) < max_jobs:
                 start(waiting[0], options)
@@ -198,6 +277,7 @@ def main():
     parser.add_argument("messages", type=pathlib.Path, help="the output of cargo with --message-format=json")
     parser.add_argument("logs", type=pathlib.Path, help="the folder for logs")
     parser.add_argument("stages", nargs="+", choices=["unit", "simulation", "clients", "integration"])
+    parser.add_argument("--part", choices=["basic", "extended"], help="run only this part of the jobs")
     parser.add_argument("--all", action="store_true", help="also run the ignored tests")
     parser.add_argument("--match", default="", help="run only the jobs whose name has this pattern")
     parser.add_argument("--jobs", type=int, help="run this many jobs at a time, whatever the load")
@@ -205,10 +285,18 @@ def main():
     sys.stdout.reconfigure(line_buffering=True)
     for ending in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(ending, lambda number, _: sys.exit(128 + number))
-    jobs = find_jobs(options)
-    if not jobs:
+
+    found = find_jobs(options)
+    if not found:
         sys.exit("no test matches")
+    jobs = choose_jobs(found, options)
     run(jobs, options)
+
+    jobs = [job for job in jobs if not job.is_deferred]
+    if options.part == "basic":
+        write_basic_record(jobs, options)
+        left = len(found) - len(jobs)
+        print(f"{left} other tests are slow, or need more than Rust and Python. scripts/test.sh extended runs them.")
     summarize(jobs, options)
     sys.exit(any(job.counts[1] for job in jobs))
 

@@ -2,7 +2,7 @@
 # Looks for what the tests of every change cannot find, for as long as told: ensembles and clusters of brokers with faults in
 # the simulators, from a new seed of the clock on, half of the time each. It goes on after a failure, and names each with the
 # command that repeats it; a seed that has failed belongs into integration-tests/scenarios/failed-seeds.txt, which
-# scripts/test.sh runs, and one of brokers into failed-broker-seeds.txt beside it.
+# scripts/test.sh extended runs, and one of brokers into failed-broker-seeds.txt beside it.
 #
 # Before that every mixture of three and five ZooKeeper servers and of three brokers, ours and Apache's, goes through its
 # troubles once (an hour or so; SOAK_MIXTURES=no leaves it out), all tests of librdkafka are run (SOAK_CLIENTS=no), and the

@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
 # Runs the tests, and prints the time of each stage.
 #
-#   scripts/test.sh                 every stage; README.md has the time
-#   scripts/test.sh all             the same with further versions of Apache's programs, mixtures and seeds: hours
+#   scripts/test.sh                 the basic tests: all that are quick and need only Rust and Python
+#   scripts/test.sh extended        all others: Apache's servers, the clients' suites, machines with systemd, a browser
+#   scripts/test.sh all             both, with further versions of Apache's programs, mixtures and seeds: hours
 #   scripts/test.sh quick           unit tests and a real process of each service: two minutes after a build
 #   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel in an emulator: an hour
-#   scripts/test.sh STAGE...        only these, and the build that they need
+#   scripts/test.sh STAGE...        the basic and the extended tests of these stages, and the build that they need
 #   scripts/test.sh --list          the stages
 #
-# What is missing is installed with apt where the user is root or has sudo, and named with the exact command otherwise.
-# Tests that cannot run on this machine are listed as skipped; with CI=true a skip is a failure. A test that fails, fails
-# the run. TEST_SEED=N repeats a random run, and TEST_MATCH=PATTERN runs only the tests with such a name. Each test has
-# its log in target/test-logs.
+# Each stage names the packages that it misses. They are installed with apt where the user is root or has sudo, and named
+# with the exact command otherwise. Extended tests that cannot run on this machine are listed as skipped; with CI=true a skip
+# is a failure. A test that fails, fails the run. TEST_SEED=N repeats a random run, and TEST_MATCH=PATTERN runs only the
+# tests with such a name. Each test has its log in target/test-logs.
 set -uo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -32,6 +33,8 @@ unit         unit, property and golden tests of the crates
 simulation   both services in simulated worlds with faults, and known bugs put in
 clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python, librdkafka and franz-go; the short endurance plans
 integration  real processes, ours and Apache's"
+basic_stages=(fmt build clippy unit simulation integration)
+extended_stages=(deny build unit simulation clients integration)
 
 # The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.96.
 lints_from=0.1.85 lints_to=0.1.96
@@ -56,8 +59,10 @@ install_cargo_deny() {
   if apt-cache show cargo-deny &> /dev/null; then
     install_packages 'cargo deny is missing.' cargo-deny
   elif command -v micromamba > /dev/null; then
+    echo "cargo deny is missing. Installing it from conda-forge into $target/cargo-deny"
     micromamba create --quiet --yes --prefix "$target/cargo-deny" --channel conda-forge cargo-deny
   elif [ "${CI:-}" = true ]; then
+    echo "cargo deny is missing. Building it in $target/cargo-deny"
     cargo install --locked --root "$target/cargo-deny" cargo-deny
   fi
 }
@@ -81,50 +86,103 @@ stage_clippy() {
   echo "clippy $(clippy_version) is newer than $lints_to: its warnings are not a failure"
 }
 
-# Provides what the stages need in addition to Rust. If something is unavailable, the tests that need it report that.
-prerequisites() {
-  local packages=()
-  need_rust
+# Each of the functions need_* adds to `packages` those that this machine misses.
+need_program() { command -v "$1" > /dev/null || packages+=("${@:2}"); } # PROGRAM PACKAGE...
+need_file() { [ -e "$1" ] || packages+=("${@:2}"); }                   # FILE PACKAGE...
+
+need_rustfmt() {
+  cargo fmt --version &> /dev/null && return
   if command -v rustup > /dev/null; then
-    cargo clippy --version > /dev/null 2>&1 && cargo fmt --version > /dev/null 2>&1 || rustup component add clippy rustfmt
+    rustup component add rustfmt
   else
-    at_least "$(clippy_version)" "$lints_from" || packages+=("$(rust_package clippy)")
-    cargo fmt --version > /dev/null 2>&1 || packages+=("$(rust_package rustfmt)")
-  fi
-  command -v javac > /dev/null || packages+=(default-jdk-headless)
-  command -v mvn > /dev/null || packages+=(maven)
-  command -v go > /dev/null || packages+=(golang-go)
-  # it fetches the sources of librdkafka
-  command -v npm > /dev/null || packages+=(npm)
-  command -v nc > /dev/null || packages+=(netcat-openbsd)
-  command -v netstat > /dev/null || packages+=(net-tools)
-  # Apache's scripts look with ps whether their server lives
-  command -v ps > /dev/null || packages+=(procps)
-  command -v prometheus > /dev/null || packages+=(prometheus)
-  command -v chromedriver > /dev/null || packages+=(chromium chromium-driver)
-  command -v curl > /dev/null || packages+=(curl)
-  command -v ip > /dev/null || packages+=(iproute2)
-  command -v nft > /dev/null || [ -e /usr/sbin/nft ] || packages+=(nftables)
-  [ -e /usr/sbin/sshd ] || packages+=(openssh-server)
-  command -v sudo > /dev/null || packages+=(sudo)
-  command -v strace > /dev/null || packages+=(strace)
-  command -v xz > /dev/null || packages+=(xz-utils)
-  command -v openssl > /dev/null || packages+=(openssl)
-  [ -e /usr/sbin/krb5kdc ] && [ -e /usr/sbin/kadmin.local ] || packages+=(krb5-kdc krb5-admin-server krb5-user)
-  [ -e /usr/include/cppunit/Test.h ] || packages+=(libcppunit-dev g++ make autoconf automake libtool pkg-config dpkg-dev)
-  [ -e /usr/include/sasl/sasl.h ] || packages+=(libsasl2-dev libsasl2-modules)
-  [ -e /usr/include/openssl/ssl.h ] || packages+=(libssl-dev)
-  [ -e /usr/include/zstd.h ] || packages+=(libzstd-dev)
-  [ -e /usr/include/rapidjson/schema.h ] || packages+=(rapidjson-dev zlib1g-dev)
-  # it runs the tests, and judges what suites print
-  command -v python3 > /dev/null || packages+=(python3)
-  python3 -c 'import ensurepip, venv' 2> /dev/null || packages+=(python3-venv)
-  # some of what kazoo's tests need is compiled
-  [ -e "$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))' 2> /dev/null)/Python.h" ] || packages+=(python3-dev)
-  if [ ${#packages[@]} -gt 0 ]; then
-    install_packages "Missing on this machine: ${packages[*]}." "${packages[@]}" || true
+    packages+=("$(rust_package rustfmt)")
   fi
 }
+
+need_clippy() {
+  at_least "$(clippy_version)" "$lints_from" && return
+  if command -v rustup > /dev/null; then
+    rustup component add clippy
+  else
+    packages+=("$(rust_package clippy)")
+  fi
+}
+
+# Every Debian has these, except the smallest images.
+need_standard_tools() {
+  need_program openssl openssl
+  need_program xz xz-utils
+}
+
+# The programs of others, and the networks between them and ours.
+need_peers() {
+  need_standard_tools
+  need_program javac default-jdk-headless
+  need_program mvn maven
+  need_program go golang-go
+  python3 -c 'import ensurepip, venv' 2> /dev/null || packages+=(python3-venv)
+  need_program nc netcat-openbsd
+  # Apache's scripts look with ps whether their server lives.
+  need_program ps procps
+  need_program ip iproute2
+  need_file /usr/sbin/nft nftables
+}
+
+need_for_clients() {
+  need_peers
+  # It fetches the sources of librdkafka.
+  need_program npm npm
+  need_file /usr/include/cppunit/Test.h libcppunit-dev g++ make autoconf automake libtool pkg-config dpkg-dev
+  need_file /usr/include/sasl/sasl.h libsasl2-dev libsasl2-modules
+  need_file /usr/include/openssl/ssl.h libssl-dev
+  need_file /usr/include/zstd.h libzstd-dev
+  need_file /usr/include/rapidjson/schema.h rapidjson-dev zlib1g-dev
+  # Some of what kazoo's tests need is compiled.
+  need_file "$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))' 2> /dev/null)/Python.h" python3-dev
+}
+
+need_for_integration() {
+  need_peers
+  need_program netstat net-tools
+  need_program prometheus prometheus
+  need_program chromedriver chromium chromium-driver
+  need_program curl curl
+  need_file /usr/sbin/sshd openssh-server
+  need_program sudo sudo
+  need_program strace strace
+  need_file /usr/sbin/krb5kdc krb5-kdc krb5-user
+  need_file /usr/sbin/kadmin.local krb5-admin-server krb5-user
+}
+
+# Installs what the chosen stages need. If something is unavailable, the tests that need it report that.
+prerequisites() {
+  local name packages missing=()
+  need_rust
+  for name in "$@"; do
+    packages=()
+    case $name:$part in
+      fmt:*) need_rustfmt ;;
+      build:*) need_clippy ;;
+      clients:*) need_for_clients ;;
+      integration:basic) need_standard_tools ;;
+      integration:*) need_for_integration ;;
+    esac
+    is_plain_stage "$name" || need_program python3 python3
+
+    [ ${#packages[@]} = 0 ] || echo "The stage $name needs: ${packages[*]}"
+    missing+=("${packages[@]}")
+  done
+  [ ${#missing[@]} -gt 0 ] || return 0
+
+  mapfile -t missing < <(printf '%s\n' "${missing[@]}" | sort -u)
+  if [[ ${missing[*]} =~ prometheus|openssh-server|krb5- ]]; then
+    echo "Debian starts the servers among these packages when it installs them. The tests start their own, so you may disable Debian's."
+  fi
+  install_packages "Packages are missing." "${missing[@]}" || true
+}
+
+# Whether a stage is a function of this script. run_tests.py runs the others.
+is_plain_stage() { declare -F "stage_$1" > /dev/null; }
 
 clock() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
@@ -138,9 +196,19 @@ run_stage() {
   return $failed
 }
 
-left_out=release
+# The part of the tests that runs: basic, extended, or nothing for both.
+part=
 options=(--match "${TEST_MATCH:-}" ${TEST_THREADS:+--jobs "$TEST_THREADS"})
 case ${1:-} in
+  '')
+    part=basic
+    set -- "${basic_stages[@]}"
+    ;;
+  extended)
+    part=extended
+    shift
+    [ $# -gt 0 ] || set -- "${extended_stages[@]}"
+    ;;
   --list)
     echo "$stages"
     exit 0
@@ -154,39 +222,45 @@ case ${1:-} in
     exec integration-tests/packages/run ${TEST_MACHINES:-}
     ;;
   quick)
+    part=basic
     options+=(--match '^(?!(zk|broker|tools|scripts|repository)::\w+::)|^scripts::released::|^broker::start::')
     set -- unit integration
     ;;
   all)
     options+=(--all)
-    left_out=
     export ENSEMBLES=all
     shift
+    # shellcheck disable=SC2046 # a word each
+    [ $# -gt 0 ] || set -- $(cut -d' ' -f1 <<< "$stages")
     ;;
 esac
-# shellcheck disable=SC2046 # a word each
-[ $# -gt 0 ] || set -- $(cut -d' ' -f1 <<< "$stages" | grep -vx "$left_out")
+options+=(${part:+--part "$part"})
+
 tested=()
 for name in "$@"; do
   if ! cut -d' ' -f1 <<< "$stages" | grep -qxF -- "$name"; then
     echo "there is no stage $name; scripts/test.sh --list names them" >&2
     exit 2
   fi
-  declare -F "stage_$name" > /dev/null || tested+=("$name")
+  is_plain_stage "$name" || tested+=("$name")
 done
 chosen=" $* "
 is_chosen() { [[ $chosen = *" $1 "* ]]; }
+if is_chosen clippy || [ ${#tested[@]} -gt 0 ]; then
+  is_chosen build || chosen=" build$chosen"
+fi
 
-prerequisites
+# shellcheck disable=SC2086 # a word each
+prerequisites $chosen
 mkdir -p "$logs"
-for file in stages failed skipped; do : > "$logs/$file"; done
+for file in stages failed skipped counts; do : > "$logs/$file"; done
 # One seed for tests that share out a choice among them.
 export TEST_SEED=${TEST_SEED:-$(date +%s)} TEST_BIN_DIR=$target/debug
 status=0
 for name in fmt deny release; do
   ! is_chosen $name || run_stage $name || status=1
 done
-if is_chosen build || is_chosen clippy || [ ${#tested[@]} -gt 0 ]; then
+if is_chosen build; then
   # Without programs there is nothing to run.
   run_stage build || status=1 tested=() chosen=
 fi
@@ -207,5 +281,5 @@ done < "$logs/stages"
 printf '%-12s %6s\n' total "$(clock $SECONDS)"
 sed 's/^/skipped: /' "$TEST_SKIP_FILE"
 sed 's/^/failed: /' "$logs/failed"
-echo "$passed passed, $failed failed, $skipped skipped"
+echo "$passed passed, $failed failed, $skipped skipped" | tee "$logs/counts"
 exit $status

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::proc::{Port, Process, run, skipped, wait_until};
+use crate::proc::{Port, Process, defer_to_extended_run, run, skipped, wait_until};
 
 pub const REALM: &str = "LAB.TEST";
 const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule required";
@@ -22,6 +22,8 @@ impl Kdc {
     /// the KDC is not installed, and the test is skipped.
     #[track_caller]
     pub fn start_or_skip(dir: &Path, principals: &[&str]) -> Option<Self> {
+        defer_to_extended_run("it needs a Kerberos KDC");
+
         let programs = ["/usr/sbin/krb5kdc", "/usr/sbin/kadmin.local"];
         if !programs.iter().all(|program| Path::new(program).exists()) {
             skipped("krb5-kdc or krb5-admin-server is not installed");

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use nix::sched::{CloneFlags, setns};
 
-use crate::proc::behind;
+use crate::proc::{behind, defer_to_extended_run};
 
 /// All namespaces of all tests begin so; the number of the process follows.
 const PREFIX: &str = "zktest";
@@ -48,6 +48,8 @@ pub fn outside<T: Send>(download: impl FnOnce() -> T + Send) -> T {
 
 /// Why there are no namespaces here, for a skipped test.
 pub fn unavailable() -> Option<String> {
+    defer_to_extended_run("it needs network namespaces");
+
     let name = format!("{}probe", next_name());
     let made = ip(&["netns", "add", &name]);
     let _ = ip(&["netns", "del", &name]);

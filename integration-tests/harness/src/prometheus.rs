@@ -9,10 +9,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use crate::proc::{Port, Process, exchange, skipped, wait_until};
+use crate::proc::{Port, Process, defer_to_extended_run, exchange, skipped, wait_until};
 
 /// Whether there is one here; a test that needs it is noted as skipped otherwise.
 pub fn is_here() -> bool {
+    defer_to_extended_run("it needs Prometheus");
+
     let here = Command::new("prometheus").arg("--version").output().is_ok();
     if !here {
         skipped("no prometheus on this machine (apt-get install prometheus)");

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use super::maven::{cache, class_path, lock};
-use crate::proc::{Finished, repo_root, run};
+use crate::proc::{Finished, defer_to_extended_run, repo_root, run};
 
 /// Proof that a JDK and Maven are here.
 #[derive(Debug, Clone, Copy)]
@@ -17,6 +17,8 @@ pub struct Java(());
 /// Finds the JDK and Maven, or names what is missing. They are not started for that: each takes half a second, and
 /// most tests ask.
 pub fn java() -> Result<Java, String> {
+    defer_to_extended_run("it needs a JVM");
+
     let path = std::env::var_os("PATH").unwrap_or_default();
     for program in ["java", "javac", "mvn"] {
         if !std::env::split_paths(&path).any(|dir| dir.join(program).is_file()) {

@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::maven::{cache, lock};
-use crate::proc::run;
+use crate::proc::{defer_to_extended_run, run};
 
 /// A Python that has `packages` (`confluent_kafka==2.4.0`), kept under `name`, or the reason why it is unavailable.
 #[track_caller]
 pub fn python(name: &str, packages: &[&str]) -> Result<PathBuf, String> {
+    defer_to_extended_run("it needs packages from PyPI");
+
     let _held = lock(name);
     let venv = cache(name).join("venv");
     let python = venv.join("bin/python3");

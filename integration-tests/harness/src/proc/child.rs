@@ -15,12 +15,26 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::pause_before_retry;
 use super::wait::{TEST_TIMEOUT, wait_until};
+use super::{defer_to_extended_run, pause_before_retry};
 use crate::peers::KEEP_CLASSES;
 
 /// For a Java machine to write what others may use.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Programs that need root, or that a machine with only Rust and Python does not have.
+const EXTENDED_PROGRAMS: [&str; 10] = [
+    "chromedriver",
+    "curl",
+    "go",
+    "java",
+    "nsenter",
+    "setpriv",
+    "ssh",
+    "strace",
+    "systemd-analyze",
+    "unshare",
+];
 
 /// A server in the background. Dropping it kills it; when the test is failing, its log is shown.
 #[derive(Debug)]
@@ -211,11 +225,22 @@ impl Finished {
     }
 }
 
-/// A script that a test has just written may still be open in a program that another test started at that moment.
+/// Starts a program. The basic run defers the test if the program is missing, or is one of [`EXTENDED_PROGRAMS`].
 fn spawn(command: &mut Command) -> io::Result<Child> {
+    let program = Path::new(command.get_program()).file_name().unwrap_or_default();
+    let program = program.to_string_lossy().into_owned();
+    if EXTENDED_PROGRAMS.contains(&program.as_str()) {
+        defer_to_extended_run(&format!("it needs {program}"));
+    }
+
     let start = Instant::now();
     loop {
         match command.spawn() {
+            Err(e) if e.kind() == ErrorKind::NotFound => {
+                defer_to_extended_run(&format!("{program} is missing"));
+                return Err(e);
+            }
+            // A script that a test has just written may still be open in a program that another test started at that moment.
             Err(e)
                 if e.kind() == ErrorKind::ExecutableFileBusy && start.elapsed() < TEST_TIMEOUT =>
             {

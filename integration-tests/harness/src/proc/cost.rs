@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{shim, skipped};
+use super::{defer_to_extended_run, shim, skipped};
 
 /// Requests over which a count is averaged.
 const REQUESTS: u32 = 200;
@@ -56,6 +56,8 @@ impl CostMeter {
     #[track_caller]
     #[allow(clippy::print_stdout, reason = "the test's log has the counts")]
     pub fn check(&self, what: &str, pids: &[u32], budget: Budget, mut request: impl FnMut()) {
+        defer_to_extended_run("it needs strace");
+
         let allocations = self.count_allocations(|| {
             request();
             Ok(())

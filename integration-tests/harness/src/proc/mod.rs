@@ -19,7 +19,7 @@ pub use firewall::Firewall;
 pub use hostile_client::{Strangers, exchange};
 pub use port::{Port, name_port};
 pub use shim::{BadDisk, shim};
-pub use skip::skipped;
+pub use skip::{defer_to_extended_run, skipped};
 pub use sockets::Socket;
 pub use unreachable::Dark;
 pub use wait::{TEST_TIMEOUT, let_time_pass, pace_load, pause_before_retry, wait_until};

@@ -4,9 +4,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
+use std::time::{Duration, SystemTime};
 
 use harness::proc::{Finished, repo_root, run};
 use serde_json::json;
+use tempfile::TempDir;
 
 /// Lists two tests, of which `further` is ignored, and notes each start in the file `started`.
 const PROGRAM: &str = r#"#!/bin/sh
@@ -17,31 +19,58 @@ esac
 echo "${0##*/} $4" >> "${0%/*}/started"
 "#;
 const PASSES: &str = "echo 'test result: ok. 1 passed; 0 failed; 0 ignored'";
+/// Does what the harness does for a test that needs a JVM.
+const NEEDS_JVM: &str = r#"[ -z "$TEST_BASIC" ] || { echo 'DEFERRED: it needs a JVM'; exit 101; }"#;
 
-/// Runs a test program that ends with `ending`, next to a server. Returns the result and what was started.
-fn run_tests(ending: &str, options: &[&str]) -> (Finished, String) {
-    let dir = tempfile::tempdir().unwrap();
-    let mut messages = String::new();
-    for (name, is_test) in [("server", false), ("tests", true)] {
-        let path = dir.path().join(name);
-        fs::write(&path, format!("{PROGRAM}{ending}\n")).unwrap();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-        let message = json!({
-            "executable": path,
-            "profile": { "test": is_test },
-            "target": { "name": name, "test": true },
-            "manifest_path": repo_root().join("integration-tests/process/Cargo.toml"),
-        });
-        messages += &format!("{message}\n");
+/// A folder with a test program, a server, and cargo's messages about both.
+struct Build(TempDir);
+
+impl Build {
+    /// Creates a test program whose tests end with the commands of `ending`.
+    fn new(ending: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut messages = String::new();
+        for (name, is_test) in [("server", false), ("tests", true)] {
+            let path = dir.path().join(name);
+            fs::write(&path, format!("{PROGRAM}{ending}\n")).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+            let message = json!({
+                "executable": path,
+                "profile": { "test": is_test },
+                "target": { "name": name, "test": true },
+                "manifest_path": repo_root().join("integration-tests/process/Cargo.toml"),
+            });
+            messages += &format!("{message}\n");
+        }
+        fs::write(dir.path().join("messages"), messages).unwrap();
+        Self(dir)
     }
-    fs::write(dir.path().join("messages"), messages).unwrap();
-    let mut runner = Command::new("python3");
-    runner.arg(repo_root().join("integration-tests/run_tests.py"));
-    runner.arg(dir.path().join("messages")).arg(dir.path());
-    runner.args(["integration", "--jobs", "1"]).args(options);
-    let finished = run(runner, b"");
-    let started = fs::read_to_string(dir.path().join("started"));
-    (finished, started.unwrap_or_default())
+
+    /// Runs the script. Returns its result, and the tests that it has started.
+    fn run(&self, options: &[&str]) -> (Finished, String) {
+        let dir = self.0.path();
+        fs::write(dir.join("started"), "").unwrap();
+
+        let mut runner = Command::new("python3");
+        runner.arg(repo_root().join("integration-tests/run_tests.py"));
+        runner.arg(dir.join("messages")).arg(dir);
+        runner.args(["integration", "--jobs", "1"]).args(options);
+        let finished = run(runner, b"");
+
+        (finished, fs::read_to_string(dir.join("started")).unwrap())
+    }
+
+    /// Runs one part with both tests, and returns those that have passed in it.
+    fn passed_in(&self, part: &str) -> Vec<String> {
+        let (finished, _) = self.run(&["--all", "--part", part]);
+        let output = finished.success();
+        let lines = output.lines().filter(|line| line.contains(" ok "));
+        lines.map(|line| line.rsplit("::").next().unwrap().to_owned()).collect()
+    }
+}
+
+fn run_tests(ending: &str, options: &[&str]) -> (Finished, String) {
+    Build::new(ending).run(options)
 }
 
 /// cargo lists the servers among the test programs. Running them would start servers, and clean up data.
@@ -68,4 +97,30 @@ fn failed_test_fails_the_run_and_is_not_run_again() {
         assert!(finished.stdout.contains("tests::usual failed"), "{ending}");
         assert_eq!(started, "tests usual\n");
     }
+}
+
+#[test]
+fn each_test_runs_in_exactly_one_part() {
+    let build = Build::new(&format!("[ $4 = usual ] || {NEEDS_JVM}\n{PASSES}"));
+    assert_eq!(build.passed_in("basic"), ["usual"]);
+    assert_eq!(build.passed_in("extended"), ["further"]);
+}
+
+#[test]
+fn extended_part_runs_all_tests_without_a_basic_run_of_the_same_build() {
+    let build = Build::new(PASSES);
+    assert_eq!(build.passed_in("extended"), ["usual", "further"]);
+
+    assert_eq!(build.passed_in("basic"), ["usual", "further"]);
+    let server = fs::File::open(build.0.path().join("server")).unwrap();
+    server.set_modified(SystemTime::now() + Duration::from_secs(1)).unwrap();
+    assert_eq!(build.passed_in("extended"), ["usual", "further"]);
+}
+
+#[test]
+fn extended_part_defers_nothing() {
+    let (finished, _) =
+        run_tests("echo 'DEFERRED: it needs a JVM'; exit 101", &["--part", "extended"]);
+    assert!(!finished.status.success());
+    assert!(finished.stdout.contains("tests::usual failed"), "{finished:?}");
 }

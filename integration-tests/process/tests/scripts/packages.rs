@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use harness::proc::{binary, repo_root, run, skipped, target_dir};
+use harness::proc::{binary, defer_to_extended_run, repo_root, run, skipped, target_dir};
 
 /// Returns the output of a command that must succeed, and that takes minutes on a busy machine.
 pub(crate) fn run_slow(mut command: Command) -> String {
@@ -29,6 +29,8 @@ fn pack(folder: &Path) -> [PathBuf; 2] {
 
 /// Reason why the kernel or the machine cannot run a second systemd.
 pub(crate) fn why_no_tree() -> Option<&'static str> {
+    defer_to_extended_run("it needs root and systemd");
+
     if !nix::unistd::geteuid().is_root() {
         return Some("a tree of Debian needs root");
     }

@@ -8,7 +8,9 @@ use harness::rng::seed;
 use sim::Coverage;
 use sim::ensemble::{KNOWN_BUGS, Plan, SCENARIOS, Scenario, Shown, World};
 
-const SEEDS: u64 = 100;
+/// The seeds of the basic run, and those that the extended run adds.
+const FEW_SEEDS: u64 = 5;
+const SEEDS: u64 = 95;
 
 fn run(plan: Plan) -> Coverage {
     let mut world = World::new(plan);
@@ -27,9 +29,17 @@ fn three_servers_without_faults_serve_from_the_first_second_on() {
 }
 
 #[test]
-fn faults_of_all_kinds_break_nothing() {
+fn few_seeds_of_random_faults_break_nothing() {
     let first = seed() % 1_000_000_000;
-    println!("TEST_SEED={first}");
+    simulate(&format!("--first {first} --seeds {FEW_SEEDS} --jobs 1"));
+}
+
+#[test]
+fn faults_of_all_kinds_break_nothing() {
+    let base = seed() % 1_000_000_000;
+    println!("TEST_SEED={base}");
+
+    let first = base + FEW_SEEDS;
     let mut coverage = Coverage::default();
     let mut runs = 0;
     // some plans have few faults

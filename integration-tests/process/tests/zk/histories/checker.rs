@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use harness::proc::{repo_root, run, skipped, target_dir};
+use harness::proc::{defer_to_extended_run, repo_root, run, skipped, target_dir};
 
 use crate::histories::history::Outcome::{Rejected, Unknown};
 use crate::histories::history::{Event, Op, Outcome};
@@ -17,6 +17,8 @@ impl Checker {
     /// `Net::enter`.
     pub(crate) fn build() -> Option<&'static Self> {
         static BUILT: OnceLock<Checker> = OnceLock::new();
+        defer_to_extended_run("it needs Go");
+
         if Command::new("go").arg("version").output().is_err() {
             skipped("no go here (apt-get install golang-go)");
             return None;

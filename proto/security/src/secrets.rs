@@ -54,17 +54,40 @@ fn is_key_character(c: char) -> bool {
     c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
+/// Whether the last word of a key names a secret. A host or a path such as `secrets.example.org` only has one inside.
+fn ends_with_secret(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    let mut endings = PARTS.iter().chain(&[".key", "jaas.config"]);
+    endings.any(|ending| key.ends_with(ending))
+}
+
+/// Returns the value of a secret key inside this text. Java's files separate the two by `=`, `:` or white space.
+fn joined_secret(text: &str) -> Option<&str> {
+    text.match_indices(['=', ':', ' ', '\t', '\x0c']).find_map(|(at, separator)| {
+        let key = text[..at].trim_end().rsplit(|c| !is_key_character(c)).next()?;
+        let rest = text[at + 1..].trim();
+        if !is_secret(key) {
+            return None;
+        }
+
+        let is_setting = match separator {
+            "=" => true,
+            // `USER_FACING:SSL` is a listener.
+            _ if !key.contains('.') => false,
+            // `secrets.example.org:2181` is an address.
+            ":" => {
+                ends_with_secret(key) || !rest.starts_with(|c: char| c.is_ascii_digit() || c == '/')
+            }
+            _ => ends_with_secret(key) && !rest.starts_with(['=', ':']),
+        };
+        is_setting.then_some(rest)
+    })
+}
+
 /// Returns the secret in the value of a harmless key: a line that a backslash has joined to it, a comment behind it, or the
 /// password of a URL.
 fn embedded_secret(value: &str) -> Option<&str> {
-    let joined = value.match_indices(['=', ':']).find_map(|(at, separator)| {
-        let key = value[..at].trim_end().rsplit(|c| !is_key_character(c)).next()?;
-        let rest = value[at + 1..].trim();
-        // `secrets.example.org:2181` is an address, and `USER_FACING:SSL` a listener.
-        let is_address = rest.starts_with(|c: char| c.is_ascii_digit() || c == '/');
-        let is_setting = separator == "=" || key.contains('.') && !is_address;
-        (is_secret(key) && is_setting).then_some(rest)
-    });
+    let joined = joined_secret(value);
     let comment = || {
         let comment = value.split_once('#')?.1;
         mentions_secret(comment).then(|| comment.trim())
@@ -186,6 +209,19 @@ mod tests {
         }
         for value in ["/etc/secrets/a", "secrets.lab:2181", "USER_A:SSL", "${file:/secrets:id}"] {
             assert_eq!(shown_value("key", value), value);
+        }
+    }
+
+    #[test]
+    fn joined_password_is_hidden_behind_each_separator() {
+        for key in ["ssl.key.password", "sasl.jaas.config", "delegation.token.secret.key"] {
+            for separator in ["=", " = ", ":", ": ", " : ", " ", "\t", "  "] {
+                for password in ["4711Plum", "/Plum", "Plum", "4711"] {
+                    let line = format!("east{key}{separator}");
+                    let shown = shown_value("broker.rack", &format!("{line}{password}"));
+                    assert_eq!(shown, format!("{line}{HIDDEN}"));
+                }
+            }
         }
     }
 

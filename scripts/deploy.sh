@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Sets up and changes a cluster over ssh. Each machine runs a ZooKeeper server and a broker.
 # The program deploy-planner of the package gathers the facts and decides. This script carries out its steps.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -euo pipefail
 export LC_ALL=C
 unset CDPATH
@@ -102,6 +103,10 @@ done
 find_packages
 stop_for_problems
 build_packages
+for n in "${!sudo_commands[@]}"; do
+  # sudo may have forgotten its password since the first check.
+  [ "${sudo_commands[n]}" != 'sudo -n' ] || [ -t 0 ] || connect "$n"
+done
 send_planners
 run_plan
 

@@ -25,7 +25,7 @@ read_package() { # architecture
 
 find_packages() {
   local n architecture file installed
-  command -v dpkg-deb > /dev/null || fail "dpkg-deb is missing: run this on Debian, Ubuntu or Raspberry Pi OS"
+  command -v dpkg-deb > /dev/null || fail "dpkg-deb is missing: install the package dpkg, or run this on Debian, Ubuntu or Raspberry Pi OS"
   for n in "${!names[@]}"; do
     architecture=${fact[$n.architecture]:-} installed=${fact[$n.version]:-}
     case $architecture in

@@ -3,6 +3,11 @@
 # Machines are numbered from 0. targets has what ssh connects to, names the same without a user.
 # planners has the path of the planner on each machine that answers.
 
+if [ "$(uname -s)" != Linux ] || [ "${BASH_VERSINFO[0]}" -lt 5 ]; then
+  echo "${0##*/} needs Linux with bash 5. Run it in WSL, in a virtual machine, or on one of the cluster's machines" >&2
+  exit 1
+fi
+
 targets=() names=() parts=() planners=() sudo_commands=() passwords=() ssh_options=()
 # fact[NUMBER.KEY], of machine/facts.sh
 declare -A fact
@@ -48,12 +53,34 @@ run_ssh() { # number, then a command or options
     -o ServerAliveInterval=15 -o ServerAliveCountMax=8 "${targets[$1]}" "${@:2}"
 }
 
+# Ends the run with the remedy for the error that ssh has written to a file.
+fail_for_ssh() { # number file
+  local target=${targets[$1]} name=${names[$1]}
+  case $(< "$2") in
+    *'Could not resolve'*) fail "$name has no address. Check the name, and that the machine is switched on" ;;
+    *'timed out'* | *'No route to host'* | *'is unreachable'* | *'Host is down'*)
+      fail "$name does not answer. Check that it is switched on and connected to the network" ;;
+    *'Connection refused'*) fail "$name runs, but has no ssh server. Wait until it has booted, or run there: sudo systemctl enable --now ssh" ;;
+    *'IDENTIFICATION HAS CHANGED'*) fail "$name has another host key than before. If you have replaced its card, run: ssh-keygen -R $name" ;;
+    *'Permission denied'*) fail "$name refuses the login. Check the user's name, and allow your key with: ssh-copy-id $target" ;;
+    *) fail "ssh $target fails" ;;
+  esac
+}
+
 # Finds the way to root. The password of sudo stays in memory, and is tried on the next machine too.
 connect() { # number
-  local answer password=${passwords[$1 - 1 < 0 ? 0 : $1 - 1]:-} tries=0
+  local answer status=0 password=${passwords[$1 - 1 < 0 ? 0 : $1 - 1]:-} tries=0
+  # With -k, sudo does not use a password that it remembers. It would forget that one during a build.
   # shellcheck disable=SC2016 # for the machine's shell
-  answer=$(run_ssh "$1" 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n true 2> /dev/null; then echo sudo; else command -v sudo || echo none; fi' < /dev/null) ||
-    fail "ssh ${targets[$1]} fails. Check the name and that the machine runs, and allow your key with: ssh-copy-id ${targets[$1]}"
+  local question='if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n -k true 2> /dev/null; then echo sudo;'
+  # Without a terminal, that memory is the only way.
+  [ -t 0 ] || question+=' elif sudo -n true 2> /dev/null; then echo sudo;'
+  question+=' else command -v sudo || echo none; fi'
+
+  answer=$(run_ssh "$1" "$question" < /dev/null 2> "$work/ssh.errors") || status=$?
+  cat "$work/ssh.errors" >&2
+  [ $status = 0 ] || fail_for_ssh "$1" "$work/ssh.errors"
+
   case $answer in
     *$'\n'*) fail "the shell of ${targets[$1]} prints text before each command. Let its .bashrc print only in a terminal" ;;
     root) sudo_commands[$1]='' ;;
@@ -74,7 +101,8 @@ connect() { # number
 
 # Runs a function on a machine. It gets this function's standard input.
 call_with_input() { # number function argument...
-  local word command="${sudo_commands[$1]} bash -c 'eval \"\$(head -c $functions_size)\"' deploy" quote="'\\''"
+  # The input follows the functions. Some versions of head read further than they print, and the shell's read does not.
+  local word command="${sudo_commands[$1]} bash -c 'LC_ALL=C; read -r -N $functions_size code; eval \"\$code\"' deploy" quote="'\\''"
   for word in "${planners[$1]:-}" "${@:2}"; do command+=" '${word//\'/"$quote"}'"; done
   { [ -z "${passwords[$1]:-}" ] || printf '%s\n' "${passwords[$1]}"; cat "$work/functions" - || true; } | run_ssh "$1" "$command"
 }

@@ -21,9 +21,13 @@ stop_for_problems() {
 
 describe_machine() { # number
   local n=$1 before clock after
-  before=$(date +%s%3N) clock=$(run_ssh "$n" date +%s%3N < /dev/null) after=$(date +%s%3N)
+  # Only whole seconds are the same in each version of date.
+  before=$((${EPOCHREALTIME/./} / 1000))
+  clock=$(run_ssh "$n" date +%s < /dev/null)
+  after=$((${EPOCHREALTIME/./} / 1000))
   [[ $clock =~ ^[1-9][0-9]*$ ]] || fail "${names[n]} does not print its time"
-  printf '%s\n' "clock [$((clock - after)),$((clock - before))]" "architecture ${fact[$n.architecture]}" "installed ${fact[$n.version]:-}"
+  printf '%s\n' "clock [$((clock * 1000 - after)),$((clock * 1000 + 999 - before))]"
+  printf '%s\n' "architecture ${fact[$n.architecture]}" "installed ${fact[$n.version]:-}"
   ! needs_package "$n" || echo "offered ${package_version[${fact[$n.architecture]}]}"
   call "$n" print_facts "${names[@]}" | grep -aE '^(facts|obstacle) '
 }
@@ -109,6 +113,8 @@ wait_for() { # Full|Short|Optional NUMBER:CONDITION...
     [ $status != 0 ] && [ "$1" != Optional ] || return 0
     missing=${missing:-it does not answer}
     if [ $status = 4 ] || [ $SECONDS -ge $end ]; then
+      # A firewall that rejects a connection looks like a port without a server, so the plan has not seen it.
+      ! is_wished --secure || missing+=". If the machines have firewalls, these must allow the ports 2281 and 9093"
       # A condition with an argument is about the cluster, and not about the machine that was asked.
       [[ $item != *\{* ]] || stop_rollout "$missing"
       call "$n" print_logs >&2 || true

@@ -90,8 +90,57 @@ pub(crate) struct Listener {
     pub is_quickstart: bool,
 }
 
+/// A server that does not run, and has its files in another place than the package.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoppedServer {
+    pub config: String,
+    /// A file with its data.
+    pub data: String,
+}
+
+/// The state of an `/etc/hosts` that cloud-init writes again at each boot.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ManagedHosts {
+    pub template: String,
+    /// The names of the command whose lines the next boot removes.
+    pub lost_names: Vec<String>,
+}
+
+/// The programs of Apache's broker, which runs here or has run here.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ApacheBroker {
+    /// The first two numbers of the version.
+    pub version: [u32; 2],
+    pub jar: String,
+}
+
+impl ApacheBroker {
+    /// Reads the version from a path such as `libs/kafka_2.13-2.7.0.jar`. Returns `None` for any other file.
+    pub(crate) fn from_jar(path: &str) -> Option<Self> {
+        let name = path.rsplit('/').next()?.strip_prefix("kafka_")?.strip_suffix(".jar")?;
+        let (_, release) = name.split_once('-')?;
+        let mut numbers = release.split('.').map(|part| part.parse::<u32>().ok());
+        let written = [numbers.next()??, numbers.next()??];
+
+        // Confluent numbers the same releases differently.
+        let version = match written {
+            _ if !release.contains("-ccs") && !release.contains("-ce") => written,
+            [5, minor] => [2, minor],
+            [6, minor] => [2, minor.saturating_add(6)],
+            [major, minor] => [major.saturating_sub(4), minor],
+        };
+        Some(Self { version, jar: path.to_owned() })
+    }
+
+    /// Whether this version reads a key in PEM that has no password, as `secure.sh` makes them.
+    pub(crate) fn reads_our_keys(&self) -> bool {
+        self.version >= [3, 3]
+    }
+}
+
 /// The report of one machine.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Facts {
     /// A text that two names of one machine have in common.
     pub identity: String,
@@ -99,7 +148,8 @@ pub(crate) struct Facts {
     pub own_addresses: Vec<String>,
     /// The address that each name of the command has on this machine.
     pub resolved: BTreeMap<String, String>,
-    /// Names and ports of ZooKeeper's members that a firewall hides. Only a machine without an ensemble tries them.
+    pub managed_hosts: Option<ManagedHosts>,
+    /// Names and ports of servers that a firewall hides. Only a machine without an ensemble tries those of ZooKeeper's members.
     pub blocked_ports: Vec<(String, u16)>,
     /// The address of a ZooKeeper server that takes this empty machine for a member.
     pub caller: Option<String>,
@@ -111,6 +161,9 @@ pub(crate) struct Facts {
     pub obstacles: Vec<String>,
     pub zookeeper: Server,
     pub kafka: Server,
+    /// Only a machine without data in the known places searches for one.
+    pub stopped_server: Option<StoppedServer>,
+    pub apache_broker: Option<ApacheBroker>,
     pub is_serving: bool,
     pub is_leader: bool,
     pub cluster_id: Option<String>,

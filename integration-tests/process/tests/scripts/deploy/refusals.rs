@@ -1,5 +1,7 @@
 //! Machines that `deploy.sh` refuses, before it has changed any.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use harness::proc::{repo_root, run};
@@ -27,6 +29,8 @@ fn unfit_machines_are_refused_before_any_change() {
     let Some(pis) = Pis::boot() else { return };
     pis.pack_nothing();
     let before = pis.on_each(FILES);
+    // The date of Ubuntu 26.04 ignores the width of a field.
+    pis.on(1, "printf '#!/bin/bash\\nexec /bin/date \"${@//%%3N/%%N}\"\\n' > /usr/local/bin/date; chmod +x /usr/local/bin/date");
     let plan = pis.deploy("--packages 1 --secure --dry-run", 0);
     assert!(plan.contains("write /opt/kafka/config/server.properties for broker 3"));
     assert!(plan.contains("pi-node14 calls itself 127.0.1.1"));
@@ -120,5 +124,32 @@ fn wrong_arguments_are_refused_before_any_connection() {
         let finished = run(command, b"");
         assert_eq!(finished.status.code(), Some(2), "{line}: {finished:?}");
         assert!(finished.stderr.contains(sentence), "{line}: {finished:?}");
+    }
+}
+
+#[test]
+fn each_failure_of_ssh_has_its_own_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    let ssh = dir.path().join("ssh");
+    fs::write(&ssh, "#!/bin/sh\necho \"$ERROR\" >&2; exit 255\n").unwrap();
+    fs::set_permissions(&ssh, fs::Permissions::from_mode(0o755)).unwrap();
+    let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
+
+    for (error, remedy) in [
+        ("ssh: connect to host a port 22: No route to host", "switched on"),
+        ("ssh: connect to host a port 22: Connection timed out", "switched on"),
+        ("ssh: Could not resolve hostname a: Name or service not known", "Check the name"),
+        ("ssh: connect to host a port 22: Connection refused", "has no ssh server"),
+        ("@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @", "ssh-keygen -R a"),
+        ("pi@a: Permission denied (publickey).", "ssh-copy-id pi@a"),
+    ] {
+        let mut command = Command::new(repo_root().join("scripts/deploy.sh"));
+        command
+            .args(["--ssh-config", "/nonexistent", "pi@a"])
+            .env("PATH", &path)
+            .env("ERROR", error);
+        let printed = run(command, b"").stderr;
+        assert!(printed.contains(error) && printed.contains(remedy), "{printed}");
+        assert_eq!(printed.contains("ssh-copy-id"), error.contains("denied"), "{printed}");
     }
 }

@@ -2,9 +2,11 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: reads files, processes and the clock")]
 
 mod clients;
+mod hosts;
 mod peers;
 mod processes;
 mod servers;
+mod stopped;
 mod zookeeper;
 
 use std::collections::BTreeMap;
@@ -20,9 +22,9 @@ use proto::java::properties::escape_value;
 
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Facts, Listener, Runs};
+use crate::facts::{Facts, Listener, Runs, SERVICES};
 use crate::health::Condition;
-use crate::settings::join_address;
+use crate::settings::{is_loopback, join_address};
 
 use servers::Found;
 pub(crate) use servers::find_foreign_znodes;
@@ -116,6 +118,10 @@ impl Host {
             add("pid", &process.map(|process| process.pid.to_string()).unwrap_or_default());
             add("unit", process.and_then(|process| process.unit.as_deref()).unwrap_or_default());
             add("exporter", &process.and_then(|one| one.exporter_option()).unwrap_or_default());
+            add(
+                "jar",
+                &process.and_then(|one| one.apache_broker()).map(|one| one.jar).unwrap_or_default(),
+            );
             add("is_managed", if server.runs == Some(Runs::Unit) { "yes" } else { "" });
             found.folders.iter().for_each(|folder| add("folders", folder));
             process
@@ -206,6 +212,8 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
             .map(Into::into)
             .collect(),
         resolved: resolved.collect(),
+        managed_hosts: hosts::read_managed_hosts(names)?,
+        apache_broker: host.kafka.find_apache_broker()?,
         taken_ports: host.find_taken_ports()?,
         free_mb: host.measure_free_space(),
         obstacles: [host.zookeeper.find_obstacles(&host)?, host.kafka.find_obstacles(&host)?]
@@ -213,9 +221,21 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
         cluster_id: host.kafka.read_stored("cluster.id")?,
         ..host.read_health(Condition::InSync(None))
     };
+
+    let mut ports = peers::CLIENT_PORTS.to_vec();
     if facts.zookeeper.settings.0.keys().filter(|key| key.starts_with("server.")).count() <= 1 {
-        facts.blocked_ports = peers::find_blocked_ports(&facts.resolved);
+        ports.extend(peers::MEMBER_PORTS);
     }
+    let mut others = facts.resolved.clone();
+    others.retain(|_, address| !is_loopback(address) && !facts.own_addresses.contains(address));
+    facts.blocked_ports = peers::find_blocked_ports(&others, &ports);
+
+    if facts.zookeeper.data.is_none() {
+        let mut known = [host.zookeeper.folders.clone(), host.kafka.folders.clone()].concat();
+        known.extend(SERVICES.map(|service| format!("/opt/{service}_data")));
+        facts.stopped_server = stopped::find_stopped_server(&stopped::USUAL_FOLDERS, &known);
+    }
+
     if names.len() == 1 && facts.zookeeper.data.is_none() && facts.zookeeper.runs.is_none() {
         facts.caller = peers::find_caller()?;
     }

@@ -1,4 +1,4 @@
-//! Finds out whether a machine without an ensemble can reach other members, and whether an ensemble misses it.
+//! Finds out whether a machine can reach the ports of the others, and whether an ensemble misses it.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -9,6 +9,10 @@ use std::{fs, thread};
 use super::{POLL_INTERVAL, read_text};
 use crate::Failure;
 
+/// The ports for clients and brokers, without and with TLS.
+pub(super) const CLIENT_PORTS: [u16; 4] = [2181, 2281, 9092, 9093];
+pub(super) const MEMBER_PORTS: [u16; 2] = [2888, 3888];
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Our servers dial a member that has missed a vote every two seconds.
 const LISTEN_TIME: Duration = Duration::from_secs(3);
@@ -16,8 +20,11 @@ const LISTEN_TIME: Duration = Duration::from_secs(3);
 const CALLER_FILE: &str = "/run/zookeeper-kafka-deploy.caller";
 
 /// A port without a server refuses the connection. A firewall usually drops it.
-pub(super) fn find_blocked_ports(addresses: &BTreeMap<String, String>) -> Vec<(String, u16)> {
-    let ports = addresses.iter().flat_map(|machine| [(machine, 2888), (machine, 3888)]);
+pub(super) fn find_blocked_ports(
+    addresses: &BTreeMap<String, String>,
+    ports: &[u16],
+) -> Vec<(String, u16)> {
+    let ports = addresses.iter().flat_map(|machine| ports.iter().map(move |port| (machine, *port)));
     thread::scope(|scope| {
         let probes = Vec::from_iter(ports.map(|((name, address), port)| {
             scope.spawn(move || {

@@ -11,7 +11,7 @@ use proto_runtime::process::java_options::{
 
 use super::{is_same_file, output};
 use crate::Failure;
-use crate::facts::Service;
+use crate::facts::{ApacheBroker, Service};
 
 /// The unit of times in `/proc` on Linux.
 const TICK_MS: u64 = 10;
@@ -146,19 +146,15 @@ impl Process {
         Some(SystemTime::now().checked_sub(uptime.into())? + Duration::from_millis(ticks * TICK_MS))
     }
 
-    /// Returns the version of Apache's broker, which the name of its jar has.
-    pub(super) fn kafka_version(&self) -> Option<String> {
+    /// Returns the jar of Apache's broker that this process has open.
+    pub(super) fn apache_broker(&self) -> Option<ApacheBroker> {
+        if !self.is_java {
+            return None;
+        }
+
         fs::read_dir(format!("/proc/{}/fd", self.pid)).ok()?.find_map(|entry| {
             let file = fs::read_link(entry.ok()?.path()).ok()?;
-            Some(
-                file.file_name()?
-                    .to_str()?
-                    .strip_prefix("kafka_")?
-                    .strip_suffix(".jar")?
-                    .split_once('-')?
-                    .1
-                    .to_owned(),
-            )
+            ApacheBroker::from_jar(file.to_str()?)
         })
     }
 }

@@ -9,7 +9,7 @@ use super::processes::{Process, user_name};
 use super::{Host, STATE, is_same_file, output, read_file, read_text};
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Runs, Server, Service, WayBack};
+use crate::facts::{ApacheBroker, Runs, Server, Service, WayBack};
 use crate::settings::Settings;
 
 pub(super) struct Found {
@@ -69,7 +69,7 @@ fn list_names(folder: &str) -> Result<Vec<String>, Failure> {
 }
 
 /// Returns a file with data. A ZooKeeper server that has never served has only `snapshot.0`.
-fn find_data(folders: &[String]) -> Result<Option<String>, Failure> {
+pub(super) fn find_data(folders: &[String]) -> Result<Option<String>, Failure> {
     for folder in folders {
         let names = list_names(folder)?;
         if names.iter().any(|name| name == "meta.properties") {
@@ -202,6 +202,27 @@ impl Found {
         Ok(())
     }
 
+    /// Returns the programs that `--back-to-apache` would start. The user may have replaced the jars since the takeover.
+    pub(super) fn find_apache_broker(&self) -> Result<Option<ApacheBroker>, Failure> {
+        if let Some(running) = self.process.as_ref().and_then(Process::apache_broker) {
+            return Ok(Some(running));
+        }
+
+        let former_jar = read_record(Kafka, "jar")?;
+        let former_folder = former_jar.as_deref().and_then(|jar| Some(jar.rsplit_once('/')?.0));
+        for folder in
+            former_folder.into_iter().chain(["/opt/kafka/libs", "/opt/kafka/share/java/kafka"])
+        {
+            let names = list_names(folder)?;
+            let jars =
+                names.iter().filter_map(|name| ApacheBroker::from_jar(&format!("{folder}/{name}")));
+            if let Some(oldest) = jars.min() {
+                return Ok(Some(oldest));
+            }
+        }
+        Ok(None)
+    }
+
     pub(super) fn find_obstacles(&self, host: &Host) -> Result<Vec<String>, Failure> {
         let (service, Server { config, settings, .. }) = (self.service, &self.server);
         let mut found = Vec::new();
@@ -280,18 +301,18 @@ impl Found {
                 ));
             }
         }
-        let (version, oldest) = match service {
+        let (numbers, oldest) = match service {
             _ if !process.is_java => return Ok(found),
-            ZooKeeper => (host.ask_zookeeper("Zookeeper version"), [3, 6]),
-            Kafka => (process.kafka_version(), [2, 7]),
+            ZooKeeper => {
+                let version = host.ask_zookeeper("Zookeeper version").unwrap_or_default();
+                let numbers = version.split('.').take(2).filter_map(|part| part.parse().ok());
+                (Vec::<u32>::from_iter(numbers), [3, 6])
+            }
+            Kafka => (
+                process.apache_broker().map(|one| one.version.to_vec()).unwrap_or_default(),
+                [2, 7],
+            ),
         };
-        let numbers = Vec::from_iter(
-            version
-                .iter()
-                .flat_map(|text| text.split('.'))
-                .take(2)
-                .filter_map(|part| part.parse::<u32>().ok()),
-        );
         if numbers.len() == 2 && numbers[..] < oldest[..] {
             found.push(format!(
                 "Apache's {service} {}.{} cannot be in one cluster with ours, which needs {}.{}. On all machines, stop the \

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use super::layout::Layout;
 use super::members;
+use super::security::Stage;
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Goal, Listener, Part, Runs, SERVICES};
+use crate::facts::{Goal, Listener, Part, Runs, SERVICES, StoppedServer};
 use crate::health::START_EMPTY_KEY;
 use crate::settings::is_loopback;
 
@@ -30,6 +31,11 @@ impl Layout<'_> {
         self.check_security();
         if self.uses_keys() || self.has_new_server() {
             self.remaining().into_iter().for_each(|n| self.check_name(n));
+        }
+        self.check_firewalls();
+        for n in self.remaining() {
+            self.check_managed_hosts(n);
+            self.check_apaches_key(n);
         }
         if self.wish.goal == Goal::BackToApache {
             self.check_way_back();
@@ -125,12 +131,17 @@ impl Layout<'_> {
 
     fn check_name(&mut self, n: usize) {
         let (name, own) = (self.name(n), &self.machines[n].facts.own_addresses);
-        let remedy = format!(
-            "Write into its /etc/hosts: {} {name}",
-            own.first().map_or("ADDRESS", String::as_str)
-        );
+        let line = format!("{} {name}", own.first().map_or("ADDRESS", String::as_str));
         let mut seen = None;
         for m in self.reachable() {
+            let remedy = match &self.machines[m].facts.managed_hosts {
+                None => format!("Write into its /etc/hosts: {line}"),
+                Some(managed) => format!(
+                    "Use names such as {}.local, or write into its /etc/hosts and its {}: {line}",
+                    name.trim_end_matches(".local"),
+                    managed.template
+                ),
+            };
             match (self.machines[m].facts.resolved.get(name), seen) {
                 (None, _) => self.refuse(m, format!("{name} has no address there. {remedy}")),
                 (Some(address), _) if is_loopback(address) => {
@@ -155,6 +166,32 @@ impl Layout<'_> {
                 "The other machines know {name} as {seen}, which is not among its addresses."
             ));
         }
+    }
+
+    fn check_managed_hosts(&mut self, n: usize) {
+        let managed = self.machines[n].facts.managed_hosts.as_ref();
+        let Some(managed) = managed.filter(|managed| !managed.lost_names.is_empty()) else {
+            return;
+        };
+
+        self.notes.push(format!(
+            "At the next boot of {}, cloud-init removes {} from its /etc/hosts. Copy these lines to its {}.",
+            self.name(n),
+            managed.lost_names.join(" and "),
+            managed.template
+        ));
+    }
+
+    /// An empty cluster would take the ports of a stopped one, and clients would find no topics.
+    fn check_stopped_server(&mut self, n: usize) {
+        let Some(StoppedServer { config, data }) = &self.machines[n].facts.stopped_server else {
+            return;
+        };
+
+        self.refuse(n, format!(
+            "{config} belongs to a stopped server, whose data includes {data}. To keep that data, start ZooKeeper and Kafka, \
+             and run this again. To set up an empty cluster next to it, add --new-cluster"
+        ));
     }
 
     fn check_new_cluster(&mut self) {
@@ -185,6 +222,7 @@ impl Layout<'_> {
         // An empty machine cannot know its past, but clients and brokers still have its address.
         let is_named = |name: &String| self.machines.iter().any(|machine| machine.name == *name);
         for n in self.select(|_| !self.wish.is_new_cluster) {
+            self.check_stopped_server(n);
             let (list, config) =
                 (members::read(self.settings(n, ZooKeeper)), &self.server(n, ZooKeeper).config);
             if let Some(caller) = &self.machines[n].facts.caller {
@@ -348,7 +386,7 @@ impl Layout<'_> {
             self.refuse(n, "it has a cluster of its own. Stop its servers, and move their data and configuration files away");
         }
         if self.part(n) != Part::Leaves {
-            return self.check_paths(n);
+            return self.check_client_address(n);
         }
         if !self.is_in(n, &self.members) {
             self.notes.push(format!("{} is not a member of ZooKeeper's ensemble.", self.name(n)));
@@ -379,24 +417,41 @@ impl Layout<'_> {
         }
     }
 
-    /// A single server that grows has no quorum until it reaches the second one.
-    fn check_paths(&mut self, n: usize) {
-        for m in self.remaining().into_iter().filter(|m| *m != n) {
-            let member = self.server_ids[m].and_then(|id| self.wanted_members.get(&id));
-            let is_used =
-                |port: u16| member.is_some_and(|one| one.ports.contains(&port.to_string()));
-            let mut blocked = self.machines[n].facts.blocked_ports.iter();
-            if let Some((name, port)) =
-                blocked.find(|(name, port)| name == self.name(m) && is_used(*port))
-            {
-                self.refuse(n, format!("it does not reach port {port} of {name}. Open the ports of SECURITY.md in the firewall"));
-            }
-        }
+    fn check_client_address(&mut self, n: usize) {
         let has_tls =
             self.all().any(|m| self.settings(m, Kafka).has("zookeeper.ssl.client.enable", "true"));
         if !has_tls && self.settings(n, ZooKeeper).get("clientPortAddress").is_some_and(is_loopback)
         {
             self.refuse(n, "other machines cannot reach its ZooKeeper server. Remove clientPortAddress, or first run --secure");
+        }
+    }
+
+    /// Refuses the way back to a broker that cannot read the key of `--secure`, and announces that before `--secure`.
+    fn check_apaches_key(&mut self, n: usize) {
+        let broker = self.machines[n].facts.apache_broker.as_ref();
+        let Some(broker) = broker.filter(|broker| !broker.reads_our_keys()) else {
+            return;
+        };
+        let [major, minor] = broker.version;
+        let key = Kafka.tls_file("server.pem");
+        let settings = self.settings(n, Kafka);
+
+        // The user may have given the key a password.
+        let uses_key = settings.has("ssl.keystore.location", &key)
+            && settings.get("ssl.key.password").is_none();
+        if self.wish.goal == Goal::BackToApache && uses_key {
+            self.refuse(n, format!(
+                "Apache's Kafka {major}.{minor} ({}) cannot read {key}, because that key has no password. \
+                 First give the broker a PKCS12 store: see \"Remove the package\" in docs/reference/migration.md",
+                broker.jar
+            ));
+        } else if self.wish.is_secure && self.stage(n, Kafka) == Stage::Plain {
+            let note = format!(
+                "Apache's Kafka {major}.{minor} cannot read the keys of --secure, so --back-to-apache will need other key stores."
+            );
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
         }
     }
 

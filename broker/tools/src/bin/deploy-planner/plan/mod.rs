@@ -9,6 +9,7 @@
 //! - The stages of TLS on the machines differ by at most one.
 
 mod checks;
+mod firewall;
 mod layout;
 mod members;
 mod new_files;

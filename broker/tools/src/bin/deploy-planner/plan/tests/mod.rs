@@ -5,7 +5,7 @@ mod random;
 
 use super::{Step, plan};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Goal, Part, Runs, Wish};
+use crate::facts::{ApacheBroker, Goal, ManagedHosts, Part, Runs, StoppedServer, Wish};
 use crate::health::{Condition, START_EMPTY_KEY};
 use crate::settings::Settings;
 
@@ -34,6 +34,16 @@ fn add_login_listener(world: &mut World, bound: &str, advertised: &str) {
             world.write(n, Kafka, key, &list.replace("{n}", &n.to_string()));
         }
     }
+}
+
+/// Hides ports of pi1 from pi2.
+fn block_ports(world: &mut World, ports: &[u16]) {
+    world.facts(2).blocked_ports = ports.iter().map(|port| ("pi1".into(), *port)).collect();
+}
+
+fn add_stopped_server(world: &mut World) {
+    let config = "/home/pi/server.properties".into();
+    world.facts(1).stopped_server = Some(StoppedServer { config, data: "meta.properties".into() });
 }
 
 const REFUSALS: &[(&str, Event)] = &[
@@ -112,6 +122,37 @@ const REFUSALS: &[(&str, Event)] = &[
         world.facts(3).blocked_ports = vec![("pi0".into(), 3888)];
         world.named.push((3, Part::Joins));
     }),
+    ("pi2: it does not reach port 2281 and port 9093 of pi1", |world, wish| {
+        *world = World::running(3, false);
+        block_ports(world, &[2281, 9093]);
+        wish.is_secure = true;
+    }),
+    ("pi2: it does not reach port 9093 of pi1", |world, _| {
+        world.replace_card(1);
+        block_ports(world, &[2181, 9092, 9093]);
+    }),
+    ("pi2: it does not reach port 2888 and port 9092 of pi1", |world, _| {
+        *world = World::empty(3);
+        block_ports(world, &[2888, 9092, 9093]);
+    }),
+    ("/home/pi/server.properties belongs to a stopped server", |world, _| {
+        *world = World::empty(3);
+        add_stopped_server(world);
+    }),
+    ("pi0.local, or write into its /etc/hosts and its template: 10.0.0.0 pi0", |world, _| {
+        *world = World::empty(3);
+        world.facts(1).resolved.remove("pi0");
+        world.facts(1).managed_hosts =
+            Some(ManagedHosts { template: "template".into(), lost_names: Vec::new() });
+    }),
+    ("Apache's Kafka 2.7 (libs/kafka_2.13-2.7.0.jar) cannot read", |world, wish| {
+        world.facts(2).apache_broker = ApacheBroker::from_jar("libs/kafka_2.13-2.7.0.jar");
+        wish.goal = Goal::BackToApache;
+    }),
+    ("Apache's Kafka 3.2 (kafka_2.13-7.2.1-ccs.jar) cannot read", |world, wish| {
+        world.facts(2).apache_broker = ApacheBroker::from_jar("kafka_2.13-7.2.1-ccs.jar");
+        wish.goal = Goal::BackToApache;
+    }),
     ("Remove clientPortAddress", |world, _| {
         *world = World::running(1, false);
         world.write(0, ZooKeeper, "clientPortAddress", "127.0.0.1");
@@ -136,6 +177,46 @@ fn unsafe_commands_are_refused_with_their_reason() {
         let problems = result.expect_err(sentence).join("\n");
         assert!(problems.contains(sentence) && world.done.is_empty(), "{sentence}: {problems}");
     });
+}
+
+const HARMLESS_STATES: &[(&str, Event)] = &[
+    ("closed ports that are not in use", |world, _| {
+        world.replace_card(1);
+        block_ports(world, &[2181, 9092]);
+    }),
+    ("an upgrade behind a firewall", |world, _| {
+        world.version = 2;
+        block_ports(world, &[2281, 9093]);
+    }),
+    ("a new cluster next to a stopped one", |world, wish| {
+        *world = World::empty(3);
+        (0..3).for_each(|n| world.write(n, Kafka, RETENTION, "-1"));
+        add_stopped_server(world);
+        wish.is_new_cluster = true;
+    }),
+    ("a broker of Apache that reads PEM", |world, wish| {
+        world.facts(2).apache_broker = ApacheBroker::from_jar("kafka_2.13-3.3.1.jar");
+        wish.goal = Goal::BackToApache;
+    }),
+    ("an old broker of Apache whose key has a password", |world, wish| {
+        world.facts(2).apache_broker = ApacheBroker::from_jar("kafka_2.13-2.7.0.jar");
+        world.write(2, Kafka, "ssl.key.password", "secret");
+        wish.goal = Goal::BackToApache;
+    }),
+];
+
+#[test]
+fn harmless_states_are_not_refused() {
+    run_after(HARMLESS_STATES, |state, _, result| assert_eq!(result, Ok(true), "{state}"));
+}
+
+#[test]
+fn lines_that_the_next_boot_removes_are_named() {
+    let mut world = World::running(3, false);
+    let lost_names = vec!["pi0".into(), "pi2".into()];
+    world.facts(1).managed_hosts = Some(ManagedHosts { template: "template".into(), lost_names });
+    let notes = plan(&world.machines(), &Wish::default()).unwrap().notes.concat();
+    assert!(notes.contains("boot of pi1, cloud-init removes pi0 and pi2"), "{notes}");
 }
 
 const ORDERS: &[(&str, Event)] = &[

@@ -27,10 +27,10 @@ _kafka-console-consumer.sh() {
 '*--timeout-ms=[Stop when no message has arrived for this time]:MS:' \
 '*--group=[Consumer group to join]:GROUP:' \
 '*--isolation-level=[Isolation level\: read_committed or read_uncommitted]:LEVEL:' \
-'*--consumer-property=[Property of the consumer]:KEY=VALUE:' \
-'*--consumer.config=[Property file for the consumer]:FILE:_files' \
+'*--consumer-property=[Property of the consumer. Also named --command-property]:KEY=VALUE:' \
+'*--consumer.config=[Property file for the consumer. Also named --command-config]:FILE:_files' \
 '*--formatter=[Formatter of the messages\: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter or ChecksumMessageFormatter. For the internal topics, org.apache.kafka.tools.consumer has OffsetsMessageFormatter, GroupMetadataMessageFormatter and TransactionLogMessageFormatter]:CLASS:' \
-'*--property=[Property of the formatter\: print.timestamp, print.key, print.offset, print.partition, print.headers, print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer, value.deserializer or headers.deserializer]:KEY=VALUE:' \
+'*--property=[Property of the formatter\: print.timestamp, print.key, print.offset, print.partition, print.headers, print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer, value.deserializer or headers.deserializer. Also named --formatter-property]:KEY=VALUE:' \
 '*--formatter-config=[Property file for the formatter]:FILE:_files' \
 '*--key-deserializer=[Deserializer of keys]:CLASS:' \
 '*--value-deserializer=[Deserializer of values]:CLASS:' \

@@ -27,11 +27,11 @@ _kafka-console-producer.sh() {
 '*--request-timeout-ms=[Time that a broker may take to answer]:MS:' \
 '*--max-block-ms=[Time to wait for the topic'\''s metadata]:MS:' \
 '*--max-memory-bytes=[Memory for messages that wait to be sent]:BYTES:' \
-'*--property=[Property of the line reader\: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, headers.key.separator, ignore.error or null.marker]:KEY=VALUE:' \
+'*--property=[Property of the line reader\: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, headers.key.separator, ignore.error or null.marker. Also named --reader-property]:KEY=VALUE:' \
 '*--reader-config=[Property file for the line reader]:FILE:_files' \
 '*--line-reader=[Class that reads the lines. Only Kafka'\''s LineMessageReader is supported]:CLASS:' \
-'*--producer-property=[Property of the producer]:KEY=VALUE:' \
-'*--producer.config=[Property file for the producer]:FILE:_files' \
+'*--producer-property=[Property of the producer. Also named --command-property]:KEY=VALUE:' \
+'*--producer.config=[Property file for the producer. Also named --command-config]:FILE:_files' \
 '*--timeout=[Accepted for old scripts, and has no effect]:MS:' \
 '*--sync[Wait for the answer to each message before the next is sent]' \
 '*--help[Print usage information]' \

@@ -23,13 +23,20 @@ _kafka__consumer__perf__test.sh() {
 
     case "${cmd}" in
         kafka__consumer__perf__test.sh)
-            opts="--topic --messages --bootstrap-server --broker-list --group --fetch-size --from-latest --timeout --consumer.config --show-detailed-stats --reporting-interval --date-format --hide-header --print-metrics --help --version"
+            opts="--topic --include --messages --bootstrap-server --broker-list --group --fetch-size --from-latest --timeout --consumer.config --command-property --show-detailed-stats --reporting-interval --date-format --hide-header --print-metrics --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --topic)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --include)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace
@@ -90,6 +97,13 @@ _kafka__consumer__perf__test.sh() {
                     fi
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o filenames
+                    fi
+                    return 0
+                    ;;
+                --command-property)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
                     fi
                     return 0
                     ;;

@@ -16,13 +16,15 @@ _kafka-consumer-perf-test.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '*--topic=[Topic to read]:TOPIC:' \
-'*--messages=[Number of messages to read]:COUNT:' \
+'*--include=[Regular expression of the topics to read, in the place of --topic]:REGEX:' \
+'*--messages=[Number of messages to read. Also named --num-records]:COUNT:' \
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
 '*--broker-list=[Former name of --bootstrap-server]:SERVERS:' \
 '*--group=[Consumer group to join (default\: a new one)]:GROUP:' \
 '*--fetch-size=[Bytes to fetch from a partition in one request (default\: 1048576)]:BYTES:' \
 '*--timeout=[Stop when no message has arrived for this time (default\: 10000)]::MS:' \
-'*--consumer.config=[Property file for the consumer]:FILE:_files' \
+'*--consumer.config=[Property file for the consumer. Also named --command-config]:FILE:_files' \
+'*--command-property=[Property of the consumer]:KEY=VALUE:' \
 '*--reporting-interval=[Length of an interval (default\: 5000)]:MS:' \
 '*--date-format=[Format of times, as for Java'\''s SimpleDateFormat (default\: yyyy-MM-dd HH\:mm\:ss\:SSS)]:FORMAT:' \
 '*--from-latest[Begin at the end instead of the beginning if the group has no offset yet]' \

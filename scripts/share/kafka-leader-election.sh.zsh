@@ -16,7 +16,7 @@ _kafka-leader-election.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
-'*--admin.config=[Property file for the connection]:FILE:_files' \
+'*--admin.config=[Property file for the connection. Also named --command-config]:FILE:_files' \
 '*--path-to-json-file=[File with partitions\: {"partitions"\:\[{"topic"\:"foo","partition"\:1}\]}]:FILE:_files' \
 '*--topic=[Topic of the partition to elect a leader for]:TOPIC:' \
 '*--partition=[Partition of --topic]:NUMBER:' \

@@ -21,8 +21,10 @@ _kafka-producer-perf-test.sh() {
 '*--payload-file=[File with payloads. Each record gets one at random]:FILE:_files' \
 '*--payload-delimiter=[Separator of the payloads in --payload-file (default\: a line end)]:DELIMITER:' \
 '*--throughput=[Records per second, or -1 for no limit]:RATE:' \
-'*--producer-props=[Properties of the producer, such as bootstrap.servers]:KEY=VALUE:' \
-'*--producer.config=[Property file for the producer]:FILE:_files' \
+'*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
+'*--producer-props=[Properties of the producer, such as bootstrap.servers. Also named --command-property]:KEY=VALUE:' \
+'*--producer.config=[Property file for the producer. Also named --command-config]:FILE:_files' \
+'*--reporting-interval=[Time between two lines of progress (default\: 5000)]:MS:' \
 '*--transactional-id=[Transactional id of the producer (default\: performance-producer-default-transactional-id)]:ID:' \
 '*--transaction-duration-ms=[Commit each transaction after this time. The default of 0 uses no transactions]:MS:' \
 '*--payload-monotonic[Use the numbers from 0 as payloads]' \

@@ -25,7 +25,7 @@ _kafka-verifiable-consumer.sh() {
 '*--reset-policy=[Start of a group without an offset\: earliest (the default), latest or none]:POLICY:' \
 '*--assignment-strategy=[Assignor of the partitions. Only RangeAssignor is supported]:CLASS:' \
 '*--group-protocol=[Protocol of the group. Only classic is supported]:PROTOCOL:' \
-'*--consumer.config=[Property file for the consumer]:FILE:_files' \
+'*--consumer.config=[Property file for the consumer. Also named --command-config]:FILE:_files' \
 '*--verbose[Print each record]' \
 '*--enable-autocommit[Commit at intervals instead of after each fetch]' \
 '*--help[Print usage information]' \

@@ -21,7 +21,7 @@ _kafka-verifiable-producer.sh() {
 '*--max-messages=[Number of messages to send. The default of -1 sends until a signal arrives]:COUNT:' \
 '*--throughput=[Messages per second. The default of -1 sets no limit]:RATE:' \
 '*--acks=[Acknowledgements to wait for\: 0, 1 or -1 (the default)]:ACKS:' \
-'*--producer.config=[Property file for the producer]:FILE:_files' \
+'*--producer.config=[Property file for the producer. Also named --command-config]:FILE:_files' \
 '*--message-create-time=[Timestamp of the first record. Later records add the time since then]:MS:' \
 '*--value-prefix=[Number to put before each value, separated by a dot]:NUMBER:' \
 '*--repeating-keys=[Use the numbers from 0 to COUNT - 1 as keys, in a cycle]:COUNT:' \

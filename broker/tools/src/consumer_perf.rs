@@ -15,7 +15,7 @@ use super::producer_perf::print_metrics;
 use crate::errors::Failure;
 use crate::shared::consuming::{connect, consumer_options};
 use crate::shared::date_format::DateFormat;
-use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
+use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, TopicFilter, run_tool};
 use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool is used to verify the consumer performance.";
@@ -23,15 +23,19 @@ const CLIENT_ID: &str = "perf-consumer-client";
 
 options! {
     Options {
-        topic: Option<String> = takes_value("TOPIC", "Topic to read").needed_with(ALWAYS),
-        messages: Option<u64> = takes_value("COUNT", "Number of messages to read").needed_with(ALWAYS),
+        topic: Option<String> = takes_value("TOPIC", "Topic to read"),
+        include: Option<String> = takes_value("REGEX", "Regular expression of the topics to read, in the place of --topic"),
+        messages: Option<u64> = takes_value("COUNT", "Number of messages to read. Also named --num-records")
+            .or_named("num-records").needed_with(ALWAYS),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         broker_list: Option<String> = takes_value("SERVERS", "Former name of --bootstrap-server"),
         group: Option<String> = takes_value("GROUP", "Consumer group to join (default: a new one)"),
         fetch_size: Option<u64> = takes_value("BYTES", "Bytes to fetch from a partition in one request (default: 1048576)"),
         from_latest: bool = flag("Begin at the end instead of the beginning if the group has no offset yet"),
         timeout: Option<u64> = may_take("MS", "10000", "Stop when no message has arrived for this time (default: 10000)"),
-        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer").named("consumer.config"),
+        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer. Also named --command-config")
+            .named("consumer.config").or_named("command-config"),
+        command_property: Vec<String> = takes_value("KEY=VALUE", "Property of the consumer"),
         show_detailed_stats: bool = flag("Print a line for each interval instead of one at the end"),
         reporting_interval: Option<u64> = takes_value("MS", "Length of an interval (default: 5000)"),
         date_format: Option<String> = takes_value(
@@ -54,7 +58,20 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     run_tool(parser, args, async |options: Options| run_benchmark(&options).await).await
 }
 
+fn subscription(options: &Options) -> Result<Subscription, Failure> {
+    match (&options.topic, &options.include) {
+        (Some(topic), None) => Ok(Subscription::Topics(vec![topic.as_str().into()])),
+        (None, Some(pattern)) => {
+            let filter = TopicFilter::new(pattern)?;
+            Ok(Subscription::Pattern(Box::new(move |topic| filter.allows(topic))))
+        }
+        (None, None) => Err(Failure::new("Missing required argument \"[topic]\"")),
+        (Some(_), Some(_)) => Err(Failure::new("Exactly one of --include/--topic is required.")),
+    }
+}
+
 async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
+    let subscription = subscription(options)?;
     let servers = options.bootstrap_server.as_ref();
     let servers = servers.or(options.broker_list.as_ref());
     let servers =
@@ -70,7 +87,8 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     }
     let pattern = options.date_format.as_deref().unwrap_or("yyyy-MM-dd HH:mm:ss:SSS");
     let dates = DateFormat::new(pattern)?;
-    let mut set = Settings::load(options.consumer_config.as_deref(), "consumer.config", &[])?;
+    let file = options.consumer_config.as_deref();
+    let mut set = Settings::load(file, "command-property", &options.command_property)?;
     set.override_with_flag("max.partition.fetch.bytes", "fetch-size", options.fetch_size);
     set.set_default("check.crcs", false);
     // the flag's, and not the file's
@@ -79,7 +97,6 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     let consuming = consumer_options(&mut set, reset, true)?;
     let random = || format!("perf-consumer-{}", RandomState::new().hash_one(0) % 100_000);
     let group = options.group.clone().unwrap_or_else(random);
-    let topic = options.topic.as_deref().unwrap_or_default();
     if !options.hide_header {
         let first = match options.show_detailed_stats {
             true => "time, threadId",
@@ -91,7 +108,6 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
         );
     }
     let mut interrupt = Interrupt::listen()?;
-    let subscription = Subscription::Topics(vec![topic.into()]);
     let begun = Progress { time: now_ms(), ..Progress::default() };
     let mut consumer =
         connect(set, (servers, CLIENT_ID), Some(group), subscription, consuming).await?;

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use broker_common::arguments::print_version;
+use broker_common::flags::{options, takes_value};
 use bytes::Bytes;
 use clap::{Arg, Command, ValueHint};
 use proto::kafka::Str;
@@ -20,7 +21,9 @@ use proto_runtime::process::clock::now_ms;
 use tokio::time::timeout;
 
 use crate::errors::Failure;
-use crate::shared::options::on_standard_error;
+use crate::shared::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, on_standard_error, run_tool,
+};
 use crate::shared::producing::{connect, producer_options};
 use crate::shared::settings::Settings;
 
@@ -39,6 +42,18 @@ const REQUIRED_ARGUMENTS: [(&str, &str); 5] = [
 ];
 const PROPERTIES_FILE: &str = "properties_file";
 
+// Since Kafka 4.2 the arguments also have names.
+options! {
+    NamedArguments {
+        bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ALWAYS),
+        topic: Option<String> = takes_value("TOPIC", REQUIRED_ARGUMENTS[1].1).needed_with(ALWAYS),
+        num_records: Option<String> = takes_value("COUNT", REQUIRED_ARGUMENTS[2].1).needed_with(ALWAYS),
+        producer_acks: Option<String> = takes_value("ACKS", REQUIRED_ARGUMENTS[3].1).needed_with(ALWAYS),
+        record_size: Option<String> = takes_value("BYTES", REQUIRED_ARGUMENTS[4].1).needed_with(ALWAYS),
+        command_config: Option<String> = COMMAND_CONFIG,
+    }
+}
+
 pub(super) fn command(name: &'static str) -> Command {
     let required = |(id, help)| Arg::new(id).help(help).required(true).value_hint(ValueHint::Other);
     let file = Arg::new(PROPERTIES_FILE).help("Property file for the producer and the consumer");
@@ -52,30 +67,52 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if args == ["--version"] {
         return print_version();
     }
-    // Java's tool has no options, so "--" makes every argument a value.
+    if args.iter().any(|arg| arg.starts_with("--bootstrap-server")) {
+        return run_tool((Parser::JoptSimple, USAGE), args, run_named).await;
+    }
+
+    // This form has no options, so "--" makes every argument a value.
     let args = ["", "--"].map(str::to_owned).into_iter().chain(args);
     let Ok(matches) = command("").try_get_matches_from(args) else {
         return on_standard_error(USAGE);
     };
     let value = |id| matches.get_one::<String>(id).map_or("", String::as_str);
-    let [servers, topic, count, acks, size] = REQUIRED_ARGUMENTS.map(|(id, _)| value(id));
+    let values = REQUIRED_ARGUMENTS.map(|(id, _)| value(id));
     let file = Some(value(PROPERTIES_FILE)).filter(|file| !file.trim().is_empty());
-    let number = |text: &str| {
-        text.parse::<usize>().map_err(|_| Failure(format!("For input string: \"{text}\"")))
-    };
-    let test = async {
-        let (count, size) = (number(count)?, number(size)?);
-        if !["1", "all"].contains(&acks) {
-            return Err(Failure::new(
-                "Latency testing requires synchronous acknowledgement. Please use 1 or all",
-            ));
-        }
-        run_benchmark(servers, topic, (count, size), acks, file).await
-    };
-    match test.await {
+    match check_and_run(values, file).await {
         Ok(()) => 0,
         Err(failure) => on_standard_error(&failure.0),
     }
+}
+
+async fn run_named(named: NamedArguments) -> Result<i32, Failure> {
+    let values = [
+        &named.bootstrap_server,
+        &named.topic,
+        &named.num_records,
+        &named.producer_acks,
+        &named.record_size,
+    ];
+    let values = values.map(|value| value.as_deref().unwrap_or_default());
+    check_and_run(values, named.command_config.as_deref()).await?;
+    Ok(0)
+}
+
+/// Runs the test with the values of [`REQUIRED_ARGUMENTS`].
+async fn check_and_run(values: [&str; 5], file: Option<&str>) -> Result<(), Failure> {
+    let [servers, topic, count, acks, size] = values;
+    let number = |text: &str| {
+        text.parse::<usize>().map_err(|_| Failure(format!("For input string: \"{text}\"")))
+    };
+    let count = number(count)?;
+    let size = number(size)?;
+    if !["1", "all"].contains(&acks) {
+        return Err(Failure::new(
+            "Latency testing requires synchronous acknowledgement. Please use 1 or all",
+        ));
+    }
+
+    run_benchmark(servers, topic, (count, size), acks, file).await
 }
 
 async fn run_benchmark(

@@ -190,7 +190,10 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-broker-api-versions.sh",
         summary: "Print the request versions that each broker supports",
-        classes: &["kafka.admin.BrokerApiVersionsCommand"],
+        classes: &[
+            "org.apache.kafka.tools.BrokerApiVersionsCommand",
+            "kafka.admin.BrokerApiVersionsCommand",
+        ],
         command: api_versions::Options::command,
         run: |args| Box::pin(api_versions::run(args)),
     },
@@ -256,7 +259,7 @@ static TOOLS: &[Tool] = &[
     Tool {
         script: "kafka-acls.sh",
         summary: "List, add or remove ACLs",
-        classes: &["kafka.admin.AclCommand"],
+        classes: &["org.apache.kafka.tools.AclCommand", "kafka.admin.AclCommand"],
         command: acls::options::Options::command,
         run: |args| Box::pin(acls::run(args)),
     },

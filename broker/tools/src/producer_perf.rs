@@ -12,7 +12,7 @@ use proto_client::kafka_client::producer::{Acked, ProducerRecord};
 use proto_runtime::process::clock::now_ms;
 
 use crate::errors::Failure;
-use crate::shared::options::{ALWAYS, Parser, run_tool};
+use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
 use crate::shared::producing::{
     Pace, Sent, connect, make_records, producer_options, send_all, send_in_transactions,
     transaction_options,
@@ -23,7 +23,7 @@ const ABOUT: &str = "This tool is used to verify the producer performance.";
 
 const TRANSACTIONAL_ID: &str = "performance-producer-default-transactional-id";
 
-const REPORT_EVERY: Duration = Duration::from_secs(5);
+const DEFAULT_REPORT_INTERVAL_MS: u64 = 5000;
 
 options! {
     Options {
@@ -37,8 +37,14 @@ options! {
         ),
         payload_monotonic: bool = flag("Use the numbers from 0 as payloads"),
         throughput: Option<f64> = takes_value("RATE", "Records per second, or -1 for no limit").needed_with(ALWAYS),
-        producer_props: Vec<String> = takes_values("KEY=VALUE", "Properties of the producer, such as bootstrap.servers"),
-        producer_config: Option<String> = takes_value("FILE", "Property file for the producer").named("producer.config"),
+        bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
+        producer_props: Vec<String> = takes_values(
+            "KEY=VALUE",
+            "Properties of the producer, such as bootstrap.servers. Also named --command-property",
+        ).or_named("command-property"),
+        producer_config: Option<String> = takes_value("FILE", "Property file for the producer. Also named --command-config")
+            .named("producer.config").or_named("command-config"),
+        reporting_interval: Option<u64> = takes_value("MS", "Time between two lines of progress (default: 5000)"),
         print_metrics: bool = flag("Print the producer's metrics at the end"),
         transactional_id: Option<String> = takes_value(
             "ID",
@@ -130,7 +136,7 @@ fn split(text: &Bytes, delimiter: &[u8]) -> Vec<Bytes> {
 async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     let payload = Payload::from_options(options)?;
     let file = options.producer_config.as_deref();
-    if file.is_none() && options.producer_props.is_empty() {
+    if file.is_none() && options.producer_props.is_empty() && options.bootstrap_server.is_none() {
         return Err(Failure::new(
             "Either --producer-props or --producer.config must be specified.",
         ));
@@ -139,6 +145,8 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
         return Err(Failure(format!("Invalid property: {wrong}")));
     }
     let mut set = Settings::load(file, "producer-props", &options.producer_props)?;
+    let servers = options.bootstrap_server.as_ref();
+    set.override_with_flag("bootstrap.servers", "bootstrap-server", servers);
     let mut producing = producer_options(&mut set)?;
     producing.keep_acked = true;
     let duration = options.transaction_duration_ms.unwrap_or(0);
@@ -176,7 +184,8 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
             ..ProducerRecord::default()
         })
     });
-    let (mut stats, mut lost) = (Stats::new(), 0);
+    let mut stats = Stats::new(options.reporting_interval.unwrap_or(DEFAULT_REPORT_INTERVAL_MS));
+    let mut lost = 0;
     let tell = |sent| match sent {
         Sent::Acked(acked) => stats.record(&acked),
         Sent::Lost(undelivered) => {
@@ -234,15 +243,17 @@ impl Window {
 struct Stats {
     all: Window,
     window: Window,
+    report_interval: Duration,
     /// the number of records for each latency in milliseconds
     latencies: std::collections::BTreeMap<i64, u64>,
 }
 
 impl Stats {
-    fn new() -> Self {
+    fn new(report_interval_ms: u64) -> Self {
         Self {
             all: Window::new(),
             window: Window::new(),
+            report_interval: Duration::from_millis(report_interval_ms),
             latencies: std::collections::BTreeMap::new(),
         }
     }
@@ -256,7 +267,7 @@ impl Stats {
             self.window.record(latency, bytes);
             *self.latencies.entry(latency).or_default() += 1;
         }
-        if self.window.begun.elapsed() >= REPORT_EVERY {
+        if self.window.begun.elapsed() >= self.report_interval {
             let (records, megabytes, latency) = self.window.rates();
             println!(
                 "{} records sent, {records:.1} records/sec ({megabytes:.2} MB/sec), {latency:.1} ms avg latency, {:.1} ms \
@@ -322,7 +333,7 @@ mod tests {
 
     #[test]
     fn percentiles_are_those_of_sorted_latencies() {
-        let mut stats = Stats::new();
+        let mut stats = Stats::new(DEFAULT_REPORT_INTERVAL_MS);
         let now = now_ms();
         let records =
             (0..1000).map(|n| ProducerRecord { timestamp: now - n, ..ProducerRecord::default() });

@@ -86,7 +86,6 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let mut cluster = client.connect().await?;
-    cluster.fetch_metadata(Some(&[])).await?;
     let kind = entities.kind();
     let resource = match kind {
         Kind::Topic => Resource::Topic,

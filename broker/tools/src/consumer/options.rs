@@ -29,9 +29,10 @@ options! {
         skip_message_on_error: bool = flag("Skip a message that cannot be formatted instead of stopping"),
         group: Option<String> = takes_value("GROUP", "Consumer group to join"),
         isolation_level: Option<String> = takes_value("LEVEL", "Isolation level: read_committed or read_uncommitted"),
-        consumer_property: Vec<String> = takes_value("KEY=VALUE", "Property of the consumer"),
-        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer")
-            .named("consumer.config"),
+        consumer_property: Vec<String> = takes_value("KEY=VALUE", "Property of the consumer. Also named --command-property")
+            .or_named("command-property"),
+        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer. Also named --command-config")
+            .named("consumer.config").or_named("command-config"),
         formatter: Option<String> = takes_value(
             "CLASS",
             "Formatter of the messages: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter or \
@@ -42,8 +43,8 @@ options! {
             "KEY=VALUE",
             "Property of the formatter: print.timestamp, print.key, print.offset, print.partition, print.headers, \
              print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer, \
-             value.deserializer or headers.deserializer",
-        ),
+             value.deserializer or headers.deserializer. Also named --formatter-property",
+        ).or_named("formatter-property"),
         formatter_config: Option<String> = takes_value("FILE", "Property file for the formatter"),
         key_deserializer: Option<String> = takes_value("CLASS", "Deserializer of keys"),
         value_deserializer: Option<String> = takes_value("CLASS", "Deserializer of values"),

@@ -46,8 +46,8 @@ impl FromStr for ElectionType {
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        admin_config: Option<String> = takes_value("FILE", "Property file for the connection")
-            .named("admin.config"),
+        admin_config: Option<String> = takes_value("FILE", "Property file for the connection. Also named --command-config")
+            .named("admin.config").or_named("command-config"),
         path_to_json_file: Option<String> = takes_value(
             "FILE",
             "File with partitions: {\"partitions\":[{\"topic\":\"foo\",\"partition\":1}]}",

@@ -32,16 +32,17 @@ options! {
         property: Vec<String> = takes_value(
             "KEY=VALUE",
             "Property of the line reader: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, \
-             headers.key.separator, ignore.error or null.marker",
-        ),
+             headers.key.separator, ignore.error or null.marker. Also named --reader-property",
+        ).or_named("reader-property"),
         reader_config: Option<String> = takes_value("FILE", "Property file for the line reader"),
         line_reader: Option<String> = takes_value(
             "CLASS",
             "Class that reads the lines. Only Kafka's LineMessageReader is supported",
         ),
-        producer_property: Vec<String> = takes_value("KEY=VALUE", "Property of the producer"),
-        producer_config: Option<String> = takes_value("FILE", "Property file for the producer")
-            .named("producer.config"),
+        producer_property: Vec<String> = takes_value("KEY=VALUE", "Property of the producer. Also named --command-property")
+            .or_named("command-property"),
+        producer_config: Option<String> = takes_value("FILE", "Property file for the producer. Also named --command-config")
+            .named("producer.config").or_named("command-config"),
         value_serializer: Option<String> = takes_value("encoder_class", ""),
         key_serializer: Option<String> = takes_value("encoder_class", ""),
     }

@@ -8,8 +8,9 @@ use broker_common::flags::{Flag, Table, takes_value, usage};
 use proto::java::text::trim;
 use proto::kafka::Str;
 use proto_client::kafka_client::cluster::parse_addresses;
-use proto_client::kafka_client::{Cluster, Options as ClientOptions};
+use proto_client::kafka_client::{CallError, Cluster, Options as ClientOptions};
 use proto_runtime::format::java_regex::JavaRegex;
+use tokio::time::Instant;
 
 pub use broker_common::arguments::{Tool, on_standard_error, parse, parse_with_words};
 
@@ -29,6 +30,11 @@ pub(crate) const ZK_TLS_CONFIG_FILE: Flag = takes_value(
     "FILE",
     "Property file with the broker's keys for TLS to ZooKeeper, such as zookeeper.ssl.truststore.location",
 );
+
+/// A broker that closes a connection sooner after a request has refused the client, for example for want of a login.
+const REFUSAL_TIME: Duration = Duration::from_secs(1);
+/// A broker that is just stopping closes connections at once too, so a refusal counts only when it is repeated.
+const MAX_REFUSALS: usize = 3;
 
 /// The action of tools without a choice of actions in their [`Table`]: rows that are always needed.
 pub const ALWAYS: &[&str] = &["run"];
@@ -123,20 +129,49 @@ impl AdminClient {
         })
     }
 
-    /// Waits for a broker that answers.
+    /// Waits for a broker that knows its cluster. A broker that starts opens its port first, and later closes the
+    /// connections that it has kept waiting.
+    #[allow(clippy::disallowed_methods, reason = "measures the time that is left")]
     pub async fn connect(self) -> Result<Cluster, Failure> {
         let mut cluster = Cluster::new(self.addresses, self.options);
-        cluster.connect_any_within(self.api_timeout).await?;
-        Ok(cluster)
+        let begun = Instant::now();
+        let mut left = self.api_timeout;
+        let mut refusals = 0;
+
+        loop {
+            cluster.connect_any_within(left).await?;
+            let asked = Instant::now();
+            let error = match cluster.fetch_metadata(Some(&[])).await {
+                Ok(_) => return Ok(cluster),
+                Err(error @ CallError::Closed(_)) => error,
+                Err(error) => return Err(error.into()),
+            };
+
+            left = self.api_timeout.saturating_sub(begun.elapsed());
+            if left.is_zero() {
+                let last = Some(Box::new(error));
+                return Err(CallError::NoBroker { after: self.api_timeout, last }.into());
+            }
+
+            if asked.elapsed() >= REFUSAL_TIME {
+                tracing::warn!(
+                    "{error}, as while a broker starts; retrying for {} ms",
+                    left.as_millis()
+                );
+                continue;
+            }
+            refusals += 1;
+            if refusals == MAX_REFUSALS {
+                return Err(Failure(cluster.explain_failed_call(&error)));
+            }
+        }
     }
 }
 
 /// The cluster of a tool that has no timeout of its own (Java: `default.api.timeout.ms`), with its brokers known.
 pub async fn connect(servers: Option<&str>, config: Option<&str>) -> Result<Cluster, Failure> {
     let client = AdminClient::new(servers, config, Duration::from_secs(60))?;
-    let mut cluster = client.connect().await?;
-    cluster.fetch_metadata(Some(&[])).await?;
-    Ok(cluster)
+    client.connect().await
 }
 
 /// Topics named by `--topic`: a regular expression that has to match the whole name, where a comma

@@ -44,7 +44,8 @@ options! {
             "Assignor of the partitions. Only RangeAssignor is supported",
         ),
         group_protocol: Option<String> = takes_value("PROTOCOL", "Protocol of the group. Only classic is supported"),
-        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer").named("consumer.config"),
+        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer. Also named --command-config")
+            .named("consumer.config").or_named("command-config"),
     }
     ignored {
         // of the other group protocol

@@ -29,7 +29,8 @@ options! {
         ),
         throughput: Option<i64> = takes_value("RATE", "Messages per second. The default of -1 sets no limit"),
         acks: Option<i16> = takes_value("ACKS", "Acknowledgements to wait for: 0, 1 or -1 (the default)"),
-        producer_config: Option<String> = takes_value("FILE", "Property file for the producer").named("producer.config"),
+        producer_config: Option<String> = takes_value("FILE", "Property file for the producer. Also named --command-config")
+            .named("producer.config").or_named("command-config"),
         message_create_time: Option<i64> = takes_value(
             "MS",
             "Timestamp of the first record. Later records add the time since then",

@@ -8,6 +8,7 @@ mod default_trust;
 mod doctor;
 mod kafka_tools;
 mod kafka_tools_args;
+mod kafka_tools_current;
 mod kafka_tools_dark;
 mod kafka_tools_lines;
 mod kafka_tools_load;

@@ -3,6 +3,7 @@
 #   PREFIX/zookeeper/{bin,conf,lib,logs,share}   PREFIX/kafka/{bin,config,libs,logs,share}
 # Kafka's scripts stand under both of their names, with and without .sh, and PREFIX/kafka/etc/kafka is its config
 # folder, so that instructions for Confluent's layout work as well. Configuration that is already there is kept.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -euo pipefail
 
 usage() {

@@ -2,6 +2,11 @@
 # Sourced by the kafka-*.sh and zookeeper-*.sh scripts, never run.
 # Sets kafka_home and LOG_DIR, and defines what those scripts share.
 
+# Many guides write "sh SCRIPT", and Debian's sh is dash. So the lines of a script that precede this one are plain sh.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
+# Where sh is bash, it begins in a mode without process substitution.
+set +o posix
+
 kafka_home=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 # docker --env-file and some init systems keep the quotes around a value.
 case ${LOG_DIR-} in
@@ -54,6 +59,17 @@ report_early_end() {
 # Gives zk-cli the options that Kafka's scripts give to a Java machine.
 export_client_flags() {
   export CLIENT_JVMFLAGS="${KAFKA_HEAP_OPTS:-} ${KAFKA_JVM_PERFORMANCE_OPTS:-} ${KAFKA_JMX_OPTS:-} ${KAFKA_LOG4J_OPTS:-} ${KAFKA_OPTS:-} ${CLIENT_JVMFLAGS:-}"
+}
+
+# Reads the options that Apache's start scripts pass on to kafka-run-class.sh. Sets daemon_mode and output_name.
+read_extra_args() {
+  local word previous=
+  for word in ${EXTRA_ARGS:-}; do
+    [ "$word" != -daemon ] || daemon_mode=yes
+    # shellcheck disable=SC2034 # the sourcing scripts use it
+    [ "$previous" != -name ] || output_name=$word
+    previous=$word
+  done
 }
 
 # Runs "$2 ..." as a server: in the foreground, or detached with its output in LOG_DIR/$1.out.
@@ -137,39 +153,93 @@ apache_pids() {
   done
 }
 
-# Ends every process of program $1, and Apache's servers of service $2. The script's arguments follow: a user who names
-# one server must not end them all.
+# Prints the configuration file of the server with process id $1.
+config_of() {
+  local words=() word file=
+  { mapfile -d '' -t words < "/proc/$1/cmdline"; } 2> /dev/null
+  for word in "${words[@]}"; do
+    [[ $word != --override* ]] || break
+    file=$word
+  done
+  [[ $file == /* ]] || file=/proc/$1/cwd/$file
+  echo "$file"
+}
+
+# Prints the id of the broker with process id $1. An --override outranks the file.
+broker_id_of() {
+  { cat "$(config_of "$1")"; echo; tr '\0' '\n' < "/proc/$1/cmdline"; } 2> /dev/null |
+    sed -nE 's/^[[:space:]]*(--override=)?(broker|node)\.id[[:space:]=:]+([0-9]+)[[:space:]]*$/\3/p' | tail -n 1
+}
+
+# Narrows the array "servers" to the processes that the arguments of a stop script name. Other words have no effect, as with
+# Apache's scripts.
+select_servers() {
+  local word pid previous='' id='' role=broker files=() selected=()
+  for word in "$@"; do
+    case $previous:$word in
+      *:--node-id=* | --node-id:*) id=${word#*=} ;;
+      *:--process-role=* | --process-role:*) role=${word#*=} ;;
+      *.properties | *.cfg) files+=("$word") ;;
+      *) [ ! -f "$word" ] || files+=("$word") ;;
+    esac
+    previous=$word
+  done
+
+  if [ -n "$id" ]; then
+    for pid in "${servers[@]}"; do
+      [ "$(broker_id_of "$pid")" != "$id" ] || selected+=("$pid")
+    done
+    servers=("${selected[@]}")
+  elif [[ $role != *broker* ]]; then
+    servers=()
+  elif [ ${#files[@]} != 0 ] && [ ${#servers[@]} -gt 1 ]; then
+    # A user who names one of several servers must not end them all.
+    for pid in "${servers[@]}"; do
+      for word in "${files[@]}"; do
+        [ ! "$word" -ef "$(config_of "$pid")" ] || selected+=("$pid")
+      done
+    done
+    servers=("${selected[@]}")
+  fi
+}
+
+# Ends the processes of program $1, and Apache's servers of service $2. The script's arguments follow.
 stop_server() {
-  local pid pids
-  case ${3:-} in
-    '') ;;
-    --version) exec "$1" --version ;;
+  local program=$1 service=$2 servers=() own=() pid count
+  shift 2
+  case ${1:-} in
+    --version) exec "$program" --version ;;
     -h | --help)
-      echo "USAGE: $0 (ends every $2 server of this installation; SIGNAL=KILL: at once)"
+      echo "USAGE: $0 [FILE] (ends every $service server of this installation, or the one with that file; SIGNAL=KILL: at once)"
       exit 0
       ;;
-    *)
-      echo "$0 has no option $3: it ends every $2 server of this installation. One alone is ended with kill" >&2
-      exit 1
-      ;;
   esac
-  pids=$(pids_of "$(readlink -f "$1")")
-  for pid in $(apache_pids "$2"); do
-    if kill -0 "$pid" 2> /dev/null; then pids+=" $pid"; fi
-  done
-  if [ -z "$pids" ]; then
-    pids=$(foreign_pids "$1"; apache_pids "$2")
-    if [ -n "$pids" ]; then
-      # shellcheck disable=SC2086 # one word a process
-      set -- $pids
-      echo "Process $1 belongs to $(stat -c %U "/proc/$1"): stop it as that user, or with sudo" >&2
-      exit 1
-    fi
-    echo "No $2 server to stop"
+
+  mapfile -t servers < <({ pids_of "$(readlink -f "$program")"; foreign_pids "$program"; apache_pids "$service"; } | sort -un)
+  count=${#servers[@]}
+  select_servers "$@"
+
+  # A unit may be between two starts, and then has no process.
+  pid=$([ "$service" != kafka ] || [ -n "${SIGNAL:-}" ] || systemctl show --property=MainPID --value kafka 2> /dev/null)
+  if [[ -n $pid && (${#servers[@]} == "$count" || " ${servers[*]} " == *" $pid "*) ]] && ask_unit stop; then
+    mapfile -t servers < <(printf '%s\n' "${servers[@]}" | grep -vx -e "$pid" -e '')
+    [ ${#servers[@]} != 0 ] || exit 0
+  fi
+
+  if [ ${#servers[@]} = 0 ]; then
+    echo "No $service server to stop"
+    [ "$count" = 0 ] || echo "The arguments name none of the running servers. Without arguments, this script stops them all" >&2
     exit 1
   fi
-  # shellcheck disable=SC2086 # one word a process
-  kill -s "${SIGNAL:-TERM}" $pids
+
+  for pid in "${servers[@]}"; do
+    if kill -0 "$pid" 2> /dev/null; then own+=("$pid"); fi
+  done
+  if [ ${#own[@]} = 0 ]; then
+    echo "Process ${servers[0]} belongs to $(stat -c %U "/proc/${servers[0]}"): stop it as that user, or with sudo" >&2
+    exit 1
+  fi
+  kill -s "${SIGNAL:-TERM}" "${own[@]}"
 }
 
 # On a machine of deploy.sh a unit runs the server, as a user of its own. Passes start or stop on to that unit.

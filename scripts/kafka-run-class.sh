@@ -7,6 +7,7 @@
 given=("$@")
 name=kafka
 java_options=
+zookeeper_tool=
 while :; do
   case ${1:-} in
     -daemon) daemon_mode=yes ;;
@@ -16,7 +17,10 @@ while :; do
       ;;
     # there is no collector to log
     -loggc) ;;
-    -D* | -X* | -javaagent:*) java_options+=" $1" ;;
+    -D* | -X* | -javaagent:* | -agent* | -verbose* | --add-*=*) java_options+=" $1" ;;
+    # Only a Java machine has a use for these.
+    -server | -client | -ea* | -da* | -enable* | -disable* | --enable-* | --class-path=*) ;;
+    -cp | -classpath | --class-path | --add-*) shift ;;
     *) break ;;
   esac
   shift
@@ -30,11 +34,11 @@ case $class in
 esac
 shift
 case $class in
-  "$kafka_class")
+  "$kafka_class" | io.confluent.support.metrics.SupportedKafka)
     program=$(kafka_binary broker) || exit 1
-    set -- --as-java "$class" "$@"
+    set -- --as-java "$kafka_class" "$@"
     ;;
-  "$zookeeper_class")
+  "$zookeeper_class" | org.apache.zookeeper.server.ZooKeeperServerMain)
     program=$(kafka_binary zk-server) || exit 1
     set -- --as-java "$class" "$@"
     ;;
@@ -42,6 +46,14 @@ case $class in
     program=$(kafka_binary zk-cli) || exit 1
     # As zookeeper-shell.sh does.
     [[ ${1:-} =~ ^--?(h|help|version)$ ]] || set -- -noprompt "$@"
+    ;;
+  org.apache.zookeeper.client.FourLetterWordMain) zookeeper_tool=zk-four-letter-word ;;
+  org.apache.zookeeper.server.PurgeTxnLog) zookeeper_tool=zk-cleanup ;;
+  org.apache.zookeeper.server.persistence.TxnLogToolkit) zookeeper_tool=zk-txnlog ;;
+  org.apache.zookeeper.server.SnapshotFormatter) zookeeper_tool=zk-snapshot ;;
+  org.apache.zookeeper.version.VersionInfoMain)
+    program=$(kafka_binary zk-server) || exit 1
+    set -- --version
     ;;
   *)
     program=$(kafka_binary kafka-tools) || exit 1
@@ -53,5 +65,11 @@ case $class in
     ;;
 esac
 [ -z "$java_options" ] || export KAFKA_OPTS=${KAFKA_OPTS:-}$java_options
+if [ -n "$zookeeper_tool" ]; then
+  # The server's program becomes a tool by the name that it is started with.
+  program=$(kafka_binary zk-server) || exit 1
+  export_client_flags
+  exec -a "$zookeeper_tool" "$program" "$@"
+fi
 [ "${program##*/}" != zk-cli ] || export_client_flags
 run_server "$name" "$program" "$@"

@@ -8,6 +8,7 @@ if [ $# -lt 1 ]; then
 fi
 . "$(dirname "$(readlink -f "$0")")/kafka-env.sh"
 
+read_extra_args
 if [ "$1" = -daemon ]; then
   daemon_mode=yes
   shift
@@ -15,4 +16,4 @@ if [ "$1" = -daemon ]; then
 fi
 program=$(kafka_binary broker) || exit 1
 [ "$1" != --check ] || exec "$program" "$@"
-run_server kafkaServer "$program" --as-java "$kafka_class" "$@"
+run_server "${output_name:-kafkaServer}" "$program" --as-java "$kafka_class" "$@"

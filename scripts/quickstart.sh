@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds both services, starts them on loopback with a data folder of their own, sends three lines through a topic,
 # and leaves them running. Run it again after a stop: what it made is still there. quickstart/cluster.sh runs three of each.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -euo pipefail
 
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes an authority for a lab or a small cluster, a certificate for each machine, and the lines that turn TLS on in both
 # configuration files. Another run keeps what there is, adds new names, and renews what ends within 30 days.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -Eeuo pipefail
 umask 077
 export LC_ALL=C

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Backs up the znodes, shows them at a past moment, and restores them; --help lists the options.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
   . "$ZOOBINDIR/../libexec/zkEnv.sh"

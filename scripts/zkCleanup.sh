@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Removes old snapshots and logs: zkCleanup.sh [--config DIR] -n COUNT
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
   . "$ZOOBINDIR/../libexec/zkEnv.sh"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # ZooKeeper's command line: zkCli.sh [-server host:port[,...][/chroot]] [-timeout ms] [-r]
 # [-waitforconnection] [-client-configuration file] [command ...]
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 here=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 # Reads conf/zookeeper-env.sh and conf/java.env, where CLIENT_JVMFLAGS may be set.
 if [ -e "$here/../libexec/zkEnv.sh" ]; then

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Names what will cause trouble in configuration, machine and cluster; --help lists the options.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 # Where Kafka is installed too, its doctor checks both services.
 for dir in "$ZOOBINDIR/../../kafka/libs" "$ZOOBINDIR"/../target/{release,quickstart,debug}; do

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes empty data folders for a new server, and its myid:
 #   zkServer-initialize.sh [--configfile FILE] [--myid N] [--force]
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
   . "$ZOOBINDIR/../libexec/zkEnv.sh"

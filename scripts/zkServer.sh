@@ -5,6 +5,7 @@
 # zkServer.sh scrub [CONFIG FILE], ours too, lets the running server check its snapshots and logs now.
 # Environment: ZOOCFGDIR, ZOOCFG, ZOO_LOG_DIR, ZOO_LOG_FILE, ZOOPIDFILE, ZOO_DATADIR_AUTOCREATE_DISABLE,
 # SERVER_JVMFLAGS, JVMFLAGS (-Dname=value counts). JMXPORT and its kin have no effect: JMX needs a JVM.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 script=$0
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
@@ -25,7 +26,8 @@ if [ "$1 $2" = "--check --json" ]; then
   json=(--json)
   set -- "$1" "${@:3}"
 fi
-for argument in "$@"; do
+[ $# -le 2 ] || echo "Arguments after the configuration file have no effect" >&2
+for argument in "${@:1:2}"; do
   case $argument in
     --check | --version | -h | --help) ;;
     -*)
@@ -57,9 +59,8 @@ case $command in
 esac
 
 if [ "$command" = restart ]; then
-  shift
-  "$script" --config "$ZOOCFGDIR" stop "$@" || exit
-  exec "$script" --config "$ZOOCFGDIR" start "$@"
+  "$BASH" "$script" --config "$ZOOCFGDIR" stop "$ZOOCFG" || exit
+  exec "$BASH" "$script" --config "$ZOOCFGDIR" start "$ZOOCFG"
 fi
 
 program=$(zoo_binary zk-server) || exit 1

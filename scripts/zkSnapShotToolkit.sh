@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Prints a snapshot: zkSnapShotToolkit.sh [-d] [-json] FILE
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
   . "$ZOOBINDIR/../libexec/zkEnv.sh"

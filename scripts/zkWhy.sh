@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Prints the recorded reasons for expired sessions, deleted znodes and changed leaders; --help lists the options.
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 # In a subshell and without arguments: zkEnv.sh has a --config of its own.
 program=$(

@@ -8,6 +8,7 @@ if [ $# -lt 1 ]; then
 fi
 . "$(dirname "$(readlink -f "$0")")/kafka-env.sh"
 
+read_extra_args
 if [ "$1" = -daemon ]; then
   daemon_mode=yes
   shift
@@ -17,4 +18,4 @@ program=$(kafka_binary zk-server) || exit 1
 export ZOO_LOG_DIR=${ZOO_LOG_DIR:-$LOG_DIR}
 # As zkServer.sh does.
 export MALLOC_TRIM_THRESHOLD_=${MALLOC_TRIM_THRESHOLD_:-1048576}
-run_server zookeeper "$program" --as-java "$zookeeper_class" "$@"
+run_server "${output_name:-zookeeper}" "$program" --as-java "$zookeeper_class" "$@"

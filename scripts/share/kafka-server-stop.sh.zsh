@@ -15,7 +15,9 @@ _kafka-server-stop.sh() {
 
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
+'--node-id=[Stop only the broker with this id]:ID:' \
 '--version[Print the version]' \
+'::FILE -- Configuration of the server to stop, if several run:_files' \
 && ret=0
 }
 

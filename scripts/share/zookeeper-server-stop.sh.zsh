@@ -16,6 +16,7 @@ _zookeeper-server-stop.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '--version[Print the version]' \
+'::FILE -- Configuration of the server to stop, if several run:_files' \
 && ret=0
 }
 

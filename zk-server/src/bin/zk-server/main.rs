@@ -46,6 +46,9 @@ fn main() -> ExitCode {
         "zk-cleanup" => zk_server::tools::cleanup::main(),
         "zk-container" => zk_server::tools::container::main(),
         "zk-doctor" => zk_server::tools::doctor::main(),
+        "zk-four-letter-word" => {
+            zk_server::tools::cli::send_word(&proto_runtime::process::console::arguments())
+        }
         "zk-why" => zk_server::tools::why::main(),
         "zk-snapshot" => zk_server::tools::snapshot::main(),
         "zk-txnlog" => zk_server::tools::txnlog::main(),

@@ -14,6 +14,7 @@
 //! | `nodes`, `access`, `watching`, `quota`, `ensemble` | what the commands do |
 //! | `tree` | walks over a subtree |
 //! | `text` | Stats, dates, events, hex dumps, as Java prints them |
+//! | `four_letter` | `FourLetterWordMain`, which has the same settings for TLS |
 //! | `fail` | why a command failed, and its exit code |
 
 mod access;
@@ -21,6 +22,7 @@ pub(super) mod arguments;
 mod commons_cli;
 mod ensemble;
 pub(super) mod fail;
+mod four_letter;
 mod history_expansion;
 mod input;
 mod nodes;
@@ -34,4 +36,5 @@ mod tree;
 mod watching;
 mod words;
 
+pub use four_letter::send_word;
 pub use shell::run;

@@ -11,7 +11,7 @@ use proto_security::tls::{
 /// The properties `zookeeper.client.secure` and `zookeeper.ssl.*`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TlsProperties {
-    is_secure: bool,
+    pub(super) is_secure: bool,
     key_store: Store,
     trust_store: Store,
     is_any_name_right: bool,

@@ -123,6 +123,7 @@ fn of_kafka() -> Vec<(&'static str, Command)> {
             name,
             "Sends a signal to each such server of this installation. The variable SIGNAL names it (default: TERM).",
         )
+        .arg(word("FILE", "Configuration of the server to stop, if several run"))
     };
     let shell = script(
         "zookeeper-shell.sh",
@@ -146,9 +147,10 @@ fn of_kafka() -> Vec<(&'static str, Command)> {
         word("CLASS", "Main class, such as kafka.tools.GetOffsetShell").required(true),
         word("ARGUMENT", "Arguments of the class").num_args(1..),
     ]);
+    let node_id = value("node-id", "ID", "Stop only the broker with this id");
     let scripts = [
         ("Start the broker", start.arg(daemon())),
-        ("Stop the brokers of this installation", stop("kafka-server-stop.sh")),
+        ("Stop the brokers of this installation", stop("kafka-server-stop.sh").arg(node_id)),
         ("Start the ZooKeeper server", start_zookeeper),
         ("Stop the ZooKeeper servers of this installation", stop("zookeeper-server-stop.sh")),
         ("Run commands on a ZooKeeper ensemble", shell),

@@ -3,6 +3,7 @@
 //! logging.yaml.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
+mod forms;
 mod installed;
 mod process_list;
 mod share;

@@ -1,5 +1,6 @@
 //! The habits of init scripts: they find servers in the process list, and call tools by their classes.
 
+use std::path::Path;
 use std::process::Command;
 
 use harness::proc::{run, skipped};
@@ -8,6 +9,11 @@ use super::installed::Installed;
 
 /// Runs shell code in an installation. It has its own processes and ports, so a search by name finds no server of another test.
 fn run_isolated(code: &str) {
+    let at = Installed::new("");
+    run_isolated_in(at.dir.path(), &format!("ZK={}\n{code}", at.port.addr()));
+}
+
+pub(super) fn run_isolated_in(prefix: &Path, code: &str) {
     let unshare = |words: &[&str]| {
         let mut command = Command::new("unshare");
         command.args(["--pid", "--net", "--fork", "--mount-proc", "--kill-child"]).args(words);
@@ -16,11 +22,10 @@ fn run_isolated(code: &str) {
     if !run(unshare(&["true"]), b"").status.success() {
         return skipped("this user cannot create namespaces");
     }
-    let at = Installed::new("");
     let mut shell = unshare(&["bash", "-eux"]);
-    shell.current_dir(at.dir.path()).env("ZK", at.port.addr().to_string());
+    shell.current_dir(prefix);
     // `Installed` ends the process of the usual file, whose number would be another process's outside the namespace.
-    shell.env("ZOOPIDFILE", at.path("isolated.pid"));
+    shell.env("ZOOPIDFILE", prefix.join("isolated.pid"));
     let code = format!(
         "ip link set lo up\nawait() {{ until \"$@\"; do sleep 0.05; done; }}\n{{ {code} }} < /dev/null"
     );

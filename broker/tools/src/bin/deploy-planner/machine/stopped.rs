@@ -16,8 +16,8 @@ pub(super) const USUAL_FOLDERS: [&str; 6] =
 const MAX_DEPTH: usize = 6;
 /// Names that one search reads. It takes the upper levels first.
 const MAX_ENTRIES: usize = 100_000;
-/// Folders of builds. `quickstart.sh` keeps its servers in the first one.
-const SKIPPED_NAMES: [&str; 3] = ["target", "node_modules", "site-packages"];
+/// The practice servers of `quickstart.sh`, and folders of builds.
+const SKIPPED_NAMES: [&str; 4] = ["quickstart-data", "target", "node_modules", "site-packages"];
 const DATA_KEYS: [&str; 4] = ["log.dirs", "log.dir", "dataDir", "dataLogDir"];
 
 /// Returns the first configuration below `roots` that has data outside of `known_folders`. The search follows no link, and

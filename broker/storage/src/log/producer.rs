@@ -175,6 +175,12 @@ impl ProducerState {
         self.producers.is_empty() && self.unreplicated.is_empty()
     }
 
+    /// Returns the offset of the newest snapshot up to `offset` whose file exists.
+    pub(super) fn latest_snapshot_until(&self, offset: i64) -> Option<i64> {
+        let mut earlier = self.snapshots.range(..=offset).rev().copied();
+        earlier.find(|offset| snapshot_path(&self.dir, *offset).exists())
+    }
+
     pub(super) fn has_snapshot(&self) -> bool {
         !self.snapshots.is_empty()
     }

@@ -251,15 +251,37 @@ impl Log {
         if self.has_damage() {
             return Ok(());
         }
-        let Some(offset) = self.damage.replay_due_from.take() else {
+        let Some(offset) = self.damage.replay_due_from else {
             return Ok(());
         };
 
+        // A replay across damage that nobody has found yet would spoil the state again. Its repair leads back here.
         let first = self.segment_index_of(offset).unwrap_or(0);
+        let snapshot = self.producers.latest_snapshot_until(self.segments[first].base_offset);
+        let first_read = snapshot.and_then(|offset| self.segment_index_of(offset)).unwrap_or(0);
+        if !self.inspect_now(first_read) {
+            return Ok(());
+        }
+
+        self.damage.replay_due_from = None;
         match self.replay_transactions(first, now_ms) {
             Err(LogError::Io(error)) => self.poison_on_error(Err(error)),
             replayed => replayed,
         }
+    }
+
+    /// Inspects the segments from the index `first` on, and returns whether the log has no damage.
+    fn inspect_now(&mut self, first: usize) -> bool {
+        for index in first..self.segments.len() {
+            let Some(inspection) = self.inspection_from(self.segments[index].base_offset) else {
+                break;
+            };
+            match inspection.run(&mut |_bytes| true) {
+                Ok(findings) => _ = self.apply_findings(findings),
+                Err(_) => self.suspect(index),
+            }
+        }
+        !self.has_damage()
     }
 }
 

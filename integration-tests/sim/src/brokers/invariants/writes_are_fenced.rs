@@ -32,11 +32,11 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             && (state.leader == -1 || leads)
             && state.controller_epoch == before.controller_epoch
     };
-    // a leader whose disk is full names a successor that is in sync, and leaves the ISR
+    // A leader names a successor that is in sync. It leaves the ISR if its disk is full, and stays if its log is damaged.
     let hands_over = |before: &LeaderAndIsr| {
         let others = before.isr.iter().filter(|id| **id != before.leader);
         *writer == Some(before.leader)
-            && others.eq(&state.isr)
+            && (others.eq(&state.isr) || before.isr == state.isr)
             && state.isr.contains(&state.leader)
             && state.leader_epoch > before.leader_epoch
             && state.controller_epoch == before.controller_epoch

@@ -144,9 +144,9 @@ async fn load<M: Machine>(
                 let is_stalled = match missing.state {
                     RepairState::Pending | RepairState::Accepted => false,
                     RepairState::Lost => true,
-                    RepairState::WaitsForReplica | RepairState::WaitsForRoom => {
-                        repair_wait >= MAX_REPAIR_WAIT
-                    }
+                    RepairState::WaitsForReplica
+                    | RepairState::WaitsForRoom
+                    | RepairState::Failed => repair_wait >= MAX_REPAIR_WAIT,
                 };
                 if is_stalled {
                     warn_of_damage(

@@ -14,6 +14,9 @@ use broker_common::names::TopicPartition;
 use broker_storage::log::PeerAnswer;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use proto::kafka::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use proto_client::kafka_client::{CallError, Connection, Options};
 use tracing::{debug, warn};
 
@@ -25,6 +28,7 @@ pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
 
 /// The last version of Fetch that names topics. A topic of Kafka 2.7 has no id.
 const MAX_FETCH_VERSION: i16 = 12;
+const EARLIEST_TIMESTAMP: i64 = -2;
 const FETCH_BYTES: i32 = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -112,7 +116,7 @@ async fn ask_once(
     partition: &TopicPartition,
     wanted: &Range<i64>,
 ) -> Result<PeerAnswer, CallError> {
-    let data = fetch(connection, partition, wanted.start, FETCH_BYTES).await?;
+    let data = fetch(connection, partition, wanted.start).await?;
     if data.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
         warn!(
             "Broker {broker} refuses the records of {partition} to a repair: give the brokers' user the right to read that topic"
@@ -122,24 +126,51 @@ async fn ask_once(
         return Ok(answer);
     }
 
-    // Apache's broker names the start of its log only in an answer without an error.
-    let probe = fetch(connection, partition, wanted.end, 1).await?;
-    let has_later_start =
-        probe.error_code == ErrorCode::NONE && probe.log_start_offset > wanted.start;
-    let until = if has_later_start { probe.log_start_offset } else { wanted.end };
-    Ok(PeerAnswer::Lacks { until })
+    // The offset lies before the replica's start, or after its end. Apache's broker does not say which.
+    Ok(match log_start(connection, partition).await? {
+        Some(start) if start > wanted.start => PeerAnswer::Lacks { until: start },
+        Some(_) => PeerAnswer::Lacks { until: wanted.end },
+        None => PeerAnswer::Unavailable,
+    })
+}
+
+/// Returns the start of a replica's log, if its broker names it.
+async fn log_start(
+    connection: &Connection,
+    partition: &TopicPartition,
+) -> Result<Option<i64>, CallError> {
+    let wanted = ListOffsetsPartition {
+        partition_index: partition.partition,
+        timestamp: EARLIEST_TIMESTAMP,
+        ..ListOffsetsPartition::default()
+    };
+    let topic = ListOffsetsTopic {
+        name: (*partition.topic).into(),
+        partitions: vec![wanted],
+        ..ListOffsetsTopic::default()
+    };
+    let request = ListOffsetsRequest {
+        replica_id: REPAIR_REPLICA_ID,
+        topics: vec![topic],
+        ..ListOffsetsRequest::default()
+    };
+
+    let response = connection.call(&request).await?;
+    let answer = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    Ok(answer
+        .filter(|one| one.error_code == ErrorCode::NONE && one.offset >= 0)
+        .map(|one| one.offset))
 }
 
 async fn fetch(
     connection: &Connection,
     partition: &TopicPartition,
     offset: i64,
-    max_bytes: i32,
 ) -> Result<PartitionData, CallError> {
     let wanted = FetchPartition {
         partition: partition.partition,
         fetch_offset: offset,
-        partition_max_bytes: max_bytes,
+        partition_max_bytes: FETCH_BYTES,
         ..FetchPartition::default()
     };
     let topic = FetchTopic {
@@ -149,7 +180,7 @@ async fn fetch(
     };
     let request = FetchRequest {
         replica_id: REPAIR_REPLICA_ID,
-        max_bytes,
+        max_bytes: FETCH_BYTES,
         topics: vec![topic],
         ..FetchRequest::default()
     };

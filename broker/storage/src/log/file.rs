@@ -596,6 +596,10 @@ pub(super) fn set_attribute(path: &Path, name: &str, value: &[u8]) -> io::Result
     Ok(rustix::fs::setxattr(path, name, value, rustix::fs::XattrFlags::empty())?)
 }
 
+pub(super) fn remove_attribute(path: &Path, name: &str) -> io::Result<()> {
+    Ok(rustix::fs::removexattr(path, name)?)
+}
+
 /// Returns an extended attribute, if it can be read and has `N` bytes.
 pub(super) fn attribute<const N: usize>(path: &Path, name: &str) -> Option<[u8; N]> {
     let mut value = [0; N];

@@ -438,7 +438,8 @@ impl Log {
             Err(error) => return next.remove().and(Err(error)),
         };
         self.flush_asked = base;
-        if base == self.log_end {
+        // A truncation in a gap of compaction leaves the log's end above its last batch.
+        if self.active_segment().next_offset().is_ok_and(|end| end == Some(base)) {
             self.active_segment().write_end_note();
         }
         let note = self.commit_note();

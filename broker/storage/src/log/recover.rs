@@ -150,11 +150,16 @@ impl Log {
             );
             end.flaw.get_or_insert(flaw);
 
-            // No crash explains a read error, or a flaw in what was written before it.
-            let is_damage = written != Written::Unflushed
-                || end.offset < self.recovery_point
-                || flaw == Flaw::Unreadable;
+            // No crash explains a read error, or a flaw in what was written before it. The records of a torn batch may look
+            // like batches, so nothing is searched there.
             let mut scanner = segment.scan(position);
+            let is_explained = match written {
+                Written::Unflushed => true,
+                Written::Cached => next_base.is_none() && scanner.is_torn_at(position)?,
+                Written::Flushed => false,
+            };
+            let is_damage =
+                !is_explained || end.offset < self.recovery_point || flaw == Flaw::Unreadable;
             if !is_damage || !scanner.seek_valid_after(position, end.offset)? {
                 break;
             }
@@ -349,9 +354,8 @@ impl Log {
         let is_deleted = next_base <= self.log_start;
 
         // Without checkpoints, nothing shows how far Apache's cleaner has come.
-        let may_be_lawful = self.recovery_point == 0
-            && has_later_records
-            && (end.has_gaps || self.may_be_compacted(end.offset));
+        let is_compacted = end.has_gaps || (has_later_records && self.may_be_compacted(end.offset));
+        let may_be_lawful = self.recovery_point == 0 && is_compacted;
         end.offset < next_base && is_unflushed && !is_deleted && !may_be_lawful
     }
 

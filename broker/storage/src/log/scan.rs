@@ -13,8 +13,12 @@ use super::sectors::{DirectFile, SECTOR_BYTES, read_around_damage};
 
 const CHUNK: usize = 8 * 1024;
 
-/// A larger batch is read only if a header follows it. A damaged size could otherwise fill the memory.
+/// A larger batch is read whole only if a header follows it, or its checksum is right. A damaged size could otherwise fill the memory.
 const MAX_UNCONFIRMED_BATCH_BYTES: usize = 8 << 20;
+
+/// The first byte of a batch that its checksum covers, and of a message in the formats 0 and 1.
+const CHECKSUM_START: u64 = 21;
+const LEGACY_CHECKSUM_START: u64 = 16;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ScanError {
@@ -66,6 +70,8 @@ pub(super) struct Scanner<'a> {
     chunk_at: u64,
     /// bytes per read, if the caller needs all bytes
     piece: Option<usize>,
+    /// A large batch that no header follows is checked in pieces.
+    checks_unconfirmed_sizes: bool,
     /// Positions of the sectors that were read as zeros.
     unreadable: BTreeSet<u64>,
 }
@@ -108,6 +114,7 @@ impl<'a> Scanner<'a> {
             chunk: Vec::new(),
             chunk_at: 0,
             piece: None,
+            checks_unconfirmed_sizes: true,
             unreadable: BTreeSet::new(),
         }
     }
@@ -115,6 +122,12 @@ impl<'a> Scanner<'a> {
     /// Reads `bytes` at a time, for a caller that needs all bytes.
     pub(super) fn with_read_size(mut self, bytes: usize) -> Self {
         self.piece = Some(bytes);
+        self
+    }
+
+    /// Takes a large batch that no header follows for a flaw, for a caller that cannot afford to read it.
+    pub(super) fn refusing_unconfirmed_sizes(mut self) -> Self {
+        self.checks_unconfirmed_sizes = false;
         self
     }
 
@@ -216,7 +229,10 @@ impl<'a> Scanner<'a> {
         let following = self.peek_header(bytes.end)?;
         let is_size_confirmed =
             bytes.end == self.end || following.is_some_and(|next| next.offset > header.offset);
-        if header.size > MAX_UNCONFIRMED_BATCH_BYTES && !is_size_confirmed {
+        let is_unconfirmed = header.size > MAX_UNCONFIRMED_BATCH_BYTES && !is_size_confirmed;
+        if is_unconfirmed
+            && !(self.checks_unconfirmed_sizes && self.has_right_checksum(position, &header)?)
+        {
             return Ok(self.stop_at(bytes, Flaw::NoBatch));
         }
 
@@ -248,6 +264,34 @@ impl<'a> Scanner<'a> {
             Err(flaw) => return Ok(self.stop_at(bytes, flaw)),
         }
         Ok(Step::Intact(judged))
+    }
+
+    /// Checks a batch without holding it in memory.
+    fn has_right_checksum(&mut self, position: u64, header: &BatchHeader) -> io::Result<bool> {
+        let is_legacy = header.magic < 2;
+        let (mut checksum, mut legacy_checksum) = (0, crc32fast::Hasher::new());
+        let mut buffer = vec![0; 16 * CHUNK];
+        let mut at = position + if is_legacy { LEGACY_CHECKSUM_START } else { CHECKSUM_START };
+        let end = position + header.size as u64;
+        while at < end {
+            let part = &mut buffer[..(end - at).min(16 * CHUNK as u64) as usize];
+            if self.source.read(part, at, &mut self.unreadable)? < part.len() {
+                return Ok(false);
+            }
+            if is_legacy {
+                legacy_checksum.update(part);
+            } else {
+                checksum = crc32c::crc32c_append(checksum, part);
+            }
+            at += part.len() as u64;
+        }
+        Ok(header.crc == if is_legacy { legacy_checksum.finalize() } else { checksum })
+    }
+
+    /// Returns whether the file ends inside a batch that begins at `position`, as after an interrupted write.
+    pub(super) fn is_torn_at(&mut self, position: u64) -> io::Result<bool> {
+        let header = self.peek_header(position)?;
+        Ok(header.is_some_and(|header| position + header.size as u64 > self.end))
     }
 
     fn stop_at(&mut self, bytes: Range<u64>, flaw: Flaw) -> Step {

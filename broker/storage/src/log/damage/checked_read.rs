@@ -168,9 +168,7 @@ impl Log {
     }
 
     fn may_pass_end(&self, index: usize, end_offset: i64) -> bool {
-        let is_closed = index + 1 < self.segments.len();
-        end_offset == self.end_of_segment(index)
-            || (is_closed && self.is_gap_lawful(index, end_offset))
+        end_offset == self.end_of_segment(index) || self.is_gap_lawful(index, end_offset)
     }
 
     /// Marks a segment as suspect, and returns the error for the read that has met its flaw.
@@ -273,7 +271,7 @@ impl Log {
             .with_epochs(self.epochs.entries());
         let read_size = (limits.max_bytes.min(*limits.budget) + INDEX_SLACK_BYTES).min(READ_BYTES);
         let scanner = segment.scan_with(start, limits.disk).up_to(part.bytes.end);
-        let mut scanner = scanner.with_read_size(read_size);
+        let mut scanner = scanner.with_read_size(read_size).refusing_unconfirmed_sizes();
         let needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
             // A batch that the reader skips needs none, if its successor confirms where it ends.
             let is_continued =

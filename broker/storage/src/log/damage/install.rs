@@ -65,6 +65,7 @@ impl Log {
             }
             RepairResult::Failed(RebuildError::Io(error)) => {
                 tracing::warn!("[{}] A repair has failed, and is retried: {error}", self.name);
+                self.record_unsupplied(&repaired)?;
                 Ok(stalled)
             }
         }
@@ -128,7 +129,8 @@ impl Log {
         self.record_unsupplied(repaired)?;
 
         // Offsets that were given up may have had markers, so the batches no longer show the state of the producers.
-        if next_base > self.damage.replayed_from && repaired.accepted.is_empty() {
+        let was_replayed = repaired.has_producers && next_base > self.damage.replayed_from;
+        if was_replayed && repaired.accepted.is_empty() {
             let due_from = self.damage.replay_due_from.map_or(base, |from| from.min(base));
             self.damage.replay_due_from = Some(due_from);
         }
@@ -241,6 +243,9 @@ impl Log {
             RepairState::WaitsForRoom => self.report_damage(&format!(
                 "The repair of the {offsets} of {name} waits for free space in {}.",
                 self.dir.display()
+            )),
+            RepairState::Failed => self.report_damage(&format!(
+                "The broker cannot write the repair of the {offsets} of {name}. Consumers wait there, unless another replica leads."
             )),
             RepairState::Pending | RepairState::Accepted => {}
         }

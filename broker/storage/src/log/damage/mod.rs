@@ -49,6 +49,8 @@ pub enum RepairState {
     WaitsForReplica,
     /// The disk has no room for the repair.
     WaitsForRoom,
+    /// The repair could not write its segment, for another reason than a full disk. It is retried.
+    Failed,
     /// Every replica has answered, and none has the records.
     Lost,
     /// The operator has given the records up. The next repair removes the range.
@@ -269,6 +271,7 @@ impl Log {
     /// Finds the segments that have to be inspected after a start. `names` are the files in the log's folder.
     pub(super) fn find_suspects(&mut self, names: &[String]) -> Result<(), LogError> {
         let marked = names.iter().filter_map(|name| name.strip_prefix(MARKER_PREFIX)?.parse().ok());
+        let mut replayed_from = self.damage.replayed_from;
         for base in marked {
             let Ok(index) = self.segments.binary_search_by_key(&base, |one| one.base_offset) else {
                 self.remove_marker(base);
@@ -276,6 +279,8 @@ impl Log {
             };
             self.segments[index].damage_mut().is_marked = true;
             self.suspect(index);
+            // An earlier start may have read the state of the producers across this damage.
+            replayed_from = replayed_from.min(base);
         }
 
         for index in 0..self.segments.len() - 1 {
@@ -290,13 +295,16 @@ impl Log {
             }
         }
 
-        // An earlier start may have read the state of the producers across this damage.
-        let first_suspect = self.segments.iter().find(|segment| segment.damage().is_suspect);
-        if let Some(segment) = first_suspect {
-            self.damage.replayed_from = self.damage.replayed_from.min(segment.base_offset);
-            self.damage.has_news = true;
+        // The next start must know of a replay across damage, even if this run ends before the inspection.
+        for index in 0..self.segments.len() {
+            let damage = self.segments[index].damage();
+            self.damage.has_news |= damage.is_suspect;
+            if damage.is_suspect && self.end_of_segment(index) > self.damage.replayed_from {
+                self.set_marker(index, true);
+            }
         }
 
+        self.damage.replayed_from = replayed_from;
         self.damage.ends_at_ticks = [self.log_end; 2];
         Ok(())
     }
@@ -322,8 +330,7 @@ impl Log {
 
         let mut holes = findings.holes;
         let is_lawful = |hole: &mut Hole| {
-            let is_closed = index + 1 < self.segments.len();
-            let may_be_gap = is_closed && hole.bytes.is_empty() && !findings.is_file_short;
+            let may_be_gap = hole.bytes.is_empty() && !findings.is_file_short;
             may_be_gap && self.is_gap_lawful(index, hole.range.offsets.start)
         };
         if holes.last_mut().is_some_and(is_lawful) {
@@ -392,10 +399,12 @@ impl Log {
 
     /// Creates or removes the marker of a segment. Without it the damage is found again by the next read or scrub.
     fn update_marker(&mut self, index: usize) {
+        self.set_marker(index, self.segments[index].damage().needs_repair());
+    }
+
+    fn set_marker(&mut self, index: usize, is_needed: bool) {
         let base = self.segments[index].base_offset;
-        let damage = self.segments[index].damage();
-        let is_needed = damage.needs_repair();
-        if is_needed == damage.is_marked {
+        if is_needed == self.segments[index].damage().is_marked {
             return self.segments[index].drop_empty_damage();
         }
 
@@ -463,10 +472,12 @@ impl Log {
         let was_reindexed = self.end_of_segment(index) > self.damage.replayed_from;
         let hides_markers = |range: &DamagedRange| {
             let is_unindexed = was_reindexed || range.flaw == Flaw::Missing;
-            is_unindexed && range.offsets.start > read_offset && range.state != RepairState::Lost
+            is_unindexed && range.offsets.start > read_offset
         };
-        let has_hidden_markers = damage.holes.iter().map(|hole| &hole.range).any(hides_markers);
-        if has_hidden_markers || damage.is_suspect || damage.has_wrong_txn_index {
+        if let Some(hole) = damage.holes.iter().find(|hole| hides_markers(&hole.range)) {
+            return Err(self.missing_error(&hole.range));
+        }
+        if damage.is_suspect || damage.has_wrong_txn_index {
             return Err(self.uninspected_error(read_offset));
         }
         Ok(())

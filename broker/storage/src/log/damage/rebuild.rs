@@ -40,7 +40,7 @@ pub(super) enum RebuildError {
 }
 
 /// The facts about a log that a new segment needs.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Blueprint {
     pub(super) dir: PathBuf,
     /// `None`: the segment replaces no other one, and begins with the first offset that it gets.

@@ -4,7 +4,8 @@
 //!
 //! Replicas compact for themselves, so a range of one replica may not fit into another one. It may bring back a value whose
 //! tombstone this replica has removed, or lack the tombstone of a value that this replica still has. Either would undo a
-//! deletion. So if either replica has compacted the range, the repair replaces the whole compacted part of the log.
+//! deletion. So if either replica has compacted the range, the repair replaces the whole compacted part of the log. It takes that
+//! part from one replica, and combines several only if each of them has damage there.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -71,6 +72,8 @@ pub struct Repaired {
     pub(super) unsupplied: Vec<Range<i64>>,
     pub(super) state: RepairState,
     pub(super) accepted: Vec<Range<i64>>,
+    /// A restored batch has a producer id.
+    pub(super) has_producers: bool,
 }
 
 #[derive(Debug)]
@@ -92,8 +95,18 @@ pub enum RepairOutcome {
     Stalled { next_offset: i64 },
 }
 
+/// The further attempts to replace the compacted part of a log.
+#[derive(Debug)]
+struct Attempts {
+    blueprint: Blueprint,
+    offsets: Range<i64>,
+    /// The replicas that each attempt asks.
+    peers: VecDeque<Vec<BrokerId>>,
+}
+
 pub struct Repair {
     target: Target,
+    attempts: Option<Attempts>,
     search: Search,
     rebuild: Rebuild,
     /// Compaction may have removed offsets from the other replicas' batches.
@@ -101,6 +114,8 @@ pub struct Repair {
     widening: Widening,
     /// A replica has supplied offsets that this one is missing.
     has_filled_hole: bool,
+    /// A supplied batch has a producer id.
+    has_producers: bool,
     /// The segment has to be written even if no replica supplies a batch.
     needs_rewrite: bool,
     /// The offsets from this one on lie in a gap, which several segments may fill.
@@ -271,8 +286,19 @@ impl Log {
             Widening::IfPeerHasCompacted
         };
 
-        Ok(Repair {
+        let attempts = prefix.clone().filter(|_| peers.len() > 1).map(|offsets| {
+            let alone = peers.iter().map(|peer| vec![*peer]);
+            Attempts {
+                blueprint: blueprint.clone(),
+                offsets,
+                peers: alone.chain([peers.to_vec()]).collect(),
+            }
+        });
+
+        let mut repair = Repair {
+            attempts,
             widening,
+            has_producers: false,
             has_filled_hole: false,
             are_gaps_lawful: shows_compaction || self.may_be_compacted(start_offset),
             needs_rewrite: has_rewrite || has_junk || holes.iter().any(is_accepted),
@@ -285,7 +311,9 @@ impl Log {
             local_bytes,
             modified_ms,
             stop: None,
-        })
+        };
+        repair.begin_next_attempt();
+        Ok(repair)
     }
 
     /// Returns the entries of those segments' transaction indexes that are not known to be wrong.
@@ -326,6 +354,27 @@ impl Repair {
 
     /// Takes the answer to the current question. It blocks while it writes.
     pub fn on_answer(&mut self, answer: PeerAnswer) {
+        self.apply_answer(answer);
+        if self.stop.is_none() && !self.search.unsupplied.is_empty() {
+            self.begin_next_attempt();
+        }
+    }
+
+    /// Discards the batches so far, if another attempt is left.
+    fn begin_next_attempt(&mut self) {
+        let Some(attempts) = &mut self.attempts else {
+            return;
+        };
+        let Some(peers) = attempts.peers.pop_front() else {
+            return;
+        };
+
+        self.search = Search::new(vec![attempts.offsets.clone()], &peers);
+        self.rebuild = Rebuild::new(attempts.blueprint.clone());
+        self.has_filled_hole = false;
+    }
+
+    fn apply_answer(&mut self, answer: PeerAnswer) {
         let Some((_, wanted)) = self.question() else {
             return;
         };
@@ -429,6 +478,7 @@ impl Repair {
         let is_filled =
             |hole: &Range<i64>| hole.start < supply.next_offset && wanted.start < hole.end;
         self.has_filled_hole |= self.target.damaged.iter().any(is_filled);
+        self.has_producers |= supply.batches.iter().any(|batch| batch.header.has_producer_id());
 
         // A batch that holds the log's start begins before the wanted range.
         let first = supply.batches.first().map(|batch| first_offset(&batch.header));
@@ -461,8 +511,8 @@ impl Repair {
         let mut state = self.search.state_of_rest();
         let mut unsupplied = std::mem::take(&mut self.search.unsupplied);
         // A part of another replica's version does not fit to the rest of this one's.
-        let is_cut_short =
-            self.target.is_prefix && !unsupplied.is_empty() && state != RepairState::Lost;
+        let is_combined = !unsupplied.is_empty() || self.search.sources.len() > 1;
+        let is_cut_short = self.target.is_prefix && is_combined && state != RepairState::Lost;
         let has_progress = (self.has_filled_hole || self.needs_rewrite) && !is_cut_short;
         let has_room = self.local_bytes <= self.room_bytes;
 
@@ -483,12 +533,18 @@ impl Repair {
                 unsupplied = self.target.damaged.clone();
                 RepairResult::Unchanged
             }
+            RepairResult::Failed(RebuildError::Io(error)) => {
+                state = RepairState::Failed;
+                unsupplied = self.target.damaged.clone();
+                RepairResult::Failed(error.into())
+            }
             other => other,
         };
 
         Repaired {
             target: self.target,
             result,
+            has_producers: self.has_producers,
             sources: self.search.sources,
             unsupplied,
             state,

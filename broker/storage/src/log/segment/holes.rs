@@ -43,6 +43,9 @@ impl Segment {
     /// Forgets what is known about the batches that a truncation at this offset has removed.
     pub(super) fn forget_damage_from(&mut self, offset: i64) {
         self.checked = None;
+        // The file may have no such attribute.
+        let _ = file::remove_attribute(self.log.path(), END_NOTE);
+
         let size = self.size();
         if let Some(damage) = &mut self.damage {
             damage.holes.retain(|hole| hole.range.offsets.end <= offset && hole.bytes.end <= size);

@@ -11,6 +11,7 @@ use proto::records::{EndTxnMarker, control_batch, set_base_offset, set_leader_ep
 
 use super::*;
 
+mod lawful;
 mod random;
 mod starts;
 
@@ -370,6 +371,10 @@ fn aborted_records_stay_hidden_while_their_marker_is_missing() {
     let (rows, error) = replica.consume(0);
     assert!(rows.is_empty() && error.is_some());
 
+    replica.heal(&mut []);
+    let (rows, error) = replica.consume(0);
+    assert!(rows.is_empty() && error.unwrap().code() == ErrorCode::CORRUPT_MESSAGE);
+
     replica.heal(&mut [&mut peer]);
     assert_eq!(replica.rows(), expected);
 }
@@ -491,6 +496,25 @@ fn repair_of_a_compacted_log_brings_back_no_deleted_value() {
     let has = |batch: &[u8]| offsets.contains(&i64::from_be_bytes(*batch.first_chunk().unwrap()));
     assert!(offsets.contains(&4) && has(&value) && has(&tombstone));
     assert_eq!(replica.log.cleaned_to(), None, "the cleaner has to pass both again");
+}
+
+#[test]
+fn repair_of_a_compacted_log_prefers_one_replicas_version_to_a_mixture() {
+    let mut history = History::plain(20);
+    let compacted = LogConfig { compact: true, ..config() };
+    // The first peer has the value at offset 2, but has lost its tombstone at offset 12. The others have removed both.
+    let mut damaged_peer = Replica::new(&history, compacted.clone());
+    damaged_peer.flip(12, 100);
+    history.batches.remove(6);
+    history.batches.remove(1);
+    let mut peer = Replica::new(&history, compacted.clone());
+    let mut replica = Replica::new(&history, compacted);
+    replica.log.set_cleaned_to(Some(replica.base_of(2)));
+
+    replica.flip(4, 100);
+    replica.scrub();
+    replica.heal(&mut [&mut damaged_peer, &mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
 }
 
 #[test]

@@ -1,0 +1,54 @@
+//! Logs that look damaged although they are not.
+
+use std::io::Write;
+
+use super::*;
+
+fn batch_with_value(value: &[u8]) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(NOW, None, Some(value), std::iter::empty());
+    builder.build().unwrap()
+}
+
+fn append_to_last_segment(replica: &Replica, bytes: &[u8]) {
+    let path = replica.path(replica.log.segments.len() - 1, ".log");
+    OpenOptions::new().append(true).open(path).unwrap().write_all(bytes).unwrap();
+}
+
+#[test]
+fn large_batch_before_preallocated_zeros_survives_a_crash() {
+    let mut history = History::plain(1);
+    history.add(batch_with_value(&vec![0; 9 << 20]), 1);
+    let mut replica = Replica::new(&history, LogConfig { segment_bytes: 1 << 30, ..config() });
+    append_to_last_segment(&replica, &[0; 4096]);
+
+    replica.open_again(false, false);
+    assert_eq!(replica.log.log_end(), history.end);
+}
+
+#[test]
+fn batch_inside_a_torn_record_does_not_enter_the_log() {
+    let history = History::plain(1);
+    let mut replica = Replica::new(&history, config());
+    let inner = &History::plain(50).batches[40];
+    let mut torn = batch_with_value(&[inner, &[7; 100][..]].concat());
+    set_base_offset(&mut torn, history.end);
+    append_to_last_segment(&replica, &torn[..torn.len() - 50]);
+
+    replica.open_again(false, true);
+    assert_eq!(replica.log.log_end(), history.end);
+    assert!(!replica.log.has_damage());
+}
+
+#[test]
+fn truncation_in_a_gap_of_compaction_is_not_damage() {
+    let mut history = History::plain(3);
+    history.batches.remove(1);
+    let mut replica = Replica::new(&history, LogConfig { compact: true, ..config() });
+    replica.log.truncate_to(4, NOW).unwrap();
+    assert_eq!((replica.scrub(), replica.log.log_end()), (0, 4));
+
+    replica.log.roll(4, NOW).unwrap();
+    replica.catch_up(&history);
+    assert_eq!((replica.scrub(), replica.rows().len()), (0, 4));
+}

@@ -17,7 +17,8 @@ from .site import CommandFailed, find_difference, require, wait_for
 
 def back_up_topics(site, _rng=None):
     """Adds to the one backup of the plan, and returns its folder."""
-    site.kafka("backup", "--to", site.topic_backup)
+    # The run after a deletion of records fails once, if the backup did not have them yet.
+    site.kafka("backup", "--to", site.topic_backup, refusal="were deleted before a backup had them")
     site.run("kafka-backup.sh", "--from", site.topic_backup, "--verify")
     return site.topic_backup
 

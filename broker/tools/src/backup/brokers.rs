@@ -8,7 +8,7 @@ use broker_common::names::OFFSETS_TOPIC;
 use bytes::Bytes;
 use proto::kafka::messages::create_topics::{CreatableTopic, CreatableTopicResult};
 use proto::kafka::messages::describe_configs::DescribeConfigsResourceResult;
-use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -29,6 +29,8 @@ use crate::shared::listing;
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a broker may take to replicate records or to create a topic.
 const BROKER_TIMEOUT_MS: i32 = 30_000;
+/// Time for which a broker that cannot be reached is not asked for optional answers.
+const RECONNECT_AFTER_MS: u64 = 60_000;
 /// The last version of Fetch that names topics.
 const MAX_FETCH_VERSION: i16 = 12;
 /// Source of a key that is set for the topic itself (Java: `ConfigSource.TOPIC_CONFIG`).
@@ -66,10 +68,59 @@ fn ids_of(topics: &[MetadataResponseTopic]) -> HashMap<Str, Uuid> {
 /// An answer that leaves out the partition.
 const NO_ANSWER: ErrorCode = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
 
+/// Sends a fetch in the newest version that names topics.
+pub(super) async fn call_fetch(
+    broker: &Connection,
+    request: &FetchRequest,
+) -> Result<FetchResponse, BackupError> {
+    let version = broker.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
+    let response = broker.call_with_version(version, request).await?;
+    check(response.error_code)?;
+    Ok(response)
+}
+
+async fn fetch_once(
+    broker: &Connection,
+    partition: &TopicPartition,
+    fetch_offset: i64,
+    max_bytes: i32,
+) -> Result<Option<Bytes>, BackupError> {
+    let request = FetchRequest {
+        max_wait_ms: 500,
+        min_bytes: 1,
+        max_bytes,
+        topics: vec![FetchTopic {
+            topic: partition.0.clone(),
+            partitions: vec![FetchPartition {
+                partition: partition.1,
+                fetch_offset,
+                partition_max_bytes: max_bytes,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let response = call_fetch(broker, &request).await?;
+
+    let mut answers = response.responses.iter().flat_map(|one| &one.partitions);
+    let answer = answers.next().ok_or(NO_ANSWER)?;
+    if answer.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
+        return Ok(None);
+    }
+    check(answer.error_code)?;
+
+    let records = answer.records.bytes().filter(|bytes| !bytes.is_empty());
+    let records = records.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
+    Ok(Some(records.clone()))
+}
+
 pub(super) struct Brokers {
     cluster: Cluster,
     timeout: Duration,
     leaders: HashMap<TopicPartition, i32>,
+    /// brokers to which a connection has failed, with the time since then
+    unreachable: HashMap<i32, Clock>,
     /// ids of the topics that a backup copies
     expected_ids: HashMap<Str, Uuid>,
     has_missed_topic: bool,
@@ -82,6 +133,7 @@ impl Brokers {
             cluster: cluster.with_retry_timeout(Duration::ZERO),
             timeout,
             leaders: HashMap::new(),
+            unreachable: HashMap::new(),
             expected_ids: HashMap::new(),
             has_missed_topic: false,
         }
@@ -251,38 +303,52 @@ impl Brokers {
         fetch_offset: i64,
         max_bytes: i32,
     ) -> Result<Option<Bytes>, BackupError> {
-        let request = FetchRequest {
-            max_wait_ms: 500,
-            min_bytes: 1,
-            max_bytes,
-            topics: vec![FetchTopic {
-                topic: partition.0.clone(),
-                partitions: vec![FetchPartition {
-                    partition: partition.1,
-                    fetch_offset,
-                    partition_max_bytes: max_bytes,
-                    ..Default::default()
-                }],
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        self.retry(async |this| {
+        let fetched = self.retry(async |this| {
             let leader = this.connect_leader(partition).await?;
-            let version = leader.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
-            let response = leader.call_with_version(version, &request).await?;
-            check(response.error_code)?;
-            let mut answers = response.responses.iter().flat_map(|one| &one.partitions);
-            let answer = answers.next().ok_or(NO_ANSWER)?;
-            if answer.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
-                return Ok(None);
+            match fetch_once(&leader, partition, fetch_offset, max_bytes).await {
+                // Clients retry this code, but a broker sends it only when no repair is coming.
+                Err(error) if error.has_code(&[ErrorCode::CORRUPT_MESSAGE]) => Ok(Err(error)),
+                fetched => fetched.map(Ok),
             }
-            check(answer.error_code)?;
-            let records = answer.records.bytes().filter(|bytes| !bytes.is_empty());
-            let records = records.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
-            Ok(Some(records.clone()))
-        })
-        .await
+        });
+        fetched.await?
+    }
+
+    /// Fetches as [`Self::fetch`] does, but from any replica. Makes one attempt.
+    pub(super) async fn fetch_from(
+        &mut self,
+        replica: i32,
+        partition: &TopicPartition,
+        fetch_offset: i64,
+        max_bytes: i32,
+    ) -> Result<Option<Bytes>, BackupError> {
+        fetch_once(&self.connect(replica).await?, partition, fetch_offset, max_bytes).await
+    }
+
+    /// Connects to a broker. A broker that has failed is not tried again for a while, because each attempt may take long.
+    pub(super) async fn connect(&mut self, id: i32) -> Result<Connection, BackupError> {
+        let has_failed = |since: &Clock| since.uptime_ms() < RECONNECT_AFTER_MS;
+        if id < 0 || self.unreachable.get(&id).is_some_and(has_failed) {
+            return Err(ErrorCode::BROKER_NOT_AVAILABLE.into());
+        }
+
+        let connected = self.cluster.connect_broker(id).await;
+        if connected.is_err() {
+            self.unreachable.insert(id, Clock::start());
+        }
+        Ok(connected?)
+    }
+
+    /// Returns the ids of the running brokers. Makes one attempt.
+    pub(super) async fn list_brokers(&mut self) -> Result<Vec<i32>, BackupError> {
+        let metadata = self.cluster.fetch_metadata(Some(&[])).await?;
+        Ok(metadata.brokers.iter().map(|broker| broker.node_id).collect())
+    }
+
+    /// Returns a broker's value of a key, if it has one and shows it to this user.
+    pub(super) async fn fetch_broker_config(&mut self, id: i32, key: &str) -> Option<Str> {
+        let configs = describe_config(&mut self.cluster, Resource::Broker, &id.to_string()).await;
+        configs.ok()?.into_iter().find(|config| config.name == key)?.value
     }
 
     /// Returns each group, and whether it is a share group.

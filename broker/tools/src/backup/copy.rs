@@ -10,20 +10,22 @@ use broker_common::clock::Clock;
 use broker_common::names::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str};
-use proto::records::{Batch, Batches};
-use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use proto_client::kafka_client::offsets::TopicPartition;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};
-use super::error::{BackupError, Consequence, Damage};
-use super::lost_markers::{self, Markers};
+use super::disks::DiskGuard;
+use super::error::{BackupError, Consequence, Offsets};
+use super::generation::{self, Continuation};
+use super::intact::{IntactReader, Replicas};
 use super::manifest::{Backup, Partition, State, Topic};
+use super::partition_copy::PartitionCopy;
+use super::ranges::{self, Ranges};
 use super::segments::{self, Writer};
-use super::{census, topic_list, verify};
+use super::{Options, census, topic_list, verify};
 use crate::shared::options::TopicFilter;
 
-const MAX_FETCH_BYTES: i32 = 4 << 20;
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
 const SAVE_INTERVAL_MS: u64 = 5_000;
 /// Passes of one run. Each deletion of a topic can make another one necessary.
@@ -42,8 +44,8 @@ struct Source {
     is_compacted: bool,
     /// `delete.retention.ms`
     tombstone_retention_ms: i64,
-    replicas: Vec<Vec<i32>>,
-    /// log start offset to high watermark; `None` for a partition that has failed
+    replicas: Vec<Replicas>,
+    /// first offset to high watermark; `None` for a partition that has failed
     ranges: Vec<Option<Range<i64>>>,
 }
 
@@ -53,14 +55,36 @@ impl Source {
     }
 }
 
+/// Estimate of what a run adds to the backup.
+#[derive(Default)]
+struct Work {
+    offsets: u64,
+    bytes: u64,
+}
+
+/// The reasons to interrupt a copy and to save the manifest.
+struct Pauses {
+    since_save: Clock,
+    disk: DiskGuard,
+}
+
+impl Pauses {
+    fn is_due(&self) -> bool {
+        self.since_save.uptime_ms() >= SAVE_INTERVAL_MS || self.disk.check(0).is_err()
+    }
+}
+
 struct Run<'a> {
     brokers: &'a mut Brokers,
     backup: &'a mut Backup,
     /// by topic
     groups: BTreeMap<Str, GroupOffsets>,
     share_groups: BTreeSet<String>,
-    since_save: Clock,
+    pauses: Pauses,
+    accepts_missed: bool,
     failures: usize,
+    /// ranges of offsets that the backup does not have, although their partitions have not failed
+    misses: usize,
     topics: usize,
     bytes: u64,
 }
@@ -69,13 +93,16 @@ struct Run<'a> {
 pub(super) async fn run(
     brokers: &mut Brokers,
     dir: &Path,
-    list: Option<&str>,
+    options: &Options,
 ) -> Result<i32, BackupError> {
-    let (mut seen, mut passes) = (Vec::new(), 0);
+    let mut seen = Vec::new();
+    let mut passes = 0;
+    // A later pass does not find the records again that the brokers have deleted.
+    let mut misses = 0;
     loop {
         passes += 1;
         let mut backup = Backup::open_to_write(dir)?;
-        let result = run_pass(brokers, &mut backup, list, &mut seen).await;
+        let result = run_pass(brokers, &mut backup, options, &mut seen, &mut misses).await;
         let is_incomplete = matches!(result, Err(BackupError::PartsFailed(_)));
         if !is_incomplete || passes == MAX_PASSES || !brokers.has_lost_topic().await {
             return result;
@@ -97,9 +124,11 @@ fn outline_topic(topic: &MetadataResponseTopic) -> Topic {
 async fn run_pass(
     brokers: &mut Brokers,
     backup: &mut Backup,
-    list: Option<&str>,
+    options: &Options,
     seen: &mut Vec<Topic>,
+    misses: &mut usize,
 ) -> Result<i32, BackupError> {
+    let list = options.topic.as_deref();
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
     let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
@@ -111,7 +140,7 @@ async fn run_pass(
     for (at, index) in findings.untidy {
         let topic = &backup.manifest.topics[at];
         let dir = backup.partition_dir(topic, index);
-        segments::reset(&dir, &topic.partitions[index], topic.id.as_deref())?;
+        segments::reset(&dir, &topic.partitions[index], topic.id.as_deref(), &mut backup.unsynced)?;
     }
     for path in findings.wrong_files {
         eprintln!("{} was damaged or missing, and is written again.", path.display());
@@ -134,13 +163,16 @@ async fn run_pass(
             topic.state = State::Deleted;
         }
     }
+    let disk = DiskGuard::new(brokers, backup.dir()).await;
     let mut run = Run {
         brokers,
         backup,
         groups: BTreeMap::new(),
         share_groups: BTreeSet::new(),
-        since_save: Clock::start(),
+        pauses: Pauses { since_save: Clock::start(), disk },
+        accepts_missed: options.accept_missed,
         failures: 0,
+        misses: *misses,
         topics: 0,
         bytes: 0,
     };
@@ -166,11 +198,15 @@ async fn run_pass(
     let are_topics_missing =
         failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
     run.copy_all(&topics, are_topics_missing).await?;
-    run.backup.end_run(run.failures == 0)?;
+    *misses = run.misses;
+    run.backup.end_run(run.failures == 0 && run.misses == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
     if run.failures > 0 {
         return Err(BackupError::PartsFailed(run.failures));
+    }
+    if run.misses > 0 {
+        return Err(BackupError::RecordsMissed);
     }
     Ok(0)
 }
@@ -204,6 +240,11 @@ impl Run<'_> {
         self.failures += 1;
     }
 
+    fn report_miss(&mut self, part: &str, miss: &BackupError) {
+        progress::suspend(|| eprintln!("{part}: {miss}"));
+        self.misses += 1;
+    }
+
     /// Reports the failure of a part of the backup. The other parts continue.
     fn ok_or_report<T>(&mut self, part: &str, result: Result<T, BackupError>) -> Option<T> {
         result.map_err(|failure| self.report_failure(part, &failure)).ok()
@@ -218,21 +259,29 @@ impl Run<'_> {
         let step = progress::begin("Reading the offsets", total, Unit::Items("topics"));
         let mut offsets_topic = None;
         if let Some(topic) = topics.iter().find(|topic| name_of(topic) == OFFSETS_TOPIC) {
-            let source = self.inspect(topic).await;
+            let mut ranges = ranges::fetch(self.brokers, &[topic]).await;
+            let source = self.inspect(topic, &mut ranges).await;
             offsets_topic = self.ok_or_report(OFFSETS_TOPIC, source);
         }
         self.read_groups().await;
         let earlier_failures = self.failures;
         let mut sources = Vec::new();
-        for topic in topics.iter().filter(|one| name_of(one) != OFFSETS_TOPIC) {
-            let source = self.inspect(topic).await;
+        let others: Vec<_> = topics.iter().filter(|one| name_of(one) != OFFSETS_TOPIC).collect();
+        let mut ranges = ranges::fetch(self.brokers, &others).await;
+        for topic in others {
+            let source = self.inspect(topic, &mut ranges).await;
             sources.extend(self.ok_or_report(name_of(topic), source));
             progress::advance(1);
         }
         drop(step);
-        let all = sources.iter().chain(&offsets_topic);
-        let total = all.map(|source| self.count_new_offsets(source)).sum();
-        let _step = progress::begin("Backing up", Some(total), Unit::Items("records"));
+
+        let mut work = Work::default();
+        for source in sources.iter().chain(&offsets_topic) {
+            self.add_work(source, &mut work);
+        }
+        self.pauses.disk.check(work.bytes)?;
+
+        let _step = progress::begin("Backing up", Some(work.offsets), Unit::Items("records"));
         for source in sources {
             self.copy_topic(source).await?;
         }
@@ -250,26 +299,27 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn is_save_due(&self) -> bool {
-        self.since_save.uptime_ms() >= SAVE_INTERVAL_MS
-    }
-
+    /// Writes the manifest. Fails afterwards if the backup has come too close to a broker's logs.
     fn save(&mut self) -> Result<(), BackupError> {
         self.backup.save()?;
-        self.since_save = Clock::start();
-        Ok(())
+        self.pauses.since_save = Clock::start();
+        self.pauses.disk.check(0)
     }
 
-    /// Estimates the offsets that this run adds to a topic.
-    fn count_new_offsets(&self, source: &Source) -> u64 {
+    fn add_work(&self, source: &Source, work: &mut Work) {
         let known = self.backup.newest_generation(&source.name);
         let known = known.filter(|known| known.id == source.id);
-        let count = |(index, range): (usize, &Option<Range<i64>>)| {
-            let (range, known) = (range.as_ref()?, known.and_then(|one| one.partitions.get(index)));
-            let position = known.map_or(0, |partition| partition.end_offset);
-            u64::try_from(range.end - range.start.max(position)).ok()
-        };
-        source.ranges.iter().enumerate().filter_map(count).sum()
+        for (index, range) in source.ranges.iter().enumerate() {
+            let Some(range) = range else { continue };
+            let partition = known.and_then(|known| known.partitions.get(index));
+            let position = partition.map_or(0, |partition| partition.end_offset);
+            let count = |start: i64| u64::try_from(range.end - start).unwrap_or(0);
+
+            let offsets = count(range.start.max(position));
+            work.offsets += offsets;
+            work.bytes +=
+                self.pauses.disk.estimate(&source.partition(index), offsets, count(range.start));
+        }
     }
 
     async fn read_groups(&mut self) {
@@ -292,7 +342,11 @@ impl Run<'_> {
         }
     }
 
-    async fn inspect(&mut self, topic: &MetadataResponseTopic) -> Result<Source, BackupError> {
+    async fn inspect(
+        &mut self,
+        topic: &MetadataResponseTopic,
+        ranges: &mut Ranges,
+    ) -> Result<Source, BackupError> {
         let name = name_of(topic);
         if !names::TopicPartition::new(name, 0).is_valid_folder_name() {
             return Err(BackupError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION));
@@ -312,7 +366,13 @@ impl Run<'_> {
             configs: BTreeMap::new(),
             is_compacted: false,
             tombstone_retention_ms: i64::MAX,
-            replicas: partitions.iter().map(|p| p.replica_nodes.clone()).collect(),
+            replicas: partitions
+                .iter()
+                .map(|one| Replicas {
+                    all: one.replica_nodes.clone(),
+                    in_sync: one.isr_nodes.clone(),
+                })
+                .collect(),
             ranges: Vec::new(),
         };
         let mut min_in_sync = 1;
@@ -339,19 +399,12 @@ impl Run<'_> {
                     );
                 });
             }
-            let range = self.offset_range(&source.partition(index)).await;
+            let range = ranges.remove(&source.partition(index));
+            let range = range.unwrap_or(Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE)));
             let range = self.ok_or_report(&format!("{name}-{index}"), range);
             source.ranges.push(range);
         }
         Ok(source)
-    }
-
-    async fn offset_range(
-        &mut self,
-        partition: &TopicPartition,
-    ) -> Result<Range<i64>, BackupError> {
-        let start = self.brokers.fetch_offset(partition, EARLIEST).await?;
-        Ok(start..self.brokers.fetch_offset(partition, LATEST).await?)
     }
 
     /// Returns the generation that `source` continues, or a new one.
@@ -390,44 +443,29 @@ impl Run<'_> {
             return Some("was deleted and created again".to_owned());
         }
         for (index, partition) in known.partitions.iter().enumerate() {
-            let continues = self.has_last_batch(source, index, partition).await;
-            match self.ok_or_report(&format!("{}-{index}", known.name), continues) {
-                Some(true) => {}
-                Some(false) => {
+            let Some(range) = &source.ranges[index] else { continue };
+            let replicas = &source.replicas[index];
+            let reader = IntactReader::new(source.partition(index), replicas, source.is_compacted);
+            let compared =
+                generation::compare(self.brokers, reader, partition, range, source.is_compacted)
+                    .await;
+
+            match self.ok_or_report(&format!("{}-{index}", known.name), compared) {
+                Some(Continuation::Continues) => {}
+                Some(Continuation::LostRecords) => {
                     return Some(format!(
                         "has lost records of partition {index} that the backup has"
+                    ));
+                }
+                Some(Continuation::HasMissedRecords) => {
+                    return Some(format!(
+                        "has records of partition {index} that earlier runs could not read, so it is copied again"
                     ));
                 }
                 None => source.ranges[index] = None,
             }
         }
         None
-    }
-
-    /// Whether the leader still has the backup's last batch, as far as retention and compaction have left it.
-    async fn has_last_batch(
-        &mut self,
-        source: &Source,
-        index: usize,
-        known: &Partition,
-    ) -> Result<bool, BackupError> {
-        let Some(range) = &source.ranges[index] else {
-            return Ok(true);
-        };
-        if range.end < known.end_offset {
-            return Ok(false);
-        }
-        let Some(tail) = known.tail.filter(|tail| tail.next_offset > range.start) else {
-            return Ok(true);
-        };
-        let partition = source.partition(index);
-        let fetched = self.brokers.fetch(&partition, tail.next_offset - 1, 1);
-        let Some(bytes) = fetched.await? else {
-            return Ok(true);
-        };
-        let batch = Batch::first(&bytes)?;
-        let header = batch.ok_or(BackupError::NoWholeBatch)?.header;
-        Ok(tail.is_confirmed_by(&header, source.is_compacted))
     }
 
     async fn copy_topic(&mut self, mut source: Source) -> Result<(), BackupError> {
@@ -440,7 +478,7 @@ impl Run<'_> {
         let count = source.ranges.len();
         for replicas in &source.replicas[saved.partitions.len()..] {
             saved.partitions.push(Partition {
-                replicas: replicas.clone(),
+                replicas: replicas.all.clone(),
                 has_failed: true,
                 ..Partition::default()
             });
@@ -449,7 +487,7 @@ impl Run<'_> {
         let mut index = 0;
         while index < count {
             index += usize::from(self.copy_piece(&mut source, &mut topic, index).await);
-            if index < count && self.is_save_due() {
+            if index < count && self.pauses.is_due() {
                 if !self.is_unchanged(&source, &saved).await {
                     return Ok(());
                 }
@@ -481,21 +519,22 @@ impl Run<'_> {
             configs: source.configs,
             ..topic
         });
-        match self.is_save_due() {
-            true => self.save(),
-            false => Ok(()),
+        if self.pauses.is_due() {
+            self.save()?;
         }
+        Ok(())
     }
 
-    /// Copies records of a partition into `topic` until a save is due. Returns whether the partition is finished.
+    /// Copies records of a partition into `topic` until the run must pause. Returns whether the partition is finished.
     async fn copy_piece(&mut self, source: &mut Source, topic: &mut Topic, index: usize) -> bool {
-        topic.partitions[index].replicas.clone_from(&source.replicas[index]);
+        topic.partitions[index].replicas.clone_from(&source.replicas[index].all);
         if let Some(range) = source.ranges[index].clone() {
             let result = self.copy_partition(source, topic, index, range.clone()).await;
-            if let Some(mut copied) = self.ok_or_report(&format!("{}-{index}", source.name), result)
-            {
-                let is_finished = copied.end_offset >= range.end;
-                copied.has_failed &= !is_finished;
+            let part = format!("{}-{index}", source.name);
+            if let Some((mut copied, is_finished)) = self.ok_or_report(&part, result) {
+                if is_finished {
+                    self.report_unreadable(&topic.name, index, &mut copied);
+                }
                 source.ranges[index] = Some(copied.deleted_below..range.end);
                 topic.partitions[index] = copied;
                 return is_finished;
@@ -527,112 +566,69 @@ impl Run<'_> {
     }
 
     /// Removes the records of this run. If that fails too, the manifest does not count them.
-    fn roll_back(&self, topic: &Topic, index: usize) {
+    fn roll_back(&mut self, topic: &Topic, index: usize) {
         let dir = self.backup.partition_dir(topic, index);
-        let _ = segments::reset(&dir, &topic.partitions[index], topic.id.as_deref());
+        let _ = segments::reset(
+            &dir,
+            &topic.partitions[index],
+            topic.id.as_deref(),
+            &mut self.backup.unsynced,
+        );
     }
 
+    /// Copies records of a partition until the run must pause. Returns its entry, and whether its copy has ended.
     async fn copy_partition(
         &mut self,
         source: &Source,
         topic: &Topic,
         index: usize,
-        mut range: Range<i64>,
-    ) -> Result<Partition, BackupError> {
-        let partition = source.partition(index);
+        range: Range<i64>,
+    ) -> Result<(Partition, bool), BackupError> {
         let dir = self.backup.partition_dir(topic, index);
         let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
-        let mut has_fetched = false;
-        let mut may_miss_tombstones = writer.partition.tail.is_some()
-            && now_ms() - topic.time_ms > source.tombstone_retention_ms;
-        loop {
-            let position = writer.partition.end_offset;
-            if position < range.start {
-                if writer.partition.tail.is_some() {
-                    progress::suspend(|| {
-                        eprintln!(
-                            "{}-{index}: the offsets {position} to {} were deleted before a backup had them",
-                            topic.name,
-                            range.start - 1
-                        );
-                    });
-                }
-                writer.skip_to(range.start)?;
-                continue;
-            }
-            if position >= range.end || has_fetched && self.is_save_due() {
-                writer.partition.deleted_below = range.start;
-                return writer.finish();
-            }
-            let fetched = self.brokers.fetch(&partition, position, MAX_FETCH_BYTES);
-            let Some(bytes) = fetched.await? else {
-                range.start = self.brokers.fetch_offset(&partition, EARLIEST).await?;
-                if range.start <= position {
-                    return Err(BackupError::Code(ErrorCode::OFFSET_OUT_OF_RANGE));
-                }
-                continue;
-            };
-            let markers =
-                lost_markers::find(self.brokers, &partition, &writer.partition, &bytes, &range)
-                    .await?;
-            let records = append(&mut writer, &bytes, range.end, markers)?;
-            let offsets = writer.partition.end_offset - position;
-            if offsets == 0 {
-                return Err(BackupError::NoWholeBatch);
-            }
-            progress::advance(offsets as u64);
-            has_fetched = true;
-            // The old formats do not count the records of a compressed message.
-            let has_counts = || Batches::new(&bytes).flatten().all(|one| one.header.magic >= 2);
-            let is_thinned = records < offsets && (source.is_compacted || has_counts());
-            if is_thinned && std::mem::take(&mut may_miss_tombstones) {
+        let is_previous_run_old = now_ms() - topic.time_ms > source.tombstone_retention_ms;
+        let mut copy = PartitionCopy {
+            name: source.partition(index),
+            replicas: &source.replicas[index],
+            range,
+            is_compacted: source.is_compacted,
+            may_miss_tombstones: writer.partition.tail.is_some() && is_previous_run_old,
+            deleted: Vec::new(),
+            failure: None,
+        };
+        copy.run(self.brokers, &mut writer, || self.pauses.is_due()).await?;
+        let mut copied = writer.finish(&mut self.backup.unsynced)?;
+
+        let part = format!("{}-{index}", topic.name);
+        for offsets in copy.deleted {
+            self.report_miss(&part, &BackupError::DeletedFirst(Offsets(offsets)));
+        }
+        if let Some(failure) = &copy.failure {
+            self.report_failure(&part, failure);
+            copied.has_failed = true;
+            return Ok((copied, true));
+        }
+
+        let is_finished = copied.end_offset >= copy.range.end;
+        copied.has_failed &= !is_finished;
+        Ok((copied, is_finished))
+    }
+
+    /// Names the offsets that the partition's backup does not have, and that a restore would need.
+    fn report_unreadable(&mut self, name: &str, index: usize, partition: &mut Partition) {
+        let part = format!("{name}-{index}");
+        let start = partition.deleted_below;
+        partition.missed.retain(|offsets| offsets.end > start);
+
+        if self.accepts_missed {
+            for offsets in std::mem::take(&mut partition.missed) {
                 progress::suspend(|| {
-                    eprintln!(
-                        "{}-{index}: the previous run is older than delete.retention.ms, so the backup may miss \
-                         tombstones, and a restore may revive deleted keys. Keep it, and begin a new folder",
-                        topic.name
-                    );
+                    println!("{part}: the offsets {} are given up.", Offsets(offsets))
                 });
             }
         }
+        for offsets in &partition.missed {
+            self.report_miss(&part, &BackupError::Unreadable(Offsets(offsets.clone())));
+        }
     }
-}
-
-/// Appends the fetched batches below `end`, and the markers between them or in their place. Returns the number of their records.
-fn append(
-    writer: &mut Writer<'_>,
-    bytes: &[u8],
-    end: i64,
-    mut markers: Markers,
-) -> Result<i64, BackupError> {
-    let mut records = 0;
-    for batch in Batches::new(bytes) {
-        let position = writer.partition.end_offset;
-        let damaged = |damage| BackupError::BadBatch { offset: position, damage };
-        let batch = batch.map_err(|why| damaged(why.into()))?;
-        batch.check_crc().map_err(|why| damaged(why.into()))?;
-        let header = &batch.header;
-        if header.next_offset() <= position {
-            continue;
-        }
-        let later = markers.split_off(&header.next_offset());
-        for (offset, marker) in std::mem::replace(&mut markers, later) {
-            writer.append_abort(offset, marker)?;
-        }
-        if header.next_offset() <= writer.partition.end_offset {
-            continue;
-        }
-        if header.offset >= end {
-            // Compaction has removed the rest.
-            writer.partition.end_offset = position.max(end);
-            break;
-        }
-        let tail = writer.partition.tail;
-        if tail.is_some_and(|tail| header.offset < tail.next_offset) {
-            return Err(damaged(Damage::Overlap));
-        }
-        writer.append(&batch)?;
-        records += i64::from(header.count);
-    }
-    Ok(records)
 }

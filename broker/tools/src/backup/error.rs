@@ -1,6 +1,8 @@
 //! Errors of `kafka-backup`. Each text says what happened, and what the operator can do.
 
+use std::fmt;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use proto::kafka::{ErrorCode, Refusal, Str};
@@ -118,6 +120,23 @@ pub(super) enum BackupError {
         "The backup is incomplete: {0} part(s) have failed, and keep the records that the backup had of them."
     )]
     PartsFailed(usize),
+    #[error("the offsets {0} were deleted before a backup had them")]
+    DeletedFirst(Offsets),
+    #[error(
+        "no replica has an intact copy of the offsets {0}. Each run tries them again. If they are lost for good, run the \
+         backup once with --accept-missed"
+    )]
+    Unreadable(Offsets),
+    #[error(
+        "The backup is incomplete: it has missed the offsets above, and has all other records."
+    )]
+    RecordsMissed,
+    #[error(
+        "{} is on the disk of the log directory {log_dir}, where {free} are free and this run needs {needed}. The broker \
+         would delete or refuse records to make room. Name a folder on another disk",
+        .dir.display()
+    )]
+    CompetesWithLogs { dir: PathBuf, log_dir: String, free: String, needed: String },
 
     // The restore of a topic.
     #[error("{0} belongs to the brokers. The offsets of groups are restored with their topics")]
@@ -172,6 +191,23 @@ pub(super) enum BackupError {
     RestoredIncomplete(IncompleteRun),
 }
 
+impl BackupError {
+    /// Whether a broker has answered with one of these codes.
+    pub(super) fn has_code(&self, codes: &[ErrorCode]) -> bool {
+        matches!(self, Self::Refused(refusal) if codes.contains(&refusal.code))
+    }
+}
+
+/// Offsets in a message: `500 to 509`.
+#[derive(Debug)]
+pub(super) struct Offsets(pub(super) Range<i64>);
+
+impl fmt::Display for Offsets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} to {}", self.0.start, self.0.end - 1)
+    }
+}
+
 impl From<Failure> for BackupError {
     fn from(failure: Failure) -> Self {
         Self::Tool(failure)
@@ -223,6 +259,8 @@ pub(super) enum IncompleteRun {
     Topic(String),
     #[error("its last run has not copied all of {0} partition(s)")]
     Partitions(usize),
+    #[error("no replica had an intact copy of the offsets {offsets} of {partition}")]
+    Missed { partition: String, offsets: Offsets },
     #[error("its last run has failed or was interrupted")]
     Interrupted,
 }

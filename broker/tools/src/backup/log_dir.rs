@@ -27,6 +27,7 @@ use super::manifest::{
 };
 use super::reader::Reader;
 use super::segments::{self, BUFFER_BYTES, counted_segments, segment_path};
+use super::unsynced::Unsynced;
 use super::verify;
 
 const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
@@ -150,22 +151,26 @@ fn execute(
     } else {
         fs::create_dir_all(&copying).map_err(error_at(&copying))?;
         remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
+        let mut unsynced = Unsynced::default();
         for (name, (topic, index)) in chosen {
             let (partition, dir) = (&topic.partitions[*index], copying.join(name));
             if !dir.exists() || Reader::verify(&dir, partition).is_err() {
                 let from = backup.partition_dir(topic, *index);
                 copy_segments(&from, &dir, partition).map_err(error_at(&dir))?;
             }
-            segments::reset(&dir, partition, topic.id.as_deref())?;
+            segments::reset(&dir, partition, topic.id.as_deref(), &mut unsynced)?;
         }
-        let seal = || {
+
+        let mut complete = || {
             write_synced(&copying.join(LOG_STARTS), log_starts.as_bytes())?;
             write_synced(&copying.join(INVENTORY), RESTORED_INVENTORY.as_bytes())?;
-            sync_and_hand_over(&copying, &fs::metadata(to)?)?;
-            fs::rename(&copying, &copied)?;
-            folders::sync(to)
+            hand_over(&copying, &fs::metadata(to)?, &mut unsynced)
         };
-        seal().map_err(error_at(&copying))?;
+        complete().map_err(error_at(&copying))?;
+        unsynced.sync()?;
+
+        fs::rename(&copying, &copied).map_err(error_at(&copying))?;
+        folders::sync(to).map_err(error_at(to))?;
     }
     move_up(&copied, to).map_err(error_at(to))
 }
@@ -208,18 +213,19 @@ fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()
     }
 }
 
-/// Syncs a tree. A restore by root also gives it to the owner of the log directory.
-fn sync_and_hand_over(path: &Path, log_dir: &fs::Metadata) -> io::Result<()> {
+/// Adds a tree to `unsynced`. A restore by root also gives it to the owner of the log directory.
+fn hand_over(path: &Path, log_dir: &fs::Metadata, unsynced: &mut Unsynced) -> io::Result<()> {
     if geteuid().is_root() && log_dir.uid() != 0 {
         lchown(path, Some(log_dir.uid()), Some(log_dir.gid()))?;
     }
-    if !path.is_dir() {
-        return File::open(path)?.sync_all();
+    unsynced.add(path);
+
+    if path.is_dir() {
+        for name in entry_names(path)? {
+            hand_over(&path.join(name), log_dir, unsynced)?;
+        }
     }
-    for name in entry_names(path)? {
-        sync_and_hand_over(&path.join(name), log_dir)?;
-    }
-    folders::sync(path)
+    Ok(())
 }
 
 fn move_up(copied: &Path, to: &Path) -> io::Result<()> {

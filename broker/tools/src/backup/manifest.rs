@@ -19,7 +19,8 @@ use proto::records::{Batch, BatchHeader};
 use proto_runtime::process::folders;
 use serde::{Deserialize, Serialize};
 
-use super::error::{BackupError, Damage, IncompleteRun};
+use super::error::{BackupError, Damage, IncompleteRun, Offsets};
+use super::unsynced::Unsynced;
 
 pub(super) const VERSION: u32 = 1;
 pub(super) const MANIFEST: &str = "manifest.json";
@@ -59,7 +60,9 @@ impl Manifest {
     pub(super) fn incomplete_reason(&self) -> Option<IncompleteRun> {
         let mut current = self.topics.iter().filter(|one| one.state == State::Current);
         match current.find(|topic| topic.failed_partitions() > 0) {
-            Some(topic) => Some(IncompleteRun::Topic(topic.name.clone())),
+            Some(topic) => {
+                topic.first_miss().or_else(|| Some(IncompleteRun::Topic(topic.name.clone())))
+            }
             None => self.is_incomplete.then_some(IncompleteRun::Interrupted),
         }
     }
@@ -112,7 +115,15 @@ impl Topic {
     }
 
     pub(super) fn failed_partitions(&self) -> usize {
-        self.partitions.iter().filter(|one| one.has_failed).count()
+        self.partitions.iter().filter(|one| one.has_failed || !one.missed.is_empty()).count()
+    }
+
+    /// Returns the first offsets that no run could read.
+    pub(super) fn first_miss(&self) -> Option<IncompleteRun> {
+        self.partitions.iter().enumerate().find_map(|(index, partition)| {
+            let offsets = Offsets(partition.missed.first()?.clone());
+            Some(IncompleteRun::Missed { partition: format!("{}-{index}", self.name), offsets })
+        })
     }
 }
 
@@ -143,6 +154,9 @@ pub(super) struct Partition {
     #[serde(default)]
     pub(super) deleted_below: i64,
     pub(super) end_offset: i64,
+    /// offsets below the end of which no replica had an intact copy
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) missed: Vec<Range<i64>>,
     /// of all segments
     pub(super) bytes: u64,
     /// CRC-32C of all segments. That of a batch covers neither its offset nor its leader epoch.
@@ -232,6 +246,8 @@ pub(super) fn damaged(path: &Path, damage: impl Into<Damage>) -> BackupError {
 pub(super) struct Backup {
     dir: PathBuf,
     pub(super) manifest: Manifest,
+    /// the files that the next save syncs first
+    pub(super) unsynced: Unsynced,
     _lock: Option<Flock<File>>,
 }
 
@@ -239,7 +255,7 @@ impl Backup {
     pub(super) fn open_to_read(dir: &Path) -> Result<Self, BackupError> {
         let lock = lock(dir, FlockArg::LockSharedNonblock)?;
         let manifest = read(dir)?.ok_or_else(|| BackupError::NotABackup(dir.to_owned()))?;
-        Ok(Self { dir: dir.to_owned(), manifest, _lock: lock })
+        Ok(Self { dir: dir.to_owned(), manifest, unsynced: Unsynced::default(), _lock: lock })
     }
 
     /// Opens a backup, or an empty folder. Its files stay unchanged until [`Self::begin_run`].
@@ -269,6 +285,7 @@ impl Backup {
                 topics: Vec::new(),
                 checksum: None,
             }),
+            unsynced: Unsynced::default(),
             _lock: lock,
         })
     }
@@ -291,7 +308,8 @@ impl Backup {
     }
 
     /// Writes the manifest, and then the log start offsets for a broker that gets a plain copy of `logs`.
-    pub(super) fn save(&self) -> Result<(), BackupError> {
+    pub(super) fn save(&mut self) -> Result<(), BackupError> {
+        self.unsynced.sync()?;
         self.save_manifest()?;
         let logs = self.dir.join(LOGS);
         fs::create_dir_all(&logs).map_err(error_at(&logs))?;

@@ -12,6 +12,12 @@
 //! | `census` | the topics of the cluster, and the check that a missing one is deleted |
 //! | `topic_list` | the parts of `--topic` that match nothing |
 //! | `copy` | one incremental backup |
+//! | `ranges` | the first and last offsets of all partitions |
+//! | `generation` | whether the cluster's log continues that of the backup |
+//! | `partition_copy` | the copy of one partition |
+//! | `intact` | the intact batches of a partition, from any replica |
+//! | `unsynced` | the files to sync before the manifest is written |
+//! | `disks` | the space that a backup and a restore share with the brokers' logs |
 //! | `lost_markers` | the ends of transactions that compaction has removed between two fetches |
 //! | `committed` | the records of a partition, without deleted ones and those of aborted transactions |
 //! | `suspended` | the settings that a topic has during its restore |
@@ -24,10 +30,15 @@ mod brokers;
 mod census;
 mod committed;
 mod copy;
+mod disks;
 mod error;
+mod generation;
+mod intact;
 mod log_dir;
 mod lost_markers;
 mod manifest;
+mod partition_copy;
+mod ranges;
 mod reader;
 mod restore;
 mod resume;
@@ -37,6 +48,7 @@ mod suspended;
 #[cfg(test)]
 mod tests;
 mod topic_list;
+mod unsynced;
 mod verify;
 
 use std::path::{Path, PathBuf};
@@ -78,6 +90,7 @@ options! {
         timeout: Option<u64> = takes_value("MS", "Time to wait for a leader or coordinator (default: 60000)"),
         to: Option<String> = takes_value("DIR", "Add the new records to the backup in this folder"),
         topic: Option<String> = takes_value("REGEX", "Back up only these topics").only_with(&["to"]),
+        accept_missed: bool = flag("Give up the offsets of which no replica has an intact copy").only_with(&["to"]),
         from: Option<String> = takes_value("DIR", "Backup to read").needed_with(READING),
         list: bool = flag("List the topics of the backup"),
         verify: bool = flag("Read the whole backup, and check that it is complete"),
@@ -161,7 +174,7 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         // A wrong pattern fails before the folder is created.
         options.topic.as_deref().map(TopicFilter::new).transpose()?;
         let mut brokers = connect(options).await?;
-        return copy::run(&mut brokers, &to, options.topic.as_deref()).await;
+        return copy::run(&mut brokers, &to, options).await;
     }
     let mut backup = Backup::open_to_read(&from.unwrap_or_default())?;
     if let Some(name) = &options.restore {

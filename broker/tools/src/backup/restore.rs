@@ -21,7 +21,7 @@ use super::committed::{Survey, record_bytes};
 use super::error::{BackupError, IncompleteRun};
 use super::manifest::{Backup, Topic};
 use super::suspended::{self, Suspended};
-use super::{Options, connect, describe, resume};
+use super::{Options, connect, describe, disks, resume};
 use crate::shared::settings::parse_key_values;
 
 /// Remedies for a group that has refused its offsets. A line for each partition follows.
@@ -102,6 +102,10 @@ pub(super) async fn run(
     }
     let demands: Vec<_> = plan.surveys.iter().map(|one| one.demands).collect();
     plan.suspended = Suspended::new(&effective, &demands, plan.replication_factor, now_ms());
+    // The limit deletes nothing from a topic that is only compacted.
+    if effective.get("cleanup.policy").is_none_or(|policy| policy.contains("delete")) {
+        plan.suspended.warnings.extend(disks::limit_warning(&mut brokers, name).await);
+    }
     plan.print();
     if !options.execute {
         println!("Nothing was changed. Add --execute to restore.");
@@ -111,7 +115,7 @@ pub(super) async fn run(
     // a failure of the groups' offsets, or of a topic's metadata, marks no partition
     let why = match topic.failed_partitions() {
         0 => backup.manifest.incomplete_reason(),
-        failed => Some(IncompleteRun::Partitions(failed)),
+        failed => topic.first_miss().or(Some(IncompleteRun::Partitions(failed))),
     };
     let Some(why) = why else { return Ok(code) };
     eprintln!("The backup is incomplete: {why}. {name} has only what the backup has.");

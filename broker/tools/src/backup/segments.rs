@@ -10,12 +10,14 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use proto::records::{Batch, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
-use proto_runtime::process::folders;
 
 use super::error::BackupError;
-use super::manifest::{Partition, Tail, error_at, write_synced};
+use super::manifest::{Partition, Tail, error_at};
+use super::unsynced::Unsynced;
 
 const MAX_SEGMENT_BYTES: u64 = 128 << 20;
+/// Ranges of missed offsets that the manifest lists for a partition. Further ones are merged into the last.
+const MAX_MISSED_RANGES: usize = 100;
 pub(super) const BUFFER_BYTES: usize = 1 << 18;
 pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
@@ -137,8 +139,9 @@ pub(super) fn reset(
     dir: &Path,
     partition: &Partition,
     topic_id: Option<&str>,
+    unsynced: &mut Unsynced,
 ) -> Result<(), BackupError> {
-    Writer::open(dir, partition.clone(), topic_id)?.finish().map(drop)
+    Writer::open(dir, partition.clone(), topic_id)?.finish(unsynced).map(drop)
 }
 
 pub(super) struct Writer<'a> {
@@ -146,7 +149,7 @@ pub(super) struct Writer<'a> {
     pub(super) partition: Partition,
     topic_id: Option<&'a str>,
     file: Option<BufWriter<File>>,
-    has_new_files: bool,
+    unsynced: Unsynced,
 }
 
 impl<'a> Writer<'a> {
@@ -156,16 +159,18 @@ impl<'a> Writer<'a> {
         partition: Partition,
         topic_id: Option<&'a str>,
     ) -> Result<Self, BackupError> {
-        let mut writer = Self { dir, partition, topic_id, file: None, has_new_files: false };
+        let mut writer =
+            Self { dir, partition, topic_id, file: None, unsynced: Unsynced::default() };
         writer.roll_back().map_err(error_at(dir))?;
         Ok(writer)
     }
 
     fn roll_back(&mut self) -> io::Result<()> {
         let (dir, tail) = (self.dir, self.partition.tail);
-        if !dir.exists() {
+        // An earlier attempt may have created the folder, and failed before its name was synced.
+        if tail.is_none() {
             fs::create_dir_all(dir)?;
-            folders::sync(dir.parent().unwrap_or(dir))?;
+            self.unsynced.add(dir.parent().unwrap_or(dir));
         }
         // Premise: the bytes that the manifest counts are all there, so the others are those of an interrupted run.
         if let Some((base, size)) = counted_segments(dir, &self.partition)?.last() {
@@ -177,7 +182,7 @@ impl<'a> Writer<'a> {
         for base in base_offsets(dir)? {
             if tail.is_none_or(|tail| base > tail.segment) {
                 fs::remove_file(segment_path(dir, base))?;
-                self.has_new_files = true;
+                self.unsynced.add(dir);
             }
         }
         Ok(())
@@ -201,8 +206,8 @@ impl<'a> Writer<'a> {
         let segment = match self.partition.tail.filter(has_room) {
             Some(tail) => tail.segment,
             None => {
-                self.sync()?;
-                self.has_new_files = true;
+                self.flush()?;
+                self.unsynced.add(self.dir);
                 // A compressed message of the old formats has the offset of its last record.
                 match header.magic < 2 && header.is_compressed() {
                     true => self.partition.end_offset,
@@ -214,7 +219,8 @@ impl<'a> Writer<'a> {
             Some(file) => file,
             empty => {
                 let path = segment_path(self.dir, segment);
-                let file = OpenOptions::new().append(true).create(true).open(path)?;
+                let file = OpenOptions::new().append(true).create(true).open(&path)?;
+                self.unsynced.add(&path);
                 empty.insert(BufWriter::with_capacity(BUFFER_BYTES, file))
             }
         };
@@ -223,8 +229,26 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Continues at `offset`, as the leader has deleted the records before it.
-    pub(super) fn skip_to(&mut self, offset: i64) -> Result<(), BackupError> {
+    /// Continues at `offset`, as the brokers have deleted the records before it.
+    pub(super) fn skip_deleted(&mut self, offset: i64) -> Result<(), BackupError> {
+        if self.partition.tail.is_none() {
+            self.partition.start_offset = offset;
+        }
+        self.skip_to(offset)
+    }
+
+    /// Continues at `offset`, as no replica has an intact copy of the records before it.
+    pub(super) fn skip_missed(&mut self, offset: i64) -> Result<(), BackupError> {
+        let start = self.partition.end_offset;
+        let is_list_full = self.partition.missed.len() >= MAX_MISSED_RANGES;
+        match self.partition.missed.last_mut() {
+            Some(last) if last.end == start || is_list_full => last.end = offset,
+            _ => self.partition.missed.push(start..offset),
+        }
+        self.skip_to(offset)
+    }
+
+    fn skip_to(&mut self, offset: i64) -> Result<(), BackupError> {
         // The markers of open transactions may be among those records. A later one must not commit them.
         for marker in abort_markers(&self.partition).map_err(error_at(self.dir))? {
             match Batch::first(&marker) {
@@ -232,37 +256,30 @@ impl<'a> Writer<'a> {
                 _ => break,
             }
         }
-        if self.partition.tail.is_none() {
-            self.partition.start_offset = offset;
-        }
         self.partition.end_offset = offset;
         Ok(())
     }
 
-    fn sync(&mut self) -> io::Result<()> {
-        match self.file.take() {
-            Some(file) => file.into_inner()?.sync_data(),
-            None => Ok(()),
-        }
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.take().map_or(Ok(()), |mut file| file.flush())
     }
 
-    /// Syncs, writes the derived files, and returns the entry for the manifest.
-    pub(super) fn finish(mut self) -> Result<Partition, BackupError> {
+    /// Writes the derived files, and returns the entry for the manifest. That may count it once `unsynced` is synced.
+    pub(super) fn finish(mut self, unsynced: &mut Unsynced) -> Result<Partition, BackupError> {
         self.close().map_err(error_at(self.dir))?;
+        unsynced.append(self.unsynced);
         Ok(self.partition)
     }
 
     fn close(&mut self) -> io::Result<()> {
-        self.sync()?;
+        self.flush()?;
         for (path, bytes) in derived_files(self.dir, &self.partition, self.topic_id)? {
             if !has_content(&path, &bytes) {
-                self.has_new_files = true;
-                write_synced(&path, &bytes)?;
+                fs::write(&path, &bytes)?;
+                self.unsynced.add(&path);
+                self.unsynced.add(self.dir);
             }
         }
-        match self.has_new_files {
-            true => folders::sync(self.dir),
-            false => Ok(()),
-        }
+        Ok(())
     }
 }

@@ -37,7 +37,7 @@ fn write_backup(dir: &Path) {
         writer.append(&Batch::first(&bytes).unwrap().unwrap()).unwrap();
     }
     writer.partition.deleted_below = 16;
-    topic.partitions.push(writer.finish().unwrap());
+    topic.partitions.push(writer.finish(&mut backup.unsynced).unwrap());
     backup.put_topic(topic);
     backup.end_run(true).unwrap();
 }

@@ -6,6 +6,7 @@
 )]
 
 mod share_groups;
+mod source_damage;
 mod topic_faults;
 mod topics;
 mod znode_damage;

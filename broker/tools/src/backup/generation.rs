@@ -1,0 +1,71 @@
+//! Decides whether a run can append to the backup of a partition. If not, the topic gets a new generation, because a backup's
+//! log only grows at its end.
+
+use std::ops::Range;
+
+use proto::records::{Batch, BatchHeader};
+
+use super::brokers::Brokers;
+use super::error::BackupError;
+use super::intact::{IntactReader, PROBE_BYTES, Read, Wanted};
+use super::manifest::Partition;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Continuation {
+    Continues,
+    /// The leader no longer has the backup's last batch, and neither retention nor compaction explains that.
+    LostRecords,
+    /// A replica serves records that belong before the backup's end, and that the backup does not have.
+    HasMissedRecords,
+}
+
+/// Compares the backup of a partition with the offsets `range` of the cluster.
+pub(super) async fn compare(
+    brokers: &mut Brokers,
+    mut reader: IntactReader<'_>,
+    known: &Partition,
+    range: &Range<i64>,
+    is_compacted: bool,
+) -> Result<Continuation, BackupError> {
+    if range.end < known.end_offset {
+        return Ok(Continuation::LostRecords);
+    }
+    if range.start < known.start_offset {
+        return Ok(Continuation::HasMissedRecords);
+    }
+
+    if let Some(tail) = known.tail.filter(|tail| tail.next_offset > range.start) {
+        let last = tail.next_offset - 1..tail.next_offset;
+        // A batch that is deleted or damaged now contradicts nothing.
+        let found = first_header(brokers, &mut reader, last, 0, 1).await?;
+        if found.is_some_and(|header| !tail.is_confirmed_by(&header, is_compacted)) {
+            return Ok(Continuation::LostRecords);
+        }
+    }
+
+    for missed in known.missed.iter().filter(|missed| missed.end > range.start) {
+        let offsets = missed.start.max(range.start)..missed.end;
+        // An error only shows that the offsets are still unreadable.
+        let found = first_header(brokers, &mut reader, offsets, missed.start, PROBE_BYTES).await;
+        if found.is_ok_and(|found| found.is_some_and(|header| header.offset < missed.end)) {
+            return Ok(Continuation::HasMissedRecords);
+        }
+    }
+    Ok(Continuation::Continues)
+}
+
+/// Returns the header of the first intact batch from these offsets on. No batch may begin below `floor`.
+async fn first_header(
+    brokers: &mut Brokers,
+    reader: &mut IntactReader<'_>,
+    offsets: Range<i64>,
+    floor: i64,
+    max_bytes: i32,
+) -> Result<Option<BatchHeader>, BackupError> {
+    let wanted = Wanted { offsets, floor, previous_epoch: None, max_bytes };
+    reader.restart();
+    match reader.read(brokers, &wanted).await? {
+        Read::Batches(bytes) => Ok(Batch::first(&bytes)?.map(|batch| batch.header)),
+        Read::OutOfRange | Read::MissedUntil(_) => Ok(None),
+    }
+}

@@ -16,6 +16,7 @@ use proto::kafka::messages::list_offsets::{
 use proto::kafka::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use proto::kafka::{ErrorCode, Records, Refusal, Str, Uuid};
+use proto::records::Batch;
 use proto_client::kafka_client::admin::retry::RETRY_INTERVAL;
 use proto_client::kafka_client::admin::{AdminError, Resource};
 use proto_client::kafka_client::offsets::TopicPartition;
@@ -31,6 +32,8 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 const BROKER_TIMEOUT_MS: i32 = 30_000;
 /// Time for which a broker that cannot be reached is not asked for optional answers.
 const RECONNECT_AFTER_MS: u64 = 60_000;
+/// Bytes of each partition in a fetch for many partitions.
+const PREFETCH_BYTES: i32 = 32 << 10;
 /// The last version of Fetch that names topics.
 const MAX_FETCH_VERSION: i16 = 12;
 /// Source of a key that is set for the topic itself (Java: `ConfigSource.TOPIC_CONFIG`).
@@ -121,6 +124,8 @@ pub(super) struct Brokers {
     leaders: HashMap<TopicPartition, i32>,
     /// brokers to which a connection has failed, with the time since then
     unreachable: HashMap<i32, Clock>,
+    /// batches that [`Self::prefetch`] has read, with the offset that they answer
+    prefetched: HashMap<TopicPartition, (i64, Bytes)>,
     /// ids of the topics that a backup copies
     expected_ids: HashMap<Str, Uuid>,
     has_missed_topic: bool,
@@ -134,6 +139,7 @@ impl Brokers {
             timeout,
             leaders: HashMap::new(),
             unreachable: HashMap::new(),
+            prefetched: HashMap::new(),
             expected_ids: HashMap::new(),
             has_missed_topic: false,
         }
@@ -167,6 +173,7 @@ impl Brokers {
                 _ => return result,
             }
             self.leaders.clear();
+            self.prefetched.clear();
             if Duration::from_millis(clock.uptime_ms()) >= self.timeout {
                 self.timeout = self.timeout.min(SHORT_TIMEOUT);
                 return result;
@@ -303,6 +310,12 @@ impl Brokers {
         fetch_offset: i64,
         max_bytes: i32,
     ) -> Result<Option<Bytes>, BackupError> {
+        if let Some((offset, bytes)) = self.prefetched.remove(partition) {
+            if offset == fetch_offset {
+                return Ok(Some(bytes));
+            }
+        }
+
         let fetched = self.retry(async |this| {
             let leader = this.connect_leader(partition).await?;
             match fetch_once(&leader, partition, fetch_offset, max_bytes).await {
@@ -312,6 +325,54 @@ impl Brokers {
             }
         });
         fetched.await?
+    }
+
+    /// Reads the first batches from these offsets of a topic's partitions on, with one request to each leader. The next
+    /// [`Self::fetch`] of each partition uses them. After an error, that call asks the leader itself.
+    pub(super) async fn prefetch(&mut self, topic: &Str, offsets: &BTreeMap<i32, i64>) {
+        self.prefetched.clear();
+        if offsets.len() < 2 {
+            return;
+        }
+
+        let mut by_leader: BTreeMap<Option<i32>, (Connection, Vec<FetchPartition>)> =
+            BTreeMap::new();
+        for (&partition, &fetch_offset) in offsets {
+            let name = (topic.clone(), partition);
+            let Ok(leader) = self.connect_leader(&name).await else {
+                break;
+            };
+            let (_, wanted) =
+                by_leader.entry(self.last_leader(&name)).or_insert((leader, Vec::new()));
+            wanted.push(FetchPartition {
+                partition,
+                fetch_offset,
+                partition_max_bytes: PREFETCH_BYTES,
+                ..Default::default()
+            });
+        }
+
+        for (leader, partitions) in by_leader.into_values() {
+            let topics =
+                vec![FetchTopic { topic: topic.clone(), partitions, ..Default::default() }];
+            let request = FetchRequest { max_bytes: i32::MAX, topics, ..Default::default() };
+            let Ok(response) = call_fetch(&leader, &request).await else {
+                continue;
+            };
+
+            for answer in response.responses.iter().flat_map(|one| &one.partitions) {
+                let bytes = answer.records.bytes().cloned().unwrap_or_default();
+                let has_batch =
+                    answer.error_code.is_none() && matches!(Batch::first(&bytes), Ok(Some(_)));
+                if !has_batch {
+                    continue;
+                }
+                if let Some(&offset) = offsets.get(&answer.partition_index) {
+                    self.prefetched
+                        .insert((topic.clone(), answer.partition_index), (offset, bytes));
+                }
+            }
+        }
     }
 
     /// Fetches as [`Self::fetch`] does, but from any replica. Makes one attempt.

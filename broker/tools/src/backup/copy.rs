@@ -28,6 +28,8 @@ use crate::shared::options::TopicFilter;
 
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
 const SAVE_INTERVAL_MS: u64 = 5_000;
+/// Partitions of a topic whose first batches are fetched together.
+const PREFETCHED_PARTITIONS: usize = 256;
 /// Passes of one run. Each deletion of a topic can make another one necessary.
 const MAX_PASSES: usize = 5;
 
@@ -436,6 +438,31 @@ impl Run<'_> {
         })
     }
 
+    /// At the first partition of each group, fetches the batches at `offset_of` for the whole group.
+    async fn prefetch(
+        &mut self,
+        source: &Source,
+        known: &[Partition],
+        first: usize,
+        offset_of: impl Fn(&Partition) -> Option<i64>,
+    ) {
+        if first % PREFETCHED_PARTITIONS != 0 {
+            return;
+        }
+
+        let mut offsets = BTreeMap::new();
+        for (index, partition) in known.iter().enumerate().skip(first).take(PREFETCHED_PARTITIONS) {
+            let (Some(range), Some(offset)) = (&source.ranges[index], offset_of(partition)) else {
+                continue;
+            };
+            let offset = offset.max(range.start);
+            if offset < range.end {
+                offsets.insert(index as i32, offset);
+            }
+        }
+        self.brokers.prefetch(&source.name, &offsets).await;
+    }
+
     /// Returns why `source` does not continue the logs of `known`.
     async fn mismatch_reason(&mut self, known: &Topic, source: &mut Source) -> Option<String> {
         let has_other_id = known.id.is_some() && source.id.is_some() && known.id != source.id;
@@ -443,6 +470,9 @@ impl Run<'_> {
             return Some("was deleted and created again".to_owned());
         }
         for (index, partition) in known.partitions.iter().enumerate() {
+            let last_offset = |known: &Partition| Some(known.tail?.next_offset - 1);
+            self.prefetch(source, &known.partitions, index, last_offset).await;
+
             let Some(range) = &source.ranges[index] else { continue };
             let replicas = &source.replicas[index];
             let reader = IntactReader::new(source.partition(index), replicas, source.is_compacted);
@@ -486,6 +516,7 @@ impl Run<'_> {
         let (mut topic, bytes_before) = (saved.clone(), saved.bytes());
         let mut index = 0;
         while index < count {
+            self.prefetch(&source, &topic.partitions, index, |known| Some(known.end_offset)).await;
             index += usize::from(self.copy_piece(&mut source, &mut topic, index).await);
             if index < count && self.pauses.is_due() {
                 if !self.is_unchanged(&source, &saved).await {

@@ -5,11 +5,13 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use harness::broker::{BrokerConfig, RawKafka, create_on};
+use harness::broker::{BrokerConfig, RawKafka, create_on, produce};
 use harness::java_or_skip;
 use harness::netns;
 use harness::peers::JavaBroker;
-use harness::proc::{Finished, Process, binary, run, skipped, wait_until, with_small_disk};
+use harness::proc::{
+    Finished, Port, Process, binary, exchange, run, skipped, wait_until, with_small_disk,
+};
 use harness::zk::{ZkConfig, ZkServer};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_topics::CreatableTopicConfig;
@@ -267,26 +269,37 @@ fn folder_that_competes_with_the_logs_is_refused() {
 }
 
 #[test]
-fn offsets_of_many_partitions_take_two_requests() {
-    let port = harness::proc::Port::reserve();
+fn many_small_partitions_take_few_requests() {
+    const PARTITIONS: i32 = 200;
+    let port = Port::reserve();
     let site = Site::start(&[&[&format!("metrics.http.port={}", port.number())]]);
-    site.tool("topics --create --topic t --partitions 200").success();
-    site.first().await_leaders("t");
+    site.tool(&format!("topics --create --topic t --partitions {PARTITIONS}")).success();
+
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(1_000, None, Some(b"value"), [].into_iter());
+    let mut request = produce("t", -1, builder.build().unwrap());
+    let mut broker = site.first();
+    for index in 0..PARTITIONS {
+        request.topic_data[0].partition_data[0].index = index;
+        wait_until("the append", || {
+            let answer = broker.call(8, &request).unwrap();
+            answer.responses[0].partition_responses[0].error_code.is_none()
+        });
+    }
+
     let count_requests = || -> f64 {
-        let answer = harness::proc::exchange(
-            port.addr(),
-            b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n",
-        );
-        let text = String::from_utf8_lossy(&answer).to_lowercase();
-        let lines = text
-            .lines()
-            .filter(|line| line.contains("requests_total{") && line.contains("\"listoffsets\""));
+        let answer = exchange(port.addr(), b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        let text = String::from_utf8_lossy(&answer);
+        let lines = text.lines().filter(|line| line.contains("requestmetrics_requests_total{"));
         lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
     };
-    // The first run also waits until the broker serves all partitions.
-    site.tool("backup --to warm").success();
-
-    let before = count_requests();
-    site.tool("backup --to backup").success();
-    assert_eq!(count_requests() - before, 2.0);
+    // The second run compares the last batch of each partition.
+    for _ in 0..2 {
+        let before = count_requests();
+        site.tool("backup --to backup").success();
+        let requests = count_requests() - before;
+        assert!((3.0..40.0).contains(&requests), "{requests}");
+    }
+    let restored = site.tool("backup --from backup --restore t --as r").success();
+    assert_eq!(restored.matches("produce 1 record(s)").count(), PARTITIONS as usize);
 }

@@ -23,7 +23,7 @@ _kafka__backup.sh() {
 
     case "${cmd}" in
         kafka__backup.sh)
-            opts="-h --bootstrap-server --command-config --timeout --to --topic --from --list --verify --restore --as --generation --replication-factor --config --resume --restore-logs --broker-id --include-deleted --set-aside --execute --version --help"
+            opts="-h --bootstrap-server --command-config --timeout --to --topic --accept-missed --from --list --verify --restore --as --generation --replication-factor --config --resume --restore-logs --broker-id --include-deleted --set-aside --execute --version --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -29,6 +29,7 @@ _kafka-backup.sh() {
 '*--restore-logs=[Print the plan to restore all logs into this empty log directory of a stopped broker]:DIR:_files -/' \
 '*--broker-id=[Restore only the partitions that have a replica on this broker]:ID:' \
 '*--set-aside=[Print the values of records that a broker has cut from a log and has kept. With --as\: copy the records into a topic. With --list\: list the cuts in a log directory]:PATH:' \
+'*--accept-missed[Give up the offsets of which no replica has an intact copy]' \
 '*--list[List the topics of the backup]' \
 '*--verify[Read the whole backup, and check that it is complete]' \
 '*--resume[Continue an interrupted restore of the topic]' \

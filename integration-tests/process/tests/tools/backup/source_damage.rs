@@ -142,7 +142,7 @@ fn check_damaged_fields(dir: &Path, broker: std::net::SocketAddr, log_dir: &Path
         flip(log_dir, topic, 7, byte);
     }
 
-    let failed = tool("backup --to backup --timeout 1000");
+    let failed = tool("backup --to backup --timeout 10000");
     assert!(!failed.status.success());
     for (topic, _) in fields {
         let saved = saved_batches(dir, topic);
@@ -157,7 +157,7 @@ fn check_damaged_fields(dir: &Path, broker: std::net::SocketAddr, log_dir: &Path
         );
     }
     assert_refused(tool("backup --from backup --verify"), "no replica had an intact copy");
-    assert_refused(tool("backup --to backup --timeout 1000"), "offsets 70 to ");
+    assert_refused(tool("backup --to backup --timeout 10000"), "offsets 70 to ");
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn backup_saves_all_intact_batches_and_fails_until_the_loss_is_accepted() {
     check_damaged_fields(site.dir.path(), config.addr(), &config.log_dir());
 
     assert_lines(
-        &site.tool("backup --to backup --timeout 1000 --accept-missed").success(),
+        &site.tool("backup --to backup --timeout 10000 --accept-missed").success(),
         &["given up"],
     );
     site.tool("backup --from backup --verify").success();

@@ -8,7 +8,7 @@ usage() {
   cat <<'TEXT'
 usage: add-client.sh [USER@]HOST NAME TOPIC [--read | --write] [--group GROUP]
 Makes a certificate for User:CN=NAME, which may then create, write and read TOPIC. Another run adds a topic, and renews a
-certificate that ends within 30 days.
+certificate that ends within 30 days. The client's folder also gets settings for Java and librdkafka, and a Python example.
   HOST               any machine of the cluster
   --read, --write    grants only that
   --group GROUP      the consumer group that it may join (default: NAME)
@@ -24,6 +24,8 @@ root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 . "$root/scripts/deploy/ssh.sh"
 # shellcheck source=scripts/deploy/keys.sh
 . "$root/scripts/deploy/keys.sh"
+# shellcheck source=scripts/deploy/client_files.sh
+. "$root/scripts/deploy/client_files.sh"
 
 keys=$root/keys group='' reads=no writes=no words=()
 while [ $# -gt 0 ]; do
@@ -80,10 +82,19 @@ grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")
 [ $reads = no ] || grant+=(--consumer "--group=$group")
 call 0 run_acls "$address" "${grant[@]}" > "$work/output" 2>&1 || fail "the ACLs were not added: $(cat "$work/output")"
 
+folder=$keys/users/$name
+servers=$(bootstrap_servers "${names[0]}" "$address")
+librdkafka_settings "$folder" "$servers" > "$folder/librdkafka.conf"
+# The user may have turned the example into a program.
+[ -e "$folder/example.py" ] || python_example "$servers" "$topic" "$group" $writes $reads > "$folder/example.py"
+
 tools=$(printf %q "$(realpath --relative-base=. "$root/scripts")")
-file=$(printf %q "$keys/users/$name/client.properties")
-echo "User:CN=$name has its certificate in $keys/users/$name. On another machine, correct the two paths in client.properties."
+shown=$(printf %q "$(realpath --relative-base=. "$folder")")
+file=$shown/client.properties
+echo "User:CN=$name has its certificate in $folder. On another machine, correct the paths in client.properties and librdkafka.conf."
+echo "  python3 $shown/example.py"
+echo "  kcat -F $shown/librdkafka.conf -L -t $topic"
 [ $writes = no ] || echo "  $tools/kafka-console-producer.sh --bootstrap-server $address --producer.config $file --topic $topic"
 [ $reads = no ] || echo "  $tools/kafka-console-consumer.sh --bootstrap-server $address --consumer.config $file --topic $topic --group $(printf %q "$group") --from-beginning"
 [ $reads = no ] || echo "  $tools/kafka-browse.sh --bootstrap-server $address --command-config $file"
-"$root/scripts/kafka-topics.sh" --version > /dev/null 2>&1 || echo "These tools are not built for this machine yet: $tools/package.sh builds them."
+"$root/scripts/kafka-topics.sh" --version > /dev/null 2>&1 || echo "The tools in $tools are not built for this machine yet: $tools/package.sh builds them."

@@ -48,6 +48,8 @@ const FILES: &[&str] = &[
     "tmp",
     "deb",
     "gz",
+    "pem",
+    "conf",
 ];
 
 /// Prefixes of names that look like keys too: settings of clients and of Kafka's authorizer, of providers whose names are the operator's,
@@ -56,6 +58,7 @@ const FILES: &[&str] = &[
 const NO_KEYS: &[&str] = &[
     "acks",
     "allow.everyone.if.no.acl.found",
+    "authority.key",
     "authorizer.zookeeper.",
     "config.providers",
     "group.instance.id",

@@ -8,6 +8,7 @@
 
 mod apache;
 mod days;
+mod guide;
 mod pis;
 mod producer;
 mod refusals;

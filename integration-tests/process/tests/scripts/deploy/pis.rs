@@ -228,7 +228,12 @@ impl Pis {
         let mut command = Command::new(program);
         command.args(line.split_whitespace());
         command.current_dir(self.dir.path());
-        self.net.with_names(&self.path("hosts"), &command)
+        self.with_names(&command)
+    }
+
+    /// Lets a command on the user's own machine resolve the names of the machines.
+    pub(super) fn with_names(&self, command: &Command) -> Command {
+        self.net.with_names(&self.path("hosts"), command)
     }
 
     pub(super) fn tool(&self, line: &str) -> Command {

@@ -577,7 +577,7 @@ fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
         (
             "zookeeper.metadata.migration.enable",
             "moving to KRaft is not served by this version: set it to false, or start Apache's 3.9 with this file, as \
-             docs/migrate.md describes",
+             docs/reference/migration.md describes",
         ),
         (
             "remote.log.storage.system.enable",

@@ -314,7 +314,7 @@ fn migrate_and_revert(dir: &Path, java: Java) -> Cluster {
 
     let refused = run(ours(&cluster.broker_file(1, Mode::Migrating)), b"");
     let printed = refused.stdout + &refused.stderr;
-    assert!(printed.contains("docs/migrate.md"), "{printed}");
+    assert!(printed.contains("docs/reference/migration.md"), "{printed}");
 
     migrate_metadata(&mut cluster);
     // The KRaft controller creates this topic, and copies it to ZooKeeper.

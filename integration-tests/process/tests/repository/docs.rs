@@ -125,7 +125,7 @@ fn pages() -> Vec<Page> {
                 if folder != root && !skipped {
                     folders.push(path);
                 }
-            } else if name.ends_with(".md") && !path.is_symlink() {
+            } else if name.ends_with(".md") {
                 let text = fs::read_to_string(&path).expect("UTF-8");
                 let path = path.strip_prefix(&root).expect("below the root");
                 let path = path.display().to_string();

@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn reference_lists_each_id() {
-        let page = include_str!("../../../../docs/reference.md");
+        let page = include_str!("../../../../docs/reference/findings.md");
         let has_id = |heading: &str, id: &str| {
             let mut chapters = page.split("\n## ");
             let chapter = chapters.find(|part| part.starts_with(heading)).unwrap();

@@ -11,6 +11,7 @@ use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Isolation, LogError, RepairState};
 use broker_storage::metadata::MetadataCache;
+use broker_storage::metrics::{Metrics, ProduceOutcome};
 use broker_storage::shard::{Appended, CoordinatorAppend, ReadItem, ReadWait, Shards};
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -253,12 +254,18 @@ pub struct ShardLog {
     limit: Duration,
     /// later appends queue up here while an earlier one waits
     line: Line,
+    metrics: Arc<Metrics>,
 }
 
 impl ShardLog {
     /// Within a tokio runtime, which it keeps using.
-    pub fn new(topic: &'static str, shards: Shards, limit: Duration) -> Self {
-        Self { topic, shards, runtime: Handle::current(), limit, line: Arc::default() }
+    pub fn new(
+        topic: &'static str,
+        shards: Shards,
+        limit: Duration,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        Self { topic, shards, runtime: Handle::current(), limit, line: Arc::default(), metrics }
     }
 }
 
@@ -266,7 +273,13 @@ impl CoordinatorLog for ShardLog {
     fn append(&self, led: LedPartition, batch: Bytes, done: Done) {
         let partition = TopicPartition::new(self.topic, led.partition);
         let name = partition.clone();
-        let done = Box::new(move |appended| done(end_of(&name, appended)));
+        let metrics = self.metrics.clone();
+        let bytes = batch.len() as u64;
+        let done = Box::new(move |appended: Vec<Appended>| {
+            count_append(&metrics, &name, &appended, bytes);
+            done(end_of(&name, appended));
+        });
+
         let append = CoordinatorAppend::new(partition, led.epoch, batch, self.limit, done);
         let mut line = lock(&self.line);
         if !line.is_empty() {
@@ -285,6 +298,17 @@ impl CoordinatorLog for ShardLog {
             });
         }
     }
+}
+
+/// Counts a coordinator's batch like that of a producer, as Apache's broker does.
+fn count_append(metrics: &Metrics, partition: &TopicPartition, appended: &[Appended], bytes: u64) {
+    let Some(Appended { result: Ok(info), .. }) = appended.first() else {
+        return;
+    };
+
+    let messages = u64::try_from(info.last_offset - info.first_offset + 1).unwrap_or(0);
+    let outcome = ProduceOutcome::Appended { messages, bytes, converted: false };
+    metrics.topics.record_produce(&partition.topic, outcome);
 }
 
 fn lock(line: &Line) -> MutexGuard<'_, VecDeque<Option<CoordinatorAppend>>> {

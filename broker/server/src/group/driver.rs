@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
 use broker_common::config::group::Assignor;
+use broker_storage::metrics::Metrics;
 use broker_storage::shard::Shards;
 use proto::records::Compression;
 use proto_status::history::{self, Event, Kind};
@@ -18,7 +19,7 @@ use crate::coordinator::runtime::Coordinator;
 use crate::coordinator::storage::ShardLog;
 
 /// The coordinator of a broker with these logs. Within a tokio runtime, which it keeps using.
-pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
+pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc<Groups> {
     let compression = u8::try_from(config.offsets_topic_compression_codec)
         .ok()
         .and_then(|id| Compression::from_id(id).ok())
@@ -43,7 +44,7 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
     };
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));
     let clock = shards.clock().clone();
-    let log = ShardLog::new(GroupCoordinator::TOPIC, shards, limit);
+    let log = ShardLog::new(GroupCoordinator::TOPIC, shards, limit, metrics);
     let random_id = Box::new(|| uuid::Uuid::new_v4().to_string());
     let groups = Coordinator::start(
         |now| GroupCoordinator::new(limits, now, random_id),

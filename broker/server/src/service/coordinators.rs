@@ -22,7 +22,7 @@ use crate::txn::coordinator::TransactionCoordinator;
 /// Gives a broker its group coordinator. Within a tokio runtime. The loader has to be notified of leaderships.
 pub fn attach_groups(broker: &Arc<Broker>) -> Loader<GroupCoordinator> {
     let config = broker.config();
-    let groups = group::driver::start(&config, broker.shards().clone());
+    let groups = group::driver::start(&config, broker.shards().clone(), broker.metrics.clone());
     let _ = broker.groups.set(groups.clone());
     loader(broker, groups, config.offsets_load_buffer_size)
 }
@@ -33,7 +33,8 @@ pub fn attach_transactions(broker: &Arc<Broker>) -> Loader<TransactionCoordinato
     let (queue, inbox) = mpsc::unbounded_channel();
     let weak = Arc::downgrade(broker);
     let markers = Box::new(move |markers| txn_markers::route_markers(&weak, &queue, markers));
-    let transactions = txn::driver::start(&config, broker.shards().clone(), markers);
+    let transactions =
+        txn::driver::start(&config, broker.shards().clone(), broker.metrics.clone(), markers);
     let _ = broker.transactions.set(transactions.clone());
     tokio::spawn(txn_markers::send(Arc::downgrade(broker), inbox));
     let buffer = config.transaction_state_log_load_buffer_size;

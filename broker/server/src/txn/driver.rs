@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
+use broker_storage::metrics::Metrics;
 use broker_storage::shard::Shards;
 use proto::records::Compression;
 use tracing::info;
@@ -34,6 +35,7 @@ fn coordinator_config(config: &KafkaConfig) -> Config {
 pub(crate) fn start(
     config: &KafkaConfig,
     shards: Shards,
+    metrics: Arc<Metrics>,
     markers: Box<dyn Fn(Markers) + Send + Sync>,
 ) -> Arc<Transactions> {
     let others = move |order| match order {
@@ -42,7 +44,7 @@ pub(crate) fn start(
     };
     let limit = Duration::from_millis(u64::try_from(config.request_timeout_ms).unwrap_or(0));
     let clock = shards.clock().clone();
-    let log = ShardLog::new(TransactionCoordinator::TOPIC, shards, limit);
+    let log = ShardLog::new(TransactionCoordinator::TOPIC, shards, limit, metrics);
     let limits = coordinator_config(config);
     let transactions = Coordinator::start(
         |now| TransactionCoordinator::new(limits, now),

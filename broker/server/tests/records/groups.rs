@@ -81,7 +81,7 @@ async fn coordinator(server: &Server, sole: bool) -> Arc<Groups> {
     server.topic("t", 1, LogConfig::default(), true).await;
     server.topic(OFFSETS_TOPIC, 1, LogConfig::default(), sole).await;
     let config = server.broker.config().clone();
-    let groups = start_groups(&config, server.logs.shards().clone());
+    let groups = start_groups(&config, server.logs.shards().clone(), server.broker.metrics.clone());
     let _ = server.broker.groups.set(groups.clone());
     let broker = server.broker.clone();
     let following = groups.clone();

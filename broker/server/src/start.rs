@@ -350,6 +350,9 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let shards = broker.shards().threads().runtime_metrics();
     broker.metrics.handlers.set_runtimes(shards);
     let _ = broker.metrics.zookeeper_latency.set(client_config.latency.clone());
+    if let Some(tls) = &client_config.tls {
+        let _ = broker.zookeeper_tls.set(tls.clone());
+    }
     broker.replicas.set_inventory(inventory.clone());
     broker.set_all_topic_overrides(overrides);
     configs::follow(&broker, unknown_settings);

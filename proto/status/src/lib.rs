@@ -7,6 +7,7 @@ pub mod findings;
 pub mod history;
 pub mod http;
 pub mod page;
+mod probe;
 pub mod scrub;
 pub mod tool;
 pub mod why;

@@ -26,7 +26,7 @@ use proto::kafka::ErrorCode;
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
 use proto::sasl::scram::{Mechanism, ScramCredential};
-use proto_security::tls::Acceptor;
+use proto_security::tls::{Acceptor, Connector};
 use proto_status::page::curves::Curves;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tracing::warn;
@@ -90,6 +90,8 @@ pub struct Broker {
     pub producer_ids: OnceLock<ProducerIds>,
     clock: Clock,
     pub zk: ZkAccess,
+    /// Set at the start, if the sessions with ZooKeeper have TLS.
+    pub(crate) zookeeper_tls: OnceLock<Arc<Connector>>,
     /// set once the logs are open
     pub groups: OnceLock<Arc<Groups>>,
     /// the same
@@ -152,6 +154,7 @@ impl Broker {
             shards: shards.clone(),
             replicas: ReplicaManager::new(BrokerId(id), shards, logs),
             zk: ZkAccess::default(),
+            zookeeper_tls: OnceLock::new(),
             groups: OnceLock::new(),
             transactions: OnceLock::new(),
             txn_connections: Connections::default(),

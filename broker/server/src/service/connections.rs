@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use proto_client::kafka_client::{CallError, Connection, Options};
@@ -9,6 +10,10 @@ use proto_client::kafka_client::{CallError, Connection, Options};
 use super::Broker;
 use crate::controller::Timeouts;
 use crate::replication::fetcher::Peers;
+
+/// Silence of a machine that ends its connection. Callers give up before a request times out, so without this limit a
+/// connection to a machine's former address would stay in use.
+const RECONNECT_AFTER_SILENCE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unreachable {
@@ -52,6 +57,7 @@ impl Connections {
             client_id: client_id.as_str().into(),
             connect_timeout: timeouts.connect,
             request_timeout: timeouts.answer,
+            silence: Some(RECONNECT_AFTER_SILENCE),
             security: config.peer_security.clone(),
             ..Options::default()
         };

@@ -9,7 +9,7 @@ use proto::quorum::QuorumServer;
 use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
 use proto::zk::client::Error;
-use proto_client::four_letter::{self, Srvr};
+use proto_client::four_letter::Srvr;
 use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
@@ -23,6 +23,7 @@ use super::KafkaSupport;
 use super::certificates::zookeeper_stores;
 use super::facts::{ConfigFile, Ensemble, Member, Tree, Znode, connectable_host, is_local};
 use crate::findings::rules::{is_behind, transaction_lag};
+use crate::probe::{Probe, Timeouts, probe_server};
 
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for all steps of one `srvr`.
@@ -111,21 +112,19 @@ enum Answer {
 }
 
 async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
-    let query = Srvr::query(&target.host, target.port, tls, ANSWER_TIMEOUT);
-    match timeout(QUERY_TIMEOUT, query).await {
-        Ok(Ok(srvr)) if srvr.is_not_serving || srvr.mode.as_deref() == Some("read-only") => {
+    let timeouts = Timeouts { step: ANSWER_TIMEOUT, total: QUERY_TIMEOUT };
+    match probe_server(&target.host, target.port, tls, timeouts).await {
+        Probe::Answered(srvr)
+            if srvr.is_not_serving || srvr.mode.as_deref() == Some("read-only") =>
+        {
             Answer::NoQuorum
         }
-        Ok(Ok(Srvr { mode: Some(mode), zxid, .. })) => {
+        Probe::Answered(Srvr { mode: Some(mode), zxid, .. }) => {
             Answer::Serves { mode, zxid: zxid.unwrap_or(0) }
         }
-        Ok(Err(four_letter::Error::Connect(_))) => Answer::Closed,
-        Ok(Err(four_letter::Error::Exchange(error)))
-            if error.kind() == std::io::ErrorKind::InvalidData =>
-        {
-            Answer::Refused(error)
-        }
-        _ => Answer::Silent,
+        Probe::Closed | Probe::Unreachable => Answer::Closed,
+        Probe::Refused(error) => Answer::Refused(error),
+        Probe::Answered(_) | Probe::Silent | Probe::HungUp => Answer::Silent,
     }
 }
 

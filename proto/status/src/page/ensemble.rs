@@ -1,16 +1,17 @@
 //! ZooKeeper's servers on the page: their answers to `srvr`, their table, and the findings about single servers.
 
-use std::io;
 use std::time::Duration;
 
-use proto_client::four_letter::{self, Srvr};
+use proto_client::four_letter::Srvr;
 use proto_runtime::format::text::format_thousands;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::runner::{Runner, Service};
+use proto_security::tls::Connector;
 
 use super::commands::Place;
 use super::{Cell, Query, Table};
 use crate::findings::{Finding, Level, Rule, rules};
+use crate::probe::{Probe, Timeouts, probe_server};
 
 /// Time for one server to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -51,7 +52,7 @@ impl State {
             Self::Follower => Cell::State(Level::Neutral, "follower"),
             Self::Observer => Cell::State(Level::Neutral, "observer"),
             Self::Running => Cell::State(Level::Neutral, "running"),
-            Self::Unknown => Cell::State(Level::Neutral, "unknown"),
+            Self::Unknown => Cell::State(Level::Warning, "unknown"),
             Self::ReadOnly => Cell::State(Level::Warning, "read-only"),
             Self::NotServing => Cell::State(Level::Warning, "not serving"),
             Self::Down => Cell::State(Level::Error, "down"),
@@ -104,23 +105,31 @@ impl Server {
     }
 
     /// Asks this server, if it has a `client` address.
-    async fn update(&mut self) {
+    async fn update(&mut self, tls: Option<&Connector>) {
         if let Some((host, port)) = &self.client {
-            let answer = query_server(host, *port).await;
-            self.read(answer);
+            let timeouts = Timeouts { step: ANSWER_TIMEOUT, total: ANSWER_TIMEOUT };
+            let probe = probe_server(host, *port, tls, timeouts).await;
+            self.read(probe);
         }
     }
 
-    /// Takes over an answer to `srvr`.
-    fn read(&mut self, answer: io::Result<Srvr>) {
-        let srvr = match answer {
-            Ok(srvr) => srvr,
-            Err(error) => {
+    /// Takes over the result of a probe.
+    fn read(&mut self, probe: Probe) {
+        let srvr = match probe {
+            Probe::Answered(srvr) => srvr,
+            // A server that closes the connection early is running.
+            Probe::HungUp => Srvr::default(),
+            Probe::Refused(error) => {
+                self.refusal = Some(format!("{error}."));
+                Srvr::default()
+            }
+            Probe::Closed | Probe::Unreachable | Probe::Silent => {
                 self.state = State::Down;
-                self.is_silent = error.kind() != io::ErrorKind::ConnectionRefused;
+                self.is_silent = !matches!(probe, Probe::Closed);
                 return;
             }
         };
+
         self.state = match &srvr.mode {
             Some(mode) => State::from_mode(mode),
             None if srvr.is_not_serving => State::NotServing,
@@ -147,6 +156,10 @@ impl Server {
             State::NotServing | State::ReadOnly => {
                 let problem = "runs, but is not in sync with a leader".to_owned();
                 (Rule::ServerNotServing, problem, place.command("zkDoctor.sh"))
+            }
+            State::Unknown => {
+                let problem = "does not report its state".to_owned();
+                (Rule::ServerSilent, problem, place.command("zkDoctor.sh"))
             }
             State::Leader if self.is_silent => {
                 let problem = "leads, but does not answer".to_owned();
@@ -176,34 +189,22 @@ impl Server {
 }
 
 /// Asks all servers that have a `client` address, concurrently.
-pub async fn query_servers(servers: &mut [Server]) {
-    query_selected(servers, &vec![true; servers.len()]).await;
+pub async fn query_servers(servers: &mut [Server], tls: Option<&Connector>) {
+    query_selected(servers, &vec![true; servers.len()], tls).await;
     // A follower may have answered before the leader. Its second answer is later than the leader's.
     let is_behind = |server: &Server| server.txn_lag(servers).is_some_and(|count| count > 0);
     let behind: Vec<bool> = servers.iter().map(is_behind).collect();
-    query_selected(servers, &behind).await;
+    query_selected(servers, &behind, tls).await;
 }
 
-async fn query_selected(servers: &mut [Server], is_asked: &[bool]) {
+async fn query_selected(servers: &mut [Server], is_asked: &[bool], tls: Option<&Connector>) {
     let mut queries = Vec::new();
     for (server, is_asked) in servers.iter_mut().zip(is_asked) {
         if *is_asked {
-            queries.push(server.update());
+            queries.push(server.update(tls));
         }
     }
     join_bounded(queries).await;
-}
-
-async fn query_server(host: &str, port: u16) -> io::Result<Srvr> {
-    let query = Srvr::query(host, port, None, ANSWER_TIMEOUT);
-    match tokio::time::timeout(ANSWER_TIMEOUT, query).await? {
-        Ok(srvr) => Ok(srvr),
-        // A server that closes the connection early is running.
-        Err(four_letter::Error::Exchange(error)) if error.kind() != io::ErrorKind::TimedOut => {
-            Ok(Srvr::default())
-        }
-        Err(four_letter::Error::Connect(error) | four_letter::Error::Exchange(error)) => Err(error),
-    }
 }
 
 pub fn server_table(query: &Query, servers: &[Server]) -> Table {
@@ -235,8 +236,14 @@ mod tests {
 
     fn answering(mode: &str, zxid: &str) -> Server {
         let mut server = Server::default();
-        server.read(Ok(Srvr::parse(&format!("Zxid: {zxid}\nMode: {mode}\n"))));
+        server.read(Probe::Answered(Srvr::parse(&format!("Zxid: {zxid}\nMode: {mode}\n"))));
         server
+    }
+
+    #[test]
+    fn server_in_an_unknown_state_is_a_warning() {
+        let finding = Server::default().finding(&[], "", &Runner::Script);
+        assert_eq!(finding.map(|one| one.level), Some(Level::Warning));
     }
 
     #[test]

@@ -295,12 +295,9 @@ fn retention_cell(broker: &Broker, topic: &str) -> Cell {
     }
 }
 
-/// The servers of `zookeeper.connect`. Ports with TLS are not asked.
+/// Probes the servers of `zookeeper.connect`, with the TLS of the broker's session.
 async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
-    let (connect, is_tls) = {
-        let config = broker.config();
-        (ConnectString::parse(&config.zookeeper_connect), config.zookeeper_ssl_client_enable)
-    };
+    let connect = ConnectString::parse(&broker.config().zookeeper_connect);
     let server = |listed: proto::zk::client::Server| Server {
         client: Some((listed.host.clone(), listed.port)),
         host: listed.host,
@@ -309,8 +306,15 @@ async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
     };
     let listed = connect.map(|connect| connect.servers).unwrap_or_default();
     let mut servers: Vec<Server> = listed.into_iter().map(server).collect();
-    if !is_tls {
-        ensemble::query_servers(&mut servers).await;
+
+    let tls = broker.zookeeper_tls.get().map(Arc::as_ref);
+    ensemble::query_servers(&mut servers, tls).await;
+
+    // An open port proves nothing to a broker: it may be that of a proxy.
+    for server in &mut servers {
+        if server.state == State::Running {
+            server.state = State::Unknown;
+        }
     }
     servers
 }

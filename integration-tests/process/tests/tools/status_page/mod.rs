@@ -7,6 +7,7 @@ mod browse;
 mod browser;
 mod clients;
 mod cluster;
+mod probes;
 mod records;
 mod refusals;
 

@@ -46,7 +46,7 @@ impl Servers {
         };
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
-        ensemble::query_servers(&mut all).await;
+        ensemble::query_servers(&mut all, None).await;
         fill_from_own_view(net, &mut all);
         check_missing(net, &mut all).await;
         Self { all, view: Some(view) }

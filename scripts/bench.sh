@@ -13,7 +13,7 @@
 # With one of these options the pages stay as they are:
 #
 #   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
-#                    security, disk, groups (which alone writes its own table of the manual)
+#                    security, disk, groups, scrub (each of the last two alone writes its own table)
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
 #   --ours-only      without Apache's servers and without a JVM
 #   --binaries DIR   measures the programs of another build in place of this one

@@ -42,6 +42,22 @@ groups:
           summary: "{{ $labels.job }} at {{ $labels.instance }} has damaged data that it has not repaired"
           action: "The status page and the log of that server name the data, and the reason why the repair waits. Do not restart the server before that is solved."
 
+      - alert: KafkaReplicaDamaged
+        expr: scrub_damaged_ranges > scrub_lost_ranges
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "The broker at {{ $labels.instance }} has damaged records that it has not repaired"
+          action: "`kafka-log-dirs.sh --bootstrap-server HOST:9092 --damage` names the offsets, and the reason why the repair waits. Start the brokers that are down."
+
+      - alert: KafkaRecordsLost
+        expr: scrub_lost_ranges > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The broker at {{ $labels.instance }} has damaged records of which no replica has a copy"
+          action: "`kafka-log-dirs.sh --bootstrap-server HOST:9092 --damage` names the lost offsets, and the command that accepts the loss. Until then, consumers get an error at these offsets."
+
       - alert: DataRepaired
         expr: delta(scrub_recent_repairs[1d]) > 0
         labels: { severity: info }
@@ -62,7 +78,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} at {{ $labels.instance }} has not checked its files for 60 days"
-          action: "Look at its log and at the interval of the scrub in its configuration. `zkServer.sh scrub` checks ZooKeeper's files now."
+          action: "Look at its log and at the interval of the scrub in its configuration. `zkServer.sh scrub` checks ZooKeeper's files now, and `kafka-log-dirs.sh --bootstrap-server HOST:9092 --scrub` those of the brokers."
 
       - alert: CertificateEnds
         expr: tls_certificate_days_left < 30 or kafka_server_tls_certificate_days_left < 30

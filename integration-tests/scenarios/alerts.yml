@@ -68,6 +68,22 @@ tests:
           - { labels: 'ALERTS{alertname="DataRepaired",alertstate="firing",instance="pi2",job="zookeeper",severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="DiskFailing",alertstate="firing",instance="pi2",job="zookeeper",severity="warning"}', value: 1 }
 
+  # one broker waits for a repair, one has lost records, and one repairs its replica at once
+  - interval: 1m
+    input_series:
+      - { series: 'scrub_damaged_ranges{job="kafka",instance="pi1"}', values: "1x60" }
+      - { series: 'scrub_lost_ranges{job="kafka",instance="pi1"}', values: "0x60" }
+      - { series: 'scrub_damaged_ranges{job="kafka",instance="pi2"}', values: "1x60" }
+      - { series: 'scrub_lost_ranges{job="kafka",instance="pi2"}', values: "1x60" }
+      - { series: 'scrub_damaged_ranges{job="kafka",instance="pi3"}', values: "0x28 1 1 0x30" }
+      - { series: 'scrub_lost_ranges{job="kafka",instance="pi3"}', values: "0x60" }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="KafkaReplicaDamaged",alertstate="firing",instance="pi1",job="kafka",severity="critical"}', value: 1 }
+          - { labels: 'ALERTS{alertname="KafkaRecordsLost",alertstate="firing",instance="pi2",job="kafka",severity="critical"}', value: 1 }
+
   # certificates have 30 days left, and then 29
   - interval: 1m
     input_series:

@@ -23,7 +23,7 @@ _kafka__log__dirs.sh() {
 
     case "${cmd}" in
         kafka__log__dirs.sh)
-            opts="--bootstrap-server --command-config --describe --topic-list --broker-list --help --version"
+            opts="--bootstrap-server --command-config --describe --scrub --damage --accept-loss --execute --topic-list --broker-list --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

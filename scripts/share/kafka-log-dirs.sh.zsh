@@ -17,9 +17,13 @@ _kafka-log-dirs.sh() {
     _arguments "${_arguments_options[@]}" : \
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
 '*--command-config=[Property file for the connection]:FILE:_files' \
-'*--topic-list=[Topics to describe, separated by commas (default\: all)]:TOPICS:' \
+'*--topic-list=[Topics to include, separated by commas (default\: all)]:TOPICS:' \
 '*--broker-list=[Ids of the brokers to ask, separated by commas (default\: all)]:IDS:' \
 '*--describe[Describe the log directories]' \
+'*--scrub[Read all segments now, and wait until the brokers have repaired the damage]' \
+'*--damage[List the known damage, the recent repairs and the date of the last scrub]' \
+'*--accept-loss[Show the damaged offsets of --topic-list that no running replica has]' \
+'*--execute[With --accept-loss\: give those offsets up, so that consumers skip them]' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \
 && ret=0

@@ -13,6 +13,9 @@ pub enum Extension {
     ConfigNotes = 10_003,
     /// In a partition of a Fetch response to another replica: lines of `key=value` about deleted and missing records.
     FetchNotes = 10_040,
+    /// In DescribeLogDirs: the request has a [`Question`](proto_status::findings::damage::Question) about damage, and each
+    /// directory of the response has its status. Both are JSON.
+    Scrub = 10_041,
 }
 
 impl Extension {
@@ -20,6 +23,11 @@ impl Extension {
         let mut tags = Tags::default();
         tags.insert(TaggedField { tag: self as u32, data: lines.join("\n").into() });
         tags
+    }
+
+    /// Adds the field to the tags of a message.
+    pub fn add_to(self, tags: &mut Tags, text: String) {
+        tags.insert(TaggedField { tag: self as u32, data: text.into() });
     }
 
     /// Returns the text of the field, or `None` if the message does not have it.

@@ -155,7 +155,7 @@ static TOOLS: &[Tool] = &[
     },
     Tool {
         script: "kafka-log-dirs.sh",
-        summary: "Print the size of each replica in the log directories",
+        summary: "Print the size of each replica in the log directories, or check them for damage",
         classes: &["org.apache.kafka.tools.LogDirsCommand", "kafka.admin.LogDirsCommand"],
         command: log_dirs::Options::command,
         run: |args| Box::pin(log_dirs::run(args)),

@@ -25,6 +25,7 @@ pub mod plan;
 pub mod program;
 pub mod relay;
 pub mod report;
+mod scrub;
 mod security;
 mod side;
 mod steady;
@@ -43,7 +44,7 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 19] = [
+const RUNS: [(&str, Run); 20] = [
     ("three brokers at a steady rate", steady::three),
     ("allocations", steady::allocations),
     ("one zk-server", zookeeper::on_disk),
@@ -63,6 +64,7 @@ const RUNS: [(&str, Run); 19] = [
     ("many ACLs", security::many_acls),
     ("bytes written", disk::run),
     ("the wear of one sensor", wear::run),
+    ("the scrub", scrub::run),
 ];
 
 /// Runs the loads of a plan in a folder. One that fails leaves the rows of the others. Returns those that failed.

@@ -16,7 +16,7 @@ use crate::chart;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::Report;
-use crate::summary::{Bound, GOALS, GROUP_GOALS, HEADLINES};
+use crate::summary::{Bound, GOALS, GROUP_GOALS, Goal, HEADLINES, SCRUB_GOALS};
 
 /// Paths in the repository.
 pub const CSV: &str = "docs/reference/performance.csv";
@@ -61,6 +61,12 @@ pub fn write_groups(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
     write_section(root, METHOD, "groups", &format!("{goals}\n{}", describe_build(plan)))
 }
 
+/// Writes the goals of the scrub next to the method.
+pub fn write_scrub(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+    let run = describe_run(plan) + &describe_build(plan);
+    write_section(root, METHOD, "scrub", &format!("{}\n{run}", scrub_goals(report)))
+}
+
 fn headlines(report: &Report) -> String {
     let programs = [Program::Ours, Program::Apache, Program::Kraft];
     let titles = programs.map(Program::title).join(" | ");
@@ -76,10 +82,19 @@ fn headlines(report: &Report) -> String {
 
 /// The table of all goals of a run without options.
 pub fn goals(report: &Report) -> String {
-    let lines = GOALS.map(|goal| {
+    goal_table(report, &GOALS)
+}
+
+/// The table of the goals of `--loads scrub`.
+pub fn scrub_goals(report: &Report) -> String {
+    goal_table(report, &SCRUB_GOALS)
+}
+
+fn goal_table(report: &Report, goals: &[Goal]) -> String {
+    let lines = goals.iter().map(|goal| {
         goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit))
     });
-    format!("{GOALS_HEADER}{}", lines.concat())
+    format!("{GOALS_HEADER}{}", lines.collect::<String>())
 }
 
 fn goal_line(
@@ -152,9 +167,13 @@ mod tests {
 
     #[test]
     fn pages_have_the_sections_that_a_run_writes() {
-        for (path, name) in
-            [(MANUAL, "run"), (MANUAL, "groups"), (METHOD, "build"), (METHOD, "groups")]
-        {
+        for (path, name) in [
+            (MANUAL, "run"),
+            (MANUAL, "groups"),
+            (METHOD, "build"),
+            (METHOD, "groups"),
+            (METHOD, "scrub"),
+        ] {
             with_section(harness::proc::repo_root(), path, name, "").unwrap();
         }
     }

@@ -20,6 +20,7 @@ pub enum Group {
     Steady,
     Security,
     Disk,
+    Scrub,
 }
 
 #[derive(Debug, Clone)]

@@ -3,7 +3,7 @@
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, RESIDENT};
-use crate::{groups, steady, wear, zookeeper};
+use crate::{groups, scrub, steady, wear, zookeeper};
 
 pub(crate) struct Headline {
     pub(crate) load: &'static str,
@@ -72,6 +72,14 @@ pub(crate) const GOALS: [Goal; 11] = [
     goal(kafka::START, RESIDENT, None, 12.0),
     goal(wear::ON_ONE, wear::DAILY_WRITES, None, 330.0),
     goal(wear::ON_THREE, wear::DAILY_WRITES, None, 330.0),
+];
+
+/// `--loads scrub` measures these. The goal for memory allows for the difference between two starts of the same broker.
+pub(crate) const SCRUB_GOALS: [Goal; 4] = [
+    goal(scrub::LOAD, scrub::CPU_RATIO, None, 1.3),
+    goal(scrub::LOAD, scrub::P99_RATIO, None, 1.0),
+    goal(scrub::LOAD, scrub::DAILY_WRITES, None, 1.0),
+    goal(scrub::LOAD, scrub::MEMORY_RATIO, None, 1.05),
 ];
 
 /// Load, metric and the bound on ours as a multiple of Kafka 4.4's. `--loads groups` measures them.

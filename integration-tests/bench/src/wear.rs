@@ -50,10 +50,10 @@ fn execute(command: &mut Command) -> Result<()> {
 }
 
 /// A mounted file system.
-struct Card(PathBuf);
+pub(crate) struct Card(PathBuf);
 
 impl Card {
-    fn mount(dir: PathBuf) -> Result<Self> {
+    pub(crate) fn mount(dir: PathBuf) -> Result<Self> {
         let image = dir.with_extension("image");
         fs::create_dir_all(&dir)?;
         fs::File::create(&image)?.set_len(2 << 30)?;
@@ -63,7 +63,7 @@ impl Card {
         Ok(Self(dir))
     }
 
-    fn written_bytes(&self) -> Result<u64> {
+    pub(crate) fn written_bytes(&self) -> Result<u64> {
         let device = self.0.metadata()?.dev();
         let stat =
             fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device)))?;

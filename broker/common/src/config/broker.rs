@@ -178,6 +178,8 @@ fields! {
     log_flush_start_offset_checkpoint_interval_ms: i32 = "log.flush.start.offset.checkpoint.interval.ms",
     log_initial_task_delay_ms: i64 = "log.initial.task.delay.ms",
     log_retention_check_interval_ms: i64 = "log.retention.check.interval.ms",
+    log_scrub_bytes_per_second: u64 = "log.scrub.bytes.per.second",
+    log_scrub_interval_ms: i64 = "log.scrub.interval.ms",
     log_set_aside_bytes: Option<u64> = "log.set.aside.bytes",
     log_set_aside_ms: u64 = "log.set.aside.ms",
     lost_partitions_start_empty: bool = "lost.partitions.start.empty",

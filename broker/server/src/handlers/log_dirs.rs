@@ -2,8 +2,11 @@
 //! Mirrors KafkaApis.handleDescribeLogDirsRequest and handleAlterReplicaLogDirsRequest.
 
 use std::collections::{BTreeMap, HashSet};
+use std::path::PathBuf;
 
+use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
+use broker_common::security::Operation;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{LogDir, LogInDir, MoveRefused};
 use proto::kafka::messages::alter_replica_log_dirs::{
@@ -17,6 +20,7 @@ use proto::kafka::messages::describe_log_dirs::{
 use proto::kafka::{ErrorCode, Str};
 use proto_runtime::logging::without_hidden;
 use proto_status::findings::certificates::clients_to_tags;
+use proto_status::findings::damage::{Action, DirStatus, Question};
 use proto_status::findings::outlook::Outlook;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
@@ -29,6 +33,8 @@ const MAX_FILE_NAME_BYTES: usize = 255;
 /// Length of a copy's suffix behind its partition's name: a dot, 32 digits and `-future`.
 const COPY_SUFFIX_BYTES: usize = 40;
 const FIRST_VERSION_WITH_TAGS: i16 = 2;
+/// Length of a question about damage. The scrub keeps the topics of a few of them.
+const MAX_QUESTION_BYTES: usize = 128 << 10;
 
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
@@ -44,6 +50,14 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
                 ..DescribeLogDirsResponse::default()
             });
         }
+
+        let scrubs = match ask_scrub(&call, &request).await {
+            Ok(scrubs) => scrubs,
+            Err(error_code) => {
+                return call.answer(&DescribeLogDirsResponse { error_code, ..Default::default() });
+            }
+        };
+
         let mut outlooks = BTreeMap::new();
         if Outlook::is_asked_in(&request) {
             let shards = call.broker.shards().clone();
@@ -63,7 +77,14 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
         let dirs = dirs
             .into_iter()
             .map(|dir| LogDir { shortage: dir.shortage.filter(|_| has_tags), ..dir });
-        let results = dirs.map(|dir| dir_result(outlooks.get(&dir.name), dir, wanted.as_ref()));
+        let results = dirs.map(|dir| {
+            let scrub = scrubs.get(&dir.name);
+            let mut result = dir_result(outlooks.get(&dir.name), dir, wanted.as_ref());
+            if let Some(status) = scrub {
+                Extension::Scrub.add_to(&mut result.unknown_tags, status.to_json());
+            }
+            result
+        });
         let clients = has_tags.then(|| call.broker.metrics.listeners.client_days_left());
         call.answer(&DescribeLogDirsResponse {
             results: results.collect(),
@@ -71,6 +92,28 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             ..DescribeLogDirsResponse::default()
         })
     })
+}
+
+/// Carries out the request's question about damage, if it has one. Returns the answer of each directory.
+async fn ask_scrub(
+    call: &Call,
+    request: &DescribeLogDirsRequest,
+) -> Result<BTreeMap<PathBuf, DirStatus>, ErrorCode> {
+    let Some(text) = Extension::Scrub.read(&request.unknown_tags) else {
+        return Ok(BTreeMap::new());
+    };
+    if text.len() > MAX_QUESTION_BYTES {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+    let question = Question::from_json(text).ok_or(ErrorCode::INVALID_REQUEST)?;
+
+    if question.action != Action::List && !call.authorize_on_cluster(&[Operation::Alter]) {
+        return Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    }
+
+    // The only error is that the broker is shutting down.
+    let statuses = call.broker.shards().scrub_status(&question).await;
+    Ok(statuses.map_err(|_| ErrorCode::BROKER_NOT_AVAILABLE)?.into_iter().collect())
 }
 
 fn dir_result(

@@ -2,8 +2,11 @@
 
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
+use proto::escape;
 use proto_runtime::format::text;
+use proto_runtime::logging::without_hidden;
 use proto_runtime::process::clock::now_ms;
+use proto_status::findings::damage;
 use proto_status::history::{self, Answer, Note, Question};
 
 use super::Broker;
@@ -19,11 +22,12 @@ pub async fn answer(broker: &Broker, question: &Question) -> Answer {
     let mut answer = history::run_search(Box::new(search)).await;
     let image = broker.metadata.load_full();
     match question {
-        Question::Recent => {}
+        Question::Recent => describe_damage(broker, &image, None, &mut answer).await,
         Question::Controller => answer.add_note(&describe_controller(&image)),
         Question::Group(group) => answer.add_note(&describe_coordinator(broker, &image, group)),
         Question::Topic(topic, partition) => {
             describe_topic(broker, &image, (topic, *partition), &mut answer).await;
+            describe_damage(broker, &image, Some(topic), &mut answer).await;
             answer.add_note(&describe_controller(&image));
         }
         Question::Session(_) | Question::Znode(_) | Question::Leader => {
@@ -55,6 +59,40 @@ fn describe_coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> S
             broker_name(image, id)
         ),
         None => format!("Group {group} has no coordinator."),
+    }
+}
+
+/// Adds this broker's damage in one topic or in all, and the dates of its last scrubs.
+async fn describe_damage(
+    broker: &Broker,
+    image: &ClusterImage,
+    topic: Option<&str>,
+    answer: &mut Answer,
+) {
+    let topics = topic.into_iter().map(str::to_owned).collect();
+    let question = damage::Question { action: damage::Action::List, topics };
+    let Ok(dirs) = broker.shards().scrub_status(&question).await else {
+        return;
+    };
+
+    let node = image.nodes.get(&broker.id);
+    let servers = match node.and_then(|node| node.end_point(&broker.config().inter_broker_listener))
+    {
+        Some(point) => format!("{}:{}", escape::name_or(&point.host, "HOST"), point.port),
+        None => "HOST:9092".to_owned(),
+    };
+
+    for (path, status) in dirs {
+        let path = without_hidden(&path.to_string_lossy()).into_owned();
+        for finding in status.findings(broker.id, &path, &servers, now_ms()) {
+            answer.add_note(&format!("{} Next step: {}", finding.sentence, finding.command));
+        }
+
+        if let Some(ms) = status.report.last_pass_ms {
+            let dir = damage::describe_dir(broker.id, &path);
+            answer
+                .add_note(&format!("The last scrub of {dir} ended at {}.", text::format_time(ms)));
+        }
     }
 }
 

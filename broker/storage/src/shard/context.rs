@@ -16,6 +16,7 @@ use super::clock_watch::ClockWatch;
 use super::damage::DamageBoard;
 use super::limit::Limiter;
 use super::recovery::Recovery;
+use super::scrub::Scrubber;
 use super::space::FullDirs;
 use super::throttle::Throttles;
 use crate::log::KnownProducers;
@@ -57,6 +58,7 @@ pub(super) struct ShardContext {
     pub(super) limiter: Limiter,
     pub(super) damage: DamageBoard,
     pub(super) recovery: Recovery,
+    pub(super) scrubber: Scrubber,
     pub(super) full: Arc<FullDirs>,
     /// truncations set their records aside
     keeps_cuts: AtomicBool,
@@ -90,6 +92,7 @@ impl ShardContext {
             limiter: Limiter::default(),
             damage: DamageBoard::default(),
             recovery: Recovery::default(),
+            scrubber: Scrubber::default(),
             full: Arc::default(),
             keeps_cuts: AtomicBool::new(true),
             producers: Arc::default(),

@@ -288,6 +288,8 @@ pub(super) fn run_control_loop(
         }
         if clock.is_due(now) {
             check_clock(dirs, shards, false);
+            // The scrub shares this timer, so that an idle broker wakes no more often.
+            shards.context().scrubber.poll(shards);
         }
         let is_check_due = room.is_due(now);
         if is_check_due {

@@ -1,7 +1,6 @@
 //! Damaged partitions in their shards: the list that the repairs work through, and the handover of a damaged leader.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -66,10 +65,6 @@ impl DamageBoard {
             repairs: self.repairs.load(Ordering::Relaxed),
         }
     }
-
-    fn count_repair(&self, _log_dir: &Path) {
-        self.repairs.fetch_add(1, Ordering::Relaxed);
-    }
 }
 
 impl Shards {
@@ -130,9 +125,12 @@ impl Partition {
         repaired: Repaired,
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
+        let offsets = repaired.describe_offsets();
         let outcome = self.log.finish_repair(repaired, now_ms)?;
         if outcome == RepairOutcome::Healed {
-            self.context.damage.count_repair(self.log.dir().parent().unwrap_or(self.log.dir()));
+            self.context.damage.repairs.fetch_add(1, Ordering::Relaxed);
+            let log_dir = self.log.dir().parent().unwrap_or(self.log.dir());
+            self.context.scrubber.add_repair(log_dir, &format!("{offsets} of {}", self.name));
         }
         if !self.log.has_damage() {
             self.context.cleaner.retry(&self.name);

@@ -159,6 +159,7 @@ impl LogManager {
             full: full.clone(),
         });
         let shards = Shards::new(senders, inline, routes, threads, flush_times, context);
+        shards.context().scrubber.attach(&dirs, settings.scrub);
         let (later, interrupted) = load_all(&dirs, &shards, &config, settings)?;
         let later = later.into_iter().map(|job| {
             let config = config(&job.partition.topic);
@@ -344,6 +345,7 @@ impl LogManager {
         if let Some(control) = self.control.take() {
             let _ = control.join();
         }
+        self.shards.context().scrubber.close();
         let mut logs = query_shards(&self.shards, |reply| Command::Close { reply });
         logs.extend(self.shards.recovery().checkpoints());
         self.shards.threads().join();

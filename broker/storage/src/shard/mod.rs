@@ -20,7 +20,7 @@
 //! full, `room` a partition on one, `cleaner` compaction, `retention` which logs may delete records, `clock_watch` the time by
 //! which they do, `inventory` which logs each disk has had, `folders` what a folder contains, `retirement` folders that are
 //! deleted or set aside, `high_watermarks` where those are stored, `limit` the limit for a disk,
-//! `damage` partitions that need a repair, `sim` a shard for simulators.
+//! `damage` partitions that need a repair, `scrub` the reader that looks for damage, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"
@@ -54,6 +54,7 @@ mod retirement;
 mod room;
 mod routes;
 mod runner;
+mod scrub;
 mod set_aside;
 mod settings;
 mod shards;
@@ -82,6 +83,7 @@ pub use inventory::{DirFacts, Holding, Inventory, Mark, Survey};
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use recovery::Recovery;
+pub use scrub::ScrubSettings;
 pub use set_aside::SetAsideLimits;
 pub use settings::LogManagerSettings;
 pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};

@@ -7,6 +7,7 @@ use broker_common::ids::BrokerId;
 
 use super::cleaner::CleanerSettings;
 use super::load::CHECKED_BEFORE;
+use super::scrub::ScrubSettings;
 use super::set_aside::SetAsideLimits;
 use super::throttle::Window;
 
@@ -40,6 +41,7 @@ pub struct LogManagerSettings {
     pub log_dirs_window: Window,
     pub cleaner: CleanerSettings,
     pub set_aside: SetAsideLimits,
+    pub scrub: ScrubSettings,
     /// `log.flush.before.ack`
     pub syncs_first: bool,
     /// `log.dir.min.free.bytes`
@@ -69,6 +71,7 @@ impl Default for LogManagerSettings {
             log_dirs_window: Window::default(),
             cleaner: CleanerSettings::default(),
             set_aside: SetAsideLimits::default(),
+            scrub: ScrubSettings::OFF,
             syncs_first: false,
             min_free_bytes: None,
             broker_id: None,
@@ -117,6 +120,7 @@ impl LogManagerSettings {
                 max_age_ms: config.log_set_aside_ms,
                 max_bytes: config.log_set_aside_bytes,
             },
+            scrub: ScrubSettings::from_config(config),
             syncs_first: config.log_flush_before_ack,
             min_free_bytes: config.log_dir_min_free_bytes,
             broker_id: (config.log_dir_min_free_bytes != Some(0)).then_some(broker_id),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker_common::extensions::Extension;
 use proto::kafka::listener::{address_of, protocol_of, split_listener};
 use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
@@ -18,6 +19,7 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::certificates::clients_from_tags;
+use proto_status::findings::damage::{DirStatus, Question};
 use proto_status::findings::outlook::Outlook;
 
 use super::checks::{differences, settings};
@@ -180,13 +182,16 @@ async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
 }
 
 async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
+    let mut questions = Outlook::question();
+    Extension::Scrub.add_to(&mut questions, Question::default().to_json());
+
     let ids = kafka.brokers.keys();
     for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
         // one that has just gone is found by its partitions
         let Ok(broker) = cluster.connect_broker(*id).await else {
             continue;
         };
-        let Ok(answer) = broker.describe_log_dirs(WithLogs::All, Outlook::question()).await else {
+        let Ok(answer) = broker.describe_log_dirs(WithLogs::All, questions.clone()).await else {
             continue;
         };
         // brokers before 3.2 refuse with an empty list and no error code
@@ -212,6 +217,7 @@ fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
         has_failed: dir.error_code.is_some(),
         space: Some(space).filter(|(total, _)| *total > 0),
         outlook: Outlook::reported_in(dir),
+        scrub: Extension::Scrub.read(&dir.unknown_tags).and_then(DirStatus::from_json),
         shortage: Shortage::reported_in(dir),
         partitions: sizes.collect(),
     }

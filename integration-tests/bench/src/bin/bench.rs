@@ -65,12 +65,19 @@ fn main() -> Result<()> {
     println!("{}", table_header());
     let mut report = Report::default();
     let failed = bench::run(&plan, dir.path(), &mut report);
-    println!("\n{}", pages::goals(&report));
+    if plan.groups != [Group::Scrub] {
+        println!("\n{}", pages::goals(&report));
+    }
+    if plan.groups.contains(&Group::Scrub) {
+        println!("\n{}", pages::scrub_goals(&report));
+    }
+
     let is_whole = plan.only.is_empty() && !plan.ours_only && plan.rounds >= MIN_RECORDED_ROUNDS;
     // A load that has failed does not cost the results of the others.
     match (args.record.filter(|_| is_whole && !report.rows.is_empty()), &plan.groups[..]) {
         (Some(root), []) => pages::write(&root, &plan, &report)?,
         (Some(root), [Group::Groups]) => pages::write_groups(&root, &plan, &report)?,
+        (Some(root), [Group::Scrub]) => pages::write_scrub(&root, &plan, &report)?,
         _ => {}
     }
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));

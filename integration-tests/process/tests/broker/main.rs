@@ -41,6 +41,7 @@ mod replication;
 mod restart;
 mod retention_guards;
 mod sasl;
+mod scrub;
 mod secured;
 mod security;
 mod set_aside;

@@ -290,6 +290,8 @@ pub struct LogDir {
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<Shortage>,
     pub outlook: Option<Outlook>,
+    /// `None`: the broker has no scrub
+    pub scrub: Option<crate::findings::damage::DirStatus>,
     /// bytes of each replica, by topic and partition
     pub partitions: BTreeMap<(String, i32), u64>,
 }

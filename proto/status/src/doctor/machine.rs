@@ -149,7 +149,10 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
             }
             folder.snapshot_bytes = storage::snapshot_bytes(path);
             folder.dropped_znodes = storage::dropped_znodes(path);
-            folder.scrub = crate::scrub::Report::read(path);
+            // A broker answers for its own folders, because its file does not list the damage.
+            if key == "dataDir" {
+                folder.scrub = crate::scrub::Report::read(path);
+            }
             folder.sync_ms = (key == log_key).then(|| storage::sync_ms(path)).flatten();
         }
         machine.folders.extend(folder);

@@ -2,6 +2,7 @@
 //! sentences and a JSON form of its own.
 
 pub mod certificates;
+pub mod damage;
 pub mod group_protocols;
 pub mod outlook;
 pub mod placement;

@@ -2,6 +2,7 @@
 //! its metadata, zk-server from znodes.
 
 mod outlook;
+mod scrub;
 mod tables;
 
 use std::cmp::Reverse;
@@ -16,6 +17,7 @@ use super::commands::Place;
 use super::ensemble::Server;
 use super::records::max_count_fact;
 use super::{Cell, Page, Query, Subject, Table};
+use crate::findings::damage::DirStatus;
 use crate::findings::outlook::Outlook;
 use crate::findings::rules::{Health, is_disk_low};
 use crate::findings::{Finding, Level, Rule};
@@ -72,6 +74,8 @@ pub struct LogDir {
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<Shortage>,
     pub outlook: Option<Outlook>,
+    /// `None`: the broker has no scrub
+    pub scrub: Option<DirStatus>,
     /// free and total bytes of its disk
     pub space: Option<(u64, u64)>,
     pub bytes: u64,
@@ -334,6 +338,8 @@ impl Cluster {
         let (name, columns) = (("log_dirs", "Log directories"), &["Path", "State", "Size", "Disk"]);
         page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
         page.add(outlook::table(query, &broker.log_dirs));
+        page.add(scrub::pass_table(query, &broker.log_dirs));
+        page.add(scrub::repair_table(query, &broker.log_dirs));
         page.add(partition_table(query, ("partitions", "Partitions"), &rated, Some(id)));
         page
     }
@@ -356,6 +362,9 @@ impl Cluster {
         page.summary =
             Some("Each partition has a leader, and all replicas are in sync.".to_owned());
         page.findings = partition_findings(&rated, None);
+        for (id, broker) in &self.brokers {
+            page.findings.extend(scrub::topic_findings(*id, broker, name));
+        }
         let logs = topic.partitions.iter().map(|one| {
             let [first, end, _] = offsets(one.index);
             Some(first?..end?)
@@ -481,6 +490,8 @@ fn broker_findings(
     } else if broker.state == BrokerState::Silent {
         findings[0].why.clone_from(&broker.refusal);
     }
+
+    findings.extend(scrub::broker_findings(id, broker));
     findings
 }
 

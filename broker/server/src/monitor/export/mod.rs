@@ -11,6 +11,7 @@ mod network;
 mod partitions;
 mod quotas;
 mod requests;
+mod scrub;
 mod server;
 
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use crate::service::Broker;
 pub(super) async fn collect_families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<MetricFamily> {
     let mut out = MetricsBuilder::default();
     export_beans(broker, &mut out).await;
+    scrub::export_scrub(broker, &mut out).await;
     cluster::export_brokers(broker, &mut out);
     groups::export_groups(&lags.read(broker).await, &mut out);
     proto_runtime::metrics::process::export_metrics(&mut out.families);

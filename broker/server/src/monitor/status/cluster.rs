@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
 use broker_common::zk::paths;
 use broker_storage::metadata::ClusterImage;
@@ -15,6 +16,7 @@ use proto_client::kafka_client::Connection;
 use proto_client::kafka_client::admin::WithLogs;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
+use proto_status::findings::damage::{DirStatus, Question};
 use proto_status::findings::outlook::Outlook;
 use proto_status::findings::rules::Health;
 use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
@@ -204,7 +206,10 @@ async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, 
     if connection.version_of::<DescribeLogDirsRequest>().is_err() {
         return Ok(Vec::new());
     }
-    let answer = connection.describe_log_dirs(WithLogs::All, Outlook::question()).await;
+
+    let mut questions = Outlook::question();
+    Extension::Scrub.add_to(&mut questions, Question::default().to_json());
+    let answer = connection.describe_log_dirs(WithLogs::All, questions).await;
     Ok(answer.map_err(|_| None)?.results)
 }
 
@@ -228,6 +233,7 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
         outlook: Outlook::reported_in(dir),
+        scrub: Extension::Scrub.read(&dir.unknown_tags).and_then(DirStatus::from_json),
         shortage: Shortage::reported_in(dir),
         space,
         bytes,

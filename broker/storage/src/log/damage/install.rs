@@ -32,6 +32,17 @@ fn overlap(a: &Range<i64>, b: &Range<i64>) -> bool {
     a.start < b.end && b.start < a.end
 }
 
+impl Repaired {
+    /// Names the damaged offsets of this repair, or those of its segment if no record was damaged.
+    pub(crate) fn describe_offsets(&self) -> String {
+        let damaged = without(&self.target.damaged, &self.unsupplied);
+        if damaged.is_empty() {
+            return describe_offsets(&self.target.offsets);
+        }
+        describe_ranges(&damaged)
+    }
+}
+
 impl Log {
     /// Ends a repair. One whose part of the log has changed meanwhile is dropped.
     pub(crate) fn finish_repair(

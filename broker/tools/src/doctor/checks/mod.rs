@@ -2,6 +2,7 @@
 
 mod access;
 mod brokers;
+mod damage;
 pub(super) mod differences;
 mod outlook;
 mod restart;
@@ -16,6 +17,7 @@ pub(super) const CHECKS: &[Check] = &[
     storage::check_remote_disks,
     storage::check_disk_forecast,
     outlook::check_outlooks,
+    damage::check_damage,
     storage::check_open_files,
     access::check_rights,
     access::check_client_certificates,

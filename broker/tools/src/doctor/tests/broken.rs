@@ -1,6 +1,13 @@
 //! For each check a damage to the sound cluster that only this check finds.
 
+use proto_runtime::process::clock::now_ms;
+use proto_status::findings::damage::{DirStatus, Range, RangeState};
+
 use super::*;
+
+fn scrub(facts: &mut Facts) -> &mut DirStatus {
+    kafka(facts).log_dirs[0].scrub.get_or_insert_default()
+}
 
 pub(super) type Break = fn(&mut Facts);
 
@@ -419,6 +426,29 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "offsets 5 to 9 of old-0",
     ),
+    (
+        "damage",
+        |f| {
+            scrub(f).ranges.push(Range {
+                topic: "test".into(),
+                partition: 0,
+                first_offset: 5,
+                last_offset: 9,
+                reason: "a batch has a wrong checksum".into(),
+                state: RangeState::Lost,
+            });
+        },
+        "Broker 1 cannot serve offsets 5 to 9 of test-0",
+    ),
+    (
+        "failing-disk",
+        |f| {
+            scrub(f).report.add_repair("offset 5 of test-0", now_ms());
+            scrub(f).report.add_repair("offset 9 of test-0", now_ms());
+        },
+        "of broker 1 needed 2 repairs",
+    ),
+    ("scrub", |f| scrub(f).report.last_pass_ms = Some(0), "of broker 1 ended at"),
     (
         "stray",
         |f| {

@@ -146,6 +146,7 @@ fn sound() -> Facts {
     let log_dir = |broker| LogDir {
         shortage: None,
         outlook: None,
+        scrub: None,
         broker,
         path: "/opt/kafka_data".into(),
         has_failed: false,

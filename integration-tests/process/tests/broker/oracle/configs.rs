@@ -35,6 +35,8 @@ const OWN: &[&str] = &[
     "log.dir.limit.min.age.ms",
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
+    "log.scrub.bytes.per.second",
+    "log.scrub.interval.ms",
     "log.set.aside.bytes",
     "log.set.aside.ms",
     "lost.partitions.start.empty",

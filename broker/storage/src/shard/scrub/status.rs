@@ -1,0 +1,142 @@
+//! Answers an operator's question about damage: lists it, requests a pass, or accepts a loss.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use broker_common::names::TopicPartition;
+use proto_status::findings::damage::{Action, DirStatus, Question, Range, RangeState};
+
+use crate::log::{DamageReport, DamagedRange, RepairState};
+use crate::shard::{Partition, ShardGone, Shards};
+
+/// Ranges that one answer lists for a directory.
+const MAX_LISTED_RANGES: usize = 1000;
+
+/// The answers by the directories' real paths.
+type Statuses = BTreeMap<PathBuf, DirStatus>;
+
+impl Shards {
+    /// Carries the question's action out. Returns the status of each usable log directory, by its configured path.
+    pub async fn scrub_status(
+        &self,
+        question: &Question,
+    ) -> Result<Vec<(PathBuf, DirStatus)>, ShardGone> {
+        let context = self.context();
+        let mut statuses = Statuses::new();
+
+        // The order is pass, damage, repairs. So a pass that is done has all of its findings in the answer, and a range that is
+        // missing there is among the repairs.
+        if let Action::Scrub { id } = question.action {
+            for dir in context.scrubber.usable() {
+                let requested = dir.lock().schedule.request(id, &question.topics, dir.now());
+                statuses.entry(dir.path.clone()).or_default().requested = requested;
+                dir.changed.notify_all();
+                dir.start_if_due(self);
+            }
+        }
+
+        if question.action == Action::AcceptLoss {
+            self.give_ranges_up(question, &mut statuses).await?;
+        }
+        self.add_damage(question, &mut statuses).await?;
+
+        // Shards that have ended report no damage, and the scrub ends before them.
+        if context.scrubber.all().any(|dir| dir.lock().is_closed) {
+            return Err(ShardGone);
+        }
+
+        let answers = context.scrubber.usable().map(|dir| {
+            let mut status = statuses.remove(&dir.path).unwrap_or_default();
+            status.report = dir.lock().schedule.report().clone();
+            (dir.name.clone(), status)
+        });
+        Ok(answers.collect())
+    }
+
+    async fn damage_in(&self, question: &Question) -> Vec<(TopicPartition, DamageReport)> {
+        let mut damaged = self.damage_report().await;
+        damaged.retain(|(partition, _)| question.covers(&partition.topic));
+        damaged.sort_by(|a, b| a.0.cmp(&b.0));
+        damaged
+    }
+
+    async fn add_damage(
+        &self,
+        question: &Question,
+        statuses: &mut Statuses,
+    ) -> Result<(), ShardGone> {
+        let (partitions, reports): (Vec<_>, Vec<_>) =
+            self.damage_in(question).await.into_iter().unzip();
+        let log_dirs = self.inspect_each(&partitions, log_dir_of).await?;
+
+        for ((partition, report), log_dir) in partitions.iter().zip(reports).zip(log_dirs) {
+            // The log was deleted meanwhile.
+            let Some(log_dir) = log_dir else {
+                continue;
+            };
+            let status = statuses.entry(log_dir).or_default();
+            status.has_open_work |= report.has_open_work;
+            status.ranges.extend(report.ranges.iter().map(|range| describe(partition, range)));
+        }
+
+        for status in statuses.values_mut() {
+            status.ranges.sort_by_key(|range| range.state);
+            status.unlisted_ranges = status.ranges.len().saturating_sub(MAX_LISTED_RANGES);
+            status.ranges.truncate(MAX_LISTED_RANGES);
+        }
+        Ok(())
+    }
+
+    async fn give_ranges_up(
+        &self,
+        question: &Question,
+        statuses: &mut Statuses,
+    ) -> Result<(), ShardGone> {
+        // An empty list means all topics, and no loss is accepted for a topic that the operator has not named.
+        if question.topics.is_empty() {
+            return Ok(());
+        }
+
+        for (partition, _) in self.damage_in(question).await {
+            let accept = |hosted: &mut Partition| Ok((log_dir_of(hosted), hosted.accept_loss()));
+            let Ok((log_dir, given_up)) = self.run_on(partition.clone(), accept).await? else {
+                continue;
+            };
+
+            let ranges =
+                given_up.into_iter().filter(|offsets| !offsets.is_empty()).map(|offsets| Range {
+                    topic: partition.topic.to_string(),
+                    partition: partition.partition,
+                    first_offset: offsets.start,
+                    last_offset: offsets.end - 1,
+                    reason: String::new(),
+                    state: RangeState::Accepted,
+                });
+            statuses.entry(log_dir).or_default().given_up.extend(ranges);
+        }
+        Ok(())
+    }
+}
+
+fn log_dir_of(hosted: &Partition) -> PathBuf {
+    hosted.log.dir().parent().map(Path::to_owned).unwrap_or_default()
+}
+
+fn describe(partition: &TopicPartition, range: &DamagedRange) -> Range {
+    let state = match range.state {
+        RepairState::Pending => RangeState::Pending,
+        RepairState::WaitsForReplica => RangeState::WaitsForReplica,
+        RepairState::WaitsForRoom => RangeState::WaitsForRoom,
+        RepairState::Failed => RangeState::Failed,
+        RepairState::Lost => RangeState::Lost,
+        RepairState::Accepted => RangeState::Accepted,
+    };
+    Range {
+        topic: partition.topic.to_string(),
+        partition: partition.partition,
+        first_offset: range.offsets.start,
+        last_offset: range.offsets.end - 1,
+        reason: range.flaw.to_string(),
+        state,
+    }
+}

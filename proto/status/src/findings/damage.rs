@@ -1,0 +1,248 @@
+//! Damage in a broker's log directory, and the state of its scrub. A request of DescribeLogDirs has a [`Question`] as JSON in a
+//! tagged field, and the broker adds a [`DirStatus`] to each directory. The tool, the doctor, the page and `why` share these
+//! sentences.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use proto::escape;
+use proto_runtime::format::text::format_count;
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, Level, Rule};
+use crate::scrub::{Progress, Report};
+
+/// Ranges of one directory that get a finding of their own.
+const MAX_RANGE_FINDINGS: usize = 20;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Action {
+    #[default]
+    List,
+    /// Asks for a pass at full speed. The client chooses the id, and repeats the question until the pass is done.
+    Scrub { id: u64 },
+    /// Gives up the ranges that no running replica has.
+    AcceptLoss,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Question {
+    pub action: Action,
+    /// empty: all topics
+    pub topics: BTreeSet<String>,
+}
+
+impl Question {
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    pub fn from_json(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    pub fn covers(&self, topic: &str) -> bool {
+        self.topics.is_empty() || self.topics.contains(topic)
+    }
+}
+
+/// The state of a range's repair, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RangeState {
+    Lost,
+    WaitsForReplica,
+    WaitsForRoom,
+    /// The broker cannot write the repaired segment, and retries.
+    Failed,
+    /// The operator has given the range up, and the broker is about to remove it.
+    Accepted,
+    /// Also stands for a state of a later version.
+    #[serde(other)]
+    Pending,
+}
+
+/// Offsets of one replica that are not intact.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    pub topic: String,
+    pub partition: i32,
+    pub first_offset: i64,
+    pub last_offset: i64,
+    /// a clause such as "a batch has a wrong checksum"
+    pub reason: String,
+    pub state: RangeState,
+}
+
+/// `offsets 5 to 9 of orders-0`, or `offset 5 of orders-0`
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { topic, partition, first_offset, last_offset, .. } = self;
+        if first_offset == last_offset {
+            return write!(f, "offset {first_offset} of {topic}-{partition}");
+        }
+        write!(f, "offsets {first_offset} to {last_offset} of {topic}-{partition}")
+    }
+}
+
+impl Range {
+    /// Whether the broker resolves this range without an operator.
+    pub fn is_in_progress(&self) -> bool {
+        matches!(self.state, RangeState::Pending | RangeState::Accepted)
+    }
+
+    /// Whether an operator can accept the loss of this range.
+    pub fn can_be_given_up(&self) -> bool {
+        matches!(self.state, RangeState::Lost | RangeState::WaitsForReplica)
+    }
+
+    /// `servers` is the address for the command.
+    pub fn finding(&self, broker: i32, servers: &str) -> Finding {
+        let topic = escape::name_or(&self.topic, "TOPIC");
+        let tool = format!("kafka-log-dirs.sh --bootstrap-server {servers}");
+        let watch = format!("{tool} --damage --topic-list {topic}");
+
+        let (level, outcome, command) = match self.state {
+            RangeState::Lost => (
+                Level::Error,
+                "No replica has an intact copy, so these records are lost",
+                format!("{tool} --accept-loss --topic-list {topic}"),
+            ),
+            RangeState::WaitsForReplica => (
+                Level::Error,
+                "The repair waits for a replica that is away",
+                "start all brokers that have a replica of this partition".to_owned(),
+            ),
+            RangeState::WaitsForRoom => (
+                Level::Error,
+                "The repair waits for disk space",
+                "free space on that disk, but remove nothing in the log directory".to_owned(),
+            ),
+            RangeState::Failed => (
+                Level::Error,
+                "The broker cannot write the repair",
+                "search the log of that broker for: A repair has failed".to_owned(),
+            ),
+            RangeState::Accepted => {
+                (Level::Warning, "The loss is accepted, and the broker removes the range", watch)
+            }
+            RangeState::Pending => (Level::Warning, "The repair is in progress", watch),
+        };
+
+        let sentence = format!("Broker {broker} cannot serve {self}: {}. {outcome}.", self.reason);
+        Rule::Damage.finding(level, sentence, command)
+    }
+}
+
+/// A pass that a client has asked for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequestedPass {
+    pub progress: Progress,
+    /// segments that the pass could not read, for another reason than damage
+    pub unchecked_files: u64,
+    pub is_done: bool,
+}
+
+/// A broker's answer for one log directory. Ranges and open work concern only the topics of the question.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DirStatus {
+    /// The list of damage is empty, because the logs themselves know their ranges.
+    pub report: Report,
+    /// the worst first
+    pub ranges: Vec<Range>,
+    /// further ranges, for which the answer has no room
+    pub unlisted_ranges: usize,
+    /// a suspect segment is not inspected yet, or indexes are not rebuilt yet
+    pub has_open_work: bool,
+    /// the answer to [`Action::Scrub`]
+    pub requested: RequestedPass,
+    /// the answer to [`Action::AcceptLoss`]
+    pub given_up: Vec<Range>,
+}
+
+impl DirStatus {
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    pub fn from_json(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    pub fn range_count(&self) -> usize {
+        self.ranges.len().saturating_add(self.unlisted_ranges)
+    }
+
+    /// Returns the problems of the directory `path` that need an operator's attention.
+    pub fn findings(&self, broker: i32, path: &str, servers: &str, now_ms: i64) -> Vec<Finding> {
+        let named = self.ranges.iter().take(MAX_RANGE_FINDINGS);
+        let mut findings: Vec<Finding> = named.map(|one| one.finding(broker, servers)).collect();
+
+        let tool = format!("kafka-log-dirs.sh --bootstrap-server {servers}");
+        let folder = describe_dir(broker, path);
+        let unnamed = self.range_count() - findings.len();
+        if unnamed > 0 {
+            let ranges = format_count(unnamed, "further damaged range");
+            let sentence = format!("The logs in {folder} have {ranges}.");
+            findings.push(Rule::Damage.warning(sentence, format!("{tool} --damage")));
+        }
+
+        findings.extend(self.report.failing_disk(&folder, now_ms));
+        findings
+    }
+}
+
+/// Names a log directory in a sentence.
+pub fn describe_dir(broker: i32, path: &str) -> String {
+    format!("{path} of broker {broker}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn range(state: RangeState) -> Range {
+        Range {
+            topic: "orders".to_owned(),
+            partition: 0,
+            first_offset: 5,
+            last_offset: 9,
+            reason: "a batch has a wrong checksum".to_owned(),
+            state,
+        }
+    }
+
+    #[test]
+    fn only_a_lost_range_gets_the_advice_to_accept_the_loss() {
+        let lost = range(RangeState::Lost).finding(1, "pi1:9092");
+        assert!(lost.sentence.contains("offsets 5 to 9 of orders-0"));
+        assert!(lost.command.ends_with("pi1:9092 --accept-loss --topic-list orders"));
+
+        for state in [RangeState::WaitsForReplica, RangeState::WaitsForRoom, RangeState::Pending] {
+            assert!(!range(state).finding(1, "pi1:9092").command.contains("accept"));
+        }
+    }
+
+    #[test]
+    fn many_ranges_give_few_findings() {
+        let ranges = vec![range(RangeState::Lost); 100];
+        let status = DirStatus { ranges, unlisted_ranges: 7, ..DirStatus::default() };
+
+        let findings = status.findings(1, "/data", "pi1:9092", 0);
+        assert_eq!(findings.len(), MAX_RANGE_FINDINGS + 1);
+        assert!(findings[MAX_RANGE_FINDINGS].sentence.contains("87 further damaged ranges"));
+    }
+
+    #[test]
+    fn later_versions_may_add_states_but_an_unknown_action_is_not_guessed() {
+        let status = DirStatus { ranges: vec![range(RangeState::Lost)], ..DirStatus::default() };
+        let later = status.to_json().replace("\"lost\"", "\"new-state\"");
+        assert_eq!(DirStatus::from_json(&later).unwrap().ranges, [range(RangeState::Pending)]);
+
+        assert_eq!(Question::from_json(r#"{"action":"new-action"}"#), None);
+    }
+}

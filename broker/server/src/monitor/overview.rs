@@ -28,7 +28,7 @@ pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
         "Cluster: controller {}, brokers {:?}, {} topics",
         controller.as_deref().unwrap_or("unknown"),
         image.nodes.keys().collect::<Vec<_>>(),
-        image.topics.len()
+        image.topics.size()
     )?;
     for (listener, meters) in metrics.listeners.all() {
         let (accepted, closed) = meters.accepted_and_closed();

@@ -1,14 +1,17 @@
 //! Connection rate of each address: what /config/ips has. Mirrors the part of
 //! kafka.network.ConnectionQuotas that the configuration changes.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
+
+use broker_storage::metadata::SharedMap;
 
 #[derive(Debug, Clone, Default)]
 pub struct Addresses {
     /// by the name in ZooKeeper, which may be a host's
-    names: BTreeMap<String, (IpAddr, u32)>,
-    rates: HashMap<IpAddr, u32>,
+    names: SharedMap<String, IpAddr>,
+    /// the rate of each name of an address; that of the last name applies
+    rates: SharedMap<IpAddr, BTreeMap<String, u32>>,
     default: Option<u32>,
 }
 
@@ -19,15 +22,35 @@ impl Addresses {
 
     /// `None`: the default counts for it again.
     pub fn set(&mut self, name: &str, limit: Option<(IpAddr, u32)>) {
-        match limit {
-            Some(limit) => self.names.insert(name.to_owned(), limit),
-            None => self.names.remove(name),
+        self.remove(name);
+        let Some((address, rate)) = limit else {
+            return;
         };
-        self.rates = self.names.values().copied().collect();
+
+        let mut rates = self.rates.get(&address).cloned().unwrap_or_default();
+        rates.insert(name.to_owned(), rate);
+        self.rates.insert_mut(address, rates);
+        self.names.insert_mut(name.to_owned(), address);
+    }
+
+    fn remove(&mut self, name: &str) {
+        let Some(&address) = self.names.get(name) else {
+            return;
+        };
+        self.names.remove_mut(name);
+
+        let mut rates = self.rates.get(&address).cloned().unwrap_or_default();
+        rates.remove(name);
+        if rates.is_empty() {
+            self.rates.remove_mut(&address);
+        } else {
+            self.rates.insert_mut(address, rates);
+        }
     }
 
     pub fn rate(&self, address: &IpAddr) -> Option<u32> {
-        self.rates.get(address).copied().or(self.default)
+        let own = self.rates.get(address).and_then(|rates| rates.values().next_back());
+        own.copied().or(self.default)
     }
 }
 

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use broker_common::clock::Clock;
@@ -19,7 +20,7 @@ use broker_common::zk::settings::Unknown;
 use broker_storage::fetch::convert::Conversions;
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::log::LogConfig;
-use broker_storage::metadata::MetadataCache;
+use broker_storage::metadata::{MetadataCache, SharedMap};
 use broker_storage::metrics::Metrics;
 use broker_storage::shard::{CleanerSettings, LogManager, Shards};
 use proto::kafka::ErrorCode;
@@ -55,7 +56,7 @@ pub struct Broker {
     pub access: Option<AccessControl>,
     /// notified at every change of `config`
     reconfigured: watch::Sender<()>,
-    topic_overrides: ArcSwap<BTreeMap<String, TopicOverrides>>,
+    topic_overrides: ArcSwap<SharedMap<String, TopicOverrides>>,
     pub(crate) stored_settings: StoredSettings,
     pub(super) group_support: GroupSupport,
     /// czxid of the registration; -1 before the first
@@ -253,7 +254,7 @@ impl Broker {
         self.topic_overrides.load().get(topic).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn all_topic_overrides(&self) -> Arc<BTreeMap<String, TopicOverrides>> {
+    pub(crate) fn all_topic_overrides(&self) -> Arc<SharedMap<String, TopicOverrides>> {
         self.topic_overrides.load_full()
     }
 
@@ -262,7 +263,7 @@ impl Broker {
             warn_of_unreadable(topic, overrides);
             self.set_throttled_replicas(topic, overrides);
         }
-        self.topic_overrides.store(Arc::new(all));
+        self.topic_overrides.store(Arc::new(all.into_iter().collect()));
     }
 
     /// Which replicas of a topic are held back here where replication takes more than it may.
@@ -280,11 +281,11 @@ impl Broker {
     pub fn set_topic_overrides(&self, topic: &str, overrides: TopicOverrides) {
         self.set_throttled_replicas(topic, &overrides);
         let before = self.topic_overrides.rcu(|all| {
-            let mut all = BTreeMap::clone(all);
+            let mut all = SharedMap::clone(all);
             if overrides.is_empty() {
-                all.remove(topic);
+                all.remove_mut(topic);
             } else {
-                all.insert(topic.to_owned(), overrides.clone());
+                all.insert_mut(topic.to_owned(), overrides.clone());
             }
             all
         });
@@ -336,7 +337,7 @@ impl Broker {
         let wait_ms =
             lease.with(|lease, now| lease.before_leader_and_isr(BrokerId(self.id), request, now));
         if wait_ms > 0 {
-            tokio::time::sleep(std::time::Duration::from_millis(wait_ms)).await;
+            tokio::time::sleep(Duration::from_millis(wait_ms)).await;
         }
         let topics = self.read_settings_for_roles(request).await;
         let response =
@@ -352,7 +353,9 @@ impl Broker {
 
     /// Serves partitions as their logs get ready: those that the start recovers, and later those that a full disk has refused.
     pub(crate) async fn serve_deferred(&self) {
-        const RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(2);
+        const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+        const PAUSE_PER_LOG: Duration = Duration::from_micros(20);
+
         let config = |topic: &str| self.log_config(topic);
         let mut left = self.shards.recovery().watch_remaining();
         loop {
@@ -363,6 +366,10 @@ impl Broker {
                 Ok(()) = left.changed() => {}
                 () = self.replicas.wait_for_refused_log() => tokio::time::sleep(RETRY_INTERVAL).await,
             }
+
+            // Each round visits all logs that wait. With thousands of them, it has to serve more than one.
+            let waiting = u32::try_from(*left.borrow()).unwrap_or(u32::MAX);
+            tokio::time::sleep(PAUSE_PER_LOG * waiting).await;
         }
     }
 
@@ -379,7 +386,8 @@ impl Broker {
         // The meters exist before any client can find the topic.
         let names = request.topic_states.iter().map(|topic| &*topic.topic_name);
         let ungrouped = request.ungrouped_partition_states.iter().map(|one| &*one.topic_name);
-        self.metrics.topics.add(names.chain(ungrouped));
+        let names: BTreeSet<&str> = names.chain(ungrouped).collect();
+        self.metrics.topics.add(names.iter().copied());
         let deleted = self.metadata.update(request);
         let image = self.metadata.load_full();
         self.roles_changed.notify_one();
@@ -389,8 +397,7 @@ impl Broker {
                 Some(image.partition(&tp.topic, tp.partition)?.partition_epoch)
             });
         });
-        for event in super::metadata_report::change_events(self.id, &before, &self.metadata.load())
-        {
+        for event in super::metadata_report::change_events(self.id, &before, &image, &names) {
             proto_status::history::record(event);
         }
         let live = self.metadata.load().nodes.keys().copied().map(BrokerId).collect();
@@ -399,16 +406,17 @@ impl Broker {
         let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
         logged.retain(|id| !self.metadata.load().nodes.contains_key(id));
         drop(logged);
-        let mut deleted_topics = Vec::new();
-        for (topic, _) in &deleted {
-            if self.metadata.load().topic(topic).is_none() {
-                // a log that is still here must not get the defaults
-                self.adopt_topic_settings(topic, Err(Unknown::NoTopic));
-                self.set_topic_overrides(topic, TopicOverrides::new());
-                deleted_topics.push(topic.as_str());
-            }
+
+        let mut deleted_topics: BTreeSet<&str> =
+            deleted.iter().map(|(topic, _)| topic.as_str()).collect();
+        deleted_topics.retain(|topic| self.metadata.load().topic(topic).is_none());
+        for topic in &deleted_topics {
+            // a log that is still here must not get the defaults
+            self.adopt_topic_settings(topic, Err(Unknown::NoTopic));
+            self.set_topic_overrides(topic, TopicOverrides::new());
         }
-        self.metrics.topics.remove(&deleted_topics);
+        self.metrics.topics.remove(&Vec::from_iter(deleted_topics));
+
         if let Some(groups) = self.groups.get().filter(|_| !deleted.is_empty()) {
             let gone = deleted.iter().map(|(t, p)| TopicPartition::new(t, *p));
             let gone = gone.collect();

@@ -1,12 +1,13 @@
 //! The settings in force for each group, and the switch of the new group protocols: a group begins to use one only while
 //! every registered broker serves it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use broker_common::config::KafkaConfig;
 use broker_common::config::group::{GroupOverrides, GroupProtocol, GroupSettings};
+use broker_storage::metadata::SharedMap;
 use tracing::warn;
 
 use super::Broker;
@@ -18,7 +19,7 @@ type RegisteredProtocols = BTreeMap<i32, Vec<GroupProtocol>>;
 pub(super) struct GroupSupport {
     /// of groups without overrides; the broker's keys for them are read only at a start
     defaults: GroupSettings,
-    configured: ArcSwap<HashMap<String, Arc<Configured>>>,
+    configured: ArcSwap<SharedMap<String, Arc<Configured>>>,
     /// `None` until the registrations were read
     registered: ArcSwapOption<RegisteredProtocols>,
 }
@@ -56,11 +57,12 @@ impl Broker {
     pub fn set_group_overrides(&self, group: &str, overrides: GroupOverrides) {
         let own = (!overrides.is_empty()).then(|| self.configure_group(group, overrides));
         self.group_support.configured.rcu(|all| {
-            let mut all = HashMap::clone(all);
-            match &own {
-                Some(own) => all.insert(group.to_owned(), own.clone()),
-                None => all.remove(group),
-            };
+            let mut all = SharedMap::clone(all);
+            if let Some(own) = &own {
+                all.insert_mut(group.to_owned(), own.clone());
+            } else {
+                all.remove_mut(group);
+            }
             all
         });
     }

@@ -1,8 +1,7 @@
 //! Events for the history from two images of the cluster. Pure. So every broker knows which broker took a leadership, and
 //! which one has the reason, also when that one has died since.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_storage::metadata::ClusterImage;
 use proto_status::history::{Event, Kind, Partitions};
@@ -23,8 +22,13 @@ pub(crate) fn broker_name(image: &ClusterImage, id: i32) -> String {
     }
 }
 
-/// Returns the changes that brokers other than `me` have decided.
-pub(super) fn change_events(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec<Event> {
+/// Returns the changes that brokers other than `me` have decided. The images differ only in the `updated` topics.
+pub(super) fn change_events(
+    me: i32,
+    before: &ClusterImage,
+    now: &ClusterImage,
+    updated: &BTreeSet<&str>,
+) -> Vec<Event> {
     let Some(controller) = now.controller_id else {
         return Vec::new();
     };
@@ -40,7 +44,8 @@ pub(super) fn change_events(me: i32, before: &ClusterImage, now: &ClusterImage) 
         let what = format!("Broker {controller} is the controller in epoch {epoch}{former}");
         events.push(ask(controller, Kind::Controller, what));
     }
-    for ((decider, change), partitions) in changes_by_decider(me, controller, before, now) {
+    for ((decider, change), partitions) in changes_by_decider(me, controller, before, now, updated)
+    {
         let (kind, what) = match change {
             Change::Leader { to: ..0, .. } => {
                 (Kind::Leader, format!("No broker leads {partitions}"))
@@ -65,18 +70,17 @@ fn changes_by_decider(
     controller: i32,
     before: &ClusterImage,
     now: &ClusterImage,
+    updated: &BTreeSet<&str>,
 ) -> BTreeMap<(i32, Change), Partitions> {
     let mut all: BTreeMap<(i32, Change), Partitions> = BTreeMap::new();
-    for (name, old_topic) in &before.topics {
-        let Some(topic) = now.topics.get(name) else {
+    for old_topic in updated.iter().filter_map(|name| before.topic(name)) {
+        let name = &old_topic.name;
+        let Some(topic) = now.topic(name) else {
             if controller != me {
                 all.entry((controller, Change::Deletion)).or_default().add_topic(name);
             }
             continue;
         };
-        if Arc::ptr_eq(old_topic, topic) {
-            continue;
-        }
         for (index, new) in &topic.partitions {
             let Some(old) = old_topic.partitions.get(index) else {
                 continue;

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use broker_common::ids::PartitionEpoch;
 use broker_common::names::TopicPartition;
-use hashbrown::HashMap;
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
 };
 use proto::kafka::{Str, Uuid};
+
+use super::SharedMap;
 
 /// Leader of a partition whose topic is being deleted (LeaderAndIsr.LEADER_DURING_DELETE).
 pub(crate) const LEADER_DURING_DELETE: i32 = -2;
@@ -70,8 +71,15 @@ pub struct ClusterImage {
     pub controller_id: Option<i32>,
     pub controller_epoch: i32,
     pub nodes: BTreeMap<i32, Arc<Node>>,
-    pub topics: HashMap<Str, Arc<TopicImage>>,
-    names: HashMap<Uuid, Str>,
+    pub topics: SharedMap<Str, Arc<TopicImage>>,
+    names: SharedMap<Uuid, Str>,
+    /// the topics with a dot in their names, by [`metric_name`]
+    dotted: SharedMap<String, Vec<Str>>,
+}
+
+/// Returns a topic's name as Kafka's metrics have it. Topics collide if these names are equal, as for `a.b` and `a_b`.
+pub fn metric_name(topic: &str) -> String {
+    topic.replace('.', "_")
 }
 
 impl ClusterImage {
@@ -98,6 +106,15 @@ impl ClusterImage {
         self.topic(name).map_or(Uuid::ZERO, |topic| topic.id)
     }
 
+    /// Returns a topic that has the same [`metric_name`].
+    pub fn colliding_topic(&self, name: &str) -> Option<&Str> {
+        let metric_name = metric_name(name);
+        match self.topic(&metric_name) {
+            Some(topic) => Some(&topic.name),
+            None => self.dotted.get(&metric_name)?.first(),
+        }
+    }
+
     /// The leader's address on a listener.
     pub fn leader_on(
         &self,
@@ -118,9 +135,16 @@ impl ClusterImage {
         next.controller_epoch = request.controller_epoch;
         next.nodes =
             request.live_brokers.iter().map(to_node).map(|n| (n.id, Arc::new(n))).collect();
+
+        // Old controllers list partitions in any order. Each topic is copied only once.
+        let mut ungrouped: BTreeMap<&Str, Vec<UpdateMetadataPartitionState>> = BTreeMap::new();
         for state in &request.ungrouped_partition_states {
-            next.apply(&state.topic_name, None, std::slice::from_ref(state), &mut deleted);
+            ungrouped.entry(&state.topic_name).or_default().push(state.clone());
         }
+        for (name, states) in ungrouped {
+            next.apply(name, None, &states, &mut deleted);
+        }
+
         for topic in &request.topic_states {
             let id = Some(topic.topic_id).filter(|id| !id.is_zero());
             next.apply(&topic.topic_name, id, &topic.partition_states, &mut deleted);
@@ -147,10 +171,10 @@ impl ClusterImage {
         };
         if let Some(id) = id {
             if id != topic.id {
-                self.names.remove(&topic.id);
+                self.names.remove_mut(&topic.id);
             }
             topic.id = id;
-            self.names.insert(id, topic.name.clone());
+            self.names.insert_mut(id, topic.name.clone());
         }
         for state in states {
             if state.leader == LEADER_DURING_DELETE {
@@ -160,11 +184,35 @@ impl ClusterImage {
                 topic.partitions.insert(state.partition_index, Arc::new(to_partition_image(state)));
             }
         }
+
+        self.update_dotted(&topic);
         if topic.partitions.is_empty() {
-            self.names.remove(&topic.id);
-            self.topics.remove(name);
+            self.names.remove_mut(&topic.id);
+            self.topics.remove_mut(name);
         } else {
-            self.topics.insert(topic.name.clone(), Arc::new(topic));
+            self.topics.insert_mut(topic.name.clone(), Arc::new(topic));
+        }
+    }
+
+    /// Lists a topic in `dotted` while it has partitions.
+    fn update_dotted(&mut self, topic: &TopicImage) {
+        let exists = !topic.partitions.is_empty();
+        if !topic.name.contains('.') || exists == self.topics.contains_key(&topic.name) {
+            return;
+        }
+
+        let key = metric_name(&topic.name);
+        let mut names = self.dotted.get(&key).cloned().unwrap_or_default();
+        if exists {
+            names.push(topic.name.clone());
+        } else {
+            names.retain(|name| *name != topic.name);
+        }
+
+        if names.is_empty() {
+            self.dotted.remove_mut(&key);
+        } else {
+            self.dotted.insert_mut(key, names);
         }
     }
 }
@@ -271,6 +319,21 @@ mod tests {
         let (image, _) = image.with_update(&request("t", 7, 1, LEADER_DURING_DELETE));
         assert!(image.topic("t").is_none());
         assert!(image.topic_name(&Uuid([7; 16])).is_none());
+    }
+
+    #[test]
+    fn topics_collide_while_they_exist() {
+        let mut image = ClusterImage::default();
+        let mut update = |topic, id, leader| {
+            image = image.with_update(&request(topic, id, 0, leader)).0;
+            image.colliding_topic("a.b.c").map(ToString::to_string)
+        };
+        assert_eq!(update("a.b-c", 1, 1), None);
+        assert_eq!(update("a.b_c", 2, 1).unwrap(), "a.b_c");
+        assert_eq!(update("a_b.c", 3, 1).unwrap(), "a.b_c");
+        assert_eq!(update("a.b_c", 2, LEADER_DURING_DELETE).unwrap(), "a_b.c");
+        assert_eq!(update("a_b.c", 3, LEADER_DURING_DELETE), None);
+        assert_eq!(update("a_b_c", 4, 1).unwrap(), "a_b_c");
     }
 
     #[test]

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use hashbrown::HashMap;
 use proto::records::Fault;
 use proto_runtime::metrics::Counter;
+
+use crate::metadata::SharedMap;
 
 /// The meters of one topic, or of all.
 #[derive(Debug, Default)]
@@ -53,7 +54,7 @@ pub enum ProduceOutcome {
     },
 }
 
-type ByTopic = HashMap<Box<str>, Arc<TopicMeters>>;
+type ByTopic = SharedMap<Box<str>, Arc<TopicMeters>>;
 
 #[derive(Debug, Default)]
 pub struct BrokerTopicStats {
@@ -135,13 +136,17 @@ impl BrokerTopicStats {
         let known = self.topics.load();
         let new: Vec<&str> = names.filter(|name| !known.contains_key(*name)).collect();
         self.change(&new, |topics, name| {
-            topics.entry(name.into()).or_default();
+            if !topics.contains_key(name) {
+                topics.insert_mut(name.into(), Arc::default());
+            }
         });
     }
 
     /// Removes the meters of deleted topics.
     pub fn remove(&self, names: &[&str]) {
-        self.change(names, |topics, name| drop(topics.remove(name)));
+        self.change(names, |topics, name| {
+            topics.remove_mut(name);
+        });
     }
 
     fn change(&self, names: &[&str], change: impl Fn(&mut ByTopic, &str)) {

@@ -4,7 +4,7 @@
 //! A replica in sync is never held back, though what it takes counts: one that left the ISR by a throttle would be behind
 //! for ever.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,6 +12,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use broker_common::clock::Clock;
 use broker_common::ids::BrokerId;
+
+use crate::metadata::SharedMap;
 
 /// No limit.
 const NONE: i64 = i64::MAX;
@@ -110,7 +112,7 @@ pub struct Throttle {
     clock: Clock,
     /// bytes a second
     limit: AtomicI64,
-    topics: ArcSwap<BTreeMap<Box<str>, Throttled>>,
+    topics: ArcSwap<SharedMap<Box<str>, Throttled>>,
     rate: Mutex<Rate>,
 }
 
@@ -136,11 +138,12 @@ impl Throttle {
             return;
         }
         self.topics.rcu(|topics| {
-            let mut topics = BTreeMap::clone(topics);
-            match &throttled {
-                Some(throttled) => topics.insert(topic.into(), throttled.clone()),
-                None => topics.remove(topic),
-            };
+            let mut topics = SharedMap::clone(topics);
+            if let Some(throttled) = &throttled {
+                topics.insert_mut(topic.into(), throttled.clone());
+            } else {
+                topics.remove_mut(topic);
+            }
             topics
         });
     }

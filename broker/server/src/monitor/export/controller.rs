@@ -88,7 +88,7 @@ fn export_cluster(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             "Partitions that are not led by their preferred replica",
             here(imbalanced),
         ),
-        ("GlobalTopicCount", "Topics of the cluster", here(image.topics.len())),
+        ("GlobalTopicCount", "Topics of the cluster", here(image.topics.size())),
         ("GlobalPartitionCount", "Partitions of the cluster", here(partitions().count())),
         ("ActiveBrokerCount", "Brokers that are registered", here(image.nodes.len())),
     ] {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use indexmap::IndexSet;
 use proto_runtime::process::allocator::release_free_pages;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
@@ -183,6 +184,34 @@ impl Timer {
     }
 }
 
+/// Schedules the checkpoint of the logs that are alone in sync. Thousands of logs ask for it one after another when a broker
+/// stops, and each checkpoint visits all logs. So the first request is served at once, and later ones after a pause.
+struct AloneCheckpoint {
+    timer: Timer,
+    earliest: Instant,
+}
+
+impl AloneCheckpoint {
+    const PAUSE_PER_LOG: Duration = Duration::from_micros(100);
+
+    fn new(now: Instant) -> Self {
+        Self { timer: Timer { every: Duration::ZERO, due: None }, earliest: now }
+    }
+
+    fn request(&mut self) {
+        self.timer.due = Some(self.earliest);
+    }
+
+    /// Starts the pause after a checkpoint of this number of logs.
+    fn on_written(&mut self, now: Instant, logs: usize) {
+        self.timer.due = None;
+        self.earliest = now + Self::PAUSE_PER_LOG * u32::try_from(logs).unwrap_or(u32::MAX);
+    }
+}
+
+/// Queued events that one round takes. They share one visit of all logs.
+const MAX_EVENTS_PER_ROUND: usize = 100_000;
+
 /// Has the shards look at their followers, from a thread that touches no disk and waits for no shard: a look that is late shows
 /// that this broker or that shard stood still. Ends with the shards.
 pub(super) fn spawn_follower_checks(shards: &Shards, lag_max: Duration) -> std::io::Result<()> {
@@ -226,66 +255,81 @@ pub(super) fn run_control_loop(
     };
     let mut trim = again(Duration::MAX);
     let mut clock = Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL);
+    let mut alone = AloneCheckpoint::new(Instant::now());
     let set_aside = SetAsideWatch::new(settings.set_aside);
     let mut retained = None;
     let mut written =
         Written { takers_of_notes: settings.notes_commits.then_some(shards), ..Written::default() };
     loop {
         let timers = [
-            &retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim,
+            &retention,
+            &flush,
+            &recovery,
+            &starts,
+            &marks,
+            &producers,
+            &crowd,
+            &room,
+            &trim,
             &clock,
+            &alone.timer,
         ];
         let next = timers.iter().filter_map(|t| t.due).chain(removals.next_deadline()).min();
         let wait = next
             .map_or(Duration::from_secs(60), |due| due.saturating_duration_since(Instant::now()));
-        let event = inbox.recv_timeout(wait);
+        let first = match inbox.recv_timeout(wait) {
+            Ok(event) => Some(event),
+            Err(mpsc::RecvTimeoutError::Timeout) => None,
+            Err(mpsc::RecvTimeoutError::Disconnected) => Some(Event::Stop),
+        };
+
         let now = Instant::now();
-        let mut names = Vec::new();
-        let mut waits = None;
+        let mut names = IndexSet::new();
+        let mut waits = Vec::new();
         let full_before = space.full_count();
-        match event {
-            Ok(Event::CheckpointRecoveryPoints) => {
-                names.extend([checkpoint::RECOVERY_POINT, checkpoint::CLEANED]);
-            }
-            Ok(Event::StandsAlone) => names.push(checkpoint::ALONE),
-            Ok(Event::Deleted(done)) => {
-                names.extend([
-                    checkpoint::RECOVERY_POINT,
-                    checkpoint::LOG_START,
-                    checkpoint::HIGH_WATERMARK,
-                    checkpoint::CLEANED,
-                    checkpoint::ALONE,
-                ]);
-                waits = Some(done);
-            }
-            Ok(Event::RemoveDir(dir)) => {
-                let delay = match space.is_full(&dir) {
-                    true => Duration::ZERO,
-                    false => settings.file_delete_delay,
-                };
-                removals.schedule(now + delay, Removal::Dir(dir));
-            }
-            Ok(Event::RemoveCopy(dir)) => removals.schedule(now, Removal::Dir(dir)),
-            Ok(Event::RemoveFiles(files)) => {
-                for file in files {
-                    let delay = match space.is_full(file.path()) {
+        for event in first.into_iter().chain(inbox.try_iter()).take(MAX_EVENTS_PER_ROUND) {
+            match event {
+                Event::CheckpointRecoveryPoints => {
+                    names.extend([checkpoint::RECOVERY_POINT, checkpoint::CLEANED]);
+                }
+                Event::StandsAlone => alone.request(),
+                Event::Deleted(done) => {
+                    names.extend([
+                        checkpoint::RECOVERY_POINT,
+                        checkpoint::LOG_START,
+                        checkpoint::HIGH_WATERMARK,
+                        checkpoint::CLEANED,
+                        checkpoint::ALONE,
+                    ]);
+                    waits.push(done);
+                }
+                Event::RemoveDir(dir) => {
+                    let delay = match space.is_full(&dir) {
                         true => Duration::ZERO,
-                        false => Duration::from_millis(file.delay_ms.max(0) as u64),
+                        false => settings.file_delete_delay,
                     };
-                    // A time that no clock reaches: left to the next start.
-                    if let Some(at) = now.checked_add(delay) {
-                        removals.schedule(at, Removal::File(file));
+                    removals.schedule(now + delay, Removal::Dir(dir));
+                }
+                Event::RemoveCopy(dir) => removals.schedule(now, Removal::Dir(dir)),
+                Event::RemoveFiles(files) => {
+                    for file in files {
+                        let delay = match space.is_full(file.path()) {
+                            true => Duration::ZERO,
+                            false => Duration::from_millis(file.delay_ms.max(0) as u64),
+                        };
+                        // A time that no clock reaches: left to the next start.
+                        if let Some(at) = now.checked_add(delay) {
+                            removals.schedule(at, Removal::File(file));
+                        }
                     }
                 }
+                Event::DirFailed(dir) => fail_dir(&dir, dirs, shards),
+                Event::NoRoom(dir) => space.mark_full(&dir, now),
+                Event::RoomNeeded(dir) => removals.make_due_in(&dir),
+                Event::Stop => return check_clock(dirs, shards, true),
             }
-            Ok(Event::DirFailed(dir)) => fail_dir(&dir, dirs, shards),
-            Ok(Event::NoRoom(dir)) => space.mark_full(&dir, now),
-            Ok(Event::RoomNeeded(dir)) => removals.make_due_in(&dir),
-            Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => {
-                return check_clock(dirs, shards, true);
-            }
-            Err(mpsc::RecvTimeoutError::Timeout) => {}
         }
+
         if clock.is_due(now) {
             check_clock(dirs, shards, false);
             // The scrub shares this timer, so that an idle broker wakes no more often.
@@ -332,7 +376,7 @@ pub(super) fn run_control_loop(
             (&mut starts, &[checkpoint::LOG_START]),
         ] {
             if timer.is_due(now) {
-                names.extend(due);
+                names.extend(due.iter().copied());
             }
         }
         let is_overdue =
@@ -343,7 +387,11 @@ pub(super) fn run_control_loop(
         {
             names.extend([checkpoint::HIGH_WATERMARK, checkpoint::ALONE]);
         }
+        if alone.timer.is_due(now) {
+            names.insert(checkpoint::ALONE);
+        }
         if !names.is_empty() {
+            let names = Vec::from_iter(names);
             let logs = collect_checkpoints(shards);
             if names.contains(&checkpoint::RECOVERY_POINT) {
                 fail_removed_logs(&logs, dirs, shards);
@@ -364,17 +412,22 @@ pub(super) fn run_control_loop(
                     }
                 }
             }
+            if names.contains(&checkpoint::ALONE) {
+                alone.on_written(Instant::now(), logs.len());
+            }
             let pause = Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
             for timer in [&mut recovery, &mut starts, &mut marks] {
                 timer.postpone(now, pause);
             }
         }
-        if let Some(done) = waits {
+        if !waits.is_empty() {
             // the folders of deleted logs have other names since
             if let Err(e) = dirs.sync() {
                 tracing::error!("Deletions may be forgotten in a power cut: {e}");
             }
-            let _ = done.send(());
+            for done in waits {
+                let _ = done.send(());
+            }
             trim = Timer::new(TRIM_DELAY, Duration::ZERO);
         }
         if trim.is_due(now) {
@@ -419,6 +472,27 @@ pub(super) fn fail_dir(dir: &Path, dirs: &Dirs, shards: &Shards) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn logs_that_become_alone_one_after_another_share_checkpoints() {
+        for logs in [1_200, 12_000] {
+            let mut now = Instant::now();
+            let mut alone = AloneCheckpoint::new(now);
+            let mut written_at = Vec::new();
+            for log in 0..logs {
+                alone.request();
+                if alone.timer.is_due(now) {
+                    alone.on_written(now, logs);
+                    written_at.push(log);
+                }
+                now += Duration::from_millis(1);
+            }
+
+            assert_eq!(written_at[0], 0);
+            assert_eq!(written_at.len(), 10, "with {logs} logs");
+            assert!(alone.timer.is_due(now), "the last requests are served too");
+        }
+    }
 
     #[test]
     fn timers_begin_after_their_delay_and_repeat() {

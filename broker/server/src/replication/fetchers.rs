@@ -51,6 +51,8 @@ pub(crate) struct Fetchers {
 #[derive(Default)]
 struct State {
     followed: HashMap<TopicPartition, Following>,
+    /// number of followed partitions in each place that has any
+    sizes: HashMap<Place, usize>,
     /// A fetcher takes its orders at once, so they do not pile up.
     fetchers: HashMap<Place, mpsc::UnboundedSender<Vec<Order>>>,
     last_reports: HashMap<String, Report>,
@@ -117,6 +119,7 @@ impl Fetchers {
         info!("Fetchers for each leader: {count}, before {}", state.count);
         state.count = count;
         state.fetchers.clear();
+        state.sizes.clear();
         let mut orders = Orders::new();
         for (partition, following) in std::mem::take(&mut state.followed) {
             state.join(partition, following, &mut orders);
@@ -159,6 +162,7 @@ impl Fetchers {
         state.is_over = true;
         state.fetchers.clear();
         state.followed.clear();
+        state.sizes.clear();
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -175,14 +179,7 @@ impl Fetchers {
             let fetcher = fetcher.or_insert_with(|| self.start(place));
             let _ = fetcher.send(orders);
         }
-        if state.fetchers.len() > 1 || state.followed.is_empty() {
-            let used: std::collections::HashSet<Place> = state
-                .followed
-                .iter()
-                .map(|(partition, following)| state.fetcher_for(partition, following))
-                .collect();
-            state.fetchers.retain(|place, _| used.contains(place));
-        }
+        state.fetchers.retain(|place, _| state.sizes.contains_key(place));
     }
 
     fn start(&self, (leader, fetcher): Place) -> mpsc::UnboundedSender<Vec<Order>> {
@@ -223,6 +220,7 @@ impl State {
             leader_epoch: following.leader_epoch,
         });
         self.followed.insert(partition, following);
+        *self.sizes.entry(place).or_default() += 1;
     }
 
     fn leave(&mut self, partition: &TopicPartition, orders: &mut Orders) {
@@ -230,6 +228,11 @@ impl State {
             let place = self.fetcher_for(partition, &following);
             let order = Order::Leave(partition.clone());
             orders.entry(place).or_default().push(order);
+
+            let size = self.sizes.remove(&place).unwrap_or(0);
+            if size > 1 {
+                self.sizes.insert(place, size - 1);
+            }
         }
     }
 }

@@ -434,7 +434,9 @@ impl ReplicaManager {
         }
         let done = stopped.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE);
         let done: Vec<&StopOrder> = done.map(|(one, _)| one).collect();
-        self.withheld().retain(|partition| done.iter().all(|one| one.partition != *partition));
+        for one in &done {
+            self.withheld().remove(&one.partition);
+        }
         let gone = done.iter().filter(|one| one.delete).map(|one| one.partition.clone()).collect();
         self.update_inventory(Inventory::remove, gone).await;
         let errors = stopped.into_iter().zip(codes);

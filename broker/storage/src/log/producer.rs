@@ -453,7 +453,7 @@ impl ProducerState {
                         "Removing producer snapshot {}, it is rebuilt from the log: {what}",
                         path.display()
                     );
-                    self.remove_snapshots(|o| o == offset)?;
+                    self.remove_snapshot(offset)?;
                 }
             }
         }
@@ -462,12 +462,16 @@ impl ProducerState {
         Ok(())
     }
 
-    pub(super) fn remove_snapshots(&mut self, which: impl Fn(i64) -> bool) -> io::Result<()> {
-        for offset in self.snapshots.clone() {
-            if which(offset) {
-                file::remove_if_exists(&snapshot_path(&self.dir, offset))?;
-                self.snapshots.remove(&offset);
-            }
+    fn remove_snapshots(&mut self, which: impl Fn(i64) -> bool) -> io::Result<()> {
+        let offsets: Vec<i64> = self.snapshots.iter().copied().filter(|at| which(*at)).collect();
+        offsets.into_iter().try_for_each(|offset| self.remove_snapshot(offset))
+    }
+
+    /// Removes the snapshot at this offset, if there is one.
+    pub(super) fn remove_snapshot(&mut self, offset: i64) -> io::Result<()> {
+        if self.snapshots.contains(&offset) {
+            file::remove_if_exists(&snapshot_path(&self.dir, offset))?;
+            self.snapshots.remove(&offset);
         }
         Ok(())
     }

@@ -222,9 +222,8 @@ impl Log {
                 self.name,
                 segment.size()
             );
-            let done = self
-                .schedule_deletion(segment)
-                .and_then(|()| self.producers.remove_snapshots(|o| o == base));
+            let done =
+                self.schedule_deletion(segment).and_then(|()| self.producers.remove_snapshot(base));
             self.poison_on_error(done)?;
         }
         Ok(count)

@@ -38,7 +38,8 @@ impl Log {
         self.segments.insert(at, segment);
         done?;
 
-        self.producers.remove_snapshots(|offset| offset != base && bases.contains(&offset))
+        let mut merged = bases.into_iter().filter(|offset| *offset != base);
+        merged.try_for_each(|offset| self.producers.remove_snapshot(offset))
     }
 }
 

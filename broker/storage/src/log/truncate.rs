@@ -74,7 +74,7 @@ impl Log {
             let base = segment.base_offset;
             let done = self
                 .remove_segment(segment, aside.as_ref())
-                .and_then(|()| self.producers.remove_snapshots(|o| o == base));
+                .and_then(|()| self.producers.remove_snapshot(base));
             self.poison_on_error(done)?;
         }
         // A power cut must not bring later segments back behind a shortened one.

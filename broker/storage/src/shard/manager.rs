@@ -427,6 +427,8 @@ impl Dirs {
 
     fn describe(&self, logs: &[LogCheckpoint], moves: &Moves) -> Vec<LogDir> {
         let moving = moves.all();
+        let ends: HashMap<_, _> =
+            logs.iter().map(|log| (&log.partition, log.offsets.log_end)).collect();
         let dirs = self.log_dirs.paths().chain(self.log_dirs.offline());
         let dirs = dirs.map(|dir| {
             let has_failed = self.has_failed(dir);
@@ -442,11 +444,11 @@ impl Dirs {
             });
             let coming = moving.iter().filter(|moving| moving.to == dir);
             let coming = coming.map(|moving| {
-                let log = logs.iter().find(|log| log.partition == moving.partition);
+                let end = ends.get(&moving.partition);
                 LogInDir {
                     partition: moving.partition.clone(),
                     size: moving.size,
-                    lag: log.map_or(-1, |log| log.offsets.log_end - moving.end),
+                    lag: end.map_or(-1, |end| end - moving.end),
                     is_future: true,
                 }
             });

@@ -8,12 +8,13 @@ use std::time::Instant;
 
 use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::names::TopicPartition;
-use broker_common::zk::access::{children, create_all, get};
+use broker_common::zk::access::{children, create_all, get_all};
 use broker_common::zk::json;
 use broker_common::zk::paths;
 use broker_storage::metrics::{ControllerTask, Metrics};
 use proto::kafka::{ErrorCode, Str, Uuid};
 use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use proto_status::history;
 use tracing::{info, warn};
 
@@ -140,13 +141,27 @@ impl<W: BrokerTransport> ActiveController<W> {
                 Event::Brokers(read_brokers(&self.writer.client).await?)
             }
             _ => match paths::topic_of(path) {
-                Some(topic) => {
-                    Event::Topic(topic.to_owned(), read_topic(&self.writer.client, topic).await?)
-                }
+                Some(topic) => return self.on_topics_changed(vec![topic.to_owned()]).await,
                 None => return Ok(()),
             },
         };
         self.handle_event(event).await
+    }
+
+    /// The watches on these topics have fired. Reads them side by side, and carries out their changes together.
+    pub(crate) async fn on_topics_changed(
+        &mut self,
+        names: Vec<String>,
+    ) -> Result<(), ControlLoss> {
+        let reads = names.iter().map(|name| read_topic(&self.writer.client, name));
+        let topics = try_join_bounded(reads.collect()).await?;
+
+        let decide = |controller: &mut Controller, out: &mut Vec<Effect>| {
+            for (name, topic) in names.into_iter().zip(topics) {
+                controller.on_event(Event::Topic(name, topic), out);
+            }
+        };
+        self.run_task(ControllerTask::TopicChange, decide).await
     }
 
     /// Takes one event; all that it leads to has been done when this returns.
@@ -334,20 +349,34 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(Vec::new())
     }
 
-    /// Brokers before 2.7 change the ISR themselves and leave a notification here.
-    async fn process_isr_changes(&mut self) -> Result<(), ControlLoss> {
-        let mut changed = BTreeSet::new();
-        let names = children(&self.writer.client, paths::ISR_CHANGES, true).await?;
-        for name in &names {
-            let path = format!("{}/{name}", paths::ISR_CHANGES);
-            if let Some((data, _)) = get(&self.writer.client, &path, false).await? {
-                match json::decode_partitions(&data) {
-                    Ok(partitions) => changed.extend(partitions),
-                    Err(e) => warn!("{path}: {e}"),
-                }
+    /// Reads and deletes the notifications in a folder, and sets the watch for the next. Returns those that `decode` accepts.
+    async fn take_notifications<T>(
+        writer: &Writer,
+        folder: &str,
+        decode: fn(&[u8]) -> Result<T, json::JsonError>,
+    ) -> Result<Vec<T>, ControlLoss> {
+        let names = children(&writer.client, folder, true).await?;
+        let paths: Vec<String> = names.iter().map(|name| format!("{folder}/{name}")).collect();
+        let nodes = get_all(&writer.client, paths.clone(), false).await?;
+        writer.delete_notifications(&paths).await?;
+
+        let mut notifications = Vec::new();
+        for (path, node) in paths.iter().zip(nodes) {
+            match node.map(|(data, _)| decode(&data)) {
+                Some(Ok(notification)) => notifications.push(notification),
+                Some(Err(e)) => warn!("{path}: {e}"),
+                None => {}
             }
-            self.writer.delete(path).await?;
         }
+        Ok(notifications)
+    }
+
+    /// Brokers that write a partition's state themselves leave a notification.
+    async fn process_isr_changes(&mut self) -> Result<(), ControlLoss> {
+        let notifications =
+            Self::take_notifications(&self.writer, paths::ISR_CHANGES, json::decode_partitions)
+                .await?;
+        let changed: BTreeSet<_> = notifications.into_iter().flatten().collect();
         if changed.is_empty() {
             return Ok(());
         }
@@ -357,17 +386,13 @@ impl<W: BrokerTransport> ActiveController<W> {
 
     /// Brokers that have lost a log directory leave a notification.
     async fn process_log_dir_events(&mut self) -> Result<(), ControlLoss> {
-        let mut brokers = BTreeSet::new();
-        for name in children(&self.writer.client, paths::LOG_DIR_EVENTS, true).await? {
-            let path = format!("{}/{name}", paths::LOG_DIR_EVENTS);
-            if let Some((data, _)) = get(&self.writer.client, &path, false).await? {
-                match json::decode_log_dir_event(&data) {
-                    Ok(broker) => drop(brokers.insert(BrokerId(broker))),
-                    Err(e) => warn!("{path}: {e}"),
-                }
-            }
-            self.writer.delete(path).await?;
-        }
+        let events = Self::take_notifications(
+            &self.writer,
+            paths::LOG_DIR_EVENTS,
+            json::decode_log_dir_event,
+        )
+        .await?;
+        let brokers: BTreeSet<BrokerId> = events.into_iter().map(BrokerId).collect();
         if brokers.is_empty() {
             return Ok(());
         }

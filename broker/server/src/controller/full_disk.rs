@@ -4,7 +4,7 @@
 //! leader, or an unclean one. So this broker writes the partitions' states itself, conditional on their versions, and has
 //! the controller send them. Every controller since Kafka 1.0 does that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
@@ -19,8 +19,7 @@ use tracing::{debug, warn};
 
 use super::LeaderAndIsr;
 use super::event::Write;
-use super::own_writes::{Written, request_assignments, write_states};
-use super::writes::split_into_batches;
+use super::own_writes::{request_assignments, write_each_state};
 use super::znodes::read_states;
 
 /// Time for the controller's requests to arrive. An earlier offer would ask for them again.
@@ -89,32 +88,37 @@ pub async fn withdraw(
     let mut offers: BTreeMap<_, _> = offers.into_iter().collect();
     // a write whose answer was lost must be seen
     retry(|| client.sync(paths::TOPICS)).await?;
-    let deleting = children(client, paths::DELETE_TOPICS, false).await?;
-    offers.retain(|tp, _| !deleting.iter().any(|topic| *topic == *tp.topic));
+    let deleting = BTreeSet::from_iter(children(client, paths::DELETE_TOPICS, false).await?);
+    offers.retain(|tp, _| !deleting.contains(&*tp.topic));
     let live = children(client, paths::BROKER_IDS, false).await?;
     let live: Vec<BrokerId> = live.iter().filter_map(|id| id.parse().ok()).collect();
     let names = offers.keys().map(|tp| (tp.topic.to_string(), tp.partition));
     let (mut writes, mut kept, mut changed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut written = Vec::new();
     for (tp, now, version) in read_states(client, names.collect()).await? {
         let Some(offer) = offers.get(&tp) else {
             continue;
         };
         match decide(id, offer, &now, &live) {
-            Decision::Write(next) => writes.push(Write::SetState(tp, next, version)),
+            Decision::Write(next) => {
+                written.push(tp.clone());
+                writes.push(Write::SetState(tp, next, version));
+            }
             Decision::Keep => kept.push((tp, offer.epoch())),
             Decision::Resend => changed.push(tp),
         }
     }
-    let mut written = Vec::new();
-    for batch in split_into_batches(writes) {
-        match write_states(client, &batch, &live.iter().copied().collect()).await? {
-            Written::Yes(partitions) | Written::Perhaps(partitions) => written.extend(partitions),
-            // the next offers are decided on the new states
-            Written::No(code) => {
-                debug!("The states of partitions on a full disk are not written: {code:?}")
-            }
-        }
+
+    // The next offers for refused partitions are decided on their new states.
+    let refused = write_each_state(client, writes, &live.iter().copied().collect()).await?;
+    if let Some(code) = refused.values().next() {
+        debug!(
+            "The states of {} partitions on a full disk are not written: {code:?}",
+            refused.len()
+        );
     }
+    written.retain(|tp| !refused.contains_key(tp));
+
     let is_damaged =
         |tp: &&TopicPartition| matches!(offers.get(*tp), Some(Withdrawal::Damaged { .. }));
     let (damaged, full): (Vec<_>, Vec<_>) = written.iter().partition(is_damaged);

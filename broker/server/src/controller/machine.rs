@@ -3,7 +3,7 @@
 //! the next look. No I/O, no clock. Mirrors kafka.controller.KafkaController with its partition
 //! and replica state machines.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, ControllerEpoch, PartitionEpoch};
@@ -178,6 +178,7 @@ impl Controller {
 
     /// Names of the topics with these ids.
     pub(super) fn topic_names_of(&self, ids: &[Uuid]) -> HashMap<Uuid, Str> {
+        let ids: HashSet<&Uuid> = ids.iter().collect();
         let topics = self.context.topics.iter();
         let named = topics.filter_map(|(name, topic)| Some((topic.id?, Str::from(&**name))));
         named.filter(|(id, _)| ids.contains(id)).collect()

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use broker_common::ids::BrokerId;
+use broker_common::ids::{BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, get_all, retry};
 use broker_common::zk::{json, paths};
@@ -13,47 +13,84 @@ use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
 use proto_runtime::process::pause::pause;
 
+use super::LeaderAndIsr;
 use super::event::Write;
 use super::writes::{ops_of, split_into_batches};
 
 /// Between two checks whether the controller has read the notifications.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Result of one multi.
-pub(super) enum Written {
-    Yes(Vec<TopicPartition>),
-    /// The answer was lost, and the states have other versions now.
-    Perhaps(Vec<TopicPartition>),
-    No(ErrorCode),
-}
-
-fn partition_and_leader(write: &Write) -> Option<(TopicPartition, BrokerId)> {
-    match write {
-        Write::SetState(tp, state, _) => Some((tp.clone(), state.leader)),
-        _ => None,
-    }
-}
-
-/// Writes states in one multi with their notification. Leaders that are `live` have to be registered still.
-pub(super) async fn write_states(
+/// Writes any number of states, so that one that is refused holds up no other. Returns those that were refused, with the reason.
+/// The others are written, or may be, if an answer was lost. Leaders that are `live` have to be registered still.
+pub(super) async fn write_each_state(
     client: &ZkClient,
-    writes: &[Write],
+    writes: Vec<Write>,
     live: &BTreeSet<BrokerId>,
-) -> Result<Written, Error> {
-    let (partitions, leaders): (Vec<_>, BTreeSet<_>) =
-        writes.iter().filter_map(partition_and_leader).unzip();
+) -> Result<BTreeMap<TopicPartition, ErrorCode>, Error> {
+    let batches = split_into_batches(writes).into_iter();
+    let batches = batches.map(|batch| write_batch(client, batch, live));
+    let refused = try_join_bounded(batches.collect()).await?;
+    Ok(refused.into_iter().flatten().collect())
+}
+
+/// Writes the states of one multi, and repeats it without those that ZooKeeper refuses. So a batch leaves one notification.
+async fn write_batch(
+    client: &ZkClient,
+    mut batch: Vec<Write>,
+    live: &BTreeSet<BrokerId>,
+) -> Result<BTreeMap<TopicPartition, ErrorCode>, Error> {
+    let mut refused = BTreeMap::new();
+    while !batch.is_empty() {
+        let Some((code, mut culprits)) = try_write(client, &batch, live).await? else {
+            break;
+        };
+
+        // A multi names only its first conflict. After a power cut, all replicas write the same states at once.
+        if code == ErrorCode::BadVersion {
+            culprits.extend(find_outdated(client, &batch).await?);
+        }
+
+        refused.extend(culprits.into_iter().map(|tp| (tp, code)));
+        batch.retain(|write| matches!(write, Write::SetState(tp, ..) if !refused.contains_key(tp)));
+    }
+    Ok(refused)
+}
+
+fn states_of(
+    batch: &[Write],
+) -> impl Iterator<Item = (&TopicPartition, &LeaderAndIsr, PartitionEpoch)> {
+    batch.iter().filter_map(|write| match write {
+        Write::SetState(tp, state, version) => Some((tp, state, *version)),
+        _ => None,
+    })
+}
+
+/// Writes states in one multi with their notification. If ZooKeeper refuses it, returns the reason and the partitions that it
+/// applies to.
+async fn try_write(
+    client: &ZkClient,
+    batch: &[Write],
+    live: &BTreeSet<BrokerId>,
+) -> Result<Option<(ErrorCode, Vec<TopicPartition>)>, Error> {
     // Java's controller elects no successor for a leader that is named after its death.
-    let is_registered = |id: BrokerId| Op::Check { path: paths::broker_id(id.get()), version: -1 };
-    let mut ops: Vec<Op> = leaders.intersection(live).copied().map(is_registered).collect();
-    ops.extend(writes.iter().flat_map(ops_of));
-    let note = json::encode_partitions(partitions.iter().map(|tp| (&*tp.topic, tp.partition)));
+    let leaders: BTreeSet<BrokerId> = states_of(batch).map(|(_, state, _)| state.leader).collect();
+    let checked: Vec<BrokerId> = leaders.intersection(live).copied().collect();
+    let is_registered = |id: &BrokerId| Op::Check { path: paths::broker_id(id.get()), version: -1 };
+    let mut ops: Vec<Op> = checked.iter().map(is_registered).collect();
+
+    ops.extend(batch.iter().flat_map(ops_of));
+    let note = json::encode_partitions(states_of(batch).map(|(tp, ..)| (&*tp.topic, tp.partition)));
     ops.push(notification(paths::ISR_CHANGES, "isr_change_", note));
+
     let mut may_be_written = false;
     loop {
         match client.multi(&ops).await {
-            Ok(_) => return Ok(Written::Yes(partitions)),
-            Err(Error::Multi { code, .. }) if !may_be_written => return Ok(Written::No(code)),
-            Err(Error::Multi { .. }) => return Ok(Written::Perhaps(partitions)),
+            Ok(_) => return Ok(None),
+            // The states may have other versions because of the first attempt.
+            Err(Error::Multi { .. }) if may_be_written => return Ok(None),
+            Err(Error::Multi { code, index }) => {
+                return Ok(Some((code, find_culprits(batch, &checked, index))));
+            }
             Err(error) if error.is_connection_loss() => may_be_written = true,
             Err(error) => return Err(error),
         }
@@ -61,27 +98,32 @@ pub(super) async fn write_states(
     }
 }
 
-/// Writes any number of states, so that one that is refused holds up no other. Returns those that were refused, with the reason.
-pub(super) async fn write_each_state(
-    client: &ZkClient,
-    writes: Vec<Write>,
-    live: &BTreeSet<BrokerId>,
-) -> Result<BTreeMap<TopicPartition, ErrorCode>, Error> {
-    let batches = split_into_batches(writes);
-    let results =
-        try_join_bounded(batches.iter().map(|batch| write_states(client, batch, live)).collect())
-            .await?;
-    let refused =
-        batches.iter().zip(results).filter(|(_, result)| matches!(result, Written::No(_)));
-    let singles: Vec<&[Write]> = refused.flat_map(|(batch, _)| batch.chunks(1)).collect();
-    let results =
-        try_join_bounded(singles.iter().map(|one| write_states(client, one, live)).collect())
-            .await?;
-    let failures = singles.into_iter().zip(results).filter_map(|(one, result)| match result {
-        Written::No(code) => Some((partition_and_leader(one.first()?)?.0, code)),
-        Written::Yes(_) | Written::Perhaps(_) => None,
-    });
-    Ok(failures.collect())
+/// Returns the partitions that depend on operation `index` of a multi. The multi has a check for each of the `checked`
+/// leaders, then the states, and then the notification.
+fn find_culprits(batch: &[Write], checked: &[BrokerId], index: usize) -> Vec<TopicPartition> {
+    if let Some(leader) = checked.get(index) {
+        let led = states_of(batch).filter(|(_, state, _)| state.leader == *leader);
+        return led.map(|(tp, ..)| tp.clone()).collect();
+    }
+
+    match states_of(batch).nth(index - checked.len()) {
+        Some((tp, ..)) => vec![tp.clone()],
+        None => states_of(batch).map(|(tp, ..)| tp.clone()).collect(),
+    }
+}
+
+/// Returns the partitions whose states no longer have the version that their writes expect.
+async fn find_outdated(client: &ZkClient, batch: &[Write]) -> Result<Vec<TopicPartition>, Error> {
+    let paths = states_of(batch).map(|(tp, ..)| paths::partition_state(&tp.topic, tp.partition));
+    let nodes = get_all(client, paths.collect(), false).await?;
+
+    let mut outdated = Vec::new();
+    for ((tp, _, expected), node) in states_of(batch).zip(nodes) {
+        if node.is_some_and(|(_, stat)| stat.version != expected.get()) {
+            outdated.push(tp.clone());
+        }
+    }
+    Ok(outdated)
 }
 
 /// Has the controller send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
@@ -97,7 +139,7 @@ pub(super) async fn request_assignments(
             return Ok(());
         }
         pause(POLL_INTERVAL).await;
-        let left = children(client, paths::ISR_CHANGES, false).await?;
+        let left = BTreeSet::from_iter(children(client, paths::ISR_CHANGES, false).await?);
         unread.retain(|name| left.contains(name));
     }
     let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
@@ -130,5 +172,40 @@ fn notification(parent: &str, prefix: &str, data: Vec<u8>) -> Op {
         acl: vec![OwnedAcl::OPEN],
         mode: CreateMode::PersistentSequential,
         ttl: -1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_common::ids::{ControllerEpoch, LeaderEpoch};
+
+    use super::*;
+
+    fn set_leader(partition: i32, leader: i32) -> Write {
+        let state = LeaderAndIsr {
+            leader: BrokerId(leader),
+            leader_epoch: LeaderEpoch(2),
+            isr: vec![BrokerId(leader)],
+            controller_epoch: ControllerEpoch(3),
+            recovery: 0,
+            before: None,
+            reports: Default::default(),
+        };
+        Write::SetState(TopicPartition::new("t", partition), state, PartitionEpoch(4))
+    }
+
+    #[test]
+    fn refused_operation_names_the_partitions_that_depend_on_it() {
+        let batch = [set_leader(0, 7), set_leader(1, -1), set_leader(2, 7), set_leader(3, 8)];
+        let checked = BrokerId::list(&[7, 8]);
+        let culprits = |index| -> Vec<i32> {
+            find_culprits(&batch, &checked, index).iter().map(|tp| tp.partition).collect()
+        };
+
+        assert_eq!(culprits(0), [0, 2]);
+        assert_eq!(culprits(1), [3]);
+        assert_eq!(culprits(2), [0]);
+        assert_eq!(culprits(5), [3]);
+        assert_eq!(culprits(6), [0, 1, 2, 3]);
     }
 }

@@ -77,21 +77,55 @@ impl Writer {
         split_refusal(create_all(&self.client, path, None).await).map(drop)
     }
 
-    /// One multi; where one state is in the way, each for itself.
+    /// Writes states in one multi, and repeats it without those that another writer has changed. After any other refusal,
+    /// each state is written by itself.
     async fn write_states(
         &self,
-        writes: Vec<Write>,
+        mut writes: Vec<Write>,
     ) -> Result<Vec<(Write, WriteResult)>, ControlLoss> {
-        if self.run_fenced_multi(writes.iter().flat_map(ops_of).collect()).await?.is_ok() {
-            let done = |write| {
-                let version = version_after(&write);
-                (write, WriteResult::Done(version))
+        let mut results = Vec::with_capacity(writes.len());
+        while !writes.is_empty() {
+            let ops = writes.iter().flat_map(ops_of).collect();
+            let Err(code) = self.run_fenced_multi(ops).await? else {
+                for write in writes {
+                    let version = version_after(&write);
+                    results.push((write, WriteResult::Done(version)));
+                }
+                return Ok(results);
             };
-            return Ok(writes.into_iter().map(done).collect());
+            if code != ZkCode::BadVersion {
+                break;
+            }
+
+            let conflicts = writes.iter().map(|write| self.find_conflict(write));
+            let conflicts = try_join_bounded(conflicts.collect()).await?;
+            if conflicts.iter().all(Option::is_none) {
+                break;
+            }
+            for (write, conflict) in std::mem::take(&mut writes).into_iter().zip(conflicts) {
+                match conflict {
+                    Some(result) => results.push((write, result)),
+                    None => writes.push(write),
+                }
+            }
         }
+
         let each = writes.iter().map(|write| self.write_state(write));
         let outcomes = try_join_bounded(each.collect()).await?;
-        Ok(writes.into_iter().zip(outcomes).collect())
+        results.extend(writes.into_iter().zip(outcomes));
+        Ok(results)
+    }
+
+    /// Returns the result of a write whose znode no longer has the expected version.
+    async fn find_conflict(&self, write: &Write) -> Result<Option<WriteResult>, ControlLoss> {
+        let Write::SetState(tp, wanted, expected) = write else {
+            return Ok(None);
+        };
+        Ok(match self.read_state(tp, wanted, ZkCode::BadVersion).await? {
+            WriteResult::State(_, version) if version == *expected => None,
+            WriteResult::Failed(_) => None,
+            result => Some(result),
+        })
     }
 
     async fn write_state(&self, write: &Write) -> Result<WriteResult, ControlLoss> {
@@ -164,11 +198,20 @@ impl Writer {
         }
     }
 
-    pub(super) async fn delete(&self, path: String) -> Result<WriteResult, ControlLoss> {
-        match self.run_fenced_multi(vec![delete_op(path)]).await? {
-            Ok(()) | Err(ZkCode::NoNode) => Ok(WriteResult::Done(0)),
-            Err(code) => Ok(WriteResult::Failed(format!("{code:?}"))),
+    /// Deletes notifications, many in each multi. One that cannot be deleted stays, and is read again with the next ones.
+    pub(super) async fn delete_notifications(&self, paths: &[String]) -> Result<(), ControlLoss> {
+        let batches = paths.chunks(MAX_OPS).map(|batch| self.delete_batch(batch));
+        try_join_bounded(batches.collect()).await.map(drop)
+    }
+
+    async fn delete_batch(&self, paths: &[String]) -> Result<(), ControlLoss> {
+        let ops: Vec<Op> = paths.iter().cloned().map(delete_op).collect();
+        if self.run_fenced_multi(ops.clone()).await?.is_ok() {
+            return Ok(());
         }
+
+        let each = ops.into_iter().map(|op| self.run_fenced_multi(vec![op]));
+        try_join_bounded(each.collect()).await.map(drop)
     }
 
     /// From the leaves up; the request to delete goes last, so that a successor continues with it. Without that request

@@ -41,11 +41,29 @@ struct State {
     ended: bool,
 }
 
+impl State {
+    /// Takes the oldest event. That of a topic takes those of all other topics with it, so that a broker's death does not wait
+    /// for thousands of reads in a row.
+    fn take_first(&mut self) -> Option<SessionEvent> {
+        let (path, since) = self.paths.shift_remove_index(0)?;
+        let Some(first) = paths::topic_of(&path) else {
+            return Some(SessionEvent::Changed(path, since.elapsed()));
+        };
+
+        let others = self.paths.keys().filter_map(|path| paths::topic_of(path));
+        let topics = std::iter::once(first).chain(others).map(str::to_owned).collect();
+        self.paths.retain(|path, _| paths::topic_of(path).is_none());
+        Some(SessionEvent::TopicsChanged(topics, since.elapsed()))
+    }
+}
+
 /// An event of the session, as the membership's task sees it.
 #[derive(Debug)]
 pub(crate) enum SessionEvent {
     /// the path, and how long the event has waited
     Changed(String, Duration),
+    /// all topics whose watches have fired, and how long the first event has waited
+    TopicsChanged(Vec<String>, Duration),
     Ended,
 }
 
@@ -140,8 +158,8 @@ impl Inbox {
                 if state.ended {
                     return SessionEvent::Ended;
                 }
-                if let Some((path, since)) = state.paths.shift_remove_index(0) {
-                    return SessionEvent::Changed(path, since.elapsed());
+                if let Some(event) = state.take_first() {
+                    return event;
                 }
             }
             self.changed.notified().await;
@@ -204,6 +222,20 @@ pub(crate) fn remove_session_file(log_dir: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn queued_changes_of_topics_are_one_event() {
+        let mut state = State::default();
+        for path in ["/brokers/topics/a", paths::BROKER_IDS, "/brokers/topics/b", paths::TOPICS] {
+            state.paths.insert(path.to_owned(), Instant::now());
+        }
+
+        let first = state.take_first();
+        assert!(
+            matches!(first, Some(SessionEvent::TopicsChanged(topics, _)) if topics == ["a", "b"])
+        );
+        assert_eq!(Vec::from_iter(state.paths.keys()), [paths::BROKER_IDS, paths::TOPICS]);
+    }
 
     #[test]
     fn the_file_keeps_a_session_for_its_owner_alone() {

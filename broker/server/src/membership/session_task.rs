@@ -404,6 +404,13 @@ impl ClusterMembership {
                         tokens.handle(client, &self.broker).await;
                         Ok(())
                     }
+                    SessionEvent::TopicsChanged(names, waited) => match controllership.active() {
+                        Some(rule) => {
+                            self.broker.metrics.controller.queued.record(waited);
+                            rule.on_topics_changed(names).await
+                        }
+                        None => Ok(()),
+                    },
                     SessionEvent::Changed(path, waited) => {
                         if controllership.active().is_some() {
                             self.broker.metrics.controller.queued.record(waited);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use proto_runtime::join_bounded::join_bounded;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tracing::error;
@@ -107,9 +108,8 @@ impl BrokerTransport for Channels {
     fn topics_found(&mut self, names: &[String]) {
         let (broker, names) = (self.broker.clone(), names.to_vec());
         tokio::spawn(async move {
-            for name in names {
-                broker.read_topic_overrides(&name).await;
-            }
+            let reads = names.iter().map(|name| broker.read_topic_overrides(name));
+            join_bounded(reads.collect()).await;
         });
     }
 }

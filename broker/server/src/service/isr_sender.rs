@@ -21,6 +21,7 @@ use proto::kafka::messages::alter_partition::{
 use proto::kafka::{ErrorCode, Str, Uuid};
 use proto_client::kafka_client::{CallError, Connection, Options};
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -301,10 +302,8 @@ impl IsrSender {
     /// Up to 2.6 leaders write the states themselves, and leave the controller a notification.
     async fn write(&self, wanted: &[RequestedIsrChange]) -> Result<Answers, Unanswered> {
         let client = self.broker.zk.client()?;
-        let mut answers = Vec::with_capacity(wanted.len());
-        for one in wanted {
-            answers.push(write_one(&client, one).await?);
-        }
+        let writes = wanted.iter().map(|one| write_one(&client, one));
+        let answers = try_join_bounded(writes.collect()).await?;
         let changed = wanted.iter().zip(&answers).filter(|(_, a)| a.is_ok());
         let changed = changed.map(|(one, _)| (&*one.partition.topic, one.partition.partition));
         let note = json::encode_partitions(changed);

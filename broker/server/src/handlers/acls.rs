@@ -20,8 +20,10 @@ use proto::kafka::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_runtime::join_bounded::join_bounded;
 
-use super::topics::{TimeLeft, code_and_message, zk_refusal};
+use super::stall_timer::StallTimer;
+use super::topics::{code_and_message, zk_refusal};
 use super::{Call, Handled};
 use crate::service::AccessControl;
 
@@ -112,11 +114,13 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
                 added.entry(resource).or_default().push((at, entry));
             }));
         }
-        let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
-        for (resource, entries) in &added {
-            let new = entries.iter().map(|(_, entry)| entry);
-            let add = update_acls(&call, resource, |all| all.extend(new.clone().cloned()));
-            let done = time_left.run_within(add).await;
+
+        let timer = StallTimer::new();
+        let additions =
+            added.iter().map(|(resource, entries)| timer.run(add_acls(&call, resource, entries)));
+        let additions = join_bounded(additions.collect()).await;
+
+        for (entries, done) in added.values().zip(additions) {
             for (at, _) in entries {
                 results[*at].clone_from(&done);
             }
@@ -126,6 +130,15 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
             ..CreateAclsResponse::default()
         })
     })
+}
+
+async fn add_acls(
+    call: &Call,
+    resource: &Resource,
+    entries: &[(usize, AclEntry)],
+) -> Result<(), Refusal> {
+    let new: Vec<AclEntry> = entries.iter().map(|(_, entry)| entry.clone()).collect();
+    update_acls(call, resource, |all| all.extend_from_slice(&new)).await
 }
 
 fn creation_result(result: Result<(), Refusal>) -> AclCreationResult {
@@ -220,9 +233,9 @@ async fn delete_all(
     for (at, one) in asked.iter().enumerate() {
         results.push(deletion_result(delete_filter(one).map(|filter| filters.push((at, filter)))));
     }
-    let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
+    let timer = StallTimer::new();
     let search = candidate_resources(call, control, &filters);
-    let candidates = match time_left.run_within(search).await {
+    let candidates = match timer.run(search).await {
         Ok(candidates) => candidates,
         Err(refused) => {
             for (at, _) in &filters {
@@ -231,18 +244,13 @@ async fn delete_all(
             return results;
         }
     };
-    for (resource, filters) in &candidates {
-        let mut found = Vec::new();
-        let delete = update_acls(call, resource, |entries| {
-            found.clear();
-            entries.retain(|entry| {
-                let mut finders = filters.iter();
-                let finder = finders.find(|(_, filter)| filter.matches_entry(entry));
-                found.extend(finder.map(|(at, _)| (*at, entry.clone())));
-                finder.is_none()
-            });
-        });
-        let done = time_left.run_within(delete).await;
+
+    let deletions = candidates
+        .iter()
+        .map(|(resource, filters)| delete_matching(call, &timer, resource, filters));
+    let deletions = join_bounded(deletions.collect()).await;
+
+    for ((resource, filters), (found, done)) in candidates.iter().zip(deletions) {
         for (at, entry) in &found {
             results[*at].matching_acls.push(matching_acl(resource, entry, &done));
         }
@@ -255,6 +263,26 @@ async fn delete_all(
         }
     }
     results
+}
+
+/// Deletes the ACLs of one resource that the filters find. Returns them with the index of their filter, also after a failure.
+async fn delete_matching(
+    call: &Call,
+    timer: &StallTimer,
+    resource: &Resource,
+    filters: &[&IndexedFilter],
+) -> (Vec<(usize, AclEntry)>, Result<(), Refusal>) {
+    let mut found = Vec::new();
+    let delete = update_acls(call, resource, |entries| {
+        found.clear();
+        entries.retain(|entry| {
+            let finder = filters.iter().find(|(_, filter)| filter.matches_entry(entry));
+            found.extend(finder.map(|(at, _)| (*at, entry.clone())));
+            finder.is_none()
+        });
+    });
+    let done = timer.run(delete).await;
+    (found, done)
 }
 
 fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {

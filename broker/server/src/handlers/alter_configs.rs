@@ -14,8 +14,10 @@ use broker_common::zk::paths::DEFAULT_ENTITY;
 use indexmap::IndexMap;
 use proto::kafka::messages::{alter_configs as whole, incremental_alter_configs as steps};
 use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_runtime::join_bounded::join_bounded;
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
+use super::stall_timer::StallTimer;
 use super::topics::{self, code_and_message};
 use super::{Call, Handled, group_configs};
 use crate::loggers;
@@ -174,23 +176,22 @@ fn invalid_request(why: impl Into<Str>) -> Refusal {
     Refusal::new(ErrorCode::INVALID_REQUEST, why)
 }
 
-/// Each resource by itself; those that are named twice are refused.
+/// Changes the resources side by side. Those that are named twice are refused.
 async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refusal>> {
     let mut count: HashMap<(i8, &str), usize> = HashMap::new();
     for change in &changes {
         *count.entry((change.kind, change.name)).or_default() += 1;
     }
-    let mut done = Vec::with_capacity(changes.len());
-    let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-    for change in &changes {
-        done.push(match count.get(&(change.kind, change.name)) {
-            Some(1) => {
-                time_left.run_within(topics::repeat_on_conflict(|| alter(call, change))).await
-            }
-            _ => Err(invalid_request("Each resource must appear at most once.")),
-        });
-    }
-    done
+
+    let timer = &StallTimer::new();
+    let count = &count;
+    let results = changes.iter().map(|change| async move {
+        if count[&(change.kind, change.name)] > 1 {
+            return Err(invalid_request("Each resource must appear at most once."));
+        }
+        timer.run(topics::repeat_on_conflict(|| alter(call, change))).await
+    });
+    join_bounded(results.collect()).await
 }
 
 async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {

@@ -16,7 +16,9 @@ use proto::kafka::messages::describe_client_quotas::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::sasl::scram::Mechanism;
+use proto_runtime::join_bounded::join_bounded;
 
+use super::stall_timer::StallTimer;
 use super::topics::{self, code_and_message};
 use super::{Call, Handled};
 use crate::quota::{CONNECTION_RATE, Kind, text};
@@ -53,8 +55,7 @@ fn decode_name(name: &str) -> Option<Str> {
 
 pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Handled {
     Handled::pending(async move {
-        let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-        let found = time_left.run_within(find(&call, &request)).await;
+        let found = StallTimer::new().run(find(&call, &request)).await;
         let response = match found {
             Ok(entries) => DescribeClientQuotasResponse {
                 // as Java's, empty and not null
@@ -194,16 +195,7 @@ fn entity_of(entry: &RequestEntryData) -> Entity {
 
 pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
     Handled::pending(async move {
-        let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-        let mut done: IndexMap<Entity, Result<(), Refusal>> = IndexMap::new();
-        for entry in &request.entries {
-            let entity = entity_of(entry);
-            let change = topics::repeat_on_conflict(|| {
-                alter_entity(&call, &entity, &entry.ops, request.validate_only)
-            });
-            let changed = time_left.run_within(change).await;
-            done.insert(entity, changed);
-        }
+        let done = alter_all(&call, &request).await;
         let entries = done.into_iter().map(|(entity, changed)| {
             let (error_code, error_message) = code_and_message(changed);
             let parts = entity.into_iter().map(|((_, kind), name)| ResponseEntityData {
@@ -223,6 +215,48 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
             ..AlterClientQuotasResponse::default()
         })
     })
+}
+
+/// Returns the last result for each entity, in the order of the request.
+async fn alter_all(
+    call: &Call,
+    request: &AlterClientQuotasRequest,
+) -> IndexMap<Entity, Result<(), Refusal>> {
+    // An entity may be named twice, and the clients of a user share znodes. So the entries below one znode keep their order.
+    let mut results = IndexMap::new();
+    let mut by_znode: IndexMap<Vec<String>, Vec<&RequestEntryData>> = IndexMap::new();
+    for entry in &request.entries {
+        let entity = entity_of(entry);
+        let path = path_of(&entity).unwrap_or_default();
+        let znode = path.split('/').take(2).map(str::to_owned).collect();
+        by_znode.entry(znode).or_default().push(entry);
+        results.insert(entity, Err(unknown_server_error()));
+    }
+
+    let timer = StallTimer::new();
+    let altered = by_znode
+        .values()
+        .map(|entries| alter_in_order(call, &timer, entries, request.validate_only));
+    let altered = join_bounded(altered.collect()).await;
+    results.extend(altered.into_iter().flatten());
+    results
+}
+
+async fn alter_in_order(
+    call: &Call,
+    timer: &StallTimer,
+    entries: &[&RequestEntryData],
+    validate_only: bool,
+) -> Vec<(Entity, Result<(), Refusal>)> {
+    let mut results = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let entity = entity_of(entry);
+        let change =
+            topics::repeat_on_conflict(|| alter_entity(call, &entity, &entry.ops, validate_only));
+        let result = timer.run(change).await;
+        results.push((entity, result));
+    }
+    results
 }
 
 /// Where ZooKeeper has it, below /config.

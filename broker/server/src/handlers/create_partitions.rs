@@ -15,8 +15,9 @@ use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
 use proto_runtime::join_bounded::join_bounded;
 
+use super::stall_timer::StallTimer;
 use super::topics;
-use super::{Call, Handled, create_topics};
+use super::{Call, Handled, create_topics, unique_by};
 
 /// The first version in which more partitions than a quota allows are refused.
 const FIRST_STRICT_QUOTA_VERSION: i16 = 3;
@@ -31,26 +32,25 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
         let names = request.topics.iter().map(|topic| &topic.name);
         let names = names.filter(|name| is_controller && count[*name] == 1);
         let denied = call.denied_names(Operation::Alter, ResourceType::Topic, names);
-        let mut grown = Vec::new();
-        let mut time_left = topics::TimeLeft::new(request.timeout_ms);
-        for topic in &request.topics {
-            // of a name that is there more than once nothing is done, and it gets one answer
-            let Some(times) = count.remove(&topic.name) else {
-                continue;
-            };
-            let done = if !is_controller {
+
+        // of a name that is there more than once nothing is done, and it gets one answer
+        let distinct: Vec<_> = unique_by(&request.topics, |topic| &topic.name).collect();
+        let timer = StallTimer::with_timeout(request.timeout_ms);
+        let additions = distinct.iter().map(|topic| async {
+            if !is_controller {
                 Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
-            } else if times > 1 {
+            } else if count[&topic.name] > 1 {
                 Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Duplicate topic in request."))
             } else if denied.contains(&topic.name) {
                 let why = "The topic authorization is failed.".to_owned();
                 Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
             } else {
-                let grow = add_partitions(&call, topic, request.validate_only);
-                time_left.run_within(grow).await
-            };
-            grown.push((&topic.name, done));
-        }
+                timer.run(add_partitions(&call, topic, request.validate_only)).await
+            }
+        });
+        let additions = join_bounded(additions.collect()).await;
+        let grown: Vec<_> = distinct.iter().map(|topic| &topic.name).zip(additions).collect();
+
         let mut results = Vec::with_capacity(grown.len());
         let deadline = topics::deadline(request.timeout_ms);
         let led = grown.iter().map(|(name, done)| async {

@@ -8,89 +8,129 @@ use broker_common::config::{TopicConfig, TopicOverrides};
 use broker_common::java_errors::format_collection;
 use broker_common::security::{Operation, ResourceType};
 use broker_common::zk::json::TopicAssignment;
-use broker_storage::metadata::ClusterImage;
+use broker_storage::metadata::{ClusterImage, metric_name};
 use proto::kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto_runtime::join_bounded::join_bounded;
+use tokio::sync::Mutex;
 
+use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
 
 /// The first version in which more topics than a quota allows are refused.
 const FIRST_STRICT_QUOTA_VERSION: i16 = 6;
 
+/// State that the topics of one request share. They are checked in order, and written side by side.
+struct Creation {
+    validate_only: bool,
+    timer: StallTimer,
+    /// the topics that have passed their checks, by their metric names; the metadata does not have them yet
+    accepted: Mutex<HashMap<String, Str>>,
+}
+
 pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
     Handled::pending(async move {
-        let mut count: HashMap<&Str, usize> = HashMap::new();
-        for topic in &request.topics {
-            *count.entry(&topic.name).or_default() += 1;
-        }
-        let is_controller = call.broker.is_controller();
-        let needs_each = is_controller && !call.is_allowed_on_cluster(Operation::Create);
-        let names = request.topics.iter().map(|topic| &topic.name);
-        let names = names.filter(|name| needs_each && name.as_str() != topics::KRAFT_TOPIC);
-        let denied = call.denied_names(Operation::Create, ResourceType::Topic, names);
-        let mut results = Vec::new();
-        let mut made = Vec::new();
-        let mut time_left = topics::TimeLeft::new(request.timeout_ms);
-        let mut partitions = 0;
-        for topic in &request.topics {
-            partitions += usize::try_from(topic.num_partitions).unwrap_or(0);
-            // Other connections share the thread.
-            tokio::task::yield_now().await;
-            let created = if !is_controller {
-                Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
-            } else if &*topic.name == topics::KRAFT_TOPIC {
-                let why = format!("Creation of internal topic {} is prohibited.", &*topic.name);
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
-            } else if count[&topic.name] > 1 {
-                let why = "Found multiple entries for this topic.".to_owned();
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
-            } else if denied.contains(&topic.name) {
-                let why = "Authorization failed.".to_owned();
-                Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
-            } else if results.len() >= topics::MAX_TOPICS_AT_ONCE {
-                let most = topics::MAX_TOPICS_AT_ONCE;
-                let why =
-                    format!("A request makes {most} topics at most; ask for the rest in another.");
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
-            } else if partitions > topics::MAX_PARTITIONS_AT_ONCE {
-                let most = topics::MAX_PARTITIONS_AT_ONCE;
-                let why = format!(
-                    "A request makes {most} partitions at most; ask for the rest in another."
-                );
-                Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why))
-            } else {
-                let create = create(&call, topic, request.validate_only);
-                time_left.run_within(create).await
-            };
-            if let Ok((assignment, _)) = &created {
-                made.push((results.len(), topic.name.clone(), assignment.partitions.len()));
+        let creation = Creation {
+            validate_only: request.validate_only,
+            timer: StallTimer::with_timeout(request.timeout_ms),
+            accepted: Mutex::default(),
+        };
+        let admitted = request.topics.iter().zip(admit_topics(&call, &request));
+        let created = admitted
+            .map(|(topic, admission)| create_if_admitted(&call, &creation, topic, admission));
+        let created = join_bounded(created.collect()).await;
+
+        let deadline = topics::deadline(request.timeout_ms);
+        let results = created.into_iter().map(|(mut result, partitions)| {
+            let broker = &call.broker;
+            let must_wait = result.error_code == ErrorCode::NONE && !request.validate_only;
+            async move {
+                if must_wait
+                    && !topics::wait_for_leaders(broker, &result.name, partitions, deadline).await
+                {
+                    result.error_code = ErrorCode::REQUEST_TIMED_OUT;
+                }
+                result
             }
-            results.push(topic_result(&call, topic, created));
-        }
-        if !request.validate_only {
-            let deadline = topics::deadline(request.timeout_ms);
-            let led = made.iter().map(|(_, name, partitions)| {
-                topics::wait_for_leaders(&call.broker, name, *partitions, deadline)
-            });
-            let led = join_bounded(led.collect()).await;
-            for ((at, ..), _) in made.iter().zip(led).filter(|(_, is_led)| !is_led) {
-                results[*at].error_code = ErrorCode::REQUEST_TIMED_OUT;
-            }
-        }
+        });
+        let results = join_bounded(results.collect()).await;
         call.answer(&CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() })
     })
 }
 
+/// Decides for each topic whether this request may create it.
+fn admit_topics(call: &Call, request: &CreateTopicsRequest) -> Vec<Result<(), Refusal>> {
+    let mut count: HashMap<&Str, usize> = HashMap::new();
+    for topic in &request.topics {
+        *count.entry(&topic.name).or_default() += 1;
+    }
+
+    let is_controller = call.broker.is_controller();
+    let needs_each = is_controller && !call.is_allowed_on_cluster(Operation::Create);
+    let names = request.topics.iter().map(|topic| &topic.name);
+    let names = names.filter(|name| needs_each && name.as_str() != topics::KRAFT_TOPIC);
+    let denied = call.denied_names(Operation::Create, ResourceType::Topic, names);
+
+    let mut admissions = Vec::with_capacity(request.topics.len());
+    let mut partitions = 0;
+    for topic in &request.topics {
+        partitions += usize::try_from(topic.num_partitions).unwrap_or(0);
+        admissions.push(if !is_controller {
+            Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
+        } else if &*topic.name == topics::KRAFT_TOPIC {
+            let why = format!("Creation of internal topic {} is prohibited.", &*topic.name);
+            Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
+        } else if count[&topic.name] > 1 {
+            let why = "Found multiple entries for this topic.".to_owned();
+            Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
+        } else if denied.contains(&topic.name) {
+            let why = "Authorization failed.".to_owned();
+            Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
+        } else if admissions.len() >= topics::MAX_TOPICS_AT_ONCE {
+            let most = topics::MAX_TOPICS_AT_ONCE;
+            let why =
+                format!("A request makes {most} topics at most; ask for the rest in another.");
+            Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
+        } else if partitions > topics::MAX_PARTITIONS_AT_ONCE {
+            let most = topics::MAX_PARTITIONS_AT_ONCE;
+            let why =
+                format!("A request makes {most} partitions at most; ask for the rest in another.");
+            Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why))
+        } else {
+            Ok(())
+        });
+    }
+    admissions
+}
+
+/// Returns a topic's result, and the number of its new partitions.
+async fn create_if_admitted(
+    call: &Call,
+    creation: &Creation,
+    topic: &CreatableTopic,
+    admission: Result<(), Refusal>,
+) -> (CreatableTopicResult, usize) {
+    let created = match admission {
+        Ok(()) => create(call, creation, topic).await,
+        Err(refusal) => Err(refusal),
+    };
+    let partitions = created.as_ref().map_or(0, |(assignment, _)| assignment.partitions.len());
+    (topic_result(call, topic, created), partitions)
+}
+
 async fn create(
     call: &Call,
+    creation: &Creation,
     topic: &CreatableTopic,
-    validate_only: bool,
 ) -> Result<(TopicAssignment, TopicOverrides), Refusal> {
+    // The checks of a large topic take time, and other connections share the thread. So the topics take turns.
+    let mut accepted = creation.accepted.lock().await;
+    tokio::task::yield_now().await;
+
     let image = call.broker.metadata.load_full();
     topics::check_absent(&image, &topic.name)?;
     let (mut configs, mut null) = (TopicOverrides::new(), Vec::new());
@@ -109,17 +149,26 @@ async fn create(
     }
     let partitions = replica_assignment(call, topic, &image)?;
     topics::check_new(&image, &topic.name)?;
+    if let Some(other) = accepted.get(&metric_name(&topic.name)) {
+        return Err(topics::collision(&topic.name, other));
+    }
     TopicConfig::validate(&configs)
         .map_err(|why| Refusal::new(ErrorCode::INVALID_CONFIG, why.to_string()))?;
-    if validate_only {
-        topics::check_deletion(&call.broker, &topic.name).await?;
+
+    if creation.validate_only {
+        drop(accepted);
+        creation.timer.run(topics::check_deletion(&call.broker, &topic.name)).await?;
         let partitions = partitions.into_iter().map(|(index, replicas)| {
             (index, broker_common::zk::json::Assignment { replicas, ..Default::default() })
         });
         return Ok((TopicAssignment { id: None, partitions: partitions.collect() }, configs));
     }
     call.charge_mutations(partitions.len(), FIRST_STRICT_QUOTA_VERSION)?;
-    let made = topics::create(&call.broker, &topic.name, partitions, &configs).await?;
+    accepted.insert(metric_name(&topic.name), topic.name.clone());
+    drop(accepted);
+
+    let write = topics::create(&call.broker, &topic.name, partitions, &configs);
+    let made = creation.timer.run(write).await?;
     Ok((made, configs))
 }
 

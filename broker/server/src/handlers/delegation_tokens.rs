@@ -20,7 +20,8 @@ use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::clock::now_ms;
 use tracing::{info, warn};
 
-use super::topics::{TimeLeft, zk_refusal};
+use super::stall_timer::StallTimer;
+use super::topics::zk_refusal;
 use super::{Call, Handled};
 use crate::service::{StoredToken, TokenStore};
 
@@ -58,8 +59,7 @@ async fn write_with_timeout<T>(
     write: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, ErrorCode> {
     let write = async { write.await.map_err(|error| zk_refusal(&error.into())) };
-    let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
-    time_left.run_within(write).await.map_err(|refusal| {
+    StallTimer::new().run(write).await.map_err(|refusal| {
         warn!("{} of {}: {}", call.api_key, call.peer.address, refusal.text());
         refusal.code
     })

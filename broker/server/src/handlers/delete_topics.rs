@@ -10,8 +10,10 @@ use proto::kafka::messages::delete_topics::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str, Uuid};
 use proto::zk::ErrorCode as ZkCode;
+use proto_runtime::join_bounded::join_bounded;
 
-use super::topics::{self, TimeLeft};
+use super::stall_timer::StallTimer;
+use super::topics;
 use super::{Call, Handled};
 
 /// The first version in which more deletions than a quota allows are refused.
@@ -19,12 +21,13 @@ const FIRST_STRICT_QUOTA_VERSION: i16 = 5;
 
 pub(super) fn handle(call: Call, request: DeleteTopicsRequest) -> Handled {
     Handled::pending(async move {
-        let mut responses = Vec::new();
-        let mut time_left = topics::TimeLeft::new(request.timeout_ms);
+        let timer = StallTimer::with_timeout(request.timeout_ms);
         let ambiguous = request.topics.iter().any(is_ambiguous);
-        for topic in requested_topics(&request) {
-            responses.push(delete(&call, &mut time_left, topic, ambiguous).await);
-        }
+        let deletions = requested_topics(&request)
+            .into_iter()
+            .map(|topic| delete(&call, &timer, topic, ambiguous));
+        let mut responses = join_bounded(deletions.collect()).await;
+
         wait_until_gone(&call, &mut responses, request.timeout_ms).await;
         call.answer(&DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() })
     })
@@ -72,7 +75,7 @@ fn resolve_and_authorize(call: &Call, topic: &mut Asked) -> bool {
 
 async fn delete(
     call: &Call,
-    time_left: &mut TimeLeft,
+    timer: &StallTimer,
     mut topic: Asked,
     ambiguous: bool,
 ) -> DeletableTopicResult {
@@ -95,7 +98,7 @@ async fn delete(
         _ if !is_allowed => (ErrorCode::TOPIC_AUTHORIZATION_FAILED, None),
         None => (ErrorCode::UNKNOWN_TOPIC_ID, None),
         Some(_) if !known => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
-        Some(name) => match time_left.run_within(request_deletion(call, name)).await {
+        Some(name) => match timer.run(request_deletion(call, name)).await {
             Ok(()) => (ErrorCode::NONE, absent_brokers_note(&image, name).map(Str::from)),
             Err(refusal) => (refusal.code, refusal.message),
         },

@@ -11,9 +11,11 @@ use proto::kafka::messages::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_runtime::join_bounded::join_bounded;
 
 use super::group_configs::{self, is_group};
-use super::topics::{self, TimeLeft};
+use super::stall_timer::StallTimer;
+use super::topics;
 use super::{Call, Handled, unique_by};
 use crate::loggers;
 
@@ -28,20 +30,23 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
         return call.answer_now(&respond(&call, &request, &Unread::new()));
     }
     Handled::pending(async move {
-        let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
+        let timer = StallTimer::new();
+        let reads = elsewhere.iter().map(|topic| timer.run(read_overrides(&call, topic)));
+        let reads = join_bounded(reads.collect()).await;
+
         let mut unread = Unread::new();
-        for topic in elsewhere {
-            let read = async {
-                let read = call.broker.try_read_topic_overrides(&topic).await;
-                read.map_err(|e| topics::zk_refusal(&e))
-            };
-            let read = time_left.run_within(read).await;
+        for (topic, read) in elsewhere.into_iter().zip(reads) {
             if let Err(refused) = read {
                 unread.insert(topic, refused);
             }
         }
         call.answer(&respond(&call, &request, &unread))
     })
+}
+
+async fn read_overrides(call: &Call, topic: &str) -> Result<(), Refusal> {
+    let read = call.broker.try_read_topic_overrides(topic).await;
+    read.map_err(|e| topics::zk_refusal(&e))
 }
 
 /// Topics whose configuration ZooKeeper has not returned. Defaults in its place would look like the topic's settings.

@@ -13,7 +13,8 @@ use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
 use super::access::DeniedNames;
-use super::topics::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimeLeft};
+use super::stall_timer::StallTimer;
+use super::topics::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use super::{Call, Handled};
 use crate::coordinator::partition_for;
 use crate::service::Broker;
@@ -117,8 +118,8 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
         return call.answer_now(&response);
     };
     Handled::pending(async move {
-        let mut time_left = TimeLeft::to_auto_create();
-        let refusal = topics::auto_create(&call.broker, kind.topic(), &mut time_left).await;
+        let timer = StallTimer::to_auto_create();
+        let refusal = topics::auto_create(&call.broker, kind.topic(), &timer).await;
         let why = (refusal.code != ErrorCode::LEADER_NOT_AVAILABLE)
             .then(|| warn_of_missing_topic(&call.broker, kind, refusal.text()));
         call.answer(&respond(&call, &request, &denied, why.as_deref()))

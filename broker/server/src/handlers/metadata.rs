@@ -14,10 +14,12 @@ use proto::kafka::messages::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
+use proto_runtime::join_bounded::join_bounded;
 use tracing::{info, warn};
 
 use super::access::{DeniedNames, NOT_ASKED};
-use super::topics::{self, TimeLeft};
+use super::stall_timer::StallTimer;
+use super::topics;
 use super::{Call, Handled, unique_by};
 use crate::service::Broker;
 use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
@@ -50,9 +52,11 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
         return call.answer_now(&response);
     }
     Handled::pending(async move {
-        let mut time_left = TimeLeft::to_auto_create();
-        for name in unknown {
-            let refusal = topics::auto_create(&call.broker, &name, &mut time_left).await;
+        let timer = StallTimer::to_auto_create();
+        let creations = unknown.iter().map(|name| topics::auto_create(&call.broker, name, &timer));
+        let refusals = join_bounded(creations.collect()).await;
+
+        for (name, refusal) in unknown.into_iter().zip(refusals) {
             warn_of_too_few_brokers(&call.broker, &name, refusal.code, refusal.text());
             if refusal.code == ErrorCode::LEADER_NOT_AVAILABLE {
                 call.has_made_topic();

@@ -55,6 +55,7 @@ mod records;
 mod refusals;
 mod sasl;
 mod share;
+mod stall_timer;
 mod sync_group;
 mod throttle;
 mod topics;

@@ -16,6 +16,7 @@ use proto::kafka::messages::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use proto::kafka::{ErrorCode, Str};
+use proto_runtime::join_bounded::try_join_bounded;
 
 use super::control::ask_controller;
 use super::{Call, Handled, topics, unique_by};
@@ -117,9 +118,12 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
 
 /// Returns the lines of [`Extension::Deletions`]. The metadata no longer has these topics.
 async fn describe_deletions(zk: &ZkAccess) -> Result<Vec<String>, ZkError> {
+    let names = access::children(&zk.client()?, paths::DELETE_TOPICS, false).await?;
+    let topics = try_join_bounded(names.iter().map(|name| zk.read_topic(name)).collect()).await?;
+
     let mut lines = Vec::new();
-    for name in access::children(&zk.client()?, paths::DELETE_TOPICS, false).await? {
-        if let Some((topic, _)) = zk.read_topic(&name).await? {
+    for (name, topic) in names.into_iter().zip(topics) {
+        if let Some((topic, _)) = topic {
             let ids: BTreeSet<i32> =
                 topic.partitions.into_values().flat_map(|one| one.replicas).collect();
             lines.push(ids.iter().fold(name, |line, id| format!("{line} {id}")));

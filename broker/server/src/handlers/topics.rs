@@ -2,7 +2,6 @@
 //! Mirrors org.apache.kafka.common.internals.Topic and kafka.server.ZkAdminManager.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::Pin;
 use std::time::Duration;
 
 use broker_common::assign::{self, AssignError, Candidate, Start};
@@ -11,8 +10,9 @@ use broker_common::java_errors::explain;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
-use tokio::time::{Instant, Sleep};
+use tokio::time::Instant;
 
+use super::stall_timer::StallTimer;
 use crate::controller::driver::new_topic_id;
 use crate::service::Broker;
 use broker_common::names::{LONGEST_TOPIC, is_legal_in_topics};
@@ -52,26 +52,20 @@ pub(super) fn check_name(name: &str) -> Result<(), Refusal> {
     ))
 }
 
-/// A topic whose name would have the same metric names: `a.b` and `a_b`.
-fn find_colliding_topic<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
-    if !name.contains(['.', '_']) {
-        return None;
-    }
-    let folded = name.replace('.', "_");
-    image.topics.keys().map(|other| &**other).find(|other| other.replace('.', "_") == folded)
-}
-
 /// Why a topic of this name cannot be created.
 pub(super) fn check_new(image: &ClusterImage, name: &str) -> Result<(), Refusal> {
     check_name(name)?;
     check_absent(image, name)?;
-    match find_colliding_topic(image, name) {
-        Some(other) => Err(Refusal::new(
-            ErrorCode::INVALID_TOPIC_EXCEPTION,
-            format!("Topic '{name}' collides with existing topics: {other}"),
-        )),
+    match image.colliding_topic(name) {
+        Some(other) => Err(collision(name, other)),
         None => Ok(()),
     }
+}
+
+/// Refuses a topic that would have the same metric names as another one.
+pub(super) fn collision(name: &str, other: &str) -> Refusal {
+    let why = format!("Topic '{name}' collides with existing topics: {other}");
+    Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, why)
 }
 
 pub(super) fn check_absent(image: &ClusterImage, name: &str) -> Result<(), Refusal> {
@@ -231,63 +225,6 @@ where
     }
 }
 
-/// Deadline of a request that needs ZooKeeper, which may be unavailable: the client gets its answer before its
-/// own timeout.
-pub(super) struct TimeLeft {
-    ms: u64,
-    over: Pin<Box<Sleep>>,
-}
-
-impl TimeLeft {
-    /// For requests that have no timeout.
-    pub(super) const DEFAULT_MS: i32 = 15_000;
-
-    /// For a request that makes topics by the way.
-    pub(super) fn to_auto_create() -> Self {
-        Self::new(AUTO_CREATE_MS)
-    }
-
-    /// Minimum time for a request. Clients that give less still want it done.
-    const LEAST_MS: i32 = 2000;
-
-    /// The request's timeout but for the way back. Zero says that the client does not wait for leaders, not that there
-    /// is no time.
-    pub(super) fn new(timeout_ms: i32) -> Self {
-        let ms = match timeout_ms {
-            ..=0 => Self::DEFAULT_MS,
-            given => given.max(Self::LEAST_MS),
-        };
-        Self::from_ms(u64::from((ms - (ms / 10).min(1000)).unsigned_abs()))
-    }
-
-    fn from_ms(ms: u64) -> Self {
-        let over = Box::pin(tokio::time::sleep(Duration::from_millis(ms)));
-        Self { ms, over }
-    }
-
-    /// The result of `work`; once the time is over, what is begun at once is all that is done.
-    pub(super) async fn run_within<T>(
-        &mut self,
-        work: impl Future<Output = Result<T, Refusal>>,
-    ) -> Result<T, Refusal> {
-        tokio::select! {
-            biased;
-            done = work => done,
-            () = &mut self.over => Err(Refusal::new(
-                ErrorCode::REQUEST_TIMED_OUT,
-                explain(
-                    ErrorCode::REQUEST_TIMED_OUT,
-                    format_args!(
-                        "ZooKeeper has not answered the broker within {} ms; what was asked may still \
-                         be done when it is back",
-                        self.ms
-                    ),
-                ),
-            )),
-        }
-    }
-}
-
 /// Waits until this many partitions of a topic have leaders; whether they have.
 pub(super) async fn wait_for_leaders(
     broker: &Broker,
@@ -307,9 +244,6 @@ pub(super) async fn wait_for_leaders(
 pub(super) fn deadline(timeout_ms: i32) -> Instant {
     Instant::now() + Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
-
-/// Time that a request waits for the topics that it creates automatically.
-const AUTO_CREATE_MS: i32 = 5000;
 
 /// Replication factor of an internal topic at its creation: as many as brokers live, if that is more than half of what
 /// is wanted. So groups and transactions work with one of three machines away, and the controller adds the rest when it
@@ -336,7 +270,7 @@ async fn controller_adds_replicas(broker: &Broker, controller: i32) -> bool {
 
 /// Creates a topic that a client has asked about, with the broker's defaults; an internal one with its own. The error
 /// is for the client's answer meanwhile.
-pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut TimeLeft) -> Refusal {
+pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer) -> Refusal {
     let config = broker.config().clone();
     let image = broker.metadata.load_full();
     let overrides = |pairs: &[(&str, &str)]| -> TopicOverrides {
@@ -387,7 +321,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
     let created = match made {
         Ok(partitions) => {
             let create = create(broker, name, partitions, &overrides);
-            time_left.run_within(create).await.map(drop)
+            timer.run(create).await.map(drop)
         }
         Err(refused) => Err(refused),
     };
@@ -404,22 +338,6 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn a_request_that_waits_for_zookeeper_is_answered_within_its_timeout() {
-        assert_eq!(TimeLeft::new(30_000).ms, 29_000);
-        assert_eq!(TimeLeft::new(0).ms, 14_000);
-        assert_eq!(TimeLeft::new(300).ms, 1800);
-        let mut time_left = TimeLeft::from_ms(100);
-        for _ in 0..2 {
-            let never = std::future::pending::<Result<(), Refusal>>();
-            let refusal = time_left.run_within(never).await.unwrap_err();
-            assert_eq!(refusal.code, ErrorCode::REQUEST_TIMED_OUT);
-            assert!(refusal.text().contains("ZooKeeper"), "{refusal:?}");
-        }
-        // what needs no waiting is done all the same
-        assert_eq!(time_left.run_within(async { Ok(1) }).await, Ok(1));
-    }
 
     #[test]
     fn the_offsets_topic_waits_for_more_than_half_of_its_replicas() {

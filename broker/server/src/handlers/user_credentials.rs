@@ -16,7 +16,9 @@ use proto::kafka::messages::describe_user_scram_credentials::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::sasl::scram::{Mechanism, ScramCredential};
+use proto_runtime::join_bounded::join_bounded;
 
+use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
 use crate::quota::text;
@@ -24,8 +26,7 @@ use crate::quota::text;
 pub(super) fn describe(call: Call, request: DescribeUserScramCredentialsRequest) -> Handled {
     Handled::pending(async move {
         let users = request.users.unwrap_or_default();
-        let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-        let response = match time_left.run_within(find(&call, &users)).await {
+        let response = match StallTimer::new().run(find(&call, &users)).await {
             Ok(results) => DescribeUserScramCredentialsResponse {
                 // as Java's, empty and not null
                 error_message: Some(Str::EMPTY),
@@ -107,17 +108,13 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
         users.entry(one.name).or_default().push((one.mechanism, None));
     }
     Handled::pending(async move {
-        let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
+        let timer = StallTimer::new();
+        let altered =
+            users.iter().map(|(user, changes)| timer.run(alter_user(&call, user, changes)));
+        let altered = join_bounded(altered.collect()).await;
+
         let mut results = Vec::with_capacity(users.len());
-        for (user, changes) in users {
-            let altered = match validate_changes(&user, &changes) {
-                Ok(changes) => {
-                    let change =
-                        topics::repeat_on_conflict(|| store(&call, &user, changes.clone()));
-                    time_left.run_within(change).await
-                }
-                Err(refused) => Err(refused),
-            };
+        for (user, altered) in users.into_keys().zip(altered) {
             let (error_code, why) = topics::code_and_message(altered);
             results.push(AlterUserScramCredentialsResult {
                 user,
@@ -132,6 +129,11 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
             ..AlterUserScramCredentialsResponse::default()
         })
     })
+}
+
+async fn alter_user(call: &Call, user: &str, changes: &Changes) -> Result<(), Refusal> {
+    let changes = validate_changes(user, changes)?;
+    topics::repeat_on_conflict(|| store(call, user, changes.clone())).await
 }
 
 /// The changes as ZooKeeper has them, by the names of mechanisms.

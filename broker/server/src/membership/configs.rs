@@ -12,7 +12,7 @@ use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
-use proto_runtime::join_bounded::try_join_bounded;
+use proto_runtime::join_bounded::{join_bounded, try_join_bounded};
 use tracing::{info, warn};
 
 use super::groups;
@@ -23,6 +23,9 @@ use crate::service::stored_settings::{broker_entities, topic_entity};
 
 /// Time for which notifications are kept for absent brokers.
 const KEEP_MS: i64 = 15 * 60 * 1000;
+
+/// Notifications that are checked and removed side by side.
+const PURGE_BATCH_SIZE: usize = 64;
 
 /// Pause between two reads of the znodes whose settings are unknown. A correction by hand sends no notification.
 const REREAD_PAUSE: Duration = Duration::from_secs(2);
@@ -220,42 +223,81 @@ impl Changes {
         let created = (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2;
         let mut missed = self.created.map_or(0, |before| created - before);
         names.sort_unstable();
-        let is_new = self.last.as_ref() < names.last();
-        for name in &names {
-            if self.last.as_ref().is_some_and(|last| name <= last) {
-                continue;
+        let new = &names[names.partition_point(|name| Some(name) <= self.last.as_ref())..];
+
+        let paths: Vec<String> =
+            new.iter().map(|name| format!("{}/{name}", paths::CONFIG_CHANGES)).collect();
+        let nodes = access::get_all(client, paths.clone(), false).await?;
+        let mut entities = Vec::new();
+        for (path, node) in paths.iter().zip(nodes) {
+            let Some((data, _)) = node else { continue };
+            missed -= 1;
+            match json::decode_config_change(&data) {
+                Ok(entity) => entities.push(entity),
+                Err(e) => warn!("{path}: {e}"),
             }
-            let path = format!("{}/{name}", paths::CONFIG_CHANGES);
-            if let Some((data, _)) = access::get(client, &path, false).await? {
-                missed -= 1;
-                match json::decode_config_change(&data) {
-                    Ok(entity) => apply(client, broker, &entity).await?,
-                    Err(e) => warn!("{path}: {e}"),
-                }
-            }
-            self.last = Some(name.clone());
         }
+        apply_all(client, broker, &entities).await?;
+
         // a broker whose clock is ahead removes notifications before the others have read them
         if missed > 0 {
             reload(client, broker).await?;
         }
         self.created = Some(created);
-        match is_new {
-            true => purge(client, paths::CONFIG_CHANGES, &names).await,
-            false => Ok(()),
-        }
+
+        let Some(newest) = new.last() else {
+            return Ok(());
+        };
+        self.last = Some(newest.clone());
+        purge(client, paths::CONFIG_CHANGES, &names).await
     }
 }
 
 /// Removes what is not kept any longer, oldest first (ZkNodeChangeNotificationListener.purgeObsoleteNotifications).
 pub(super) async fn purge(client: &ZkClient, folder: &str, names: &[String]) -> Result<(), Error> {
-    for name in names {
-        let path = format!("{folder}/{name}");
-        match access::retry(|| client.exists(&path, false)).await? {
-            Some(stat) if proto_runtime::process::clock::now_ms() - stat.ctime <= KEEP_MS => break,
-            // Any broker may be the one that removes it.
-            Some(_) => drop(client.delete(&path, -1).await),
-            None => {}
+    // The oldest one usually shows that there is nothing to remove.
+    let (oldest, others) = names.split_at(names.len().min(1));
+    for batch in std::iter::once(oldest).chain(others.chunks(PURGE_BATCH_SIZE)) {
+        let removals = batch.iter().map(|name| remove_if_expired(client, folder, name));
+        let expired = try_join_bounded(removals.collect()).await?;
+        if expired.contains(&false) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns false if the notification is still to be kept.
+async fn remove_if_expired(client: &ZkClient, folder: &str, name: &str) -> Result<bool, Error> {
+    let path = format!("{folder}/{name}");
+    let Some(stat) = access::retry(|| client.exists(&path, false)).await? else {
+        return Ok(true);
+    };
+    if proto_runtime::process::clock::now_ms() - stat.ctime <= KEEP_MS {
+        return Ok(false);
+    }
+
+    // Any broker may be the one that removes it.
+    let _ = client.delete(&path, -1).await;
+    Ok(true)
+}
+
+/// Reads the settings of changed entities side by side, and puts them in force.
+async fn apply_all(
+    client: &ZkClient,
+    broker: &Arc<Broker>,
+    entities: &[String],
+) -> Result<(), Error> {
+    // Topics take their defaults from the brokers. An operator may rely on the order between changes of the two.
+    let runs: Vec<&[String]> =
+        entities.chunk_by(|a, b| a.starts_with("brokers/") == b.starts_with("brokers/")).collect();
+    for run in runs {
+        let distinct: BTreeSet<&String> = run.iter().collect();
+        let changes = distinct.into_iter().map(|entity| apply(client, broker, entity));
+
+        // An entity that cannot be read does not cancel the others.
+        for applied in join_bounded(changes.collect()).await {
+            applied?;
         }
     }
     Ok(())

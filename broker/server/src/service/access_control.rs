@@ -2,7 +2,7 @@
 //! Mirrors the cache of kafka.security.authorizer.AclAuthorizer.
 
 use std::collections::{BTreeSet, HashMap};
-use std::hash::Hash;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, Guard};
@@ -15,13 +15,20 @@ use broker_common::zk::acls::{self, AclError, Found};
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
+/// Locks that all resources share by their hashes. Far fewer changes are in progress at a time.
+const RESOURCE_LOCKS: usize = 256;
+
 #[derive(Debug)]
 pub struct AccessControl {
     authorizer: ArcSwap<Authorizer>,
     /// requests pass, and what would be refused is logged
     pub is_dry_run: bool,
-    /// Held from a read in ZooKeeper until the result is in force: no older state replaces a newer one.
-    order: tokio::sync::Mutex<()>,
+    /// Held from a read in ZooKeeper until the result is in force: no older state replaces a newer one. Changes of single
+    /// resources share it, and hold their lock in `resource_order` too.
+    order: tokio::sync::RwLock<()>,
+    resource_order: Vec<tokio::sync::Mutex<()>>,
+    /// Held while a change of one resource derives the next `authorizer` from the current one.
+    storing: Mutex<()>,
     /// By folder, the newest notification whose change is in force.
     applied: Mutex<HashMap<&'static str, Option<String>>>,
     refusals: Mutex<RefusalLog>,
@@ -37,7 +44,9 @@ impl AccessControl {
         Self {
             authorizer: ArcSwap::from_pointee(authorizer),
             is_dry_run: rules.is_dry_run,
-            order: tokio::sync::Mutex::default(),
+            order: tokio::sync::RwLock::default(),
+            resource_order: (0..RESOURCE_LOCKS).map(|_| tokio::sync::Mutex::default()).collect(),
+            storing: Mutex::default(),
             applied: Mutex::default(),
             refusals: Mutex::default(),
         }
@@ -81,7 +90,7 @@ impl AccessControl {
 
     /// Reads all ACLs. What cannot be read stays as it was, and is returned as a list of paths.
     pub(crate) async fn load(&self, client: &ZkClient) -> Result<Vec<String>, Error> {
-        let _order = self.order.lock().await;
+        let _order = self.order.write().await;
         acls::create_folders(client).await?;
         let found = acls::read_all(client).await?;
         let former = self.authorizer.load_full();
@@ -99,7 +108,7 @@ impl AccessControl {
         client: &ZkClient,
         changed: BTreeSet<Resource>,
     ) -> Result<Vec<String>, Error> {
-        let _order = self.order.lock().await;
+        let _order = self.order.write().await;
         let found = acls::read_each(client, changed.into_iter().collect()).await?;
         Ok(self.store_acls(self.authorizer.load().acls.clone(), found))
     }
@@ -111,8 +120,12 @@ impl AccessControl {
         resource: &Resource,
         edit: impl FnMut(&mut Vec<AclEntry>),
     ) -> Result<(), AclError> {
-        let _order = self.order.lock().await;
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(resource);
+        let _resource_order = self.resource_order[hash as usize % RESOURCE_LOCKS].lock().await;
+        let _order = self.order.read().await;
         let entries = acls::update_acls(client, resource, edit).await?;
+
+        let _storing = self.storing.lock().unwrap_or_else(PoisonError::into_inner);
         if *self.authorizer.load().acls.get(resource) != *entries {
             info!("Updated ACLs for {resource}");
         }

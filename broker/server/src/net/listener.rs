@@ -19,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tracing::{debug, error, info, warn};
 
+use super::broker_addresses::BrokerAddresses;
 use super::close_reason::CloseReason;
 use super::connection::{Connection, Rules, max_read_ahead};
 use super::entrance::{Entrance, Entrances, load_entrances};
@@ -116,6 +117,7 @@ struct Shared {
     start: Instant,
     complaints: Complaints,
     descriptors: Descriptors,
+    broker_addresses: Arc<BrokerAddresses>,
     threads: Arc<Threads>,
     /// connections that are open only to be closed a moment later
     refused: AtomicUsize,
@@ -215,6 +217,7 @@ impl Net {
             start: Instant::now(),
             complaints: Complaints::default(),
             descriptors: descriptor_limits(),
+            broker_addresses: Arc::default(),
             threads: self.threads,
             refused: AtomicUsize::new(0),
             lowered_note: s.lowered_note.clone().inspect(|note| info!("{note}")),
@@ -381,6 +384,12 @@ impl Acceptor {
         Some(Duration::from_millis(delay))
     }
 
+    /// Whether a connection from this address may be another broker's.
+    fn is_from_broker(&self, ip: IpAddr) -> bool {
+        self.broker.config().inter_broker_listener == *self.name
+            && self.shared.broker_addresses.recognize(&self.broker, ip)
+    }
+
     fn spawn_connection(&self, stream: TcpStream, address: SocketAddr) {
         let Some(seat) = self.shared.threads.next_slot() else {
             return;
@@ -393,10 +402,8 @@ impl Acceptor {
         let address = SocketAddr::new(ip, address.port());
         let descriptors = &self.shared.descriptors;
         let protected = self.shared.lock().quotas().is_protected(&self.name);
-        let room = match protected {
-            true => !descriptors.is_crowded(&stream),
-            false => descriptors.has_room_for_client(&stream),
-        };
+        let room = descriptors.has_room_for_client(&stream)
+            || !descriptors.is_crowded(&stream) && (protected || self.is_from_broker(ip));
         if !room {
             if let Some(complaint) = descriptors.warning_if_due() {
                 error!("{complaint}, or lower max.connections");

@@ -87,7 +87,8 @@ impl CostMeter {
         Ok(per_request(fewest))
     }
 
-    fn allocations(&self) -> Result<u64> {
+    /// Returns the allocations of all servers so far.
+    pub fn allocations(&self) -> Result<u64> {
         Ok(u64::from_ne_bytes(std::fs::read(&self.counter)?[..].try_into()?))
     }
 }

@@ -41,6 +41,7 @@ mod replication;
 mod restart;
 mod retention_guards;
 mod sasl;
+mod scale;
 mod scrub;
 mod secured;
 mod security;

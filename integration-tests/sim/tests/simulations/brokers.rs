@@ -127,6 +127,14 @@ fn remedies_bring_partitions_back_in_the_right_and_the_wrong_situation() {
     exercise("empty-zookeeper", 1, &["start refused for another cluster"], &checks);
 }
 
+/// The states of this many partitions need more than one multi, and all brokers write them at once.
+#[test]
+fn large_cluster_recovers_from_a_power_cut() {
+    let plan = Scenario::find("new-card").unwrap().plan(0);
+    let coverage = run(Plan { partitions: 220, ..plan });
+    assert!(coverage.checks.contains_key("ReplicasAreEqual"), "{coverage}");
+}
+
 /// The list says what went wrong then.
 #[test]
 fn seeds_that_have_failed_once_pass() {

@@ -20,8 +20,8 @@ use proto::kafka::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
-use proto_runtime::join_bounded::join_bounded;
 
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics::{code_and_message, zk_refusal};
 use super::{Call, Handled};
@@ -116,9 +116,10 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
         }
 
         let timer = StallTimer::new();
-        let additions =
-            added.iter().map(|(resource, entries)| timer.run(add_acls(&call, resource, entries)));
-        let additions = join_bounded(additions.collect()).await;
+        let additions = join_each(added.iter(), |(resource, entries)| {
+            timer.run(add_acls(&call, resource, entries))
+        })
+        .await;
 
         for (entries, done) in added.values().zip(additions) {
             for (at, _) in entries {
@@ -245,10 +246,10 @@ async fn delete_all(
         }
     };
 
-    let deletions = candidates
-        .iter()
-        .map(|(resource, filters)| delete_matching(call, &timer, resource, filters));
-    let deletions = join_bounded(deletions.collect()).await;
+    let deletions = join_each(candidates.iter(), |(resource, filters)| {
+        delete_matching(call, &timer, resource, filters)
+    })
+    .await;
 
     for ((resource, filters), (found, done)) in candidates.iter().zip(deletions) {
         for (at, entry) in &found {

@@ -14,9 +14,9 @@ use broker_common::zk::paths::DEFAULT_ENTITY;
 use indexmap::IndexMap;
 use proto::kafka::messages::{alter_configs as whole, incremental_alter_configs as steps};
 use proto::kafka::{ErrorCode, Refusal, Str};
-use proto_runtime::join_bounded::join_bounded;
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics::{self, code_and_message};
 use super::{Call, Handled, group_configs};
@@ -185,13 +185,13 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
 
     let timer = &StallTimer::new();
     let count = &count;
-    let results = changes.iter().map(|change| async move {
+    join_each(changes.iter(), |change| async move {
         if count[&(change.kind, change.name)] > 1 {
             return Err(invalid_request("Each resource must appear at most once."));
         }
         timer.run(topics::repeat_on_conflict(|| alter(call, change))).await
-    });
-    join_bounded(results.collect()).await
+    })
+    .await
 }
 
 async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {

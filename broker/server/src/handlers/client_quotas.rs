@@ -16,8 +16,8 @@ use proto::kafka::messages::describe_client_quotas::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::sasl::scram::Mechanism;
-use proto_runtime::join_bounded::join_bounded;
 
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics::{self, code_and_message};
 use super::{Call, Handled};
@@ -234,10 +234,10 @@ async fn alter_all(
     }
 
     let timer = StallTimer::new();
-    let altered = by_znode
-        .values()
-        .map(|entries| alter_in_order(call, &timer, entries, request.validate_only));
-    let altered = join_bounded(altered.collect()).await;
+    let altered = join_each(by_znode.values(), |entries| {
+        alter_in_order(call, &timer, entries, request.validate_only)
+    })
+    .await;
     results.extend(altered.into_iter().flatten());
     results
 }

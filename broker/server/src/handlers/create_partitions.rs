@@ -13,8 +13,8 @@ use proto::kafka::messages::create_partitions::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
-use proto_runtime::join_bounded::join_bounded;
 
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled, create_topics, unique_by};
@@ -36,7 +36,7 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
         // of a name that is there more than once nothing is done, and it gets one answer
         let distinct: Vec<_> = unique_by(&request.topics, |topic| &topic.name).collect();
         let timer = StallTimer::with_timeout(request.timeout_ms);
-        let additions = distinct.iter().map(|topic| async {
+        let additions = join_each(distinct.iter(), |topic| async {
             if !is_controller {
                 Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
             } else if count[&topic.name] > 1 {
@@ -47,21 +47,21 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
             } else {
                 timer.run(add_partitions(&call, topic, request.validate_only)).await
             }
-        });
-        let additions = join_bounded(additions.collect()).await;
+        })
+        .await;
         let grown: Vec<_> = distinct.iter().map(|topic| &topic.name).zip(additions).collect();
 
         let mut results = Vec::with_capacity(grown.len());
         let deadline = topics::deadline(request.timeout_ms);
-        let led = grown.iter().map(|(name, done)| async {
+        let led = join_each(grown.iter(), |(name, done)| async {
             match done {
                 Ok(count) if !request.validate_only => {
                     topics::wait_for_leaders(&call.broker, name, *count, deadline).await
                 }
                 _ => true,
             }
-        });
-        let led = join_bounded(led.collect()).await;
+        })
+        .await;
         for ((name, done), led) in grown.into_iter().zip(led) {
             let (error_code, error_message) = match done {
                 Ok(_) if led => (ErrorCode::NONE, None),

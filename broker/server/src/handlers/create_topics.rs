@@ -2,6 +2,7 @@
 //! there, as it does for topics that tools write. Mirrors ZkAdminManager.createTopics.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use broker_common::config::describe::describe_topic;
 use broker_common::config::{TopicConfig, TopicOverrides};
@@ -14,9 +15,8 @@ use proto::kafka::messages::create_topics::{
     CreateTopicsResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
-use proto_runtime::join_bounded::join_bounded;
-use tokio::sync::Mutex;
 
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
@@ -32,6 +32,12 @@ struct Creation {
     accepted: Mutex<HashMap<String, Str>>,
 }
 
+impl Creation {
+    fn accepted(&self) -> MutexGuard<'_, HashMap<String, Str>> {
+        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
     Handled::pending(async move {
         let creation = Creation {
@@ -40,12 +46,13 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
             accepted: Mutex::default(),
         };
         let admitted = request.topics.iter().zip(admit_topics(&call, &request));
-        let created = admitted
-            .map(|(topic, admission)| create_if_admitted(&call, &creation, topic, admission));
-        let created = join_bounded(created.collect()).await;
+        let created = join_each(admitted, |(topic, admission)| {
+            create_if_admitted(&call, &creation, topic, admission)
+        })
+        .await;
 
         let deadline = topics::deadline(request.timeout_ms);
-        let results = created.into_iter().map(|(mut result, partitions)| {
+        let results = join_each(created.into_iter(), |(mut result, partitions)| {
             let broker = &call.broker;
             let must_wait = result.error_code == ErrorCode::NONE && !request.validate_only;
             async move {
@@ -56,8 +63,8 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
                 }
                 result
             }
-        });
-        let results = join_bounded(results.collect()).await;
+        })
+        .await;
         call.answer(&CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() })
     })
 }
@@ -127,8 +134,7 @@ async fn create(
     creation: &Creation,
     topic: &CreatableTopic,
 ) -> Result<(TopicAssignment, TopicOverrides), Refusal> {
-    // The checks of a large topic take time, and other connections share the thread. So the topics take turns.
-    let mut accepted = creation.accepted.lock().await;
+    // The checks of a large topic take time, and other connections share the thread.
     tokio::task::yield_now().await;
 
     let image = call.broker.metadata.load_full();
@@ -149,14 +155,13 @@ async fn create(
     }
     let partitions = replica_assignment(call, topic, &image)?;
     topics::check_new(&image, &topic.name)?;
-    if let Some(other) = accepted.get(&metric_name(&topic.name)) {
+    if let Some(other) = creation.accepted().get(&metric_name(&topic.name)) {
         return Err(topics::collision(&topic.name, other));
     }
     TopicConfig::validate(&configs)
         .map_err(|why| Refusal::new(ErrorCode::INVALID_CONFIG, why.to_string()))?;
 
     if creation.validate_only {
-        drop(accepted);
         creation.timer.run(topics::check_deletion(&call.broker, &topic.name)).await?;
         let partitions = partitions.into_iter().map(|(index, replicas)| {
             (index, broker_common::zk::json::Assignment { replicas, ..Default::default() })
@@ -164,8 +169,7 @@ async fn create(
         return Ok((TopicAssignment { id: None, partitions: partitions.collect() }, configs));
     }
     call.charge_mutations(partitions.len(), FIRST_STRICT_QUOTA_VERSION)?;
-    accepted.insert(metric_name(&topic.name), topic.name.clone());
-    drop(accepted);
+    creation.accepted().insert(metric_name(&topic.name), topic.name.clone());
 
     let write = topics::create(&call.broker, &topic.name, partitions, &configs);
     let made = creation.timer.run(write).await?;

@@ -10,8 +10,8 @@ use proto::kafka::messages::delete_topics::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str, Uuid};
 use proto::zk::ErrorCode as ZkCode;
-use proto_runtime::join_bounded::join_bounded;
 
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
@@ -23,10 +23,10 @@ pub(super) fn handle(call: Call, request: DeleteTopicsRequest) -> Handled {
     Handled::pending(async move {
         let timer = StallTimer::with_timeout(request.timeout_ms);
         let ambiguous = request.topics.iter().any(is_ambiguous);
-        let deletions = requested_topics(&request)
-            .into_iter()
-            .map(|topic| delete(&call, &timer, topic, ambiguous));
-        let mut responses = join_bounded(deletions.collect()).await;
+        let mut responses = join_each(requested_topics(&request).into_iter(), |topic| {
+            delete(&call, &timer, topic, ambiguous)
+        })
+        .await;
 
         wait_until_gone(&call, &mut responses, request.timeout_ms).await;
         call.answer(&DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() })

@@ -11,9 +11,9 @@ use proto::kafka::messages::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
-use proto_runtime::join_bounded::join_bounded;
 
 use super::group_configs::{self, is_group};
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled, unique_by};
@@ -31,8 +31,8 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
     }
     Handled::pending(async move {
         let timer = StallTimer::new();
-        let reads = elsewhere.iter().map(|topic| timer.run(read_overrides(&call, topic)));
-        let reads = join_bounded(reads.collect()).await;
+        let reads =
+            join_each(elsewhere.iter(), |topic| timer.run(read_overrides(&call, topic))).await;
 
         let mut unread = Unread::new();
         for (topic, read) in elsewhere.into_iter().zip(reads) {

@@ -55,6 +55,7 @@ mod records;
 mod refusals;
 mod sasl;
 mod share;
+mod side_by_side;
 mod stall_timer;
 mod sync_group;
 mod throttle;

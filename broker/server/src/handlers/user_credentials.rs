@@ -16,8 +16,8 @@ use proto::kafka::messages::describe_user_scram_credentials::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::sasl::scram::{Mechanism, ScramCredential};
-use proto_runtime::join_bounded::join_bounded;
 
+use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
@@ -110,8 +110,8 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
     Handled::pending(async move {
         let timer = StallTimer::new();
         let altered =
-            users.iter().map(|(user, changes)| timer.run(alter_user(&call, user, changes)));
-        let altered = join_bounded(altered.collect()).await;
+            join_each(users.iter(), |(user, changes)| timer.run(alter_user(&call, user, changes)))
+                .await;
 
         let mut results = Vec::with_capacity(users.len());
         for (user, altered) in users.into_keys().zip(altered) {

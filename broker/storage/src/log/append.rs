@@ -137,7 +137,7 @@ impl Log {
         } else {
             None
         };
-        if let Some(first) = self.producers.check(&header, marker.map(|m| m.0), origin)? {
+        if let Some(first) = self.check_producer(&header, marker.map(|m| m.0), origin, now_ms)? {
             return Ok(AppendInfo {
                 first_offset: first.first_offset(),
                 last_offset: first.last_offset,

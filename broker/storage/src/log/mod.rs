@@ -62,6 +62,7 @@ mod recover;
 mod replay;
 mod retention;
 mod retention_report;
+mod retries;
 mod room;
 mod scan;
 mod sectors;

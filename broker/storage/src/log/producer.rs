@@ -17,7 +17,7 @@ use super::error::LogError;
 use super::file;
 use super::known_producers::{ACTIVE_MS, KnownProducers, Share};
 
-/// Batches remembered per producer: as many as may be in flight.
+/// Batches remembered per producer: as many as may be in flight on one connection. `retries` finds older ones.
 const MAX_BATCHES_PER_PRODUCER: usize = 5;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub struct Producer {
     /// where its last transaction ended, as far as this process has seen it
     pub last_marker: Option<i64>,
     pub(super) batches: VecDeque<BatchMeta>,
+    /// A search for a retried batch does not go below this offset.
+    searchable_from: i64,
 }
 
 impl Default for Producer {
@@ -45,6 +47,7 @@ impl Default for Producer {
             txn_first_offset: None,
             last_marker: None,
             batches,
+            searchable_from: 0,
         }
     }
 }
@@ -59,6 +62,7 @@ impl Producer {
             txn_first_offset: entry.txn_first_offset,
             last_marker: None,
             batches: entry.last_batch.into_iter().collect(),
+            searchable_from: 0,
         };
         (entry.id, producer)
     }
@@ -279,6 +283,20 @@ impl ProducerState {
         )))
     }
 
+    /// Returns the bounds of the earlier batches in this batch's epoch: their lowest offset, and the oldest remembered batch.
+    pub(super) fn forgotten_batches(&self, batch: &BatchHeader) -> Option<(i64, BatchMeta)> {
+        let known = self.producers.get(&batch.producer_id)?;
+        let oldest = *known.batches.front()?;
+        (known.epoch == batch.producer_epoch).then_some((known.searchable_from, oldest))
+    }
+
+    /// Excludes the offsets below `offset` from later searches for this producer's batches.
+    pub(super) fn skip_in_searches(&mut self, id: i64, offset: i64) {
+        if let Some(known) = self.producers.get_mut(&id) {
+            known.searchable_from = known.searchable_from.max(offset);
+        }
+    }
+
     /// A batch with this first sequence number waits until its transaction is verified (Java: `VerificationStateEntry`).
     pub(super) fn begin_verification(&mut self, id: i64, epoch: i16, first: i32) {
         if self.producers.contains_key(&id) || self.verifying.len() >= MAX_VERIFYING {
@@ -320,6 +338,9 @@ impl ProducerState {
             return Some(self.complete_txn(id, first_offset?, batch.offset, !marker.commit));
         }
         producer.set_epoch(batch.producer_epoch);
+        if producer.batches.is_empty() {
+            producer.searchable_from = batch.offset;
+        }
         if producer.batches.len() == MAX_BATCHES_PER_PRODUCER {
             producer.batches.pop_front();
         }

@@ -1,4 +1,4 @@
-//! Producers whose first batch is missing, before and after a truncation.
+//! Producers whose first batch is missing, before and after a truncation, and retries of old batches.
 
 use proto::records::{BatchHeader, EndTxnMarker, control_batch};
 
@@ -56,4 +56,67 @@ fn a_transaction_that_has_ended_is_not_open_again_when_its_producer_has_expired(
     log.truncate_to(log.log_end() - 1, later).unwrap();
     log.set_high_watermark(log.log_end());
     assert_eq!(log.last_stable(), log.log_end());
+}
+
+/// Sends a batch of `count` records for a producer.
+fn send_numbered(
+    log: &mut Log,
+    producer_id: i64,
+    base_sequence: i32,
+    count: usize,
+) -> Result<AppendInfo, LogError> {
+    let options =
+        BatchOptions { producer_id, producer_epoch: 0, base_sequence, ..Default::default() };
+    let bytes = batch(&vec![vec![1]; count], NOW, options);
+    log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
+}
+
+#[test]
+fn retry_of_any_batch_in_the_log_gets_its_offset_before_and_after_a_restart() {
+    let (dir, mut log) = fresh(config());
+    let mut sent = Vec::new();
+    // The sequence numbers of producer 8 wrap.
+    let mut next_sequences = [(7, 0), (8, i32::MAX - 40)];
+    for round in 0..200 {
+        let (id, sequence) = &mut next_sequences[usize::from(round % 7 < 2)];
+        let count = 1 + round % 4;
+        let info = send_numbered(&mut log, *id, *sequence, count).unwrap();
+        sent.push((*id, *sequence, count, info.first_offset));
+        *sequence = sequence.wrapping_add(count as i32) & i32::MAX;
+    }
+    assert!(log.segment_count() > 2);
+
+    let end = log.log_end();
+    for _ in 0..2 {
+        for &(id, sequence, count, offset) in &sent {
+            let retry = send_numbered(&mut log, id, sequence, count).unwrap();
+            assert_eq!((retry.duplicate, retry.first_offset), (true, offset));
+        }
+        assert_eq!(log.log_end(), end);
+
+        log.producers.take_snapshot().unwrap();
+        drop(log);
+        log = reload(dir.path());
+    }
+}
+
+#[test]
+fn earlier_batch_that_is_not_in_the_log_is_refused() {
+    let (dir, mut log) = fresh(config());
+    for sequence in (10..40).step_by(2) {
+        send_numbered(&mut log, 7, sequence, 2).unwrap();
+    }
+
+    for _ in 0..2 {
+        // The log never had the first two, and has other bounds than the last two.
+        for (sequence, count) in [(0, 2), (8, 2), (12, 1), (13, 2)] {
+            let refused = send_numbered(&mut log, 7, sequence, count);
+            assert!(matches!(refused, Err(LogError::OutOfOrderSequence(_))), "{sequence}");
+        }
+        assert!(send_numbered(&mut log, 7, 14, 2).unwrap().duplicate);
+
+        log.producers.take_snapshot().unwrap();
+        drop(log);
+        log = reload(dir.path());
+    }
 }

@@ -97,9 +97,7 @@ fn sequences(side: &mut Side, id: i64) {
         (0, 7, 1),
         (0, 8, 1),
         (0, 9, 1),
-        // no longer among the last five
-        (0, 0, 3),
-        (0, 3, 2),
+        // Apache's broker refuses a retry from before these five, and ours finds it in the log.
         (0, 5, 1),
         (0, 9, 1),
         (0, 1 << 30, 1),

@@ -1,0 +1,122 @@
+//! Finds a retried batch that is older than the batches which the producer state remembers.
+//!
+//! A producer that learns of a new leader sends further batches there while it still waits for the former leader's answers. So
+//! any number of its batches can lie between a batch and its retry. A snapshot even has only the last one. Java refuses such a
+//! retry, and its producer then stalls until the batch expires.
+//!
+//! Sequence numbers alone prove nothing, because a new producer may begin with any number. So the log is searched.
+
+use std::io;
+use std::ops::Range;
+
+use broker_common::log_files::BatchMeta;
+use proto::records::{BatchHeader, EndTxnMarker, Origin};
+
+use super::error::LogError;
+use super::file::Disk;
+use super::partition_log::Log;
+
+/// Headers that one search reads at most. It skips most of a producer's own batches, so only other producers use this up.
+const MAX_SEARCHED_HEADERS: usize = 100_000;
+
+/// Returns how many sequence numbers `earlier` lies before `later`, or `None` if it does not. Sequence numbers wrap.
+fn sequence_distance(earlier: i32, later: i32) -> Option<i64> {
+    const SEQUENCES: i64 = 1 << 31;
+    let distance = (i64::from(later) - i64::from(earlier)).rem_euclid(SEQUENCES);
+    (1..SEQUENCES / 2).contains(&distance).then_some(distance)
+}
+
+fn is_before(found: &BatchHeader, retry: &BatchHeader) -> bool {
+    found.producer_epoch < retry.producer_epoch
+        || sequence_distance(found.base_sequence, retry.base_sequence).is_some()
+}
+
+fn has_same_numbers(found: &BatchHeader, retry: &BatchHeader) -> bool {
+    found.producer_epoch == retry.producer_epoch
+        && found.base_sequence == retry.base_sequence
+        && found.last_sequence() == retry.last_sequence()
+}
+
+impl Log {
+    /// Checks a leader's batch against its producer's state. Returns the original if the batch is a retry.
+    pub(super) fn check_producer(
+        &mut self,
+        batch: &BatchHeader,
+        marker: Option<EndTxnMarker>,
+        origin: Origin,
+        now_ms: i64,
+    ) -> Result<Option<BatchMeta>, LogError> {
+        let checked = self.producers.check(batch, marker, origin);
+        if !matches!(checked, Err(LogError::OutOfOrderSequence(_))) {
+            return checked;
+        }
+
+        // A read first writes the staged batches, so it can fail like an append.
+        let searched = self.find_original(batch);
+        let original = self.check_append_result(searched, now_ms)?;
+        original.map_or(checked, |original| Ok(Some(original)))
+    }
+
+    /// Searches backwards in growing steps, and then bisects. A producer's sequence numbers rise with their offsets.
+    fn find_original(&mut self, retry: &BatchHeader) -> io::Result<Option<BatchMeta>> {
+        let Some((searchable_from, oldest)) = self.producers.forgotten_batches(retry) else {
+            return Ok(None);
+        };
+        // Each sequence number takes an offset, so the original lies at least this far back.
+        let Some(mut step) = sequence_distance(retry.base_sequence, oldest.first_sequence()) else {
+            return Ok(None);
+        };
+
+        let mut range = searchable_from.max(self.first_segment())..oldest.first_offset();
+        let mut headers_left = MAX_SEARCHED_HEADERS;
+        while !range.is_empty() && headers_left > 0 {
+            let middle = range.start + (range.end - range.start) / 2;
+            let probe = middle.max(range.end.saturating_sub(step));
+            match self.first_batch_of(retry.producer_id, probe..range.end, &mut headers_left)? {
+                Some(found) if has_same_numbers(&found, retry) => {
+                    return Ok(Some(BatchMeta {
+                        last_sequence: found.last_sequence(),
+                        last_offset: found.last_offset(),
+                        offset_delta: found.last_offset_delta,
+                        timestamp: found.max_timestamp,
+                    }));
+                }
+                Some(found) if is_before(&found, retry) => range.start = found.next_offset(),
+                _ => {
+                    range.end = probe;
+                    step = step.saturating_mul(2);
+                }
+            }
+        }
+
+        // A refused producer retries for minutes, and must not cause this search each time.
+        self.producers.skip_in_searches(retry.producer_id, range.end);
+        Ok(None)
+    }
+
+    /// Returns the first batch of a producer's records that begins at one of these offsets.
+    fn first_batch_of(
+        &mut self,
+        producer_id: i64,
+        offsets: Range<i64>,
+        headers_left: &mut usize,
+    ) -> io::Result<Option<BatchHeader>> {
+        let first = self.segment_index_of(offsets.start).unwrap_or(0);
+        for segment in self.segments.range_mut(first..) {
+            let base_offset = segment.base_offset;
+            let mut scanner = segment.scan_from(offsets.start.max(base_offset), Disk::Wait)?;
+            while let Some((_, header)) = scanner.next_header_past_damage(base_offset)? {
+                if header.offset >= offsets.end || *headers_left == 0 {
+                    return Ok(None);
+                }
+                *headers_left -= 1;
+
+                let is_of_producer = header.producer_id == producer_id && !header.is_control();
+                if is_of_producer && header.offset >= offsets.start {
+                    return Ok(Some(header));
+                }
+            }
+        }
+        Ok(None)
+    }
+}

@@ -21,6 +21,8 @@ mod hostile;
 mod keys;
 #[path = "records/offsets.rs"]
 mod offsets;
+#[path = "records/overlap.rs"]
+mod overlap;
 #[path = "records/produce.rs"]
 mod produce;
 #[path = "records/queues.rs"]

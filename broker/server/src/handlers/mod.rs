@@ -74,6 +74,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker_common::names::TRANSACTIONS_TOPIC;
+use broker_common::names::TopicPartition;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use bytes::Bytes;
 use proto::kafka::decode::Decoder;
@@ -98,6 +99,8 @@ pub enum Handled {
     Direct(Pin<Box<dyn Future<Output = Answer> + Send>>),
     /// no later request of the connection may be begun before this is done: it waits for room in a queue
     Barrier(Pin<Box<dyn Future<Output = Handled> + Send>>),
+    /// A barrier that begins only after the answers to all earlier claims of these partitions on its connection are sent.
+    Claim(Vec<TopicPartition>, Pin<Box<dyn Future<Output = Handled> + Send>>),
     /// the request wants no answer (Produce with acks=0)
     NoReply,
     Close,

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
+use broker_common::names::TopicPartition;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::log::{AppendInfo, LogError};
 use broker_storage::metadata::{ClusterImage, is_internal};
@@ -19,7 +20,7 @@ use proto::kafka::messages::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
-use proto::records::{Batches, Compression, Origin};
+use proto::records::{BatchHeader, Batches, Compression, Origin};
 use smallvec::SmallVec;
 use tracing::{debug, info};
 
@@ -42,6 +43,40 @@ const MAX_IN_FLIGHT: u8 = 5;
 const WITH_ABORTABLE: i16 = 11;
 
 pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
+    let claimed = partitions_to_claim(&call, &request);
+    if claimed.is_empty() {
+        return begin(call, request);
+    }
+    Handled::Claim(claimed, Box::pin(async move { begin(call, request) }))
+}
+
+/// Returns the partitions that may have only one unanswered batch of this producer: those of idempotent batches that another
+/// broker may lead next. That broker may be Apache's. It recognizes a retry among the last five batches, and after a restart
+/// only if it repeats the last one.
+fn partitions_to_claim(call: &Call, request: &ProduceRequest) -> Vec<TopicPartition> {
+    let mut claimed = Vec::new();
+    if request.acks == 0 {
+        return claimed;
+    }
+
+    let image = call.broker.metadata.load();
+    for topic in &request.topic_data {
+        for data in topic.partition_data.iter().filter(|data| is_idempotent(data)) {
+            let partition = image.partition(&topic.name, data.index);
+            if partition.is_some_and(|partition| partition.replicas.len() > 1) {
+                claimed.push(image.key_of(&topic.name, data.index));
+            }
+        }
+    }
+    claimed
+}
+
+fn is_idempotent(data: &PartitionProduceData) -> bool {
+    let header = data.records.bytes().and_then(|records| BatchHeader::parse(records).ok()?);
+    header.is_some_and(|header| header.has_producer_id())
+}
+
+fn begin(call: Call, request: ProduceRequest) -> Handled {
     // A record with acks=1 that is refused after its append is written twice, so it waits before the append too.
     if request.acks != ACKS_LEADER || !call.broker.lease.is_in_doubt() {
         return append(call, request);

@@ -2,6 +2,7 @@
 //! the same order. Only requests that keep their order by themselves are in progress together. One task; a request whose
 //! answer is ready at once costs no hop. Mirrors kafka.network.Processor for one channel.
 
+mod claims;
 mod direct_send;
 mod in_progress;
 mod produce_window;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use broker_common::names::TopicPartition;
 use broker_storage::metrics::{Account, RequestTimer, UnsentAnswers};
 use bytes::BufMut;
 use proto::kafka::{ApiKey, FrameOut};
@@ -35,6 +37,7 @@ use super::signals::Signals;
 use crate::handlers::Peer;
 use crate::handlers::{Answer, Handled, dispatch, may_overlap};
 use crate::service::Broker;
+use claims::Claims;
 use direct_send::Loan;
 use in_progress::{InProgress, LazyClock, Work};
 use produce_window::{ProduceWindow, Span};
@@ -71,6 +74,8 @@ pub(super) struct Rules {
 /// A request that has to get into a queue before the next one is begun.
 struct PendingBarrier {
     handled: Pin<Box<dyn Future<Output = Handled> + Send>>,
+    /// The partitions that it has to claim before it begins.
+    unclaimed: Vec<TopicPartition>,
     timed: Option<RequestTimer>,
     reserved: Reservation,
 }
@@ -102,6 +107,7 @@ pub(super) struct Connection {
     window: Option<ProduceWindow>,
     /// behind those in progress
     entering: Option<PendingBarrier>,
+    claims: Claims,
     outbox: Outbox,
     /// memory of the request at the start of `buf`, once there is some
     reserved: Option<Reservation>,
@@ -152,6 +158,7 @@ impl Connection {
             last_span: None,
             window,
             entering: None,
+            claims: Claims::default(),
             outbox,
             reserved: None,
             expects: false,
@@ -408,7 +415,12 @@ impl Connection {
             }
             Handled::Pending(answer) | Handled::Direct(answer) => Work::Answering(answer),
             Handled::Barrier(handled) => {
-                self.entering = Some(PendingBarrier { handled, timed, reserved });
+                let unclaimed = Vec::new();
+                self.entering = Some(PendingBarrier { handled, unclaimed, timed, reserved });
+                return Ok(());
+            }
+            Handled::Claim(unclaimed, handled) => {
+                self.entering = Some(PendingBarrier { handled, unclaimed, timed, reserved });
                 return Ok(());
             }
             Handled::NoReply => {
@@ -612,6 +624,15 @@ impl Connection {
         let Some(entering) = self.entering.as_mut() else {
             return Ok(false);
         };
+        if !entering.unclaimed.is_empty() {
+            // An answer counts only once it has left. Each one that leaves wakes this task.
+            let unanswered = self.oldest..self.oldest + self.in_progress.len() as u64;
+            if !self.outbox.is_empty() || !self.claims.try_claim(&entering.unclaimed, unanswered) {
+                return Ok(false);
+            }
+            entering.unclaimed.clear();
+        }
+
         let Poll::Ready(handled) = entering.handled.as_mut().poll(cx) else {
             return Ok(false);
         };

@@ -117,7 +117,7 @@ impl Server {
             partition_index: index,
             leader: 1,
             leader_epoch: 3,
-            replicas: vec![1],
+            replicas: if sole { vec![1] } else { vec![1, 2] },
             isr: vec![1],
             ..Default::default()
         });

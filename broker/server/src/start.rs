@@ -7,6 +7,7 @@ pub mod arguments;
 mod check;
 mod config_file;
 mod stored;
+mod unserved;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -330,6 +331,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     check_end_points(&config, &client, (id, &info)).await?;
     info!("{}", power_cut_line(&config));
     let overrides = configs::load_topics(&client).await.map_err(to_start_error)?;
+    unserved::check(&client, id, &overrides).await?;
     let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use proto::java::text::{is_word, trim};
+use proto::java::text::trim;
 use proto_client::kafka_client::Security;
 
 use super::authorizer::AccessRules;
@@ -13,8 +13,8 @@ use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
 use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
 use super::stored::LISTENER_KEYS;
-use super::tls::{BUILDERS, CANNOT_LOAD, PRINCIPAL_BUILDER};
 use super::topic::{TopicConfig, TopicOverrides, safe_retention_value};
+use super::unserved;
 
 /// Replication quotas of leaders, of followers and of moves between log directories, in bytes a second: set while a
 /// broker runs, and in no file (Java: `DynamicConfig.Broker`).
@@ -317,7 +317,7 @@ impl KafkaConfig {
         for key in keys::broker_keys() {
             value_in_force(&settings, key)?;
         }
-        refuse_what_is_not_served(&settings)?;
+        unserved::check_broker(&settings)?;
         let derived = Derived {
             listeners: Listeners::read(&settings)?,
             log_dirs: log_dirs(&settings)?,
@@ -562,45 +562,6 @@ impl KafkaConfig {
         }
         Ok(())
     }
-}
-
-/// Keys that ask for something whose silent absence would be worse than no start.
-fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
-    let text = |key: &str| settings.text(key).map_or("", |(text, _)| trim(text));
-    let on = |key: &str| is_word(text(key), "true");
-    let refuse = |key: &str, problem: &str| Err(settings.invalid_value_error(key, problem));
-    if !text("process.roles").is_empty() {
-        return refuse(
-            "process.roles",
-            "KRaft mode is not served: remove the line to run with ZooKeeper",
-        );
-    }
-    for (key, problem) in [
-        (
-            "zookeeper.metadata.migration.enable",
-            "moving to KRaft is not served by this version: set it to false, or start Apache's 3.9 with this file, as \
-             docs/reference/migration.md describes",
-        ),
-        (
-            "remote.log.storage.system.enable",
-            "tiered storage is not served by this version: set it to false",
-        ),
-    ] {
-        if on(key) {
-            return refuse(key, problem);
-        }
-    }
-    for (key, harmless) in [
-        ("create.topic.policy.class.name", &[][..]),
-        ("alter.config.policy.class.name", &[]),
-        ("client.quota.callback.class", &[]),
-        (PRINCIPAL_BUILDER, &BUILDERS),
-    ] {
-        if !text(key).is_empty() && !harmless.contains(&text(key)) {
-            return refuse(key, CANNOT_LOAD);
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

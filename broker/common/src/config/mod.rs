@@ -7,7 +7,7 @@
 //! the keys of TLS and SASL in ZooKeeper, `restrictions` the Java options that end a start, `zookeeper_properties` those
 //! that stand in for keys, `security_error` the faults in the keys of TLS and SASL, `group` the settings of groups,
 //! `duration` lengths of time as Java writes them, `effect` the dynamic keys that do not act at once,
-//! `disk_limit` the limit for a log directory.
+//! `disk_limit` the limit for a log directory, `unserved` the settings that stop a start or a topic.
 
 mod authorizer;
 mod broker;
@@ -29,6 +29,7 @@ mod settings;
 pub mod stored;
 mod tls;
 mod topic;
+mod unserved;
 pub mod zookeeper_properties;
 
 pub use authorizer::AccessRules;
@@ -39,3 +40,4 @@ pub use sasl::SaslSettings;
 pub use security_error::{SaslProblem, SecurityError, TlsKeyError};
 pub use settings::{ConfigError, Settings, Source, strip_listener_prefix};
 pub use topic::{TopicConfig, TopicOverrides, TopicRefusal};
+pub use unserved::unserved_topic_key;

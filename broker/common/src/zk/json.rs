@@ -383,6 +383,22 @@ pub fn decode_controller(data: &[u8]) -> Result<i32, JsonError> {
     parse(WHAT, data)?.get("brokerid").and_then(int).ok_or_else(|| json_error(WHAT, data))
 }
 
+/// Whether a KRaft controller has written this /controller. A migration leaves it there for good.
+pub fn is_kraft_controller(data: &[u8]) -> bool {
+    let json: Value = serde_json::from_slice(data).unwrap_or_default();
+    json["kraftControllerEpoch"].as_i64().is_some_and(|epoch| epoch >= 0)
+}
+
+/// Returns the names of the features that /feature has in force.
+pub fn finalized_features(data: &[u8]) -> Vec<String> {
+    const ENABLED: i64 = 1;
+    let json: Value = serde_json::from_slice(data).unwrap_or_default();
+    match json["features"].as_object() {
+        Some(features) if json["status"] == ENABLED => features.keys().cloned().collect(),
+        _ => Vec::new(),
+    }
+}
+
 /// /cluster/id.
 pub fn encode_cluster_id(id: &str) -> Vec<u8> {
     to_bytes(&json!({ "version": "1", "id": id }))

@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, Guard};
 use broker_common::clock::Clock;
 use broker_common::config::{
-    DiskLimit, KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides,
+    DiskLimit, KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides, unserved_topic_key,
 };
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
@@ -306,7 +306,9 @@ impl Broker {
         // read first: settings become known after their values are in force
         let unknown = self.stored_settings.describe_unknown(self.id, topic);
         let expiration_ms = self.config().producer_id_expiration_ms.into();
-        LogConfig { unknown, ..LogConfig::from_topic(&self.topic_config(topic), expiration_ms) }
+        let unserved_key = self.topic_overrides.load().get(topic).and_then(unserved_topic_key);
+        let of_topic = LogConfig::from_topic(&self.topic_config(topic), expiration_ms);
+        LogConfig { unknown, unserved_key, ..of_topic }
     }
 
     /// The broker epoch (KIP-380).
@@ -484,6 +486,12 @@ impl Peers for Broker {
 fn warn_of_unreadable(topic: &str, overrides: &TopicOverrides) {
     for line in TopicConfig::invalid_override_warnings(overrides) {
         warn!("configuration of topic {topic}: {line}");
+    }
+    if let Some(key) = unserved_topic_key(overrides) {
+        warn!(
+            "Topic {topic} has {key}=true, and this broker has no tiered storage, so it serves no replica of that topic. If it \
+             has one, stop this broker, and reassign the topic to brokers with tiered storage"
+        );
     }
 }
 

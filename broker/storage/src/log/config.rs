@@ -48,6 +48,8 @@ pub struct LogConfig {
     pub decompressed_max: usize,
     /// a znode whose settings are unknown, and why: the values above may not be the topic's
     pub unknown: Option<Arc<str>>,
+    /// A key of the topic that this broker does not implement. The replica then serves, copies and deletes nothing.
+    pub unserved_key: Option<&'static str>,
 }
 
 /// A batch that decompresses to more is refused (MESSAGE_TOO_LARGE). The limit is 128 times the default `max.message.bytes`,
@@ -92,6 +94,7 @@ impl Default for LogConfig {
             producer_id_expiration_ms: 24 * 3_600_000,
             decompressed_max: DECOMPRESSED_MAX,
             unknown: None,
+            unserved_key: None,
         }
     }
 }
@@ -142,6 +145,7 @@ impl LogConfig {
             producer_id_expiration_ms,
             decompressed_max: max_decompressed_bytes(topic.max_message_bytes as usize),
             unknown: None,
+            unserved_key: None,
         }
     }
 

@@ -178,9 +178,14 @@ impl Partition {
 
     pub(super) fn leader(&self) -> Result<&Leader, LogError> {
         match &self.role {
-            Role::Leader(leader) => Ok(leader),
+            Role::Leader(leader) if self.is_served() => Ok(leader),
             _ => Err(self.log.check_usable().err().unwrap_or(self.not_here_error())),
         }
+    }
+
+    /// Whether this broker implements the topic's settings.
+    fn is_served(&self) -> bool {
+        self.log.config().unserved_key.is_none()
     }
 
     fn not_here_error(&self) -> LogError {
@@ -377,6 +382,9 @@ impl Partition {
         let Role::Follower { epoch, .. } = self.role else {
             return Err(self.not_here_error());
         };
+        if !self.is_served() {
+            return Err(self.not_here_error());
+        }
         self.check_epoch(leader_epoch, epoch)?;
         let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
@@ -426,7 +434,7 @@ impl Partition {
         any_replica: bool,
     ) -> Result<(), LogError> {
         match self.role {
-            Role::Follower { epoch, .. } if any_replica => {
+            Role::Follower { epoch, .. } if any_replica && self.is_served() => {
                 reader_epoch.map_or(Ok(()), |asked| self.check_epoch(asked, epoch))
             }
             _ => self.check_leader(reader_epoch),
@@ -545,6 +553,10 @@ impl Partition {
     /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
     /// are followers at all.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
+        // The followers cannot fetch, and have to stay in the ISR to take over.
+        if !self.is_served() {
+            return false;
+        }
         let room = self.room_inputs();
         let Role::Leader(leader) = &mut self.role else {
             return false;

@@ -16,6 +16,8 @@ enum Paused<'a> {
     Stopped,
     #[error("it belongs to an earlier topic of this name")]
     FormerTopic,
+    #[error("its topic has {0}=true, which this broker does not implement")]
+    Unserved(&'a str),
     #[error("{0}")]
     UnknownSettings(&'a str),
 }
@@ -33,7 +35,8 @@ impl Partition {
         };
         let unknown = self.log.config().unknown.as_deref();
         let unknown = unknown.filter(|_| !mutants::is_active(Mutant::UnreadableMeansDefault));
-        without_role.or(unknown.map(Paused::UnknownSettings))
+        let unserved = self.log.config().unserved_key.map(Paused::Unserved);
+        without_role.or(unserved).or(unknown.map(Paused::UnknownSettings))
     }
 
     pub(super) fn is_paused(&self) -> bool {

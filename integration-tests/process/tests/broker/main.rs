@@ -57,6 +57,7 @@ mod tokens;
 mod transactions;
 mod transcript;
 mod unknown_cluster;
+mod unserved;
 mod wear;
 mod zk;
 mod zk_away;

@@ -101,7 +101,7 @@ fn zookeeper_and_broker(dir: &Path) -> (ZkServer, BrokerConfig) {
     (server, config)
 }
 
-fn notify(server: &ZkServer, entity: &str) {
+pub(crate) fn notify(server: &ZkServer, entity: &str) {
     let data = format!(r#"{{"version":2,"entity_path":"{entity}"}}"#);
     zk(server, &["create", "-s", "/config/changes/config_change_", &data]);
 }

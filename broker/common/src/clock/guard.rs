@@ -52,6 +52,7 @@ struct Step {
 pub struct AgeClock {
     wall_ms: i64,
     earliest_ms: i64,
+    mono_ms: i64,
     steps: Vec<Step>,
     /// the reason for `earliest_ms`, and the time for which it still counts
     doubt: Option<(Cause, i64)>,
@@ -60,7 +61,7 @@ pub struct AgeClock {
 impl AgeClock {
     /// A time of day that is known to be right.
     pub fn trusted(wall_ms: i64) -> Self {
-        Self { wall_ms, earliest_ms: wall_ms, steps: Vec::new(), doubt: None }
+        Self { wall_ms, earliest_ms: wall_ms, mono_ms: 0, steps: Vec::new(), doubt: None }
     }
 
     /// The time of day, for new timestamps.
@@ -76,6 +77,21 @@ impl AgeClock {
     /// The age that data with this timestamp has at least.
     pub fn age_ms(&self, timestamp_ms: i64) -> i64 {
         self.earliest_ms.saturating_sub(self.correct(timestamp_ms))
+    }
+
+    /// The monotonic time.
+    pub fn mono_ms(&self) -> i64 {
+        self.mono_ms
+    }
+
+    /// The age that data has at least, if it was already stored at the monotonic time `stored_at_ms`.
+    ///
+    /// The data is as old as the running time since then, whatever the time of day is. But no data counts as older than the
+    /// time of day makes it.
+    pub fn stored_age_ms(&self, timestamp_ms: i64, stored_at_ms: i64) -> i64 {
+        let running_ms = self.mono_ms.saturating_sub(stored_at_ms);
+        let shown_ms = self.wall_ms.saturating_sub(self.correct(timestamp_ms));
+        self.age_ms(timestamp_ms).max(running_ms.min(shown_ms))
     }
 
     /// Adds the steps that the clock has made after it has shown this time.
@@ -220,6 +236,7 @@ impl ClockGuard {
             wall_ms,
             earliest_ms: earliest
                 .map_or(wall_ms, |doubt| doubt.offset_ms.saturating_add(mono_ms).min(wall_ms)),
+            mono_ms,
             steps: self.steps.clone(),
             doubt: earliest.map(|doubt| (doubt.cause, doubt.until_ms - mono_ms)),
         }
@@ -379,6 +396,28 @@ mod tests {
         }
         assert_eq!(machine.age(BEGIN), 30 * DAY + 60 * MINUTE);
         assert!(!machine.guard.compare_with_last_write(0, machine.wall, machine.wall - MINUTE));
+    }
+
+    #[test]
+    fn stored_data_is_as_old_as_the_running_time_since_it_was_stored() {
+        let mut machine = Machine::start(BEGIN + DAY, "");
+        assert!(machine.guard.compare_with_last_write(0, machine.wall, BEGIN));
+        machine.run(10 * MINUTE);
+        let appended = machine.wall;
+        let stored_at = machine.mono;
+        machine.run(MINUTE);
+        let age = |machine: &Machine, timestamp| {
+            machine.guard.age_clock(machine.mono, machine.wall).stored_age_ms(timestamp, stored_at)
+        };
+
+        assert_eq!(age(&machine, appended), MINUTE);
+        assert_eq!(age(&machine, BEGIN), 11 * MINUTE, "a timestamp from before the start");
+        assert_eq!(age(&machine, appended - 60 * MINUTE), MINUTE, "this clock may be ahead");
+        assert!(age(&machine, appended + DAY) < 0, "a timestamp in the future");
+
+        machine.set_clock(YEAR);
+        machine.run(MINUTE);
+        assert_eq!(age(&machine, appended), 2 * MINUTE, "a step does not count");
     }
 
     #[test]

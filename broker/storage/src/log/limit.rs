@@ -3,16 +3,18 @@
 //!
 //! The shared start is in the name of an empty file, which needs no free block. Apache's broker ignores the file.
 
+use std::io;
 use std::path::PathBuf;
 
+use broker_common::clock::AgeClock;
 use broker_common::ids::LeaderEpoch;
 use broker_common::set_aside::Cause;
 
 use super::error::LogError;
-use super::file;
+use super::file::{self, Disk};
 use super::partition_log::Log;
 use super::read::EpochEnd;
-use super::segment::file_name;
+use super::segment::{Segment, file_name};
 use super::set_aside::Prepared;
 
 const SHARED_START_PREFIX: &str = "shared-start-";
@@ -23,8 +25,6 @@ pub(super) struct SharedStart {
     pub(super) offset: Option<i64>,
     /// The log has begun at its leader's start, and has not had an answer since.
     is_provisional: bool,
-    /// the offsets that the log has last copied after they were committed without it
-    copied: (i64, i64),
 }
 
 impl SharedStart {
@@ -44,6 +44,17 @@ pub(crate) struct StableSegment {
     pub(crate) newest_ms: i64,
     /// the time of the last append, or `newest_ms` if that is later or if the segment was copied to catch up
     pub(crate) written_ms: i64,
+    /// A monotonic time at which this replica had all of these records.
+    pub(crate) stored_at_ms: i64,
+}
+
+/// Sets the time of a segment's file back to that of its newest record.
+fn backdate(segment: &mut Segment) -> io::Result<()> {
+    let newest_ms = segment.largest_timestamp(Disk::Wait)?;
+    if newest_ms < segment.modified_ms() {
+        segment.set_modified(newest_ms)?;
+    }
+    Ok(())
 }
 
 impl Log {
@@ -117,14 +128,29 @@ impl Log {
         offset.min(self.high_watermark)
     }
 
-    /// Notes that this follower has fetched the records from `first` on to catch up. Their files are new, but they are not.
+    /// Notes that this follower has fetched the records from `first` on to catch up. Their files are new, but they are not. So
+    /// the files get the time of their newest record, which outlasts a restart.
+    ///
+    /// The first segment of a catch-up would hold back all later ones, so it counts as a whole.
     pub(crate) fn note_catch_up(&mut self, first: i64) {
-        let (from, to) = self.shared.copied;
-        self.shared.copied = (if to == first { from } else { first }, self.log_end);
+        // The limit spares compacted logs, and their files' times decide about old tombstones.
+        if self.config.compact {
+            return;
+        }
+
+        let first = self.segment_index_of(first).unwrap_or(0);
+        for segment in self.segments.range_mut(first..) {
+            if let Err(e) = backdate(segment) {
+                tracing::debug!("[{}] Copied records count as new: {e}", self.name);
+            }
+        }
     }
 
     /// Lists the segments below the last stable offset, oldest first.
-    pub(crate) fn stable_segments(&mut self, now_ms: i64) -> Result<Vec<StableSegment>, LogError> {
+    pub(crate) fn stable_segments(
+        &mut self,
+        clock: &AgeClock,
+    ) -> Result<Vec<StableSegment>, LogError> {
         self.check_usable()?;
         let (mut found, last_stable) = (Vec::new(), self.last_stable());
         for i in 0..self.segments.len() {
@@ -133,17 +159,15 @@ impl Log {
                 break;
             }
             // a producer whose clock is ahead must not displace all other topics
-            let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= now_ms);
+            let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= clock.wall_ms());
             let modified_ms = self.segments[i].modified_ms();
             let newest_ms = stamped_ms.unwrap_or(modified_ms);
-            let (from, to) = self.shared.copied;
-            // The first segment of a catch-up holds back all later ones, so it counts as a whole.
-            let is_copy = from < end_offset && end_offset <= to;
             found.push(StableSegment {
                 end_offset,
                 bytes: self.segments[i].size(),
                 newest_ms,
-                written_ms: if is_copy { newest_ms } else { newest_ms.max(modified_ms) },
+                written_ms: newest_ms.max(modified_ms),
+                stored_at_ms: self.stored_at_ms(i, clock.mono_ms()),
             });
         }
         Ok(found)
@@ -155,13 +179,13 @@ impl Log {
     pub(crate) fn delete_for_limit(
         &mut self,
         is_chosen: impl FnMut(&StableSegment) -> bool,
-        now_ms: i64,
+        clock: &AgeClock,
     ) -> Result<usize, LogError> {
-        let count = self.stable_segments(now_ms)?.into_iter().take_while(is_chosen).count();
+        let count = self.stable_segments(clock)?.into_iter().take_while(is_chosen).count();
         if count == 0 || !self.store_shared_start(Some(self.shared_start()))? {
             return Ok(0);
         }
-        self.delete_first(count, now_ms, "log.dir.limit")
+        self.delete_first(count, clock.wall_ms(), "log.dir.limit")
     }
 
     /// Begins a new segment, if the disk has room for it.

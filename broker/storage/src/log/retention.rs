@@ -142,8 +142,24 @@ impl Log {
                 next.is_some_and(|next| next.base_offset <= self.log_start)
             }
             Limit::Bytes(max) => size - self.segments[i].size() >= max,
-            Limit::Age(ms) => clock.age_ms(self.newest_ms(i)?) > ms,
+            Limit::Age(ms) => {
+                let newest_ms = self.newest_ms(i)?;
+                clock.stored_age_ms(newest_ms, self.stored_at_ms(i, clock.mono_ms())) > ms
+            }
         })
+    }
+
+    /// Notes that the segments have had their latest records since this monotonic time.
+    pub(crate) fn note_stored(&mut self, mono_ms: i64) {
+        let newest_first = self.segments.iter_mut().rev();
+        for segment in newest_first.take_while(|segment| segment.stored_at_ms.is_none()) {
+            segment.stored_at_ms = Some(mono_ms);
+        }
+    }
+
+    /// Returns a monotonic time at which segment `i` had all of its records. Without an earlier one, that is `mono_ms`.
+    pub(super) fn stored_at_ms(&mut self, i: usize, mono_ms: i64) -> i64 {
+        *self.segments[i].stored_at_ms.get_or_insert(mono_ms)
     }
 
     pub(super) fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {

@@ -83,6 +83,8 @@ pub(super) struct Segment {
     /// timestamp of the first batch, for time-based roll
     rolling_timestamp: Option<i64>,
     created_ms: i64,
+    /// A monotonic time at which it had all of its records. An append clears it.
+    pub(super) stored_at_ms: Option<i64>,
     /// newest timestamp and the last offset of its batch; read from the index when first needed
     max_timestamp: Option<(i64, i64)>,
     bytes_since_index: u64,
@@ -126,6 +128,7 @@ impl Segment {
             txns: TxnIndex::at_path(path(".txnindex"))?,
             rolling_timestamp: None,
             created_ms: now_ms,
+            stored_at_ms: None,
             max_timestamp: None,
             bytes_since_index: 0,
             recent: VecDeque::new(),
@@ -303,6 +306,7 @@ impl Segment {
         content: Content<'_>,
         interval: u64,
     ) -> io::Result<()> {
+        self.stored_at_ms = None;
         let position = self.log.len();
         match content {
             Content::Piece(bytes, piece) => self.log.append_piece(bytes, piece)?,

@@ -276,6 +276,7 @@ impl Partition {
     pub(super) fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
         let copy = self.reads.has_followers().then(|| self.log.copy_staged());
         self.log.write_staged(now_ms)?;
+        self.log.note_stored(self.context.now_ms());
         if let Some(copy) = copy.flatten() {
             self.last_write = Some(Box::new(copy));
         }
@@ -389,6 +390,9 @@ impl Partition {
         let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
         let end = self.log.log_end();
+        if first < end {
+            self.log.note_stored(self.context.now_ms());
+        }
         if first < end.min(high_watermark) {
             self.log.note_catch_up(first);
         }

@@ -1,8 +1,9 @@
 //! The limit for a log directory (`log.dir.limit`): a thread deletes the oldest segments before the disk is full. Java has no
 //! such limit. The thread starts when a limit is set. It syncs nothing, so it keeps up with producers on a slow disk.
 //!
-//! `plan` decides, `partition` carries that out, and `outlook` says how long a disk lasts.
+//! `capacity` estimates the room, `plan` decides, `partition` carries that out, and `outlook` says how long a disk lasts.
 
+mod capacity;
 mod outlook;
 mod partition;
 mod plan;
@@ -27,6 +28,7 @@ use proto_status::history::{self, Kind, Partitions};
 use super::control::Event;
 use super::manager::Dirs;
 use super::shards::Shards;
+use capacity::{Capacity, Reading};
 use plan::{Action, Budget};
 
 /// Interval of the passes that no append has caused.
@@ -36,8 +38,6 @@ const PASSES_PER_LIMIT: u64 = 64;
 /// Free space above `log.dir.min.free.bytes` for what arrives during a pass. A small disk keeps one part in `HEADROOM_PART`.
 const MAX_HEADROOM_BYTES: u64 = 256 << 20;
 const HEADROOM_PART: u64 = 8;
-/// Time in which a file system gives the blocks of a removed file back.
-const RELEASE_TIME: Duration = Duration::from_secs(5);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The limit's state that all shards share.
@@ -119,9 +119,7 @@ fn run(shards: &Shards) {
 
 #[derive(Debug, Default)]
 struct WatchedDir {
-    /// the most bytes that logs and free space had together, in the previous period and in the current one
-    capacities: [u64; 2],
-    period_start: Option<Instant>,
+    capacity: Capacity,
     warned_at: Option<Instant>,
     /// the rules that the log has named last
     announced: DiskLimit,
@@ -145,16 +143,6 @@ impl WatchedDir {
                 rules.min_age_ms
             ),
         }
-    }
-
-    /// Returns the highest recent capacity. A removed file keeps its blocks while it is sent or synced, and that must not cause
-    /// further deletions.
-    fn smooth_capacity(&mut self, measured: u64, now: Instant) -> u64 {
-        if self.period_start.is_none_or(|start| now - start >= RELEASE_TIME) {
-            (self.capacities, self.period_start) = ([self.capacities[1], 0], Some(now));
-        }
-        self.capacities[1] = self.capacities[1].max(measured);
-        self.capacities[0].max(self.capacities[1])
     }
 }
 
@@ -190,7 +178,7 @@ fn run_pass(
         if volume.free_bytes < reserve + headroom {
             let _ = dirs.events.send(Event::RoomNeeded(dir.to_owned()));
         }
-        let capacity = watched.smooth_capacity(used.saturating_add(volume.free_bytes), now);
+        let capacity = watched.capacity.observe(Reading { used, free: volume.free_bytes }, now);
         let budget =
             Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
         let (allowed, (actions, left)) = (budget.allowed(&logs), plan::plan(budget, &logs));
@@ -202,7 +190,11 @@ fn run_pass(
             format_size(used),
             format_size(allowed)
         );
-        apply(shards, names.into_iter().zip(actions), &cause);
+        let deleted = apply(shards, names.into_iter().zip(actions), &cause);
+        if deleted > 0 {
+            let free = Volume::read(dir).map_or(volume.free_bytes, |after| after.free_bytes);
+            watched.capacity.observe(Reading { used: used.saturating_sub(deleted), free }, now);
+        }
         if left > allowed && watched.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL) {
             watched.warned_at = Some(now);
             let kept = describe_kept(&logs, left, rules.min_age_ms);
@@ -234,8 +226,12 @@ fn describe_kept(logs: &[plan::LogUsage], left: u64, min_age_ms: i64) -> String 
     Vec::from_iter(parts.map(|(bytes, why)| format!("{} are {why}.", format_size(bytes)))).join(" ")
 }
 
-/// Carries the actions out, and records the deletions.
-fn apply(shards: &Shards, actions: impl Iterator<Item = (TopicPartition, Action)>, cause: &str) {
+/// Carries the actions out, and records the deletions. Returns the deleted bytes.
+fn apply(
+    shards: &Shards,
+    actions: impl Iterator<Item = (TopicPartition, Action)>,
+    cause: &str,
+) -> u64 {
     let (mut partitions, mut outrun) = (Partitions::default(), BTreeSet::new());
     let (mut segments, mut bytes, mut log_start) = (0, 0, 0);
     for (name, action) in actions.filter(|(_, action)| *action != Action::default()) {
@@ -249,12 +245,13 @@ fn apply(shards: &Shards, actions: impl Iterator<Item = (TopicPartition, Action)
         if deleted.segments > 0 {
             partitions.add(&name.topic, name.partition);
             outrun.extend(deleted.outrun);
-            (segments, bytes, log_start) =
-                (segments + deleted.segments, bytes + deleted.bytes, deleted.log_start);
+            segments += deleted.segments;
+            bytes += deleted.bytes;
+            log_start = deleted.log_start;
         }
     }
     if segments == 0 {
-        return;
+        return 0;
     }
     let mut sentence = format!(
         "log.dir.limit deleted {} ({bytes} bytes) of {partitions} on this broker: {cause}.",
@@ -271,4 +268,5 @@ fn apply(shards: &Shards, actions: impl Iterator<Item = (TopicPartition, Action)
         tracing::warn!("{sentence}");
     }
     history::record(history::Event::new(Kind::Retention, &sentence).with_partitions(partitions));
+    bytes
 }

@@ -28,12 +28,12 @@ impl Partition {
 
     pub(super) fn usage(&mut self, wall_ms: i64) -> LogUsage {
         let clock = self.context.clock_watch.read(wall_ms);
-        let stable = self.is_limited().then(|| self.log.stable_segments(wall_ms).ok()).flatten();
+        let stable = self.is_limited().then(|| self.log.stable_segments(&clock).ok()).flatten();
         let candidate = |one: &StableSegment| Candidate {
             end_offset: one.end_offset,
             bytes: one.bytes,
-            age_ms: clock.age_ms(one.newest_ms),
-            stored_ms: clock.age_ms(one.written_ms),
+            age_ms: clock.stored_age_ms(one.newest_ms, one.stored_at_ms),
+            stored_ms: clock.stored_age_ms(one.written_ms, one.stored_at_ms),
         };
         LogUsage {
             bytes: self.log.size(),
@@ -56,9 +56,12 @@ impl Partition {
             let min_age_ms = self.context.limiter.rules.load().min_age_ms;
             let is_chosen = |one: &StableSegment| {
                 Some(one.end_offset) <= action.delete_to
-                    && is_old_enough(clock.age_ms(one.written_ms), min_age_ms)
+                    && is_old_enough(
+                        clock.stored_age_ms(one.written_ms, one.stored_at_ms),
+                        min_age_ms,
+                    )
             };
-            segments = self.log.delete_for_limit(is_chosen, wall_ms)?;
+            segments = self.log.delete_for_limit(is_chosen, &clock)?;
             if action.should_roll {
                 self.log.roll_for_limit(wall_ms)?;
             }

@@ -158,19 +158,6 @@ fn segment_from_the_future_is_as_old_as_its_file() {
 }
 
 #[test]
-fn blocks_that_return_late_do_not_lower_the_capacity() {
-    let (mut watched, start) = (WatchedDir::default(), Instant::now());
-    for (seconds, measured, expected) in
-        [(0, 90, 90), (1, 70, 90), (5, 70, 90), (10, 70, 70), (11, 95, 95)]
-    {
-        assert_eq!(
-            watched.smooth_capacity(measured, start + Duration::from_secs(seconds)),
-            expected
-        );
-    }
-}
-
-#[test]
 fn shortened_leader_finds_a_divergence_below_its_start() {
     let dir = tempfile::tempdir().unwrap();
     let mut hosted = follower(dir.path());
@@ -228,7 +215,7 @@ fn follower_that_ends_at_a_new_leaders_start_keeps_its_log() {
 }
 
 #[test]
-fn records_that_are_copied_to_catch_up_keep_their_age() {
+fn records_that_are_copied_to_catch_up_keep_their_age_after_a_restart() {
     // The leader's high watermark shows whether this follower is in sync.
     for (high_watermark, expected_start) in [(4, 4), (99, 5)] {
         let dir = tempfile::tempdir().unwrap();
@@ -238,6 +225,7 @@ fn records_that_are_copied_to_catch_up_keep_their_age() {
         batch.append(WRITTEN_MS, None, Some(b"x"), std::iter::empty());
         let batch = batch.build().unwrap().into();
         hosted.append_as_follower(&batch, LeaderEpoch(0), high_watermark, 0, now_ms()).unwrap();
+        hosted.log = load(dir.path());
         hosted.log.set_high_watermark(5);
         set_rules(&hosted, 3_600_000, "other");
         let action = Action { delete_to: Some(9), should_roll: false };

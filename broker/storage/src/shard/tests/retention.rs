@@ -160,3 +160,15 @@ fn doubt_about_a_start_is_stored_for_the_next_start() {
     assert_eq!(earliest_after_start(now_ms + 1000), now_ms + 1000);
     assert!(!dir.path().join("clock-checkpoint").exists());
 }
+
+#[test]
+fn records_of_this_run_expire_while_the_start_is_doubted() {
+    let mut world = World::new(LogConfig { retention_ms: 60_000, ..LogConfig::default() });
+    let note = ClockNote::simulated("", WRITTEN_MS, WRITTEN_MS - YEAR_MS);
+    world.shard.clock().restore(&note, WRITTEN_MS);
+
+    for (running_ms, log_start) in [(50_000, 0), (70_000, 3)] {
+        world.uptime.store(running_ms, Ordering::Relaxed);
+        assert_eq!(world.retain(WRITTEN_MS + running_ms as i64), log_start);
+    }
+}

@@ -40,13 +40,22 @@ const TOPIC: &str = "sensor";
 const GROUP: &str = "reader";
 /// A broker writes its first checkpoints after 30 s.
 const WARM_UP_SECONDS: u32 = 40;
-const MEASURED_SECONDS: u32 = 120;
+/// Linux by default writes back what has been dirty for 30 s, and looks for it every 5 s.
+const WRITE_BACK_SECONDS: u32 = 35;
+const DEFAULT_DIRTY_EXPIRE_CENTISECS: u32 = 3000;
+const MEASURED_SECONDS: u32 = 4 * WRITE_BACK_SECONDS;
 const COMMIT_INTERVAL_SECONDS: u32 = 5;
 
 fn execute(command: &mut Command) -> Result<()> {
     let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())
+}
+
+/// Whether this machine keeps dirty pages for longer than Linux does by default. It would then show too little wear.
+fn is_write_back_late() -> Result<bool> {
+    let setting = fs::read_to_string("/proc/sys/vm/dirty_expire_centisecs")?;
+    Ok(setting.trim().parse::<u32>()? > DEFAULT_DIRTY_EXPIRE_CENTISECS)
 }
 
 /// A mounted file system.
@@ -61,6 +70,10 @@ impl Card {
         execute(Command::new("mke2fs").args(["-q", "-t", "ext4", "-E", options]).arg(&image))?;
         execute(Command::new("mount").args(["-o", "loop,noatime"]).args([&image, &dir]))?;
         Ok(Self(dir))
+    }
+
+    fn write_back(&self) -> Result<()> {
+        execute(Command::new("sync").arg("--file-system").arg(&self.0))
     }
 
     pub(crate) fn written_bytes(&self) -> Result<u64> {
@@ -141,6 +154,9 @@ fn commit(client: &mut KafkaLoad, committed_offset: i64) -> Result<bool> {
 
 /// Loads all sites at the same time.
 fn run_sensors(loads: &mut [(&str, Each<Site>)], seconds: u32) -> Result<()> {
+    // The kernel's setting applies to the whole machine, so the benchmark imitates the default and leaves the setting alone.
+    let imitates_write_back = is_write_back_late()?;
+
     let start = Instant::now();
     for second in 1..=seconds {
         for (_, sites) in &mut *loads {
@@ -148,6 +164,9 @@ fn run_sensors(loads: &mut [(&str, Each<Site>)], seconds: u32) -> Result<()> {
                 site.producer.produce(100, 1, Until::Count(1))?;
                 if second % COMMIT_INTERVAL_SECONDS == 0 {
                     wait_for("a commit", || commit(&mut site.committer, second.into()))?;
+                }
+                if imitates_write_back && second % WRITE_BACK_SECONDS == 0 {
+                    site.cards.iter().try_for_each(Card::write_back)?;
                 }
                 Ok(())
             })?;

@@ -29,6 +29,8 @@ class Round:
             self.throttle(step)
         elif step.kind == "roll":
             self.roll(step.service)
+        elif step.kind == "move":
+            self.clients.move_leader(step.seconds)
         elif step.kind == "bulk":
             self.clients.write_bulk(step.service, self.roles["leader"][0], step.seconds)
         else:

@@ -8,6 +8,7 @@ An event is a dictionary with its kind in `event`, its time in `at`, and the nam
     begun, aborted      a transaction has `records`, and its abort was confirmed
     read                a member of `group` has received `records`
     fatal               the client cannot continue, a record has failed for good, or a server has crashed
+    stalled             a record of the busy producer has expired while its leader moved
     suspended           a session with a `timeout` has lost its connection
     connected, expired  the session has a connection again, or has ended
     held                a read that was sent at `asked` shows that the client has `lock`, as its holder number `turn`
@@ -25,6 +26,7 @@ DOUBLED = "records doubled"
 OUT_OF_ORDER = "records out of order"
 ABORTED = "aborted records read"
 SECOND_HOLDERS = "second holders"
+STALLED = "stalled producers"
 FATAL = "fatal errors"
 LOST_SESSIONS = "lost sessions"
 LOST_CONNECTIONS = "lost connections of sessions"
@@ -137,6 +139,7 @@ def count(events, stored):
         OUT_OF_ORDER: len(find_out_of_order(stored)),
         ABORTED: len(records_of(events, "aborted") & (records_of(events, "read") | set(stored))),
         SECOND_HOLDERS: len(find_second_holders(events)),
+        STALLED: len(select(events, "stalled")),
         # One error can fail all records that a client has in flight.
         FATAL: len({(event["client"], int(event["at"])) for event in select(events, "fatal")}),
     }

@@ -30,6 +30,7 @@ DESCRIPTIONS = {
     "mute": "drop the packets from {machine} to the other machines",
     "unplug": "cut {machine} from the other machines and the clients",
     "roll": "restart {service} on one machine after another",
+    "move": "move a partition's leader again and again under a busy Java producer",
 }
 
 
@@ -79,6 +80,20 @@ SHORT_PLAN = Plan(
         [Step("stall", 0, 10, "leader")],
     ],
 )
+
+# The slow machine holds the answers back, so the producer has requests in flight when the leader moves.
+MOVES = [Step("delay", 0, 30, "broker", 100), Step("move", 0, 30, service="broker")]
+MOVES_PLAN = Plan("moves", cores=2, tick_ms=2000, rounds=[MOVES])
+
+# The cluster begins with a former version, and each server that starts again has the current one.
+UPGRADE_PLAN = Plan(
+    "upgrade",
+    cores=2,
+    tick_ms=500,
+    rounds=[[Step("roll", 10, 0, service="broker")], [Step("roll", 2, 0, service="zookeeper")]],
+)
+
+NAMED_PLANS = {plan.name: plan for plan in [SHORT_PLAN, MOVES_PLAN, UPGRADE_PLAN]}
 
 # failover.py lets each of these faults last until the other machines have taken over.
 FAILOVER_PLAN = Plan(
@@ -138,12 +153,12 @@ def draw_faults(rng, seconds):
 
 
 def make_plan(name):
-    """Returns the plan of a seed, or the short plan for the name "short"."""
-    if name == SHORT_PLAN.name:
-        return SHORT_PLAN
+    """Returns the plan of a seed, or the plan with this name."""
+    if name in NAMED_PLANS:
+        return NAMED_PLANS[name]
     rng = random.Random(int(name))
     rounds = []
     for _ in range(ROUNDS):
         seconds = rng.randint(25, 35)
         rounds.append(draw_conditions(rng, seconds) + draw_faults(rng, seconds))
-    return Plan(str(name), rng.choice([2, 4]), rng.choice([500, 2000]), rounds)
+    return Plan(str(name), rng.choice([2, 4]), rng.choice([500, 2000]), [*rounds, MOVES])

@@ -93,21 +93,22 @@ def build_library(name):
 
 
 def build_java_clients():
-    source, class_path = HERE / "clients/JavaClients.java", fetch_class_path("kafka-clients-3.9.2")
-    compiler = ["javac", *(f"-J{option}" for option in BRIEF_JVM), "-proc:none", "-cp", class_path, source, "-d"]
-    classes = build_once("java", class_path + source.read_text(), lambda folder: [[*compiler, folder]])
-    return java_command(f"{classes}:{class_path}", 128, "WARN", source.stem)
+    sources, class_path = sorted(HERE.glob("clients/*.java")), fetch_class_path("kafka-clients-3.9.2")
+    compiler = ["javac", *(f"-J{option}" for option in BRIEF_JVM), "-proc:none", "-cp", class_path, *sources, "-d"]
+    inputs = class_path + "".join(source.read_text() for source in sources)
+    classes = build_once("java", inputs, lambda folder: [[*compiler, folder]])
+    return java_command(f"{classes}:{class_path}", 128, "WARN", "JavaClients")
 
 
-def find_servers(side):
-    """Returns the command of each service. A command takes the path of a configuration file."""
+def find_servers(side, prefix=None):
+    """Returns the command of each service. A command takes the path of a configuration file. `prefix` has another version of ours."""
     if side == "apache":
         quorum_peer = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
         return {
             "zookeeper": java_command(fetch_class_path("zookeeper-3.9.5"), 256, "INFO", quorum_peer),
             "broker": java_command(fetch_class_path("kafka-3.9.2"), 256, "INFO", "kafka.Kafka"),
         }
-    if prefix := os.environ.get("TEST_PREFIX"):
+    if prefix := prefix or os.environ.get("TEST_PREFIX"):
         paths = [f"{prefix}/zookeeper/lib/zk-server", f"{prefix}/kafka/libs/broker"]
     else:
         if not os.environ.get("TEST_BIN_DIR"):
@@ -117,7 +118,7 @@ def find_servers(side):
         paths = [f"{folder}/zk-server", f"{folder}/broker"]
     for path in paths:
         if not os.access(path, os.X_OK):
-            sys.exit(f"There is no program {path}. Check TEST_PREFIX and TEST_BIN_DIR.")
+            sys.exit(f"There is no program {path}. Check TEST_PREFIX, TEST_FORMER_PREFIX and TEST_BIN_DIR.")
     return {service: [os.path.abspath(path)] for service, path in zip(["zookeeper", "broker"], paths)}
 
 

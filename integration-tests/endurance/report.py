@@ -6,7 +6,7 @@ import shlex
 
 import ledger
 import verdict
-from plan import SHORT_PLAN, Plan
+from plan import NAMED_PLANS, SHORT_PLAN, Plan
 
 SIDE_NAMES = {"ours": "ours", "apache": "Apache's"}
 
@@ -21,14 +21,14 @@ class Outcome:
 
 
 def format_variables():
-    kept = ["TEST_PREFIX", "TEST_BIN_DIR", "ENDURANCE_SIDE", "ENDURANCE_LIMIT_MB"]
+    kept = ["TEST_PREFIX", "TEST_FORMER_PREFIX", "TEST_BIN_DIR", "ENDURANCE_SIDE", "ENDURANCE_LIMIT_MB"]
     return "".join(f"{name}={shlex.quote(os.environ[name])} " for name in kept if os.environ.get(name))
 
 
 def repeat_command(plan):
     variables = format_variables()
-    if plan is SHORT_PLAN:
-        return f"{variables}python3 integration-tests/endurance/run.py short"
+    if plan.name in NAMED_PLANS:
+        return f"{variables}python3 integration-tests/endurance/run.py {plan.name}"
     return f"{variables}TEST_SEED={plan.name} scripts/soak.sh endurance 0"
 
 
@@ -55,6 +55,8 @@ def report_plan(plan, results):
         rounds = {f"{SIDE_NAMES[side]} {n + 1}": finished[side]["rounds"][n] for n in numbers for side in finished}
         print(verdict.format_table(rounds), end="\n\n")
         limits = verdict.find_limits(ledgers.get("apache"), len(numbers))
+        if plan.name in NAMED_PLANS:
+            limits |= verdict.NAMED_PLAN_LIMITS
         complaints += print_comparison(ledgers, limits | (verdict.SHORT_PLAN_LIMITS if plan is SHORT_PLAN else {}))
     for complaint in complaints:
         print(f"FAILED plan {plan.name}: {complaint}")

@@ -19,7 +19,7 @@ import failover
 import programs
 import report
 from operating import schedule, summary
-from plan import FAILOVER_PLAN, SHORT_PLAN, make_plan
+from plan import FAILOVER_PLAN, NAMED_PLANS, SHORT_PLAN, UPGRADE_PLAN, make_plan
 from report import SIDE_NAMES
 
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
@@ -128,14 +128,18 @@ def draw_seeds(minutes):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or short, or failover")
+    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or short, moves, upgrade or failover")
     parser.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
     options = parser.parse_args()
     minutes = options.minutes
     is_short = minutes == SHORT_PLAN.name
-    side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_short else "both")
-    if side not in [*SIDE_NAMES, "both"] or not (is_short or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
-        parser.error("the argument is a number, short or failover, and ENDURANCE_SIDE is ours, apache or both")
+    is_named = is_short if options.operator else minutes in NAMED_PLANS
+    side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named else "both")
+    if side not in [*SIDE_NAMES, "both"] or not (is_named or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
+        parser.error("the argument is a number, short, moves, upgrade or failover, and ENDURANCE_SIDE is ours, apache or both")
+    former_prefix = os.environ.get("TEST_FORMER_PREFIX")
+    if minutes == UPGRADE_PLAN.name and not (former_prefix and side == "ours"):
+        parser.error("an upgrade runs on our side alone, and needs the former version in TEST_FORMER_PREFIX")
     sides = list(SIDE_NAMES) if side == "both" else [side]
     sys.stdout.reconfigure(line_buffering=True)
     for ending in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
@@ -147,7 +151,7 @@ def main():
         sys.exit(not may_skip)
     if minutes == FAILOVER_PLAN.name:
         sys.exit(not run_failovers(sides))
-    names = iter([minutes]) if is_short else draw_seeds(int(minutes))
+    names = iter([minutes]) if is_named else draw_seeds(int(minutes))
     if options.operator:
         plans, packages, reporter = map(schedule.make_plan, names), programs.OPERATOR_PACKAGES, summary
         orders = {"ours": make_operators_order()}
@@ -155,6 +159,8 @@ def main():
         plans, packages, reporter = map(make_plan, names), programs.PYTHON_PACKAGES, report
         limit_mb = int(os.environ.get("ENDURANCE_LIMIT_MB") or (SHORT_PLAN_LIMIT_MB if is_short else 0))
         orders = {side: make_order(side) | {"limit_mb": limit_mb} for side in sides}
+        if minutes == UPGRADE_PLAN.name:
+            orders["ours"]["former_servers"] = programs.find_servers("ours", former_prefix)
     outcomes = run_plans(plans, programs.install_python(packages), orders, reporter)
     has_sum_passed = reporter.report_sum(outcomes, sides)
     failed = [outcome.plan for outcome in outcomes if not outcome.has_passed]

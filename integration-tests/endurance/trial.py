@@ -58,7 +58,10 @@ def run_plan(folder, order):
     machines = Machines(folder, order["card"], plan.cores)
     limit_mb = order["limit_mb"]
     settings = {"broker": disk_limit.broker_settings(limit_mb)} if limit_mb else {}
-    servers = cluster.start_servers(machines, order["servers"], plan.tick_ms, settings, journal)
+    servers = cluster.start_servers(machines, order.get("former_servers", order["servers"]), plan.tick_ms, settings, journal)
+    # After an upgrade's start with the former version, each further start runs the current one.
+    for (service, machine), server in servers.items():
+        server.command = machines.command_on(machine, [*order["servers"][service], server.command[-1]])
     filler = disk_limit.Filler(limit_mb) if limit_mb else None
     clients = Clients(folder, order["java_clients"], journal)
     for number, steps in enumerate(plan.rounds, 1):

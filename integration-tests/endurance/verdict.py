@@ -5,7 +5,7 @@ import math
 import ledger
 
 # These must be 0, whatever Apache's servers do.
-FORBIDDEN = [ledger.LOST, ledger.DOUBLED, ledger.OUT_OF_ORDER, ledger.ABORTED, ledger.SECOND_HOLDERS]
+FORBIDDEN = [ledger.LOST, ledger.DOUBLED, ledger.OUT_OF_ORDER, ledger.ABORTED, ledger.SECOND_HOLDERS, ledger.STALLED]
 # Ours may exceed Apache's number by this share, plus the noise of the measure.
 MARGIN_SHARE = 0.1
 # The noise of one round. The noise of N rounds is the square root of N times as large, so a long run is judged more strictly.
@@ -18,7 +18,8 @@ NOISE = {
     ledger.outage_of("transactions"): 12,
     ledger.outage_of("groups"): 12,
 }
-# The short plan runs without Apache's servers, so it has fixed limits.
+# The named plans run without Apache's servers, so they have fixed limits.
+NAMED_PLAN_LIMITS = {ledger.FATAL: 0}
 SHORT_PLAN_LIMITS = {ledger.FATAL: 0, ledger.LOST_SESSIONS: 0, ledger.outage_of("ZooKeeper reads"): 3}
 
 

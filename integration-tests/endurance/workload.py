@@ -11,6 +11,8 @@ import cluster
 from machines import address_of
 
 PROGRAMS = pathlib.Path(__file__).with_name("clients")
+# The time in which the busy producer starts, and gets its last answers.
+BUSY_WAIT_S = 300
 
 
 class Journal:
@@ -91,6 +93,13 @@ class Clients:
         time.sleep(seconds)
         writer.find_problem("ready")
         writer.kill()
+
+    def move_leader(self, seconds):
+        """Runs BusyProducer, which has the class path of the other Java clients."""
+        command = [*self.java_command[:-1], "BusyProducer", cluster.BROKERS, "moved", str(seconds)]
+        producer = Program("busy", command, self.folder, self.journal)
+        cluster.wait_for(lambda: producer.find_problem("finished"), seconds + BUSY_WAIT_S)
+        producer.kill()
 
     def find_problem(self, since, prefix=""):
         """Returns a problem unless every client was served after a time."""

@@ -169,9 +169,13 @@ public class JavaClients {
         }
     }
 
-    // An unexpected exception ends the program, so no client is missing unnoticed.
     static Thread start(String name, Client client) {
         emit("started", name, "");
+        return run(name, client);
+    }
+
+    // An unexpected exception ends the program, so no client is missing unnoticed.
+    static Thread run(String name, Client client) {
         var thread = new Thread(() -> {
             try {
                 client.run(name);

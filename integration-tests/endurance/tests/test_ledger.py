@@ -33,6 +33,9 @@ class Records(unittest.TestCase):
     def test_healthy_run_has_no_faults(self):
         self.assertEqual(find_faults(), {})
 
+    def test_stalled_producer_is_counted(self):
+        self.assertEqual(find_faults(event("stalled")), {ledger.STALLED: 1})
+
     def test_missing_acknowledged_record_is_lost(self):
         self.assertEqual(find_faults(stored=STORED[1:]), {ledger.LOST: 1})
 

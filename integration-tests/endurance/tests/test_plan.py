@@ -11,7 +11,7 @@ STEPS = [step for steps in ROUNDS for step in steps]
 
 class Plans(unittest.TestCase):
     def test_printed_name_repeats_a_plan(self):
-        for one in [*PLANS, plan.SHORT_PLAN]:
+        for one in [*PLANS, *plan.NAMED_PLANS.values()]:
             self.assertEqual(plan.make_plan(one.name), one)
 
     def test_seeds_give_different_plans(self):

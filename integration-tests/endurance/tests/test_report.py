@@ -13,7 +13,7 @@ UNFINISHED = {"problem": "broker 2 does not return"}
 
 
 def result(counts=None):
-    return {"ledger": CLEAN | (counts or {}), "rounds": [CLEAN] * 3}
+    return {"ledger": CLEAN | (counts or {}), "rounds": [CLEAN] * 4}
 
 
 class Reports(unittest.TestCase):

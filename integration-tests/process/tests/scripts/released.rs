@@ -11,7 +11,7 @@ use std::process::Command;
 
 use harness::broker::RawKafka;
 use harness::peers::broker_count;
-use harness::proc::{Port, Process, binary, run, wait_until};
+use harness::proc::{Port, Process, binary, repo_root, run, wait_until};
 use harness::zk::{ZkClient, four_letter, http_get};
 use proto::records::{BatchBuilder, BatchOptions};
 
@@ -40,12 +40,15 @@ struct Installation {
 
 impl Installation {
     fn unpack(release: &Path) -> Self {
+        Self::unpack_archive(&release.join("data.tar.xz"))
+    }
+
+    fn unpack_archive(archive: &Path) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mut tar = Command::new("tar");
-        tar.current_dir(dir.path()).arg("-xJf");
-        tar.arg(release.join("data.tar.xz"));
+        tar.current_dir(dir.path()).args(["--xattrs", "-xJf"]).arg(archive);
         run(tar, b"").success();
-        let ports = ["37301", "37302", "37306", "37307", "37308"];
+        let ports = ["37301", "37302", "37303", "37304", "37306", "37307", "37308"];
         let installation = Self {
             dir,
             ports: ports.map(|port| (port, Port::reserve())).into(),
@@ -148,6 +151,31 @@ fn records_and_offsets_are_all_there() {
         }
         assert_eq!(committed(here.addr("37302")), COMMITTED);
     }
+}
+
+/// That broker had two log directories with inventories, and was killed with an open transaction.
+#[test]
+fn data_of_a_killed_broker_of_db4b7be8_is_all_there() {
+    let archive = repo_root().join("integration-tests/golden/released/data-db4b7be8.tar.xz");
+    let mut here = Installation::unpack_archive(&archive);
+    let znodes = znodes(&mut here.start_zookeeper());
+    for path in ["/app", "/locked", "/config/users/ann"] {
+        assert!(znodes.lines().any(|line| line.starts_with(&format!("{path} "))), "{path}");
+    }
+
+    let mut kafka = here.start_broker();
+    for (topic, partitions, prefix, count) in
+        [("plain", 3, "plain-", 900), ("txn", 2, "good-", 500), ("tasks", 1, "", 100)]
+    {
+        kafka.await_leaders(topic);
+        let records = (0..partitions).flat_map(|index| kafka.read_partition(topic, index, 0));
+        assert_eq!(
+            records.filter(|(_, value)| value.starts_with(prefix)).count(),
+            count,
+            "{topic}"
+        );
+    }
+    assert_eq!(committed(here.addr("37302")), COMMITTED);
 }
 
 /// The sum of what group `keeps` has committed, as the tool shows it.

@@ -11,6 +11,10 @@ pub enum Extension {
     Deletions = 10_002,
     /// In IncrementalAlterConfigs: a sentence for each key that is accepted, but has no effect on the running broker.
     ConfigNotes = 10_003,
+    /// In DescribeLogDirs: a [`BrokerReport`](crate::recovery::BrokerReport) as JSON.
+    RecoveryReport = 10_030,
+    /// In AlterReplicaLogDirs: the request has [`Order`](crate::recovery::Order)s as JSON, and the response has a receipt.
+    RecoveryOrders = 10_031,
     /// In a partition of a Fetch response to another replica: lines of `key=value` about deleted and missing records.
     FetchNotes = 10_040,
     /// In DescribeLogDirs: the request has a [`Question`](proto_status::findings::damage::Question) about damage, and each

@@ -12,6 +12,7 @@ pub mod java_errors;
 pub mod log_files;
 pub mod names;
 pub mod quota;
+pub mod recovery;
 pub mod security;
 pub mod set_aside;
 pub mod share_format;

@@ -30,6 +30,7 @@ mod log_dirs;
 pub mod producer;
 mod producer_perf;
 mod reassign;
+mod recover;
 mod security_migration;
 pub mod shared;
 pub mod topics;
@@ -314,6 +315,13 @@ static TOOLS: &[Tool] = &[
         classes: &[],
         command: backup::command,
         run: |args| Box::pin(backup::run(args)),
+    },
+    Tool {
+        script: "kafka-recover.sh",
+        summary: "Let waiting partitions continue, and restore or remove copies that are set aside",
+        classes: &[],
+        command: recover::command,
+        run: |args| Box::pin(recover::run(args)),
     },
 ];
 

@@ -70,6 +70,8 @@ pub struct LogReports {
     pub last_isr: Vec<BrokerId>,
     /// In the order of the ids.
     pub logs: Vec<(BrokerId, Report)>,
+    /// An operator is exchanging the folders of the replicas, so no broker reports or is elected.
+    pub is_held: bool,
 }
 
 impl LogReports {
@@ -102,7 +104,12 @@ impl LogReports {
                 json!({ "broker": id.get(), "log": name, "epoch": epoch.get(), "end": end })
             }
         });
-        json!({ "last_isr": BrokerId::numbers(&self.last_isr), "logs": logs.collect::<Vec<_>>() })
+        let logs: Vec<Value> = logs.collect();
+        let mut json = json!({ "last_isr": BrokerId::numbers(&self.last_isr), "logs": logs });
+        if self.is_held {
+            json["held"] = true.into();
+        }
+        json
     }
 
     /// A report that cannot be read is left out, so its broker is awaited.
@@ -120,7 +127,11 @@ impl LogReports {
         };
         let logs = json.get("logs").and_then(Value::as_array).into_iter().flatten();
         let last_isr = json.get("last_isr").and_then(ints).unwrap_or_default();
-        Self { last_isr: BrokerId::list(&last_isr), logs: logs.filter_map(read).collect() }
+        Self {
+            last_isr: BrokerId::list(&last_isr),
+            logs: logs.filter_map(read).collect(),
+            is_held: json.get("held").and_then(Value::as_bool).unwrap_or(false),
+        }
     }
 }
 

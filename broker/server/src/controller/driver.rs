@@ -403,13 +403,3 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.handle_event(Event::LogDirFailures(brokers)).await
     }
 }
-
-/// A random id that tools can take as an argument: no reserved one, none that begins with a dash.
-pub(crate) fn new_topic_id() -> Uuid {
-    loop {
-        let id = Uuid(uuid::Uuid::new_v4().into_bytes());
-        if !id.is_zero() && id != Uuid::ONE && !id.to_string().starts_with('-') {
-            return id;
-        }
-    }
-}

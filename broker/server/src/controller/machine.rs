@@ -22,8 +22,8 @@ use super::event::{Effect, Event, Loaded, Write, WriteResult};
 use super::reassignment::PendingPlan;
 use super::{Assignment, LeaderAndIsr, TopicAssignment};
 
-/// Gives a topic of this name and assignment an id.
-pub(crate) type GiveId = Box<dyn FnMut(&str, &TopicAssignment) -> Uuid + Send + Sync>;
+/// Gives a topic of this name and assignment an id. The last argument says whether the topic has logs already.
+pub(crate) type GiveId = Box<dyn FnMut(&str, &TopicAssignment, bool) -> Uuid + Send + Sync>;
 
 /// Configuration that the controller decides by.
 pub struct Rules {
@@ -77,7 +77,13 @@ impl Controller {
         // brokers first learn which brokers are live, so that they can answer metadata requests
         this.batch.add_update_metadata(this.context.brokers.keys().copied(), []);
         this.flush(out);
+        let with_logs: BTreeSet<_> =
+            loaded.states.iter().map(|(tp, ..)| tp.topic.clone()).collect();
         for (name, assignment, version) in loaded.topics {
+            if assignment.id.is_none() && with_logs.contains(&*name) {
+                let id = (this.rules.topic_id)(&name, &assignment, true);
+                this.context.topics.entry(name.as_str().into()).or_default().id = Some(id);
+            }
             this.adopt_topic(&name, assignment, version);
         }
         for (tp, state, version) in loaded.states {
@@ -263,7 +269,7 @@ impl Controller {
         let key: Arc<str> = name.into();
         let topic = self.context.topics.entry(key.clone()).or_default();
         let known = topic.id.or(znode.id);
-        let id = known.unwrap_or_else(|| (self.rules.topic_id)(name, &znode));
+        let id = known.unwrap_or_else(|| (self.rules.topic_id)(name, &znode, false));
         topic.id = Some(id);
         topic.version = version;
         let mut known = topic.partitions.keys();

@@ -76,7 +76,6 @@ use broker_common::zk::json;
 pub(crate) use changes::lost_broker;
 pub(crate) use channel::Timeouts;
 pub use context::LiveBroker;
-pub(crate) use driver::new_topic_id;
 pub use elections::Election;
 pub use event::{
     ControlRequest, Effect, Event, Loaded, Reassignments, SubmittedIsrChange, Write, WriteResult,

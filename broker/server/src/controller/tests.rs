@@ -63,7 +63,7 @@ fn rules(epoch: ControllerEpoch) -> Rules {
         imbalance_percentage: 10,
         internal_topics: vec![("__consumer_offsets", 3)],
         unclean: Box::new(|topic| topic == "unclean"),
-        topic_id: Box::new(|_, _| Uuid([9; 16])),
+        topic_id: Box::new(|_, _, _| Uuid([9; 16])),
     }
 }
 

@@ -25,7 +25,7 @@ use proto_status::findings::outlook::Outlook;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
-use super::{Call, Handled};
+use super::{Call, Handled, recovery};
 use crate::service::inquiry;
 
 /// Longest name that a file system takes.
@@ -38,6 +38,10 @@ const MAX_QUESTION_BYTES: usize = 128 << 10;
 
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
+        if Extension::RecoveryReport.read(&request.unknown_tags).is_some() {
+            let unknown_tags = recovery::report(&call).await;
+            return call.answer(&DescribeLogDirsResponse { unknown_tags, ..Default::default() });
+        }
         // The permission for this request also lists the users and their ACLs.
         let may_ask = |asked: &Inquiry| *asked == Inquiry::Clients || call.is_from_broker();
         if let Some(asked) = Inquiry::from_tags(&request.unknown_tags).filter(may_ask) {
@@ -172,6 +176,11 @@ fn saturating_i64(bytes: u64) -> i64 {
 
 pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled {
     Handled::pending(async move {
+        if Extension::RecoveryOrders.read(&request.unknown_tags).is_some() {
+            let unknown_tags = recovery::execute(&call, &request.unknown_tags).await;
+            return call
+                .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });
+        }
         // of a partition that is named twice the last directory counts
         let mut wanted: BTreeMap<TopicPartition, Str> = BTreeMap::new();
         for dir in &request.dirs {

@@ -52,6 +52,7 @@ mod peer;
 mod produce;
 mod reassignments;
 mod records;
+mod recovery;
 mod refusals;
 mod sasl;
 mod share;

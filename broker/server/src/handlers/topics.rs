@@ -13,7 +13,7 @@ use proto::zk::ErrorCode as ZkCode;
 use tokio::time::Instant;
 
 use super::stall_timer::StallTimer;
-use crate::controller::driver::new_topic_id;
+use crate::replication::topic_ids::new_topic_id;
 use crate::service::Broker;
 use broker_common::names::{LONGEST_TOPIC, is_legal_in_topics};
 use broker_common::zk::json::{Assignment, BrokerInfo, TopicAssignment};

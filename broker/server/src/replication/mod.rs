@@ -50,11 +50,13 @@ mod lag_diagnosis;
 mod log_dirs;
 pub mod missing_logs;
 mod offset_queries;
+pub(crate) mod recovery;
 pub mod repair_source;
 pub mod replica_manager;
 pub mod sim;
 pub(crate) mod strays;
 #[cfg(test)]
 mod tests;
+pub(crate) mod topic_ids;
 pub(crate) mod versions;
 mod withdrawals;

@@ -137,6 +137,11 @@ impl ReplicaManager {
         self.logs.read().await
     }
 
+    /// Keeps the controller's requests from changing roles.
+    pub(super) async fn lock_roles(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.changing.lock().await
+    }
+
     /// Partitions that this broker leads.
     pub fn leader_count(&self) -> usize {
         self.lock().hosted().filter(|(_, one)| one.leads).count()

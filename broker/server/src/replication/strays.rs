@@ -1,8 +1,9 @@
 //! Decides whether the folder with a partition's name holds the log that the controller means. Names are reused, and
-//! ZooKeeper may be older than the logs, so either side can be wrong. A folder in doubt is never served and never deleted.
+//! ZooKeeper may be older than the logs, so either side can be wrong. A folder in doubt is never served, and its records stay.
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
+use broker_common::recovery::COMMAND;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
 use broker_storage::shard::{LogManager, ShardGone, StoredLog};
@@ -12,12 +13,14 @@ use tracing::{error, info};
 
 use super::fence::{AssignedRole, StopOrder};
 use super::replica_manager::ReplicaManager;
+use super::topic_ids::is_late_topic_id;
 
 /// The relation of the folder with a partition's name to the topic in ZooKeeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Identity {
     /// The folder has the topic's id, or there is no folder.
     Same,
+    /// The folder has no id, or one that ZooKeeper may have lost.
     WithoutId,
     /// The assignment has yet to decide which folder is the log: the one with its name is of another topic, or its own was set
     /// aside.
@@ -70,21 +73,6 @@ fn find_doubt(stored: &StoredLog, listed: Option<Uuid>, epoch: LeaderEpoch) -> O
     }
 }
 
-/// Advice that makes ZooKeeper name a log's topic again. In the wrong situation it changes no log: the brokers then
-/// refuse the other topic's folders, or set them aside.
-fn restore_advice(partition: &TopicPartition, stored: &StoredLog) -> String {
-    match &stored.topic_id {
-        Some(id) => format!(
-            "stop all brokers, bring back ZooKeeper's latest data or set topic_id to {id} in /brokers/topics/{}, and start them",
-            partition.topic
-        ),
-        None => format!(
-            "stop the broker, bring back ZooKeeper's latest data, move the folder {partition} out of log.dirs if there is \
-             one, and give this folder that name"
-        ),
-    }
-}
-
 /// Logs the failure of a step, and returns the code for the controller.
 fn or_storage_error<T>(
     partition: &TopicPartition,
@@ -100,19 +88,24 @@ fn or_storage_error<T>(
 async fn set_aside(
     logs: &LogManager,
     partition: &TopicPartition,
-    stored: &StoredLog,
     why: &str,
 ) -> Result<(), ErrorCode> {
     if let Some(stray) = or_storage_error(partition, "set aside", logs.set_aside(partition).await)?
     {
         error!(
-            "The log of {partition} {why}, so it is set aside as {}. If its topic was deleted, move that folder out of \
-             log.dirs. If ZooKeeper has lost data and you want these records back, {}",
-            stray.display(),
-            restore_advice(partition, stored)
+            "The log of {partition} {why}, so it is set aside as {}. If ZooKeeper has lost data, stop all brokers and bring \
+             back ZooKeeper's latest data. Otherwise restore or remove these records with {COMMAND}",
+            stray.display()
         );
     }
     Ok(())
+}
+
+/// Whether the folder of the assigned topic may have another id, because ZooKeeper has lost that one. A log that was set aside
+/// with the assigned id has the better claim.
+async fn may_have_former_id(logs: &LogManager, partition: &TopicPartition, id: Uuid) -> bool {
+    is_late_topic_id(id)
+        && matches!(logs.find_set_aside(partition, &id.to_string()).await, Ok(None))
 }
 
 impl ReplicaManager {
@@ -129,15 +122,19 @@ impl ReplicaManager {
         let Some(logs) = logs.as_ref().filter(|_| !self.is_hosted(partition)) else {
             return Identity::Same;
         };
-        let topic_id = topic_id.to_string();
-        let is_in_doubt = match logs.loaded_topic_id(partition) {
-            Some(None) => return Identity::WithoutId,
-            Some(Some(stored)) => stored != topic_id,
-            None => {
-                logs.find_set_aside(partition, &topic_id).await.is_ok_and(|stray| stray.is_some())
+        let id_text = topic_id.to_string();
+        match logs.loaded_topic_id(partition) {
+            Some(None) => Identity::WithoutId,
+            Some(Some(stored)) if stored == id_text => Identity::Same,
+            Some(Some(_)) if may_have_former_id(logs, partition, topic_id).await => {
+                Identity::WithoutId
             }
-        };
-        if is_in_doubt { Identity::InDoubt } else { Identity::Same }
+            Some(Some(_)) => Identity::InDoubt,
+            None => match logs.find_set_aside(partition, &id_text).await {
+                Ok(Some(_)) => Identity::InDoubt,
+                _ => Identity::Same,
+            },
+        }
     }
 
     /// Sets aside another topic's log that the start has opened, and opens the one that was set aside with this id. Returns
@@ -181,10 +178,27 @@ impl ReplicaManager {
         let other = match stored {
             Some(mut stored) => {
                 stored.topic_id = hosted_id.map(|id| id.to_string()).or(stored.topic_id);
-                let why = find_mismatch(&stored, topic_id, state, self.id());
-                match why.filter(|_| hosted.is_none() || stored.topic_id.is_some()) {
-                    Some(why) => Some((stored, why)),
-                    None => return Ok(()),
+                // ZooKeeper has lost the topic's id if a controller has assigned this log without one, or the id is a late one.
+                let has_other_id = stored.topic_id.as_deref().is_some_and(|id| id != topic_id);
+                let has_void_id = has_other_id
+                    && hosted_id.is_none()
+                    && (hosted.is_some()
+                        || may_have_former_id(logs, partition, assigned.topic_id).await);
+                if has_void_id {
+                    stored.topic_id = None;
+                }
+
+                let is_served_without_id = hosted.is_some() && stored.topic_id.is_none();
+                match find_mismatch(&stored, topic_id, state, self.id()) {
+                    Some(why) if !is_served_without_id => Some((stored, why)),
+                    _ if has_void_id => {
+                        info!(
+                            "ZooKeeper has lost the topic id of {partition}, so its log gets the new id {topic_id}"
+                        );
+                        let written = logs.set_topic_id(partition, topic_id).await;
+                        return or_storage_error(partition, "given its topic id", written);
+                    }
+                    _ => return Ok(()),
                 }
             }
             // the folder of an open log was removed by hand
@@ -198,21 +212,17 @@ impl ReplicaManager {
             false => None,
         };
         if let Some((stored, why)) = other {
-            // An empty log must not stand in for committed records. A controller of 2.7 drops topic ids from ZooKeeper, and
-            // a later one gives the same topic a new id.
+            // An empty log must not stand in for committed records.
             if is_relied_on && former.is_none() {
                 error!(
-                    "The log in {} {why}, so the broker leaves it unchanged and refuses the replica. If it has the topic's \
-                     records, {}. If its topic was deleted, stop the broker and move the folder out of log.dirs",
-                    stored.folder.display(),
-                    restore_advice(partition, &stored)
+                    "The log in {} {why}, so the broker leaves it unchanged and refuses the replica. {COMMAND} shows how the \
+                     partition can continue, with these records or without them",
+                    stored.folder.display()
                 );
                 return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
             }
-            let leader_epoch = LeaderEpoch::DURING_DELETE;
-            let order = StopOrder { partition: partition.clone(), leader_epoch, delete: true };
-            self.end_role(&order, hosted);
-            set_aside(logs, partition, &stored, &why).await?;
+            self.forget_role(partition);
+            set_aside(logs, partition, &why).await?;
             logs.forget_deleted().await;
         }
         match former {
@@ -235,8 +245,8 @@ impl ReplicaManager {
         // Premise: the controller means this log. With an older ZooKeeper, it may repeat the deletion or the reassignment of
         // a former topic with this name. The log then has another topic id, or a later leader epoch.
         let doubt = stored.as_ref().and_then(|log| find_doubt(log, listed, order.leader_epoch));
-        match stored.zip(doubt) {
-            Some((stored, why)) => set_aside(logs, partition, &stored, &why).await?,
+        match doubt {
+            Some(why) => set_aside(logs, partition, &why).await?,
             None => {
                 or_storage_error(partition, "deleted", logs.delete(partition.clone()).await)?;
                 info!("{partition} is deleted");

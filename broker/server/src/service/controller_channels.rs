@@ -17,9 +17,8 @@ use tracing::error;
 
 use super::{Broker, broker_watch};
 use crate::controller::channel::{Channel, Item, deletion_results, leader_and_isr_results};
-use crate::controller::{
-    BrokerTransport, ControlRequest, Event, LiveBroker, Rules, Timeouts, new_topic_id,
-};
+use crate::controller::{BrokerTransport, ControlRequest, Event, LiveBroker, Rules, Timeouts};
+use crate::replication::topic_ids::{new_late_topic_id, new_topic_id};
 
 /// The logger of the controller, for its level in logging.yaml.
 const LOGGER: &str = "broker::controller";
@@ -162,9 +161,9 @@ pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: ControllerEpoch) -> 
         unclean: Box::new(move |topic| topics.topic_config(topic).unclean_leader_election_enable),
         // a 2.7 controller rewrites znodes without their ids (Java then assigns new ids, and refuses the logs that have the
         // old ones)
-        topic_id: Box::new(move |topic, znode| {
+        topic_id: Box::new(move |topic, znode, has_logs| {
             let stored = logs.replicas.stored_topic_id(topic, znode.partitions.keys());
-            stored.unwrap_or_else(new_topic_id)
+            stored.unwrap_or_else(if has_logs { new_late_topic_id } else { new_topic_id })
         }),
     }
 }

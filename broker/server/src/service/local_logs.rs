@@ -124,8 +124,8 @@ impl BrokerLogs {
                 target: STARTUP,
                 "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on broker {id} are not there ({}). This broker does \
                  not lead them, as it would serve them empty. Is the disk mounted, does log.dirs name the folder that had them, and \
-                 is broker.id={id} not that of another machine? Put that right and restart. Only if these logs are lost for \
-                 good: start once with lost.partitions.start.empty=true. The most complete replica then leads",
+                 is broker.id={id} not that of another machine? Put that right and restart. If these logs are lost for \
+                 good, kafka-recover.sh shows how their partitions can continue",
                 missing.len(),
                 join_names(missing)
             );

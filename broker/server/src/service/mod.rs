@@ -14,6 +14,7 @@
 //! | `full_disk` | replicas on a full disk leave their ISRs |
 //! | `repairs` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
+//! | `recovery` | the report for `kafka-recover.sh`, and its orders |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
 //! | `share/` | the driver of share groups, and its calls to their coordinators |
@@ -39,6 +40,7 @@ mod isr_report;
 pub(crate) mod isr_sender;
 pub(crate) mod local_logs;
 mod metadata_report;
+pub(crate) mod recovery;
 pub(crate) mod repairs;
 pub(crate) mod share;
 pub(crate) mod shared_lease;

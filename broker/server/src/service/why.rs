@@ -1,6 +1,7 @@
 //! Answers questions to a running broker: its history, then the present state and the broker that knows more.
 
 use broker_common::names::TopicPartition;
+use broker_common::recovery::COMMAND;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto::escape;
 use proto_runtime::format::text;
@@ -122,6 +123,11 @@ async fn describe_topic(
         if let Ok(Ok(kept)) = kept.await {
             answer.add(Note::segments(broker.id, &kept));
         }
+    }
+    if states.iter().any(|state| state.leader < 0) {
+        answer.add_note(&format!(
+            "{COMMAND} shows what a partition without a leader waits for, and the choices."
+        ));
     }
     if states.is_empty() {
         answer.add(Note::topic(topic, &format!("has only {count}")));

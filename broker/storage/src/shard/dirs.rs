@@ -433,7 +433,7 @@ pub(super) enum DirKind {
     Deleted,
     /// `-future`: a copy on its way, which an end of the broker has interrupted
     Future(TopicPartition),
-    /// `-stray`: set aside, and never removed
+    /// `-stray`: set aside, and removed only by the operator
     Stray,
     /// a name that only resembles one of these: left alone
     Other,
@@ -487,6 +487,14 @@ pub(super) fn stray_name(partition: &TopicPartition, topic_id: Option<&str>) -> 
     let id = topic_id.and_then(|id| id.parse::<proto::kafka::Uuid>().ok());
     let id = id.map_or_else(uuid::Uuid::new_v4, |id| uuid::Uuid::from_bytes(id.0));
     name_with_suffix(partition, id, "stray")
+}
+
+/// Returns the partition and the id in the name of a folder that is set aside.
+pub(super) fn parse_stray_name(name: &str) -> Option<(TopicPartition, proto::kafka::Uuid)> {
+    let start = name.strip_suffix("-stray")?;
+    let partition = parse_with_unique_id(start)?;
+    let id = uuid::Uuid::try_parse(start.rsplit_once('.')?.1).ok()?;
+    Some((partition, proto::kafka::Uuid(id.into_bytes())))
 }
 
 /// The name under which a partition's copy grows (Java: `UnifiedLog.logFutureDirName`).

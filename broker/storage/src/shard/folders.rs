@@ -2,12 +2,13 @@
 //! folder is a log, whose log it is, and whether another folder has its records too.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::checkpoint::parse_lines;
+use broker_common::recovery::Extent;
 
 use crate::log::{checkpoint, file};
 
@@ -80,21 +81,100 @@ pub(super) fn has_records(folder: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
+/// Whether a log has never had a record, and its folder has nothing but the files of such a log.
+pub(super) fn is_unused(folder: &Path) -> io::Result<bool> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        let is_blank = match parse_segment_name(&name) {
+            Some((0, "index" | "timeindex")) => true,
+            Some((0, _)) => entry.metadata()?.len() == 0,
+            _ => [TOPIC_ID_FILE, EPOCHS_FILE].contains(&&*name),
+        };
+        if !is_blank {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Reads the offsets of a log that is not open.
+pub(super) fn read_extent(folder: &Path) -> io::Result<Extent> {
+    let segments = list_segments(folder)?;
+    let base_of = |segment: Option<&(i64, PathBuf)>| segment.map_or(0, |(base, _)| *base);
+    let start = base_of(segments.first());
+    let mut extent = Extent { start, end: base_of(segments.last()), epoch: -1 };
+
+    for (base, path) in segments.iter().rev() {
+        // The index spares the read of a whole segment, unless a crash has left it wrong.
+        let indexed = read_last_indexed(path, *base)?;
+        let mut last = None;
+        if let Some((offset, position)) = indexed {
+            let mut is_right = false;
+            visit_batches_from(path, position, |batch| {
+                is_right |= batch.last_offset == offset;
+                last = Some(batch);
+                ControlFlow::Continue(())
+            })?;
+            last.take_if(|_| !is_right);
+        }
+        if last.is_none() {
+            last = find_last_batch_of(path)?;
+        }
+
+        if let Some(last) = last {
+            extent.end = extent.end.max(last.last_offset.saturating_add(1));
+            extent.epoch = last.epoch();
+            break;
+        }
+    }
+    Ok(extent)
+}
+
+/// Returns the offset and the position of the last entry in the index of a segment.
+fn read_last_indexed(segment: &Path, base: i64) -> io::Result<Option<(i64, u64)>> {
+    let index = file::read_if_exists(&segment.with_extension("index"))?.unwrap_or_default();
+    let mut entries = index.chunks_exact(8).filter_map(|entry| entry.try_into().ok());
+    let last = entries.rfind(|entry: &[u8; 8]| *entry != [0; 8]).map(u64::from_be_bytes);
+    Ok(last.map(|entry| (base.saturating_add((entry >> 32) as i64), entry & 0xffff_ffff)))
+}
+
 /// The start of a batch. In every format, `rest` includes the checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct BatchStart {
     offset: i64,
     rest: [u8; 9],
+    last_offset: i64,
+}
+
+impl BatchStart {
+    /// Whether the batch has the format of Kafka 0.11 and later.
+    fn is_v2(&self) -> bool {
+        self.rest[4] >= 2
+    }
+
+    fn epoch(&self) -> i32 {
+        let [a, b, c, d, ..] = self.rest;
+        if self.is_v2() { i32::from_be_bytes([a, b, c, d]) } else { -1 }
+    }
 }
 
 /// Visits the batches of a data file, up to the first one that is not complete.
-fn visit_batches(
+fn visit_batches(path: &Path, visit: impl FnMut(BatchStart) -> ControlFlow<()>) -> io::Result<()> {
+    visit_batches_from(path, 0, visit)
+}
+
+fn visit_batches_from(
     path: &Path,
+    position: u64,
     mut visit: impl FnMut(BatchStart) -> ControlFlow<()>,
 ) -> io::Result<()> {
     const OFFSET_AND_LENGTH_BYTES: u64 = 12;
-    let file = File::open(path)?;
-    let mut left = file.metadata()?.len();
+    const ATTRIBUTES_AND_DELTA_BYTES: i64 = 6;
+    let mut file = File::open(path)?;
+    let mut left = file.metadata()?.len().saturating_sub(position);
+    file.seek(SeekFrom::Start(position))?;
     let mut reader = BufReader::new(file);
     let (mut offset, mut length, mut rest) = ([0; 8], [0; 4], [0; 9]);
     while left >= OFFSET_AND_LENGTH_BYTES + rest.len() as u64 {
@@ -102,10 +182,22 @@ fn visit_batches(
         reader.read_exact(&mut length)?;
         reader.read_exact(&mut rest)?;
         let length = u32::from_be_bytes(length);
-        let unread = i64::from(length) - rest.len() as i64;
+        let mut unread = i64::from(length) - rest.len() as i64;
         let after = left.checked_sub(OFFSET_AND_LENGTH_BYTES + u64::from(length));
         let Some(after) = after.filter(|_| unread >= 0) else { break };
-        if visit(BatchStart { offset: i64::from_be_bytes(offset), rest }).is_break() {
+
+        // In the older formats, the offset is that of the last record.
+        let offset = i64::from_be_bytes(offset);
+        let mut batch = BatchStart { offset, rest, last_offset: offset };
+        if batch.is_v2() && unread >= ATTRIBUTES_AND_DELTA_BYTES {
+            let mut fields = [0; ATTRIBUTES_AND_DELTA_BYTES as usize];
+            reader.read_exact(&mut fields)?;
+            let [_, _, delta @ ..] = fields;
+            batch.last_offset = offset.saturating_add(i32::from_be_bytes(delta).into());
+            unread -= ATTRIBUTES_AND_DELTA_BYTES;
+        }
+
+        if visit(batch).is_break() {
             break;
         }
         reader.seek_relative(unread)?;
@@ -114,18 +206,22 @@ fn visit_batches(
     Ok(())
 }
 
-fn find_last_batch(folder: &Path) -> io::Result<Option<BatchStart>> {
+fn find_last_batch_of(segment: &Path) -> io::Result<Option<BatchStart>> {
     let mut last = None;
+    visit_batches(segment, |batch| {
+        last = Some(batch);
+        ControlFlow::Continue(())
+    })?;
+    Ok(last)
+}
+
+fn find_last_batch(folder: &Path) -> io::Result<Option<BatchStart>> {
     for (_, path) in list_segments(folder)?.iter().rev() {
-        visit_batches(path, |batch| {
-            last = Some(batch);
-            ControlFlow::Continue(())
-        })?;
-        if last.is_some() {
-            break;
+        if let Some(last) = find_last_batch_of(path)? {
+            return Ok(Some(last));
         }
     }
-    Ok(last)
+    Ok(None)
 }
 
 /// Whether the log in `log` makes `copy` needless: it has the last batch of `copy`, or starts after it. A log that was

@@ -222,6 +222,11 @@ impl Disk {
         self.facts.is_own && (own >= run || mutants::is_active(Mutant::TrustOlderDisk))
     }
 
+    /// Whether no broker has run with this directory, and no restore has written it.
+    fn is_new(&self) -> bool {
+        self.listing.run.max(self.listing.next) == 0 && !self.listing.is_restored
+    }
+
     /// Applies these lines, and has them on the disk when it returns.
     fn append(&mut self, text: &str) -> io::Result<()> {
         for line in text.lines() {
@@ -355,7 +360,22 @@ impl Inventory {
         let expected = record.map_or(disks.len(), |record| record.log_dirs.len());
         let is_complete = current >= expected && !self.has_offline_dir && !is_zookeeper_older;
         let is_complete = is_complete && !mutants::is_active(Mutant::SuspectNewPartition);
-        Survey { disks, run, is_zookeeper_older, is_complete }
+        let former_disks = self.read_former_disks(&disks, record);
+        Survey { disks, former_disks, run, is_zookeeper_older, is_complete }
+    }
+
+    /// Reads the directories of the last run that `log.dirs` no longer has, if their folders may have moved to a new one.
+    fn read_former_disks(&self, disks: &[Disk], record: Option<&RunRecord>) -> Vec<Disk> {
+        if !disks.iter().any(|disk| disk.is_new() && !disk.folders.is_empty()) {
+            return Vec::new();
+        }
+        let paths = record.into_iter().flat_map(|record| &record.log_dirs).map(PathBuf::from);
+        let former = paths.filter(|path| disks.iter().all(|disk| disk.facts.path != *path));
+        let read = |path: PathBuf| {
+            let may_lack_records = !checkpoint::was_clean_shutdown(&path);
+            Disk::open(DirFacts { path, is_own: false, may_lack_records }, [self.id, self.owner])
+        };
+        former.map(read).collect()
     }
 
     /// Records the result of a survey: the folders that are there, the partitions that are `missing`, and the `marks` of the
@@ -498,6 +518,8 @@ fn append_to_each(disks: &mut [Disk], lines: &[String]) {
 #[derive(Debug)]
 pub struct Survey {
     disks: Vec<Disk>,
+    /// Directories of the last run that are not in `log.dirs`.
+    former_disks: Vec<Disk>,
     /// ZooKeeper's run number, or 0 if it has none.
     pub run: u64,
     pub is_zookeeper_older: bool,
@@ -527,23 +549,38 @@ impl Survey {
                 Holding::NeverHad
             };
         };
+
+        // A folder that an operator has moved to a new disk is judged by the disk that it comes from.
+        let run = missed_in.unwrap_or(self.run);
+        let origin = if disk.is_new() { self.find_origin(partition, run) } else { None };
+        let is_unchecked_move = origin.is_some() && end.is_none();
+        let disk = origin.unwrap_or(disk);
+
         // The files of this log were removed or replaced, and the rest of its disk was not.
         let has_shrunk = end.zip(disk.synced.get(partition)).is_some_and(|(end, was)| end < *was);
         // An operator has put this folder here, from an unknown time.
         let was_put_back = disk.listing.missing.contains(partition);
-        let is_current = disk.has_reached(missed_in.unwrap_or(self.run));
+        let is_current = disk.has_reached(run);
         Holding::Log(if has_shrunk || was_put_back || !is_current || self.is_zookeeper_older {
             Condition::Older
-        } else if disk.facts.may_lack_records {
+        } else if disk.facts.may_lack_records || is_unchecked_move {
             Condition::Unsynced
         } else {
             Condition::Whole
         })
     }
 
+    /// Returns the disk that had this log in that run, and knows how long it was.
+    fn find_origin(&self, partition: &TopicPartition, run: u64) -> Option<&Disk> {
+        self.disks.iter().chain(&self.former_disks).find(|disk| {
+            !disk.is_new() && disk.has_reached(run) && disk.synced.contains_key(partition)
+        })
+    }
+
     /// The mark that an earlier run has left for this partition.
     pub fn mark_of(&self, partition: &TopicPartition) -> Option<Mark> {
-        self.disks.iter().filter_map(|disk| disk.listing.marks.get(partition).copied()).max()
+        let disks = self.disks.iter().chain(&self.former_disks);
+        disks.filter_map(|disk| disk.listing.marks.get(partition).copied()).max()
     }
 
     /// Whether the disks show that their logs may be newer than ZooKeeper's states.

@@ -241,8 +241,8 @@ fn jobs_for_dir(
                 interrupted.push((partition, folder));
             }
             Some(DirKind::Stray) => tracing::warn!(
-                "{} was set aside, and the broker never removes it. Move it out of log.dirs once its partition has the \
-                 right records. Apache Kafka 2.7 does not start while it is there",
+                "{} was set aside, and stays until you restore or remove it with kafka-recover.sh. \
+                 Apache Kafka 2.7 does not start while it is there",
                 folder.display()
             ),
             Some(DirKind::Future(_) | DirKind::Other) => {

@@ -20,6 +20,7 @@
 //! full, `room` a partition on one, `cleaner` compaction, `retention` which logs may delete records, `clock_watch` the time by
 //! which they do, `inventory` which logs each disk has had, `folders` what a folder contains, `retirement` folders that are
 //! deleted or set aside, `high_watermarks` where those are stored, `limit` the limit for a disk,
+//! `copies` records that are kept and not served, `empty_logs` unused logs that were set aside,
 //! `damage` partitions that need a repair, `scrub` the reader that looks for damage, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
@@ -34,9 +35,11 @@ mod command;
 mod commit_wait;
 mod context;
 mod control;
+mod copies;
 mod damage;
 mod dirs;
 mod each_partition;
+mod empty_logs;
 mod fetch_wait;
 mod flusher;
 mod folders;

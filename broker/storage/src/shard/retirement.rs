@@ -1,6 +1,6 @@
 //! Takes a partition's name away from its folder: the log is deleted, has moved, or is set aside. A folder that is set aside
-//! ends in `-stray`, as with Apache's brokers in KRaft mode. The broker never removes it, and takes it back when the
-//! controller asks for its topic again.
+//! ends in `-stray`, as with Apache's brokers in KRaft mode. Only the operator removes it, and the broker takes it back when
+//! the controller asks for its topic again. A log that never had a record leaves no such folder (`empty_logs.rs`).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 use super::command::Command;
 use super::control::Event;
 use super::dirs::{delete_name, stray_name};
-use super::folders::StoredLog;
+use super::empty_logs;
+use super::folders::{self, StoredLog};
 use super::manager::{Dirs, LogManager, run_blocking};
 use super::shards::ShardGone;
 use crate::log::{Log, LogError, checkpoint, file};
@@ -71,8 +72,8 @@ impl LogManager {
         }))
     }
 
-    /// Closes a partition's log and keeps it under another name. Returns that folder, or `None` if there was no log. It is
-    /// durable after [`Self::forget_deleted`].
+    /// Closes a partition's log and keeps it under another name. Returns that folder, or `None` if there was no log or it
+    /// never had a record. It is durable after [`Self::forget_deleted`].
     pub async fn set_aside(
         &self,
         partition: &TopicPartition,
@@ -86,9 +87,17 @@ impl LogManager {
         partition: &TopicPartition,
         topic_id: &str,
     ) -> Result<Option<PathBuf>, ShardGone> {
-        let (dirs, name) = (self.dirs.clone(), stray_name(partition, Some(topic_id)));
-        run_blocking(move || dirs.usable().map(|dir| dir.join(&name)).find(|path| path.is_dir()))
-            .await
+        let dirs = self.dirs.clone();
+        let name = stray_name(partition, Some(topic_id));
+        let topic_id = topic_id.to_owned();
+        run_blocking(move || {
+            let _naming = dirs.lock_naming();
+            let found = dirs.usable().find(|dir| dir.join(&name).is_dir());
+            let was_unused =
+                |dir: &&Path| empty_logs::recreate(dir, &name, &topic_id).unwrap_or(false);
+            found.or_else(|| dirs.usable().find(was_unused)).map(|dir| dir.join(&name))
+        })
+        .await
     }
 
     /// Gives a folder that was set aside its partition's name again. [`Self::create`] then opens it.
@@ -108,7 +117,7 @@ impl LogManager {
             dirs.starts().extend(starts.unwrap_or_default().remove_entry(&partition));
             dirs.add_folder(&folder);
             tracing::warn!(
-                "ZooKeeper has the topic id of the log in {} again, so it is renamed to {name}",
+                "The log in {} belongs to its topic again, so it is renamed to {name}",
                 stray.display()
             );
             Ok(())
@@ -136,6 +145,9 @@ impl LogManager {
             let folder = match log {
                 Some(mut log) => {
                     if fate == Fate::SetAside {
+                        if dirs.discard_if_unused(&partition, &log)? {
+                            return Ok(None);
+                        }
                         save_for_return(&partition, &mut log);
                     }
                     Some(log.dir().to_owned())
@@ -157,6 +169,26 @@ impl LogManager {
 }
 
 impl Dirs {
+    /// Deletes a closed log instead of setting it aside, if it never had a record. Returns whether it did.
+    fn discard_if_unused(&self, partition: &TopicPartition, log: &Log) -> io::Result<bool> {
+        // Premise: the log has given out no offset, and its folder has no other file.
+        let folder = log.dir();
+        if log.log_end() > 0 || !folders::is_unused(folder)? {
+            return Ok(false);
+        }
+
+        let topic_id = checkpoint::read_partition_metadata(folder)?.unwrap_or_default();
+        if let (Some(id), Some(log_dir)) = (topic_id, folder.parent()) {
+            let _naming = self.lock_naming();
+            // On a full disk the folder is cheaper than the line.
+            if empty_logs::add(log_dir, &stray_name(partition, Some(&id))).is_err() {
+                return Ok(false);
+            }
+        }
+        self.retire_folder(partition, folder, Fate::Deleted)?;
+        Ok(true)
+    }
+
     /// Renames the folder of a partition whose log is closed. Every folder loses its partition's name here. Returns its new
     /// path, or `None` if an earlier caller has renamed it.
     pub(super) fn retire_folder(

@@ -9,6 +9,7 @@ use proto_runtime::format::text::{format_count, format_size};
 use proto_status::doctor::facts::{ConfigFile, Facts, Stray};
 use proto_status::findings::{Finding, Level, Rule};
 
+use super::checks::recover_command;
 use super::set_aside::list_log_dirs;
 
 /// Folders of one machine that get a finding of their own.
@@ -54,14 +55,11 @@ pub(super) fn check_strays(facts: &Facts) -> Vec<Finding> {
                     stray.path
                 ),
             };
-            let (level, command) = match stray.bytes {
-                Some(0) => (Level::Note, "move it out of log.dirs: it has no records"),
-                _ => (
-                    Level::Warning,
-                    "if its topic misses records, follow \"A folder belongs to another topic\" in docs/reference/recovery.md. \
-                     Otherwise move it out of log.dirs",
-                ),
+            let (level, advice) = match stray.bytes {
+                Some(0) => (Level::Note, "it has no records. This shows how to remove it"),
+                _ => (Level::Warning, "this shows its records, and how to restore or remove them"),
             };
+            let command = format!("{advice}: {}", recover_command(facts));
             found.push(Rule::Stray.finding(level, sentence, command).on_machine(machine));
         }
     }

@@ -14,7 +14,7 @@ use proto_client::kafka_client::CallError;
 use proto_client::kafka_client::admin::election_request;
 use serde_json::Value;
 
-use super::errors;
+use super::{errors, recover};
 use crate::errors::Failure;
 use crate::shared::json_file;
 use crate::shared::options::AdminClient;
@@ -84,10 +84,14 @@ async fn elect(
         return Err(Failure::from_code(response.error_code, None));
     }
     let mut results = Results::default();
+    let mut without_candidate = Vec::new();
     for topic in &response.replica_election_results {
         for partition in &topic.partition_result {
             let tp = TopicPartition::new(&topic.topic, partition.partition_id);
             let why: Option<&Str> = partition.error_message.as_ref();
+            if partition.error_code == ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE {
+                without_candidate.push(tp.clone());
+            }
             match partition.error_code {
                 ErrorCode::NONE => results.elected.push(tp),
                 ErrorCode::ELECTION_NOT_NEEDED => results.unneeded.push(tp),
@@ -95,6 +99,18 @@ async fn elect(
             }
         }
     }
+
+    // The controller elects no broker that has lost its log. With Apache's brokers, an empty log would lead.
+    if !without_candidate.is_empty() {
+        match recover::start_empty_if_all_are_lost(&mut cluster, &without_candidate).await {
+            Ok(elected) => {
+                results.failed.retain(|(tp, _)| !elected.contains(tp));
+                results.elected.extend(elected);
+            }
+            Err(failure) => tracing::debug!("The brokers cannot start empty logs: {failure}"),
+        }
+    }
+
     results.elected.sort();
     results.unneeded.sort();
     results.failed.sort();

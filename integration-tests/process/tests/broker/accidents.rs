@@ -2,6 +2,8 @@
 //! says for whom. Each remedy that a log line names is followed here.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod recover;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -347,19 +349,14 @@ fn two_of_three_continue_when_a_card_has_died_in_the_power_cut() {
 }
 
 #[test]
-fn unclean_election_that_the_log_names_takes_the_most_complete_log() {
+fn unclean_election_takes_the_most_complete_log() {
     let mut machines = Machines::with_replicas(&[1, 2, 3]);
     machines.cut_power();
     machines.lose_tail(1, 3);
     [1, 2].into_iter().for_each(|id| machines.start(id, &["unclean.recovery.timeout.ms=-1"]));
-    let line = machines.await_wait(2, 3);
-    let (_, arguments) = line.split_once("kafka-leader-election.sh ").unwrap();
-    let arguments = arguments.replace("HOST:PORT", &machines.running[&1].0.bootstrap());
-    wait_until("the election to succeed", || {
-        let mut command = Command::new(binary("kafka-tools"));
-        command.arg("kafka-leader-election").args(arguments.split(' ').take(8));
-        run(command, b"").status.success()
-    });
+    machines.await_wait(2, 3);
+    let election = "kafka-leader-election --election-type unclean --topic orders --partition 0";
+    wait_until("the election to succeed", || machines.tool(election).status.success());
     machines.assert_records(&[1, 2], 10);
 }
 
@@ -421,12 +418,12 @@ fn log_that_has_not_caught_up_does_not_speak_for_an_absent_disk() {
 }
 
 #[test]
-fn lost_folder_is_given_up_only_by_the_key_and_then_follows() {
+fn lost_folder_is_given_up_by_the_key_and_then_follows() {
     let mut machines = Machines::with_replicas(&[1, 2]);
     machines.stop(&[2, 1]);
     fs::remove_dir_all(machines.disk(1).join("orders-0")).unwrap();
     [2, 1].into_iter().for_each(|id| machines.start(id, &[]));
-    assert!(machines.await_wait(2, 1).contains(ACCEPT_LOSS));
+    assert!(machines.await_wait(2, 1).contains("kafka-recover.sh"));
     machines.stop(&[1]);
     machines.start(1, &[ACCEPT_LOSS]);
     machines.assert_records(&[1, 2], 10);
@@ -498,8 +495,7 @@ fn most_complete_log_leads_under_apaches_controller() {
         replace(&machines.disk(1), &machines.aside());
         [1, 2].into_iter().for_each(|id| machines.start(id, &[]));
         machines.await_wait(2, 1);
-        machines.stop(&[1]);
-        machines.start(1, &[ACCEPT_LOSS]);
+        machines.recover("--topic orders --accept-loss --execute");
         machines.assert_records(&[1, 2], 25);
         let known = machines.client(1).call(5, &metadata(TOPIC, false)).unwrap();
         assert_eq!(known.controller_id, 9);
@@ -529,17 +525,8 @@ fn apaches_replica_keeps_the_only_copy_in_an_unclean_election() {
     machines.await_wait(1, 2);
     let _apaches = start_java();
     machines.await_line(1, "do not report their logs (broker 2)");
-    wait_until("the election to succeed", || {
-        let mut command = Command::new(binary("kafka-tools"));
-        command.args(["kafka-leader-election", "--election-type", "unclean", "--topic", TOPIC]);
-        command.args([
-            "--partition",
-            "0",
-            "--bootstrap-server",
-            &machines.running[&1].0.bootstrap(),
-        ]);
-        run(command, b"").status.success()
-    });
+    let election = "kafka-leader-election --election-type unclean --topic orders --partition 0";
+    wait_until("the election to succeed", || machines.tool(election).status.success());
     assert_eq!(machines.await_isr(&[1, 2]), 2);
     assert!(is_kept_below(&machines.disk(1), "order-0009"));
 }
@@ -655,6 +642,8 @@ fn topic_that_was_created_while_a_machine_hung_is_not_missing() {
 fn first_broker_to_start_is_not_taken_for_a_cluster_of_one() {
     let mut machines = Machines::with_replicas(&[1]);
     machines.start(2, &[]);
+    let create = "kafka-topics --create --topic other --replica-assignment 2";
+    wait_until("the topic to be created", || machines.tool(create).status.success());
     machines.stop(&[1, 2]);
     replace(&machines.disk(1), &machines.aside());
     machines.start(1, &[]);
@@ -689,8 +678,9 @@ fn partition_that_was_moved_after_the_backup_of_zookeeper_keeps_its_records() {
     machines.zookeeper = Some(machines.zookeeper_config.start_ours());
     [2, 1].into_iter().for_each(|id| machines.start(id, &[]));
     machines.await_line(1, "This broker does not lead them");
+    machines.await_listed("first add that broker to the replicas");
     reassign(&machines, &[1, 2]);
-    machines.stop(&[1]);
-    machines.start(1, &[ACCEPT_LOSS]);
+    machines.await_listed("With --accept-loss, broker 2 leads with offsets 0 to 9.");
+    machines.recover("--topic orders --accept-loss --execute");
     machines.assert_records(&[1, 2], 10);
 }

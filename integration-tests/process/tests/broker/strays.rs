@@ -129,7 +129,7 @@ fn advice_for_an_emptied_zookeeper_keeps_the_records() {
     write(&config, "new");
     assert_eq!(read(config.addr()), ["new"]);
     let log = stop(broker);
-    let old_id = &log.split_once("set topic_id to ").unwrap().1[..22];
+    let old_id = &log.split_once("has topic id ").unwrap().1[..22];
     let mut client = connect(&zk);
     let znode = String::from_utf8(client.synced(TOPIC_ZNODE).unwrap().unwrap()).unwrap();
     let new_id = &znode.split_once("\"topic_id\":\"").unwrap().1[..22];

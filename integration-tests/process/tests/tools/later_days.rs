@@ -34,11 +34,11 @@ fn new_disk_is_named_with_its_lost_topic_and_its_other_retention() {
     let look = || doctor(&["--config", &file, "--bootstrap-server", &other.bootstrap()]).stdout;
     assert!(!look().contains("[differs]"));
     broker.stop();
-    assert!(!look().contains("lost.partitions"));
+    assert!(!look().contains("runs without its records"));
 
     let new = config("new", 1, "");
     let mut broker = new.start();
-    wait_until("the remedy", || look().contains("lost.partitions.start.empty=true"));
+    wait_until("the remedy", || look().contains("lost for good: kafka-recover.sh"));
     assert_contains(
         &look(),
         &["alone-0. Broker 1 has the only", "is -1 for broker 2; 604800000 for broker 1"],

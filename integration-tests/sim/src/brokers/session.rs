@@ -246,7 +246,7 @@ fn rules(id: BrokerId, epoch: ControllerEpoch) -> Rules {
         imbalance_percentage: 0,
         internal_topics: Vec::new(),
         unclean: Box::new(|topic| topic == super::scenarios::UNCLEAN),
-        topic_id: Box::new(|_, _| Uuid([9; 16])),
+        topic_id: Box::new(|_, _, _| Uuid([9; 16])),
     }
 }
 

@@ -14,16 +14,18 @@
 //! - A broker speaks only for its own log. It writes a report into the partition's state, conditional on the state's version.
 //! - Reports exist only in a state without a leader. So no log grows while they are compared.
 //! - A log is elected only if no reported log is more complete, and no replica that may have more is awaited.
-//! - A missing log never leads, and does not count as an answer: the partition waits for its disk.
+//! - A missing log never leads, and does not count as an answer: the partition waits for its disk, or for an operator.
 //!
 //! | file | content |
 //! | --- | --- |
 //! | `rules` | the next state of one partition, as one broker sees it. Pure |
 //! | `driver` | the steps before the registration and after it |
+//! | `decisions` | the states that an operator orders with `kafka-recover.sh` |
 //! | `znodes` | the reads of topics and brokers, and the run numbers |
 //! | `image` | this broker's partitions in the metadata |
 //! | `notices` | the log lines that say for whom a partition waits |
 
+pub(crate) mod decisions;
 mod driver;
 mod image;
 mod local_logs;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use broker_common::recovery::COMMAND;
 use proto_runtime::format::text::format_list;
 use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::{info, warn};
@@ -38,9 +39,7 @@ impl Notices {
         self.logged_ms
             .retain(|news, at_ms| all.contains_key(news) && now_ms < *at_ms + REPEAT_INTERVAL_MS);
         for (news, partitions) in all {
-            let (Some(first), names) = (partitions.first(), to_partitions(partitions)) else {
-                continue;
-            };
+            let names = to_partitions(partitions);
             match news {
                 News::Waits { brokers, is_limited } if !self.logged_ms.contains_key(news) => {
                     self.logged_ms.insert(news.clone(), now_ms);
@@ -49,27 +48,21 @@ impl Notices {
                          for the log of {}.",
                         name_brokers(brokers)
                     );
-                    match timeout_ms.filter(|_| *is_limited) {
-                        Some(ms) => warn!(
-                            "{sentence} The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms)",
+                    let advice = match timeout_ms {
+                        Some(ms) if *is_limited => format!(
+                            "The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms).",
                             ms / 1000
                         ),
-                        // Apache's controller elects the first running replica, and Apache's replicas keep nothing that they cut.
-                        None if !silent.is_empty() => warn!(
-                            "{sentence} Start each broker with its own disk. If a disk is lost for good, start its broker once \
-                             with lost.partitions.start.empty=true. Apache's brokers and earlier versions do not report their \
-                             logs ({}): start this version on their log.dirs, or follow \"A partition waits in a mixed \
-                             cluster\" in docs/reference/recovery.md",
+                        _ if !silent.is_empty() => format!(
+                            "Start each broker with its own disk. Apache's brokers and earlier versions do not report their \
+                             logs ({}): start this version on their log.dirs.",
                             name_brokers(silent)
                         ),
-                        None => warn!(
-                            "{sentence} Start each broker with its own disk. If a disk is lost for good, start its broker once \
-                             with lost.partitions.start.empty=true. To continue without that broker, and without the records \
-                             that only it has, run for each partition: kafka-leader-election.sh --bootstrap-server HOST:PORT \
-                             --election-type unclean --topic {} --partition {}",
-                            first.topic, first.partition
-                        ),
-                    }
+                        _ => "Start each broker with its own disk.".to_owned(),
+                    };
+                    warn!(
+                        "{sentence} {advice} {COMMAND} shows the other choices, and the records that each gives up"
+                    );
                     history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
                 }
                 News::Elected { without } => {

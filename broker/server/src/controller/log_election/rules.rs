@@ -135,14 +135,22 @@ pub(super) enum News {
     },
 }
 
+/// Returns an epoch far above the latest one that is known.
+pub(super) fn jump_epoch(latest: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(latest.get().saturating_add(EPOCH_JUMP).min(i32::MAX - 1))
+}
+
 /// Decides the next state.
 pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
     let mut next = now.clone();
+    if now.reports.is_held {
+        return Step { state: next, news: News::Nothing, has_jumped: false };
+    }
+
     let has_jumped = view.is_ahead_of(now);
     if has_jumped {
         let latest = view.summary().map_or(LeaderEpoch::NONE, |log| log.latest_epoch);
-        let epoch = now.leader_epoch.max(latest).get().saturating_add(EPOCH_JUMP);
-        next.leader_epoch = LeaderEpoch(epoch.min(i32::MAX - 1));
+        next.leader_epoch = jump_epoch(now.leader_epoch.max(latest));
     }
     let news = if view.replicas == [view.id] {
         view.renew_only_replica(&mut next, has_jumped);
@@ -166,11 +174,15 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
 }
 
 /// Orders replicas by their reports, the most complete log first. A replica without a report may have anything, so it comes
-/// before the logs that are older or empty. Those with a missing log are left out.
+/// before the logs that are older or empty. Those with a missing log are left out, and so are all while the partition is held.
 pub(in crate::controller) fn by_completeness(
     replicas: &[BrokerId],
     reports: &LogReports,
 ) -> Vec<BrokerId> {
+    if reports.is_held {
+        return Vec::new();
+    }
+
     let rank = ranking(replicas, reports);
     let mut ordered: Vec<BrokerId> =
         replicas.iter().copied().filter(|id| rank(*id).is_some()).collect();

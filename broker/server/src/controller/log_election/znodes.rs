@@ -70,14 +70,13 @@ pub(super) async fn read_brokers(client: &ZkClient) -> Result<Brokers, Error> {
     Ok(brokers)
 }
 
-/// Whether ZooKeeper knows of no other broker than the one with these ids.
+/// Whether no other broker than the one with these ids is registered or has a replica.
 pub(super) async fn is_only_broker(
     client: &ZkClient,
     ids: [BrokerId; 2],
     topics: &Topics,
 ) -> Result<bool, Error> {
-    let mut known = children(client, paths::BROKER_IDS, false).await?;
-    known.extend(children(client, paths::RUN_RECORDS, false).await?);
+    let known = children(client, paths::BROKER_IDS, false).await?;
     let assigned =
         topics.values().flat_map(|topic| topic.partitions.values()).flat_map(|one| &one.replicas);
     let mut all = known.iter().filter_map(|id| id.parse().ok()).chain(assigned.copied());

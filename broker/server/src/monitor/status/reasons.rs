@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use broker_common::recovery::COMMAND;
 use proto_runtime::process::clock::now_ms;
 use proto_status::findings::{Finding, Rule};
 use proto_status::history::{Answer, Entry, Kind, NoteKind, Question};
@@ -83,6 +84,9 @@ impl Reasons<'_> {
     /// Adds to each finding the event that caused it.
     pub(super) async fn add_causes(&self, findings: &mut [Finding]) {
         for finding in findings {
+            if finding.rule == Rule::Leaderless {
+                finding.command = format!("{COMMAND} --bootstrap-server HOST:PORT");
+            }
             let since_ms = finding.since_ms;
             let reason = |events: &[Entry], is_cause: &dyn Fn(&Entry) -> bool| {
                 let newest = events.iter().rfind(|entry| is_cause(entry));

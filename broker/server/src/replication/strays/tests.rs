@@ -14,6 +14,7 @@ use proto::kafka::messages::stop_replica::{
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataPartitionState, UpdateMetadataTopicState,
 };
+use proto::records::{BatchBuilder, BatchOptions, Origin};
 
 use super::*;
 
@@ -31,11 +32,23 @@ impl Broker {
         Self(ReplicaManager::new(BrokerId(1), logs.shards().clone(), Some(logs)))
     }
 
-    /// Starts with a log of this topic whose latest leader epoch is 5.
+    /// Starts with a log of this topic that has a record, and whose latest leader epoch is 5.
     async fn with_log(dir: &Path, topic_id: Uuid) -> Self {
         let broker = Self::start(dir);
         assert_eq!(broker.assign(topic_id, 5, &[1], true).await, ErrorCode::NONE);
+        broker.append(5).await;
         broker
+    }
+
+    async fn append(&self, epoch: i32) {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(0, None, Some(b"a"), std::iter::empty());
+        let batch = batch.build().unwrap().into();
+        let appended = self.0.shards().run_on(TopicPartition::new("t", 0), move |one| {
+            let epoch = LeaderEpoch(epoch);
+            one.log.append_as_leader(&batch, Origin::Client, epoch, 0, &mut Vec::new()).map(drop)
+        });
+        appended.await.unwrap().unwrap();
     }
 
     async fn restart(self, dir: &Path) -> Self {
@@ -132,10 +145,24 @@ async fn member_of_the_isr_keeps_its_log_when_the_topic_id_changes() {
 }
 
 #[tokio::test]
+async fn log_gets_a_new_id_if_zookeeper_has_lost_its_own() {
+    let late = crate::replication::topic_ids::new_late_topic_id();
+    // The first controller has no ids, or has given a late one.
+    for (first, second) in [(Uuid::ZERO, NEW), (late, late)] {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = Broker::with_log(dir.path(), OLD).await.restart(dir.path()).await;
+        assert_eq!(broker.assign(first, 6, &[1], false).await, ErrorCode::NONE);
+        assert_eq!(broker.assign(second, 7, &[1], false).await, ErrorCode::NONE);
+        assert_eq!((broker.stored().await, count_strays(dir.path())), (Some((second, Some(7))), 0));
+    }
+}
+
+#[tokio::test]
 async fn log_is_taken_back_when_its_topic_id_returns() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::with_log(dir.path(), OLD).await;
     assert_eq!(broker.assign(NEW, 0, &[1], true).await, ErrorCode::NONE);
+    broker.append(0).await;
     let mut broker = broker;
     // The advice is followed, and undone because it was the wrong situation.
     for (topic_id, stray) in [(OLD, NEW), (NEW, OLD)] {

@@ -107,13 +107,13 @@ fn describe_lag<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Option<S
     let more = if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
     let advice = match all.iter().find(|partition| partition.leader.is_none()) {
         Some(Partition { topic, index, replicas, .. }) if replicas.len() == 1 => format!(
-            "{topic}-{index} has no leader, and its only replica is on broker {}. If that log is lost for good, add \
-             {START_EMPTY_KEY}=true to the file of that broker, and run this again",
+            "{topic}-{index} has no leader, and its only replica is on broker {}. If that log is lost for good, give it up \
+             with kafka-recover.sh, and run this again",
             replicas[0]
         ),
         Some(Partition { topic, index, replicas, .. }) => {
             format!(
-                "{topic}-{index} has no leader, and the logs of the brokers {replicas:?} say why"
+                "{topic}-{index} has no leader, and kafka-recover.sh on one of the brokers {replicas:?} says why"
             )
         }
         None => "kafka-doctor.sh on a machine names the reason".into(),

@@ -10,6 +10,8 @@ pub(super) mod settings;
 mod storage;
 mod topics;
 
+pub(super) use topics::recover_command;
+
 use proto_status::doctor::checks::Check;
 
 pub(super) const CHECKS: &[Check] = &[

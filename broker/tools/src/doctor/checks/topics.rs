@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
+use broker_common::recovery::COMMAND;
 use proto::escape::name_or;
 use proto_runtime::format::text::format_first_names;
 use proto_status::doctor::checks::{check_own_clock, start_command, unprivileged_finding};
@@ -241,14 +242,21 @@ fn broker_without_log(facts: &Facts, topic: &Topic, partition: &Partition) -> Op
         .then_some(id)
 }
 
+/// Returns the command that lists what waits. It changes nothing.
+pub(in crate::doctor) fn recover_command(facts: &Facts) -> String {
+    format!("{COMMAND} --bootstrap-server {}", facts.broker_address())
+}
+
 pub(super) fn check_missing_logs(facts: &Facts) -> Vec<Finding> {
-    let command = "stop that broker, mount its disk or correct log.dirs, and start it. Only if the records are lost for good, \
-                   start it once with lost.partitions.start.empty=true in server.properties: these partitions then begin empty";
+    let command = format!(
+        "stop that broker, mount its disk or correct log.dirs, and start it. If the records are lost for good: {}",
+        recover_command(facts)
+    );
     let brokers = facts.kafka().into_iter().flat_map(|kafka| kafka.brokers.keys());
     let found = brokers.filter_map(|id| {
         let names = partition_names(facts, |topic, one| broker_without_log(facts, topic, one) == Some(*id))?;
         let sentence = format!("no leader: {names}. Broker {id} has the only replica, and runs without its records: the disk is new or not mounted");
-        Some(Rule::Leaderless.error(sentence, command))
+        Some(Rule::Leaderless.error(sentence, command.clone()))
     });
     found.collect()
 }
@@ -265,14 +273,14 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
             let sentence = format!(
                 "no leader: {names}. No replica is known to have all records, so the election waits for a broker or its disk"
             );
-            let command = "on a broker with such a replica, kafka-why.sh --topic NAME names the awaited broker: start it with its own disk";
+            let command = format!("start the awaited broker with its own disk. This names it: {}", recover_command(facts));
             return Rule::Leaderless.error(sentence, command);
         }
         let sentence =
             format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
         let start = start_command(facts, Kind::Broker);
         Rule::Leaderless
-            .error(sentence, format!("if such a broker runs, its log says which disk or folder it misses; for each of these brokers that is stopped, {start}"))
+            .error(sentence, format!("{} shows the choices; for each of these brokers that is stopped, {start}", recover_command(facts)))
     });
     found.into_iter().collect()
 }

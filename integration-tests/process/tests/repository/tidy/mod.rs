@@ -227,7 +227,7 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 15] = [
+const BROKER_COMMON_LAYERS: [&str; 16] = [
     "extensions",
     "ids",
     "names",
@@ -237,6 +237,7 @@ const BROKER_COMMON_LAYERS: [&str; 15] = [
     "arguments",
     "log_files",
     "set_aside",
+    "recovery",
     "share_format",
     "security",
     "quota",

@@ -279,7 +279,7 @@ impl Layout<'_> {
             if !topics.is_empty() {
                 self.notes.push(format!(
                     "{} had the only replica of partitions of these topics: {topics}. They have no leader until you restore \
-                     its disk, or set {START_EMPTY_KEY}=true there. See \"Missing logs\" in docs/reference/recovery.md.",
+                     its disk, or give them up with kafka-recover.sh. See \"Missing logs\" in docs/reference/recovery.md.",
                     self.name(n)
                 ));
             }

@@ -300,7 +300,7 @@ fn topic_whose_only_replica_is_lost_is_named_with_its_remedy() {
     let machines = world.machines();
     let notes = plan(&machines, &Wish::default()).unwrap().notes.concat();
     for text in [notes, Condition::Leads(2).find_missing(&machines[0].facts).unwrap()] {
-        assert!(text.contains("orders") && text.contains(START_EMPTY_KEY), "{text}");
+        assert!(text.contains("orders") && text.contains("kafka-recover.sh"), "{text}");
     }
 }
 

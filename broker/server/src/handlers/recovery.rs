@@ -1,0 +1,38 @@
+//! The requests of `kafka-recover`, which travel in DescribeLogDirs and AlterReplicaLogDirs. Those APIs check the permission on
+//! the cluster. Apache has no such requests.
+
+use broker_common::extensions::Extension;
+use broker_common::recovery::{self, Order, Receipt};
+use broker_common::security::{Operation, ResourceType};
+use proto::kafka::types::Tags;
+
+use super::Call;
+use crate::service;
+
+/// Returns the tagged field with this broker's report, as far as the client may describe its topics.
+pub(super) async fn report(call: &Call) -> Tags {
+    let mut report = service::recovery::report(&call.broker).await;
+    let may_list = |topic: &str| call.may_list(Operation::Describe, ResourceType::Topic, topic);
+    report.replicas.retain(|replica| may_list(&replica.name.topic));
+    report.copies.retain(|copy| may_list(&copy.name.topic));
+    recovery::to_tags(Extension::RecoveryReport, &report)
+}
+
+/// Carries out the orders in the tagged fields of a request, and returns the field with the receipt.
+pub(super) async fn execute(call: &Call, tags: &Tags) -> Tags {
+    let refuse = |why: String| Receipt { done: 0, error: Some(why) };
+    let receipt = match recovery::from_tags::<Vec<Order>>(Extension::RecoveryOrders, tags) {
+        None => refuse("the broker does not understand the orders of this version".to_owned()),
+        Some(orders) => match orders.iter().find(|order| !is_authorized(call, order)) {
+            Some(order) => refuse(format!("the user may not delete topic {}", order.topic())),
+            None => service::recovery::execute(&call.broker, &orders).await,
+        },
+    };
+    recovery::to_tags(Extension::RecoveryOrders, &receipt)
+}
+
+/// An order that takes records from a topic needs the permission of DeleteRecords. An election needs only that of ElectLeaders.
+fn is_authorized(call: &Call, order: &Order) -> bool {
+    matches!(order, Order::Elect { .. } | Order::EnsureLog { .. })
+        || call.authorize(Operation::Delete, ResourceType::Topic, order.topic())
+}

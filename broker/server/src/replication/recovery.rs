@@ -1,0 +1,228 @@
+//! The part of the replicas in `kafka-recover`: it describes their logs, exchanges their folders, and removes copies.
+
+use std::io;
+
+use broker_common::ids::LeaderEpoch;
+use broker_common::names::TopicPartition;
+use broker_common::recovery::{CopyKind, KeptCopy};
+use broker_storage::log::{LogConfig, LogError};
+use broker_storage::shard::{Inventory, LogManager, ShardGone, StoredLog};
+use proto::kafka::Uuid;
+
+use super::fence::StopOrder;
+use super::replica_manager::ReplicaManager;
+use super::topic_ids::is_late_topic_id;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FolderError {
+    #[error("the broker is stopping")]
+    Stopping,
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl From<ShardGone> for FolderError {
+    fn from(_: ShardGone) -> Self {
+        Self::Stopping
+    }
+}
+
+/// A partition, as the controller has described it.
+#[derive(Debug, Clone)]
+pub(crate) struct Assigned {
+    pub(crate) partition: TopicPartition,
+    /// Zero if the controller has given none.
+    pub(crate) topic_id: Uuid,
+    pub(crate) leader_epoch: LeaderEpoch,
+}
+
+impl Assigned {
+    pub(crate) fn id_text(&self) -> Option<String> {
+        (!self.topic_id.is_zero()).then(|| self.topic_id.to_string())
+    }
+
+    fn is_other_topic(&self, stored: &StoredLog) -> bool {
+        if self.topic_id.is_zero() || stored.topic_id == self.id_text() {
+            return false;
+        }
+        let has_other_id = stored.topic_id.is_some() && !is_late_topic_id(self.topic_id);
+        has_other_id || stored.latest_epoch > Some(self.leader_epoch)
+    }
+}
+
+impl ReplicaManager {
+    /// Returns the folder with the partition's name, if it belongs to another topic.
+    pub(crate) async fn find_refused_folder(
+        &self,
+        assigned: &Assigned,
+    ) -> Result<Option<KeptCopy>, FolderError> {
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        if !self.has_other_topic(logs, assigned).await? {
+            return Ok(None);
+        }
+        Ok(logs.describe_unserved(&assigned.partition, CopyKind::Refused).await??)
+    }
+
+    async fn has_other_topic(
+        &self,
+        logs: &LogManager,
+        assigned: &Assigned,
+    ) -> Result<bool, FolderError> {
+        let hosted = self.lock().get(&assigned.partition).copied();
+        if hosted.is_some_and(|one| one.topic_id.is_zero() || one.topic_id == assigned.topic_id) {
+            return Ok(false);
+        }
+        let stored = logs.read_stored_log(&assigned.partition).await??;
+        Ok(stored.is_some_and(|stored| assigned.is_other_topic(&stored)))
+    }
+
+    /// Lists the partitions that have a folder and no role.
+    pub(crate) async fn list_unhosted(&self) -> Vec<TopicPartition> {
+        let logs = self.logs().await;
+        let mut stored = logs.as_ref().map(LogManager::stored_partitions).unwrap_or_default();
+        stored.retain(|partition| !self.is_hosted(partition));
+        stored
+    }
+
+    /// Lists all that is set aside, and the logs of these partitions.
+    pub(crate) async fn list_copies(
+        &self,
+        unassigned: &[TopicPartition],
+    ) -> Result<Vec<KeptCopy>, FolderError> {
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        let mut copies = logs.list_set_aside().await??;
+        for partition in unassigned {
+            copies.extend(logs.describe_unserved(partition, CopyKind::Unassigned).await??);
+        }
+        Ok(copies)
+    }
+
+    /// See [`Order::EnsureLog`](broker_common::recovery::Order::EnsureLog).
+    pub(crate) async fn ensure_log(
+        &self,
+        assigned: &Assigned,
+        config: LogConfig,
+    ) -> Result<(), FolderError> {
+        let _changing = self.lock_roles().await;
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        if self.has_other_topic(logs, assigned).await? {
+            self.put_aside(logs, &assigned.partition).await?;
+        }
+        self.open_unassigned(logs, assigned, config).await
+    }
+
+    /// See [`Order::UseFolder`](broker_common::recovery::Order::UseFolder).
+    pub(crate) async fn use_folder(
+        &self,
+        assigned: &Assigned,
+        source: Uuid,
+        spare_id: Uuid,
+        config: LogConfig,
+    ) -> Result<(), FolderError> {
+        let _changing = self.lock_roles().await;
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        let partition = &assigned.partition;
+        let stray = logs.find_set_aside(partition, &source.to_string()).await?;
+        let stored = logs.read_stored_log(partition).await??;
+        let stored_id = stored.map(|stored| {
+            let id = stored.topic_id.and_then(|id| id.parse().ok());
+            id.unwrap_or(Uuid::ZERO)
+        });
+        let is_in_place = stray.is_none() && stored_id == Some(source);
+
+        if let (Some(stored_id), false) = (stored_id, is_in_place) {
+            // A folder that is set aside with the topic's id would count as this topic's log.
+            if stored_id == assigned.topic_id || stored_id == source {
+                logs.set_topic_id(partition, &spare_id.to_string()).await??;
+            }
+            self.put_aside(logs, partition).await?;
+        }
+
+        let has_folder = is_in_place || stray.is_some();
+        if let Some(stray) = stray {
+            logs.take_back(partition, stray).await??;
+        }
+        if let (Some(id), true) = (assigned.id_text(), has_folder) {
+            self.forget_role(partition);
+            logs.set_topic_id(partition, &id).await??;
+        }
+        self.open_unassigned(logs, assigned, config).await
+    }
+
+    /// Removes a `-stray` folder or a cut. Returns false if the path is neither.
+    pub(crate) async fn remove_set_aside(
+        &self,
+        partition: &TopicPartition,
+        path: &str,
+    ) -> Result<bool, FolderError> {
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        Ok(logs.remove_set_aside(partition, path.into()).await??)
+    }
+
+    /// Deletes the log in `path`, which ZooKeeper does not assign to this broker. Returns false if the log is elsewhere, or
+    /// has got a role meanwhile.
+    pub(crate) async fn remove_unassigned(
+        &self,
+        partition: &TopicPartition,
+        path: &str,
+    ) -> Result<bool, FolderError> {
+        let _changing = self.lock_roles().await;
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+
+        // Premise: the operator has named this folder, and no controller has given its log a role.
+        let stored = logs.read_stored_log(partition).await??;
+        let is_named = stored.is_some_and(|stored| stored.folder.as_os_str() == path);
+        if !is_named || self.is_hosted(partition) {
+            return Ok(false);
+        }
+
+        logs.delete(partition.clone()).await??;
+        logs.forget_deleted().await;
+        self.update_inventory(Inventory::remove, vec![partition.clone()]).await;
+        Ok(true)
+    }
+
+    pub(super) fn forget_role(&self, partition: &TopicPartition) {
+        let hosted = self.lock().get(partition).copied();
+        let leader_epoch = LeaderEpoch::DURING_DELETE;
+        let order = StopOrder { partition: partition.clone(), leader_epoch, delete: true };
+        self.end_role(&order, hosted);
+    }
+
+    async fn put_aside(
+        &self,
+        logs: &LogManager,
+        partition: &TopicPartition,
+    ) -> Result<(), FolderError> {
+        self.forget_role(partition);
+        if let Some(stray) = logs.set_aside(partition).await?? {
+            tracing::warn!("The log of {partition} is set aside as {}", stray.display());
+        }
+        logs.forget_deleted().await;
+        Ok(())
+    }
+
+    /// Opens a log before the controller gives it a role.
+    async fn open_unassigned(
+        &self,
+        logs: &LogManager,
+        assigned: &Assigned,
+        config: LogConfig,
+    ) -> Result<(), FolderError> {
+        let partition = &assigned.partition;
+        let stored = logs.read_stored_log(partition).await??;
+        // The assignment decides on the id of a folder that exists.
+        let id = if stored.is_none() { assigned.id_text() } else { None };
+        logs.create(partition.clone(), id.as_deref(), false, config).await??;
+        self.update_inventory(Inventory::add, vec![partition.clone()]).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,249 @@
+//! `kafka-recover`: lists the partitions that wait and the copies that are set aside, and carries out the operator's choice in
+//! the running cluster. Apache has no such tool.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `facts` | the reports of all brokers, by partition |
+//! | `plan` | the orders for a choice, and the records that it gives up |
+//! | `text` | the list |
+//! | `requests` | the calls to the brokers |
+
+mod facts;
+mod plan;
+mod requests;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::BTreeSet;
+
+use broker_common::arguments::{own_command, parse_own};
+use broker_common::flags::{Table, flag, options, takes_value};
+use broker_common::names::TopicPartition;
+use broker_common::recovery::{COMMAND, PartitionName};
+use clap::Command;
+use proto::escape;
+use proto::kafka::Uuid;
+use proto_client::kafka_client::Cluster;
+
+use self::facts::{Facts, Located, Partition};
+use self::plan::{Obstacle, Plan};
+use crate::errors::Failure;
+use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, on_standard_error};
+
+const ABOUT: &str = "Lists the partitions that wait and the copies that are set aside, and shows which records each choice \
+                     gives up. It changes nothing without --execute.";
+const USAGE: &str = "kafka-recover.sh --bootstrap-server HOST:9092
+       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --accept-loss [--leader ID] [--execute]
+       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --restore [--topic-id ID] [--execute]
+       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --remove-copies [--path PATH] [--execute]";
+
+const CHOICES: &[&str] = &["accept-loss", "restore", "remove-copies"];
+
+options! {
+    Options {
+        bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
+        command_config: Option<String> = COMMAND_CONFIG,
+        topic: Option<String> = takes_value("TOPIC", "Only this topic"),
+        partition: Option<i32> = takes_value("NUMBER", "Only this partition of --topic")
+            .only_with(&["list", "accept-loss", "remove-copies"]),
+        all_topics: bool = flag("Apply the choice to all topics"),
+        accept_loss: bool = flag(
+            "Let the running replica with the most complete log lead each waiting partition, or else an empty one",
+        ),
+        leader: Option<i32> = takes_value("ID", "Let this broker lead instead").only_with(&["accept-loss"]),
+        restore: bool = flag("Serve the folders that the brokers have set aside or refuse because of their topic id"),
+        topic_id: Option<String> = takes_value("ID", "Restore the folders with this topic id").only_with(&["restore"]),
+        remove_copies: bool = flag("Delete the copies that the brokers keep and do not serve"),
+        path: Option<String> = takes_value("PATH", "Delete only the copies with this path").only_with(&["remove-copies"]),
+        execute: bool = flag("Carry out the choice").only_with(CHOICES),
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    AcceptLoss,
+    Restore,
+    RemoveCopies,
+}
+
+impl Options {
+    /// Returns the choice, or `None` for the list.
+    fn check(&self) -> Result<Option<Choice>, Failure> {
+        let choices = [
+            ("accept-loss", Choice::AcceptLoss),
+            ("restore", Choice::Restore),
+            ("remove-copies", Choice::RemoveCopies),
+        ];
+        let chosen = self.action(&choices);
+        if chosen.is_none() && CHOICES.iter().any(|name| self.is_given(name)) {
+            return Err(Failure::new(
+                "Give only one of --accept-loss, --restore and --remove-copies.",
+            ));
+        }
+        if self.bootstrap_server.is_none() {
+            return Err(Failure::new("--bootstrap-server is missing."));
+        }
+
+        let action = chosen.map_or("list", |(name, _)| name);
+        if let Some(option) = self.unfit_with(action) {
+            return Err(Failure(format!("--{option} belongs to another choice: see --help.")));
+        }
+        if self.topic.is_none() && (self.partition.is_some() || self.topic_id.is_some()) {
+            return Err(Failure::new("--partition and --topic-id need --topic."));
+        }
+        if chosen.is_some() && self.topic.is_some() == self.all_topics {
+            return Err(Failure(format!("--{action} needs either --topic or --all-topics.")));
+        }
+        Ok(chosen.map(|(_, choice)| choice))
+    }
+}
+
+/// The partitions that the operator has named.
+#[derive(Debug, Default)]
+struct Selection {
+    topic: Option<String>,
+    partition: Option<i32>,
+}
+
+impl Selection {
+    fn contains(&self, name: &PartitionName) -> bool {
+        self.topic.as_ref().is_none_or(|topic| *topic == name.topic)
+            && self.partition.is_none_or(|index| index == name.index)
+    }
+
+    fn waiting<'a>(
+        &self,
+        facts: &'a Facts,
+    ) -> impl Iterator<Item = (&'a PartitionName, &'a Partition)> {
+        facts.partitions.iter().filter(|(name, one)| self.contains(name) && one.is_waiting())
+    }
+
+    fn copies<'a>(&self, facts: &'a Facts) -> impl Iterator<Item = &'a Located> {
+        facts.copies.values().flatten().filter(|one| self.contains(&one.copy.name))
+    }
+}
+
+pub(super) fn command(name: &'static str) -> Command {
+    own_command::<Options>(name).about(ABOUT).override_usage(USAGE)
+}
+
+pub(super) async fn run(args: Vec<String>) -> i32 {
+    let options: Options = match parse_own(command(COMMAND), args) {
+        Ok(options) => options,
+        Err(code) => return code,
+    };
+    execute(&options).await.unwrap_or_else(|failure| on_standard_error(&failure.0))
+}
+
+async fn execute(options: &Options) -> Result<i32, Failure> {
+    let choice = options.check()?;
+    let servers = options.bootstrap_server.as_deref();
+    let mut cluster = connect(servers, options.command_config.as_deref()).await?;
+    let facts = requests::fetch_facts(&mut cluster).await?;
+
+    let selection = Selection { topic: options.topic.clone(), partition: options.partition };
+    let is_known =
+        facts.partitions.keys().chain(facts.copies.keys()).any(|one| selection.contains(one));
+    if selection.topic.is_some() && !is_known {
+        return Err(Failure::new("The cluster has no such topic or partition, and no copy of it."));
+    }
+    let Some(choice) = choice else {
+        print_lines(&text::describe_cluster(&facts, &selection));
+        return Ok(0);
+    };
+
+    let mut plan = Plan::default();
+    let mut obstacles = Vec::new();
+    for (subject, planned) in plan_each(options, choice, &facts, &selection) {
+        match planned {
+            Ok(part) => plan.append(part),
+            Err(obstacle) => obstacles.push((subject, obstacle)),
+        }
+    }
+    print_lines(&text::describe_plan(&plan, &obstacles));
+
+    if plan.steps.is_empty() {
+        println!(
+            "Nothing was changed{}.",
+            if obstacles.is_empty() { ": there is nothing to do" } else { "" }
+        );
+    } else if options.execute {
+        requests::execute(&mut cluster, &plan).await?;
+        println!("Done.");
+    } else {
+        println!("Nothing was changed. Add --execute to carry this out.");
+    }
+    Ok(i32::from(!obstacles.is_empty()))
+}
+
+/// Plans a choice for each partition, topic or copy that it applies to.
+fn plan_each(
+    options: &Options,
+    choice: Choice,
+    facts: &Facts,
+    selection: &Selection,
+) -> Vec<(String, Result<Plan, Obstacle>)> {
+    let mut all = Vec::new();
+    match choice {
+        Choice::AcceptLoss => {
+            for (name, partition) in selection.waiting(facts) {
+                let planned = plan::accept_loss(facts, name, partition, options.leader);
+                all.push((name.to_string(), planned));
+            }
+        }
+        Choice::Restore => {
+            let mut topics: BTreeSet<&str> = facts.copies.keys().map(|one| &*one.topic).collect();
+            topics.retain(|topic| !plan::list_sources(facts, topic).is_empty());
+            if let Some(topic) = &options.topic {
+                topics = BTreeSet::from([topic.as_str()]);
+            }
+            for topic in topics {
+                let planned =
+                    plan::restore(facts, topic, options.topic_id.as_deref(), new_spare_id());
+                all.push((topic.to_owned(), planned));
+            }
+        }
+        Choice::RemoveCopies => {
+            let is_named =
+                |one: &&Located| options.path.as_ref().is_none_or(|path| *path == one.copy.path);
+            let mut copies: Vec<&Located> = selection.copies(facts).filter(is_named).collect();
+            // A cut goes before the folder that has it.
+            copies.sort_by_key(|one| std::cmp::Reverse(one.copy.kind));
+            all.extend(copies.iter().map(|one| (one.copy.path.clone(), plan::remove(facts, one))));
+        }
+    }
+    all
+}
+
+/// Returns an id that can be typed after `--topic-id`.
+fn new_spare_id() -> Uuid {
+    let mut id = Uuid(uuid::Uuid::new_v4().into_bytes());
+    // The text of such an id begins with a letter.
+    id.0[0] &= 0x7f;
+    id
+}
+
+fn print_lines(lines: &[String]) {
+    for line in lines {
+        println!("{}", escape::line(line));
+    }
+}
+
+/// Lets those of these partitions start empty whose brokers all run without the log. Returns them.
+pub(crate) async fn start_empty_if_all_are_lost(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+) -> Result<BTreeSet<TopicPartition>, Failure> {
+    let facts = requests::fetch_facts(cluster).await?;
+    let mut plan = Plan::default();
+    for name in partitions.iter().map(PartitionName::from) {
+        let Some(partition) = facts.partitions.get(&name) else { continue };
+        if partition.leader < 0 && partition.is_lost_everywhere() {
+            plan.append(plan::accept_loss(&facts, &name, partition, None).unwrap_or_default());
+        }
+    }
+
+    requests::execute(cluster, &plan).await?;
+    Ok(plan.effects.iter().map(|(name, _)| name.to_partition()).collect())
+}

@@ -1,0 +1,113 @@
+//! Asks the brokers for their reports, and sends them the orders of a plan.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use broker_common::extensions::Extension;
+use broker_common::recovery::{self, BrokerReport, Order, PartitionName, Receipt};
+use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
+use proto_client::kafka_client::admin::WithLogs;
+use proto_client::kafka_client::{CallError, Cluster};
+use tokio::time::{sleep, timeout};
+
+use super::facts::Facts;
+use super::plan::Plan;
+use crate::errors::Failure;
+
+/// A broker needs a few writes to its disk or to ZooKeeper for each order, and has to answer before the request times out.
+const MAX_ORDERS_PER_REQUEST: usize = 50;
+
+/// Time for the brokers to learn of the new leaders.
+const LEADER_WAIT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) async fn fetch_facts(cluster: &mut Cluster) -> Result<Facts, Failure> {
+    let metadata = cluster.fetch_metadata(None).await?;
+    let mut reports = BTreeMap::new();
+    for id in metadata.brokers.iter().map(|broker| broker.node_id) {
+        let asked = async {
+            let broker = cluster.connect_broker(id).await?;
+            broker.describe_log_dirs(WithLogs::None, Extension::RecoveryReport.to_tags(&[])).await
+        };
+        let answer: Result<_, CallError> = asked.await;
+        let response = match answer {
+            Ok(response) => response,
+            Err(error) => {
+                eprintln!("Broker {id} does not answer: {error}");
+                continue;
+            }
+        };
+        response.error_code.check(None)?;
+
+        match recovery::from_tags(Extension::RecoveryReport, &response.unknown_tags) {
+            Some(BrokerReport { error: Some(error), .. }) => {
+                eprintln!("Broker {id} cannot report its logs: {}", proto::escape::line(&error));
+            }
+            Some(report) => drop(reports.insert(id, report)),
+            None => {}
+        }
+    }
+    Ok(Facts::new(&metadata, reports))
+}
+
+async fn send_orders(cluster: &mut Cluster, broker: i32, orders: &[&Order]) -> Result<(), Failure> {
+    let unknown_tags = recovery::to_tags(Extension::RecoveryOrders, &orders);
+    let request = AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() };
+    let response = cluster.connect_broker(broker).await?.call(&request).await?;
+
+    // The response has no field for an error, so a refusal is an empty one.
+    let receipt: Option<Receipt> =
+        recovery::from_tags(Extension::RecoveryOrders, &response.unknown_tags);
+    let Some(receipt) = receipt else {
+        return Err(Failure(format!(
+            "Broker {broker} has refused the orders: the user needs the permission Alter on the cluster."
+        )));
+    };
+    let Some(error) = receipt.error else { return Ok(()) };
+    let topic = orders.get(receipt.done).or(orders.last()).map_or("", |order| order.topic());
+    Err(Failure(format!(
+        "Broker {broker} has stopped at topic {topic}: {}. Run the command again for the rest.",
+        proto::escape::line(&error)
+    )))
+}
+
+/// Carries out a plan, and returns when its partitions have their new leaders.
+pub(super) async fn execute(cluster: &mut Cluster, plan: &Plan) -> Result<(), Failure> {
+    let mut batches: BTreeMap<_, Vec<&Order>> = BTreeMap::new();
+    let mut elected = BTreeMap::new();
+    for step in &plan.steps {
+        batches.entry((step.phase, step.broker)).or_default().push(&step.order);
+        if let Order::Elect { name, leader_epoch, .. } = &step.order {
+            elected.insert(name, *leader_epoch);
+        }
+    }
+
+    for ((_, broker), orders) in batches {
+        for chunk in orders.chunks(MAX_ORDERS_PER_REQUEST) {
+            send_orders(cluster, broker, chunk).await?;
+        }
+    }
+
+    let waited = timeout(LEADER_WAIT, await_leaders(cluster, &elected)).await;
+    waited.map_err(|_| {
+        Failure::new("Not all partitions have a leader yet: see the controller's log.")
+    })?
+}
+
+/// Waits until each partition has a leader in a later epoch than the given one.
+async fn await_leaders(
+    cluster: &mut Cluster,
+    elected: &BTreeMap<&PartitionName, i32>,
+) -> Result<(), Failure> {
+    loop {
+        let facts = Facts::new(&cluster.fetch_metadata(None).await?, BTreeMap::new());
+        let is_done = elected.iter().all(|(name, former_epoch)| {
+            let partition = facts.partitions.get(name);
+            partition.is_none_or(|one| one.leader >= 0 && one.leader_epoch > *former_epoch)
+        });
+        if is_done {
+            return Ok(());
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
